@@ -5,10 +5,10 @@ use std::error::Error;
 use std::process::Command;
 use std::{env, fs};
 
-/// The argument with which this program runs itself.
+/// The argument that this build script passes when it runs itself as a child process.
 const COMPILE: &str = "compile";
 
-/// Our files in C. They are copied to the folder in which Lua is built.
+/// Our own C files. They are copied to the folder in which Lua is built.
 const FILES: [&str; 7] = [
     "collector.h",
     "numbers.h",
@@ -21,10 +21,11 @@ const FILES: [&str; 7] = [
 
 fn main() -> Result<(), Box<dyn Error>> {
     if env::args().any(|arg| arg == COMPILE) {
-        // With its own checks Lua aborts where `pcall` returns many values.
+        // Debug mode is off, because Lua's internal checks abort when `pcall` returns many values.
         let lua = lua_src::Build::new().opt_level("2").debug(false).try_build(lua_src::Lua51)?;
         println!("cargo::rustc-link-search=native={}", lua.lib_dir().display());
-        // The linker meets `mlua`, which needs it, after this crate.
+        // Link the whole archive: `mlua` needs Lua's symbols, but comes after this crate in the
+        // link order.
         println!("cargo::rustc-link-lib=static:+whole-archive=lua5.1");
         let mut ours = cc::Build::new();
         ours.file("packed_call.c").include(lua.include_dir()).opt_level(2).debug(false);

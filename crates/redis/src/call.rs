@@ -1,4 +1,4 @@
-//! A command with its arguments.
+//! A call, which is a command with its arguments, and the context in which it executes.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -30,54 +30,58 @@ use crate::table::Table;
 pub struct CallContext {
     /// The time of the command's arrival, or of its run, in milliseconds since 1970-01-01 UTC.
     pub now_ms: u64,
-    /// What `TIME` shows during its run, in microseconds.
+    /// The time that `TIME` shows during the command's run, in microseconds.
     pub(crate) shown_us: u64,
-    /// The protocol of its reply.
+    /// The protocol of the reply.
     pub protocol: Protocol,
-    /// Whether a script that passes the short time limit runs again with a longer one.
+    /// Whether a script that exceeds the short time limit is run again with a longer limit.
     pub may_run_long: bool,
-    /// The stored number of its database.
+    /// The stored number of the selected database.
     pub database: u8,
-    /// The stored databases that its client calls 0, 1, and so on (R121).
+    /// Maps the client's database numbers 0, 1, and so on to stored databases (R121).
     pub numbering: Numbering,
-    /// A revision of the settings in which its application had these databases (R126).
+    /// A revision of the settings in which the client's application owned these databases (R126).
     pub settings_revision: u64,
-    /// The databases that are pinned, which decides the names of their keys (R105).
+    /// The pinned databases. Pinning determines the stored names of a database's keys (R105).
     pub pinned: Pinned,
-    /// Most bytes of a collection's leaves. Tests use less, to get many levels.
+    /// Maximum size of a collection's leaves in bytes. Tests lower it to get trees with many
+    /// levels.
     pub leaf_len_max: usize,
     /// The order in which the keys of a slot are scanned (R108).
     pub scan_order: ScanOrder,
-    /// The bytes of a chunk of a string that moves into pages. Tests use less (R91).
+    /// The chunk size in bytes for a string that moves into pages. Tests lower it (R91).
     pub chunk_len: u16,
-    /// An edited string of up to so many bytes stays one record. Tests use less (R91).
+    /// An edited string of up to this many bytes stays one record. Tests lower it (R91).
     pub plain_len_max: u16,
-    /// A string of up to so many bytes stays one record when it gets a new expiry. Tests use less.
+    /// A string of up to this many bytes stays one record when it gets a new expiry. Tests lower
+    /// it.
     pub renewed_len_max: u16,
-    /// A removal of so many whole pages leaves them to the sweep (R64).
+    /// A removal of at least this many whole pages leaves their deletion to the sweep (R64).
     pub cut_count_min: u16,
-    /// The plain databases that have their own channels (R104).
+    /// The shared databases that have their own channels (R104).
     pub own_channels: OwnChannels,
-    /// The number of its connection.
+    /// The id of the client's connection.
     pub(crate) client_id: i64,
-    /// Whether that connection's cache needs to hear nothing of its own writes (R95).
+    /// Whether the connection's client-side cache needs no invalidations for the connection's own
+    /// writes (R95).
     pub(crate) is_noloop: bool,
-    /// Whether its reads count as no uses of their keys (R94).
+    /// If set, the command's reads do not count as uses of their keys (R94).
     pub(crate) is_no_touch: bool,
-    /// Whether a script gives the command.
+    /// Whether the command is called from a script.
     pub(crate) is_in_script: bool,
-    /// Whether the connection has subscriptions in RESP2, so that it could take replies for messages.
+    /// Whether the connection has subscriptions in RESP2, so that its client could mistake replies
+    /// for messages.
     pub(crate) only_listens: bool,
-    /// The longest key in bytes.
+    /// Maximum length of a key in bytes.
     pub key_len_max: usize,
-    /// The longest value in bytes.
+    /// Maximum length of a value in bytes.
     pub(crate) value_len_max: usize,
-    /// The commands that its client and its scripts can give.
+    /// The commands available to the client and its scripts.
     pub(crate) table: &'static Table,
 }
 
 impl CallContext {
-    /// Returns the context of a connection that has just been opened, and knows these commands.
+    /// Returns the context of a new connection whose commands are in `table`.
     pub(crate) fn with_table(limits: protocol::Limits, table: &'static Table) -> Self {
         let protocol::Limits { key_len_max, value_len_max } = limits;
         Self {
@@ -98,7 +102,7 @@ impl CallContext {
             cut_count_min: CUT_COUNT_MIN,
             own_channels: OwnChannels::NONE,
 
-            // The connection fills in its own facts.
+            // The connection sets these fields itself.
             client_id: 0,
             is_noloop: false,
             is_no_touch: false,
@@ -110,37 +114,38 @@ impl CallContext {
         }
     }
 
-    /// Returns it for another protocol.
+    /// Returns a copy of the context with another protocol.
     #[must_use]
     pub fn with_protocol(self, protocol: Protocol) -> Self {
         Self { protocol, ..self }
     }
 
-    /// Returns the name under which a key of its database is stored.
+    /// Returns the name under which a key of the selected database is stored.
     #[inline]
     pub(crate) fn name<'k>(&self, key: &'k [u8]) -> Cow<'k, [u8]> {
         self.pinned.name(self.database, key)
     }
 
-    /// Returns whether its database is pinned.
+    /// Returns whether the selected database is pinned.
     #[inline]
     pub(crate) fn is_pinned(&self) -> bool {
         self.pinned.has(self.database)
     }
 
-    /// Returns whether the names of all its keys have a prefix.
+    /// Returns whether the stored names of all keys in the selected database have a prefix.
     #[inline]
     pub(crate) fn has_prefixed_names(&self) -> bool {
         self.database > 0 || self.pinned.has(0)
     }
 
-    /// Returns a value unless it has expired: one that has just been written may have.
+    /// Returns `current` unless it has expired. Even a value that was just written may have
+    /// expired.
     #[inline]
     pub(crate) fn alive<'c>(&self, current: Option<PresentValue<'c>>) -> Option<PresentValue<'c>> {
         current.filter(|current| current.is_live_at(self.now_ms))
     }
 
-    /// Returns the settings by which collections are opened, without counting hits.
+    /// Returns the settings for opening collections, without counting hits.
     #[inline]
     pub(crate) fn for_collections(&self) -> Settings {
         Settings {
@@ -154,19 +159,21 @@ impl CallContext {
         }
     }
 
-    /// Returns whether an edit that leaves a string of this length moves it into pages.
+    /// Returns whether a string that has this length after an edit must move into pages.
     pub(crate) fn converts_string_of(&self, len: usize) -> bool {
         len > self.plain_len_max.into()
     }
 
-    /// Returns the string that a change moves into a single page, with its new expiry (R91).
+    /// Returns the string with its new expiry, if `change` should move the string into a single
+    /// page (R91).
     #[inline]
     pub(crate) fn moved_by<'c>(
         &self,
         change: &Change,
         current: Option<PresentValue<'c>>,
     ) -> Option<PresentValue<'c>> {
-        // A first deadline, as after `SET`, is often the last, and a page would cost a sweep.
+        // A string's first expiry, as after `SET`, is often its last, and a page would cost a
+        // sweep.
         let value = current.filter(|current| current.expires_at_ms.is_some())?.value;
         let is_long =
             value.len() > self.renewed_len_max.into() && value.len() <= single_page::LEN_MAX;
@@ -176,7 +183,7 @@ impl CallContext {
         Some(PresentValue { value, expires_at_ms: change.as_expiry_of(value)? })
     }
 
-    /// Returns the subscriptions of a kind that its messages reach.
+    /// Returns the space of subscriptions of this kind that the command's messages reach.
     #[inline]
     pub(crate) fn channel_space(&self, kind: Kind) -> ChannelSpace {
         let databases = match self.numbering.home() {
@@ -186,12 +193,13 @@ impl CallContext {
         ChannelSpace { kind, databases }
     }
 
-    /// Returns the database that its subscriptions belong to.
+    /// Returns the database that the connection's subscriptions belong to.
     pub(crate) fn subscribing_database(&self) -> u8 {
         self.numbering.home().unwrap_or(self.database)
     }
 
-    /// Checks that a channel or a pattern can be used. Matching takes the product of their lengths.
+    /// Checks that a channel or a pattern is allowed. Lengths are limited because matching takes
+    /// time proportional to the product of both lengths.
     pub(crate) fn check_channel(&self, name: &[u8]) -> Outcome<()> {
         match name.len() {
             len if len > self.key_len_max => {
@@ -217,8 +225,8 @@ impl CallContext {
     }
 }
 
-/// Checks that a record has room for a key with its database. It matters only if `--max-key-bytes` is
-/// nearly the format's ceiling.
+/// Checks that a key with its database prefix fits into a record. This matters only if
+/// `--max-key-bytes` is close to the format's ceiling.
 pub(crate) fn check_name_len(len: usize) -> Outcome<()> {
     let len_max = bitcask::Config::KEY_LEN_CEILING;
     if len > len_max {
@@ -231,12 +239,12 @@ pub(crate) fn check_name_len(len: usize) -> Outcome<()> {
 /// A command with its arguments.
 #[derive(Clone, Debug)]
 pub struct Call<'a> {
-    /// Its row.
+    /// The command's row in the command table.
     pub command: &'static Command,
-    /// The arguments, beginning with the command's name. Their number is right.
+    /// The arguments, beginning with the command's name. Their number matches the command's arity.
     pub args: Vec<Arg<'a>>,
     pub(crate) cx: CallContext,
-    /// The script that it runs, if this server has looked it up.
+    /// The script that the call runs, if this server has looked it up.
     pub(crate) script: Option<Arc<KnownScript>>,
 }
 
@@ -252,7 +260,7 @@ impl<'a> Call<'a> {
         Self { command: command.form(args.len()), args, cx, script: None }
     }
 
-    /// Returns the call of these arguments, or the error that a script gets for them.
+    /// Parses arguments into a call. On failure, returns the error that a script receives.
     pub(crate) fn parse(mut args: Vec<Arg<'a>>, cx: CallContext) -> Result<Self, &'static str> {
         let Some(name) = args.first() else {
             return Err("ERR Please specify at least one argument for this redis lib call");
@@ -270,19 +278,20 @@ impl<'a> Call<'a> {
         Ok(Self { command, args, cx, script: None })
     }
 
-    /// Returns the stored number of its database.
+    /// Returns the stored number of the call's database.
     #[must_use]
     pub fn stored_database(&self) -> u8 {
         self.cx.database
     }
 
-    /// Returns the protocol of its reply.
+    /// Returns the protocol of the call's reply.
     #[must_use]
     pub fn protocol(&self) -> Protocol {
         self.cx.protocol
     }
 
-    /// Returns the settings by which it opens collections. A read counts its hits and misses.
+    /// Returns the settings with which the call opens collections. A read counts its hits and
+    /// misses.
     #[inline]
     pub(crate) fn for_collections(&self) -> Settings {
         let note_hit = self.command.is(Flag::ReadOnly).then_some(hits::note as fn(bool));
@@ -306,20 +315,20 @@ impl<'a> Call<'a> {
         parse_integer(self.arg(index)).ok_or(Failure::NOT_AN_INTEGER)
     }
 
-    /// Returns an argument as a number of 32 bits.
+    /// Returns an argument as a 32-bit integer.
     pub(crate) fn small_integer(&self, index: usize) -> Outcome<i32> {
         i32::try_from(self.integer(index)?).or(Err(
             "ERR value is out of range, value must between -2147483648 and 2147483647".into(),
         ))
     }
 
-    /// Returns the stored database that an argument names by the client's number.
+    /// Parses an argument as the client's database number, and returns the stored database.
     pub(crate) fn database(&self, index: usize) -> Outcome<u8> {
         let number = u8::try_from(self.small_integer(index)?).ok();
         number.and_then(|number| self.cx.numbering.stored(number)).ok_or(NO_SUCH_DATABASE)
     }
 
-    /// Returns the stored databases that its arguments name.
+    /// Returns the stored databases that the call's arguments name.
     pub(crate) fn named_databases(&self) -> impl Iterator<Item = u8> {
         let indexes =
             self.command.names_database.into_iter().flat_map(move |is_at| {
@@ -329,44 +338,44 @@ impl<'a> Call<'a> {
         numbers.filter_map(|number| self.cx.numbering.stored(number))
     }
 
-    /// Returns how long it waits if it finds nothing; `None` if it does not block.
+    /// Returns how long the call waits if it finds nothing; `None` if it does not block.
     pub(crate) fn wait(&self) -> Outcome<Option<Wait>> {
         self.command.blocks.map_or(Ok(None), |blocks| blocks(self))
     }
 
-    /// Returns the key of a command for one key.
+    /// Returns the key of a single-key command.
     #[inline]
     pub(crate) fn key(&self) -> &[u8] {
         self.arg(1)
     }
 
-    /// Returns whether it runs a script.
+    /// Returns whether the call runs a script.
     #[inline]
     pub(crate) fn runs_script(&self) -> bool {
         self.command.is(Flag::Script)
     }
 
-    /// Returns the source of its script; for other commands, argument 1.
+    /// Returns the source of the call's script; for other commands, argument 1.
     #[inline]
     pub(crate) fn source(&self) -> &[u8] {
         self.script.as_ref().map_or(self.arg(1), |script| &script.source)
     }
 
-    /// Returns the message that it publishes, if any.
+    /// Returns the message that the call publishes, if any.
     #[inline]
     pub(crate) fn as_message(&self) -> Option<Message<'_>> {
         let space = self.cx.channel_space(self.command.publishes?);
         Some(Message { space, channel: self.arg(1), payload: self.arg(2) })
     }
 
-    /// Returns the value and its expiry if it only stores them and replies `OK`.
+    /// Returns the value and its expiry, if the call only stores them and replies `OK`.
     #[inline]
     pub(crate) fn as_put(&self) -> Option<(&[u8], Option<u64>)> {
         let (value, put) = self.put_args()?;
         Some((value, put.expires_at_ms))
     }
 
-    /// Returns the value of such a call, and its other arguments.
+    /// Returns the value and the other arguments, if the call only stores a value and replies `OK`.
     #[inline]
     pub(crate) fn put_args(&self) -> Option<(&[u8], PutArgs)> {
         let put = (self.command.as_put?)(self)?;
@@ -374,19 +383,20 @@ impl<'a> Call<'a> {
         if record_names::is_head(value) { None } else { Some((value, put)) }
     }
 
-    /// Returns the bytes of its arguments, with the source of its script.
+    /// Returns the total length of the arguments, including the source of the call's script.
     #[inline]
     pub(crate) fn byte_len(&self) -> usize {
         self.source().len() + self.args_from(2).iter().map(|arg| arg.len()).sum::<usize>()
     }
 
-    /// Returns the bytes that the call has for itself. All calls of a script share its source (R107).
+    /// Returns the bytes that the call does not share with others. All calls of a script share its
+    /// source (R107).
     #[inline]
     pub(crate) fn unshared_len(&self) -> usize {
         self.args_from(1).iter().map(|arg| arg.len()).sum()
     }
 
-    /// Returns about how many elements of collections its arguments hold.
+    /// Estimates how many collection elements the arguments hold.
     pub(crate) fn element_count(&self) -> usize {
         match self.command.run {
             Run::Collections(_) => self.args.len(),
@@ -407,7 +417,8 @@ impl<'a> Call<'a> {
         KeyIndexes::new(3..count.saturating_add(3).min(self.args.len()), 1)
     }
 
-    /// Returns the position of its only key, for the usual commands and scripts that name just one.
+    /// Returns the position of the call's only key, for the common commands and scripts that name
+    /// just one.
     #[inline]
     pub(crate) fn only_key_index(&self) -> Option<u8> {
         if self.command.has_fixed_key() {
@@ -429,7 +440,7 @@ impl<'a> Call<'a> {
         self.command.key_indexes(self.args.len()).followed_by(more, step)
     }
 
-    /// Checks the lengths of keys and of all other arguments, wherever the command comes from.
+    /// Checks the lengths of keys and of all other arguments. Applies to calls from every source.
     pub(crate) fn check_lengths(&self) -> Outcome<()> {
         let CallContext { key_len_max, value_len_max, .. } = self.cx;
         if self.command.has_fixed_key() {
@@ -468,7 +479,8 @@ impl<'a> Call<'a> {
         Call { command: self.command, args, cx: self.cx, script: self.script.clone() }
     }
 
-    /// Returns the call with the time of a run. Most run in the millisecond of their arrival.
+    /// Returns the call with its clock set to the time of a run. Most calls run in the millisecond
+    /// of their arrival, and need no copy.
     pub(crate) fn at(&self, RunTime { now_ms, shown_us }: RunTime) -> Cow<'_, Call<'_>> {
         if now_ms == self.cx.now_ms && !self.command.is_any(&[Flag::Script, Flag::ShowsTime]) {
             return Cow::Borrowed(self);
@@ -478,7 +490,8 @@ impl<'a> Call<'a> {
         Cow::Owned(Call { command: self.command, args, cx, script: self.script.clone() })
     }
 
-    /// Runs a command for one key on the head of a collection or of a string, or on an outline.
+    /// Runs a single-key command on the head of a collection or of a paged string, or on an
+    /// outline.
     fn run_on_head(
         &self,
         run: RunOne,
@@ -487,7 +500,7 @@ impl<'a> Call<'a> {
     ) -> Outcome<Change> {
         let outlined_len = record_names::outlined_len(head.value);
         if self.command.is(Flag::AnyType) {
-            // A command that has not asked for an outline would take it for a collection.
+            // A command that did not ask for an outline would mistake it for a collection.
             let is_hidden = outlined_len.is_some() && !self.command.is(Flag::NoValue);
             let value = if is_hidden { &[] } else { head.value };
             return run(self, Some(PresentValue { value, ..head }), out);
@@ -495,12 +508,12 @@ impl<'a> Call<'a> {
         match outlined_len.or_else(|| Some(PagedString::parse(head.value)?.layout.len)) {
             Some(len) if self.command.is(Flag::NoValue) => self.run_on_len(len, out),
             Some(_) => Ok(Change::NeedsPages),
-            // Wrong arguments are reported first.
+            // Argument errors take precedence over `WRONGTYPE`.
             None => run(self, None, out).and(Err(Failure::WRONG_TYPE)),
         }
     }
 
-    /// Runs a command for one key: appends the reply to `out`, and returns the key's change.
+    /// Runs a single-key command: appends the reply to `out`, and returns the key's change.
     pub(crate) fn change(&self, current: Option<PresentValue<'_>>, out: &mut Vec<u8>) -> Change {
         let Run::One(run) = self.command.run else {
             unreachable!("{} is no command for one key", self.command.name)

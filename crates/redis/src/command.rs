@@ -1,4 +1,4 @@
-//! What a command is: a row with a function.
+//! Defines a command: a row of the command table, with the command's metadata and its handler.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -20,27 +20,27 @@ use crate::pubsub::subscriptions::Kind;
 use crate::queries::RunView;
 use crate::run_state::keyspace::Keyspace;
 
-/// Executes a command for one key: writes the reply, and returns the key's change.
+/// A handler for a single-key command: writes the reply, and returns the key's change.
 pub(crate) type RunOne =
     fn(&Call<'_>, Option<PresentValue<'_>>, &mut Writer<'_>) -> Outcome<Change>;
 
-/// Executes a command for parts of a string: writes the reply, and returns the bytes that change.
+/// A handler that works on parts of a string: writes the reply, and returns the bytes that change.
 /// The patches are in ascending order, and do not overlap.
 pub(crate) type OnParts =
     for<'c> fn(&'c Call<'_>, &dyn Parts, &mut Writer<'_>) -> Outcome<Vec<Patch<'c>>>;
 
-/// A command's function, by what it needs. Each writes the reply.
+/// A command's handler, classified by what it needs access to. Every handler writes the reply.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Run {
-    /// The value of the key in argument 1.
+    /// Needs the value of the key in argument 1.
     One(RunOne),
-    /// Any keys, at one moment.
+    /// Needs atomic access to any keys.
     Keys(fn(&Call<'_>, &mut Keyspace<'_>, &mut Writer<'_>) -> Outcome<()>),
-    /// Collections, at one moment.
+    /// Needs atomic access to collections.
     Collections(fn(&Call<'_>, &Database<'_>, &mut Writer<'_>) -> Outcome<()>),
-    /// Only its arguments.
+    /// Needs only the arguments.
     Plain(fn(&Call<'_>, &mut Writer<'_>) -> Outcome<()>),
-    /// The connection or the server.
+    /// Needs the connection or the server.
     Session(fn(&Call<'_>, &mut Context<'_>, &mut Writer<'_>) -> Outcome<()>),
 }
 
@@ -49,16 +49,16 @@ pub(crate) enum Run {
 pub(crate) enum KeyUse {
     Read,
     Write,
-    /// It writes, and its reply tells something about the value.
+    /// The command writes the key, and its reply reveals something about the value.
     Both,
 }
 
-/// How the replies for single keys make the reply to a multi-key command.
+/// How the replies for single keys combine into the reply to a multi-key command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Merge {
-    /// They are the items of an array.
+    /// The replies become the items of an array.
     Array,
-    /// They are numbers, which are added.
+    /// The replies are numbers, which are summed.
     Sum,
 }
 
@@ -70,69 +70,75 @@ pub(crate) type AsPut = fn(&Call<'_>) -> Option<PutArgs>;
 pub(crate) struct PutArgs {
     pub(crate) value_index: usize,
     pub(crate) expires_at_ms: Option<u64>,
-    /// Whether that counts from the time of the call.
+    /// Whether the expiry was given relative to the time of the call.
     pub(crate) is_relative: bool,
 }
 
-/// Returns the reply to a call of which only the change is known (R24).
+/// Returns the reply to a retried call, when all that is known is that the call made a change
+/// (R24).
 pub(crate) type Repeated = fn(&Call<'_>) -> Option<&'static [u8]>;
 
 /// How long a blocking command waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wait {
-    /// Until its time-out.
+    /// Until the timeout expires.
     For(Duration),
-    /// Until it finds something.
+    /// Until the command finds something.
     Forever,
 }
 
 /// Returns how long a call waits if it finds nothing, or the error in its arguments.
 pub(crate) type Blocks = fn(&Call<'_>) -> Outcome<Option<Wait>>;
 
-/// Replaces the arguments of a blocking call that stand for the present state, before its first try.
-/// The number is the time of the call's arrival, in milliseconds since 1970-01-01 UTC.
+/// Resolves the arguments of a blocking call that refer to the current state, before the first try.
+/// The `u64` is the time of the call's arrival, in milliseconds since 1970-01-01 UTC.
 pub(crate) type Pins = fn(&mut Call<'_>, u64, &mut dyn Connection) -> Outcome<()>;
 
-/// Executes a command about all servers inside a request.
+/// Executes, inside a request, a command that queries all servers.
 pub(crate) type Query =
     fn(&mut RunView<'_>, &Call<'_>, &mut Keyspace<'_>, &mut Writer<'_>) -> Outcome<()>;
 
-/// A command.
+/// A row of the command table.
 #[derive(Debug)]
 pub struct Command {
-    /// Its name in small letters, with its subcommand behind a bar.
+    /// The name in lowercase. A subcommand follows after `|`.
     pub(crate) name: &'static str,
-    /// The number of arguments, the name among them. If it is negative, there may be more.
+    /// The number of arguments, including the name. A negative arity is a minimum.
     pub(crate) arity: i64,
     /// Redis's flags, in the order in which `COMMAND` shows them.
     redis_flags: &'static [Flag],
-    /// Those and Ringcask's own, as a set.
+    /// Redis's flags and Ringcask's own, as a bit set.
     flag_bits: u64,
-    /// The first key, the last one (-1 is the last argument), and the distance between two.
+    /// The positions of the first key and the last key (-1 is the last argument), and the step
+    /// between keys.
     pub(crate) keys: (i64, i64, i64),
     pub(crate) run: Run,
-    /// The function that [`on_record`](crate::run_state::strings::on_record) runs, and that also runs on pages.
+    /// The handler that [`on_record`](crate::run_state::strings::on_record) calls, and that also
+    /// works on paged strings.
     pub(crate) on_parts: Option<OnParts>,
     pub(crate) origin: Origin,
     pub(crate) summary: &'static str,
-    /// What it needs for its key number so-and-so, if that is not what `readonly` suggests.
+    /// Returns the permissions needed for the key at an index, where they differ from what
+    /// `readonly` implies.
     pub(crate) key_use: Option<fn(&Call<'_>, usize) -> KeyUse>,
-    /// Returns about how long its value becomes, if that is not told by the length of its arguments.
+    /// Estimates the length of the new value, where the length of the arguments does not indicate
+    /// it.
     pub(crate) grows_to: Option<fn(&Call<'_>) -> usize>,
     pub(crate) as_put: Option<AsPut>,
     pub(crate) repeated: Option<Repeated>,
-    /// The command that does the same for one key, if the keys need not be used at one moment.
+    /// The equivalent single-key command, if the keys need not be accessed atomically.
     pub(crate) per_key: Option<(&'static Command, Merge)>,
-    /// Returns the positions of the keys that other arguments announce. They follow those of `keys`.
+    /// Returns the positions of additional keys, which depend on other arguments. These keys follow
+    /// those of `keys`.
     pub(crate) more_keys: Option<fn(&Call<'_>) -> Range<usize>>,
     /// Returns whether the argument at a position is the number of a database.
     pub(crate) names_database: Option<fn(&Call<'_>, usize) -> bool>,
     pub(crate) blocks: Option<Blocks>,
     pub(crate) pins: Option<Pins>,
-    /// Names the events of a key that it has changed.
+    /// Emits the keyspace events for a key that the command has changed.
     pub(crate) events: fn(&mut KeyEvents<'_>),
     pub(crate) query: Option<Query>,
-    /// The kind of channel in argument 1, if it publishes argument 2.
+    /// The kind of channel in argument 1, if the command publishes argument 2.
     pub(crate) publishes: Option<Kind>,
 }
 
@@ -145,7 +151,7 @@ const fn has_bar(name: &[u8]) -> bool {
     }
 }
 
-/// Returns a row.
+/// Creates a row of the command table.
 pub(crate) const fn command(
     name: &'static str,
     arity: i64,
@@ -205,7 +211,7 @@ impl Command {
         Self { key_use: Some(key_use), ..self }
     }
 
-    /// Says that it needs no permission to read.
+    /// Marks a command that needs no read permission.
     pub(crate) const fn only_writes(self) -> Self {
         self.key_use(|_, _| KeyUse::Write)
     }
@@ -226,12 +232,12 @@ impl Command {
         Self { repeated: Some(repeated), ..self }
     }
 
-    /// Says that it replies 1 whenever it changes something.
+    /// Marks a command that replies 1 whenever it changes something.
     pub(crate) const fn counts_its_change(self) -> Self {
         self.repeated(|_| Some(b":1\r\n"))
     }
 
-    /// Says that it replies `OK` whenever it changes something.
+    /// Marks a command that replies `OK` whenever it changes something.
     pub(crate) const fn confirms_its_change(self) -> Self {
         self.repeated(|_| Some(b"+OK\r\n"))
     }
@@ -256,12 +262,13 @@ impl Command {
         Self { events, ..self }
     }
 
-    /// Says that it replaces a key with its result, so an empty one only deletes the key.
+    /// Marks a command that replaces a key with its result, so that an empty result only deletes
+    /// the key.
     pub(crate) const fn stores(self) -> Self {
         self.events(|events| events.replaced(events.call.command.name))
     }
 
-    /// Says that Redis has no event for its changes.
+    /// Marks a command for whose changes Redis emits no keyspace event.
     pub(crate) const fn without_event(self) -> Self {
         self.events(|_| {})
     }
@@ -278,35 +285,35 @@ impl Command {
         Self { publishes: Some(kind), ..self }
     }
 
-    /// Returns whether it is a function of keys.
+    /// Returns whether the command's handler accesses keys.
     pub(crate) fn needs_keys(&self) -> bool {
         matches!(self.run, Run::One(_) | Run::Keys(_) | Run::Collections(_))
     }
 
-    /// Returns whether it has this flag.
+    /// Returns whether the command has this flag.
     pub(crate) fn is(&self, flag: Flag) -> bool {
         self.flag_bits & flag.bit() != 0
     }
 
-    /// Returns whether it has any of these flags.
+    /// Returns whether the command has any of these flags.
     #[inline]
     pub(crate) fn is_any(&self, flags: &[Flag]) -> bool {
         self.flag_bits & flags.iter().fold(0, |bits, flag| bits | flag.bit()) != 0
     }
 
-    /// Returns the names of its flags in Redis.
+    /// Returns the Redis names of the command's flags.
     pub(crate) fn flag_words(&self) -> impl Iterator<Item = &'static str> {
         self.redis_flags.iter().filter_map(|flag| flag.word())
     }
 
-    /// Returns whether a request with this many arguments is complete.
+    /// Returns whether `arg_count` satisfies the command's arity.
     pub(crate) fn has_right_arity(&self, arg_count: usize) -> bool {
         let arg_count = i64::try_from(arg_count).unwrap_or(i64::MAX);
         if self.arity < 0 { arg_count >= -self.arity } else { arg_count == self.arity }
     }
 
-    /// Returns the row for a call with this many arguments: that for one key, if it has one key and
-    /// the same reply.
+    /// Returns the row to use for a call with `arg_count` arguments. A call with one key uses the
+    /// single-key row, if that gives the same reply.
     pub(crate) fn form(&'static self, arg_count: usize) -> &'static Self {
         match self.per_key {
             Some((one, Merge::Sum)) if arg_count == 2 => one,
@@ -314,13 +321,14 @@ impl Command {
         }
     }
 
-    /// Returns whether its first argument is always its only key.
+    /// Returns whether the command's first argument is always its only key.
     #[inline]
     pub(crate) fn has_fixed_key(&self) -> bool {
         self.keys == (1, 1, 1) && self.more_keys.is_none() && !self.is(Flag::Sub)
     }
 
-    /// Returns the positions of the keys among this many arguments of a [`Call`], which has a subcommand as its first one.
+    /// Returns the positions of the keys among the `arg_count` arguments of a [`Call`]. In a call
+    /// of a subcommand, the subcommand is the first argument.
     pub(crate) fn key_indexes(&self, arg_count: usize) -> KeyIndexes {
         let (first, last, step) = self.keys;
         let shift = i64::from(self.is(Flag::Sub));

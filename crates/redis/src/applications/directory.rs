@@ -211,7 +211,7 @@ impl Directory {
         self.lock().visitors.enter(visitor)
     }
 
-    /// Notes that a connection no longer uses the data.
+    /// Records that a connection no longer uses the data.
     pub(super) fn leave_site(&self, visitor: Visitor) {
         self.lock().visitors.leave(visitor);
     }
@@ -283,8 +283,8 @@ impl Directory {
 }
 
 impl Shared {
-    /// Goes by the settings that the server has just read, and begins to end the connections whose
-    /// password or database is gone, or whose application or site is closed.
+    /// Applies the settings that the server has just read. Starts to close the connections whose
+    /// password or database was removed, or whose application or site is closed.
     pub fn apply_settings(&self, settings: &Settings, own_channels: OwnChannels) {
         let directory = &self.applications;
         let mut state = directory.lock();

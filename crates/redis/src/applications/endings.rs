@@ -1,5 +1,5 @@
-//! Ends the connections that have lost their application or their site, as a stopping server does
-//! (R58, R157, R213).
+//! Gracefully closes the connections that have lost access to their application or their site, in
+//! the same steps as a server's shutdown (R58, R157, R213).
 //!
 //! ```text
 //! blocking commands end ─▶ workers record their last jobs ─▶ the rest answer what has arrived ─▶ closed
@@ -21,27 +21,29 @@ use crate::shared::Shared;
 /// for the connections to close, and a worker may use 3 s of that to record its last job.
 pub(super) const REVOKED_REPLIES_MAX: Duration = Duration::from_secs(5);
 
-/// How long connections may take to send their last replies when the site closes. That covers a
-/// failover, or a script at the default limit. A closing waits for running requests anyway, so an earlier end
-/// would only discard their replies.
+/// How long connections may take to send their last replies when the site closes. This is enough
+/// for a failover, or for a script at the default time limit. Closing the site waits for running
+/// requests anyway, so a shorter timeout would only discard their replies.
 pub(super) const CLOSING_REPLIES_MAX: Duration = Duration::from_secs(30);
 
 /// The connections that are being closed.
 #[derive(Debug, Default)]
 pub(super) struct Endings {
     batches: Mutex<Vec<Batch>>,
-    /// The line protocol's connections that a closing of the site would end, by their numbers.
+    /// The line protocol's connections that must be closed if the site closes, by connection
+    /// number.
     line_connections: Mutex<BTreeMap<u64, Endpoints>>,
 }
 
-/// The connections that one read of the settings has found outdated.
+/// The connections that were revoked by one read of the settings.
 #[derive(Debug, Default)]
 struct Batch {
     clients: Vec<i64>,
     line_connections: Vec<u64>,
-    /// When they were first told to answer what has arrived.
+    /// When the connections were first told to finish by answering the requests that they have
+    /// received.
     told_at: Option<Instant>,
-    /// How long after that they are closed, even with replies unsent.
+    /// How long after `told_at` the connections are closed, even with replies unsent.
     timeout: Duration,
 }
 
@@ -62,7 +64,7 @@ impl Endings {
         self.line_connections().remove(&number);
     }
 
-    /// Returns the endpoints of those line connections that have not ended yet.
+    /// Returns the endpoints of the line connections in `numbers` that are still open.
     fn endpoints_of(&self, numbers: &[u64]) -> Vec<Endpoints> {
         let open = self.line_connections();
         numbers.iter().filter_map(|number| open.get(number).cloned()).collect()
@@ -70,8 +72,8 @@ impl Endings {
 }
 
 impl Shared {
-    /// Hands out no more elements to these clients. [`end_connections`](Self::end_connections)
-    /// does the rest.
+    /// Starts to close these connections: their blocking commands receive no more elements.
+    /// [`end_connections`](Self::end_connections) performs the remaining steps.
     pub(super) fn begin_to_end(&self, connections: BTreeSet<Visitor>, timeout: Duration) {
         if connections.is_empty() {
             return;

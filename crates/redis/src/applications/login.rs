@@ -51,7 +51,7 @@ pub(crate) struct Membership {
     admitted: Admitted,
     /// The digest of the client's password; `None` for an administrator.
     digest: Option<String>,
-    /// The connection's part of the connection quota. `None` for an administrator, and on the
+    /// Counts the connection against the connection quota. `None` for an administrator, and on the
     /// Sentinel-only port.
     place: Option<Place>,
 }

@@ -1,5 +1,4 @@
-//! Enforces an application's quotas (*shares*) of this server's connections, disk and key memory
-//! (R123).
+//! Enforces an application's quotas of this server's connections, disk and key memory (R123).
 //!
 //! The crate `applications` defines the formula. `script/cache.rs` applies it to loaded scripts,
 //! and `memory_limits.rs` to the memory of connections.

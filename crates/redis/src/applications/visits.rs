@@ -1,8 +1,8 @@
 //! Keeps clients of both protocols away from the data of a closed site (R213).
 //!
-//! The kind of a request decides, and not its user, because a program may log in as an
-//! administrator. Monitors, the recorder and the operator who reopens the site need only requests
-//! that touch no key and change no setting.
+//! Access depends on the kind of request and not on the user, because a client program may log in
+//! as an administrator. Monitors, the recorder and the operator who reopens the site need only
+//! requests that touch no key and change no setting.
 
 use std::sync::Arc;
 
@@ -15,11 +15,12 @@ use crate::connection::clients::Endpoints;
 use crate::connection::session::Session;
 use crate::shared::Shared;
 
-/// Why a request is refused at a closed site.
+/// The error text for a request that a closed site refuses.
 pub const SITE_CLOSED: &str =
     "this site is closed; connect to the other site, or run `kvclient cluster open`";
 
-/// The commands that a closed site answers, besides logins. Any new command is refused.
+/// The commands that a closed site answers, besides logins. This is an allowlist, so newly added
+/// commands are refused by default.
 const ANSWERED_WHILE_CLOSED: [&str; 18] = [
     "app|addresses",
     "app|connections",
@@ -41,7 +42,8 @@ const ANSWERED_WHILE_CLOSED: [&str; 18] = [
     "time",
 ];
 
-/// A connection's permission to use the data. The server confirms no closing until this is dropped.
+/// A connection's permission to use the data. The server does not confirm that the site is closed
+/// until this value is dropped.
 #[derive(Debug)]
 pub struct Visit {
     shared: Arc<Shared>,
@@ -52,7 +54,8 @@ impl Visit {
     /// Admits the line protocol's connection with this `number`; `None` if the site is closed.
     #[must_use]
     pub fn of_lines(shared: &Arc<Shared>, number: u64, endpoints: Endpoints) -> Option<Self> {
-        // The endpoints come first, so that a closing finds them for each of its visitors.
+        // Register the endpoints first, so that every visitor's endpoints are known when the site
+        // closes.
         shared.applications.endings.add_line_connection(number, endpoints);
         Self::begin(shared, Visitor::Lines(number))
     }
@@ -74,10 +77,10 @@ impl Drop for Visit {
 }
 
 impl Session {
-    /// Makes the connection a visitor, if the command needs that.
+    /// Acquires a `Visit` for the connection, unless the command is allowed at a closed site.
     ///
-    /// After an error the connection is closed, so that its client looks the address up again, and
-    /// the rest of a pipeline does not run.
+    /// An error closes the connection, so that the client resolves the address again, and the rest
+    /// of a pipeline does not run.
     pub(crate) fn begin_visit(&mut self, command: &Command) -> Outcome<()> {
         if self.is_sentinel
             || command.is(Flag::NoAuth)

@@ -1,13 +1,13 @@
-//! What a command does to a key.
+//! Describes the change that a command makes to a key.
 //!
-//! A command that changes a part of a value says only that part. So a transaction or a script that
-//! changes one value many times copies it once.
+//! A command that changes part of a value describes only that part. So a transaction or a script
+//! that changes one value many times copies the value only once.
 
 use bitcask::reserved::PREFIX;
 use collections::{PresentValue, Written};
 use record_names::{FieldExpiry, is_head};
 
-/// What a command does to a key.
+/// The change that a command makes to a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
     Same,
@@ -16,18 +16,19 @@ pub(crate) enum Change {
         value: Vec<u8>,
         expires_at_ms: Option<u64>,
     },
-    /// Changes a part of the present value. Only for a key that has one.
+    /// Changes part of the current value. Valid only for a key that has a value.
     Edit(ValueEdit),
-    /// Nothing was done or replied, because the string lies in pages or must move there (R91).
+    /// The command changed nothing and wrote no reply, because the string is stored in pages or
+    /// must be moved into pages (R91).
     NeedsPages,
 }
 
 /// A change to a part of a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ValueEdit {
-    /// The value's new length. It grows by zeros.
+    /// The value's new length. A value that grows is padded with zeros.
     pub(crate) len: usize,
-    /// Where `bytes` go. They end within `len`.
+    /// The offset at which `bytes` are written. They end within `len`.
     offset: usize,
     pub(crate) bytes: Vec<u8>,
     expires_at_ms: Option<u64>,
@@ -50,7 +51,7 @@ impl Change {
         })
     }
 
-    /// Returns the change that gives a value another expiry.
+    /// Returns the change that sets a value's expiry.
     pub(crate) fn expiry(current: PresentValue<'_>, expires_at_ms: Option<u64>) -> Self {
         if let Some(old) = FieldExpiry::in_head(current.value) {
             let new = FieldExpiry { key_ms: expires_at_ms, ..old };
@@ -73,14 +74,16 @@ impl Change {
         (edit.bytes.is_empty() && edit.len == value.len()).then_some(edit.expires_at_ms)
     }
 
-    /// Returns the change of a whole string as one of its head. Only the expiry may be edited.
+    /// Converts a change to a whole string into a change to the head of a paged string. An edit may
+    /// change only the expiry.
     pub(crate) fn for_head(self, head: Option<PresentValue<'_>>) -> Self {
         let (Self::Edit(edit), Some(head)) = (&self, head) else { return self };
         assert!(edit.bytes.is_empty(), "a command that edits bytes has a function for parts");
         Self::expiry(head, edit.expires_at_ms)
     }
 
-    /// Returns whether it writes a string that would be taken for the head of a collection (R51).
+    /// Returns whether this change writes a string that would be mistaken for the head of a
+    /// collection (R51).
     pub(crate) fn makes_a_head(&self, current: Option<PresentValue<'_>>) -> bool {
         match self {
             Self::Value { value, .. } => is_head(value),
@@ -96,7 +99,8 @@ impl Change {
         }
     }
 
-    /// Returns the same change with the whole new value in place of an edit of `current`.
+    /// Converts an edit of `current` into a change that holds the whole new value. Other changes
+    /// are returned as they are.
     pub(crate) fn into_whole(self, current: Option<PresentValue<'_>>) -> Self {
         let Self::Edit(edit) = self else { return self };
         let mut value = Vec::with_capacity(edit.len);
@@ -106,7 +110,7 @@ impl Change {
         Self::Value { value: written.0, expires_at_ms: written.1 }
     }
 
-    /// Returns what is written to a key that has `current`, if anything.
+    /// Returns what to write to a key whose value is `current`; `None` if nothing changes.
     pub(crate) fn into_written(self, current: Option<PresentValue<'_>>) -> Option<Written> {
         match self.into_whole(current) {
             Self::Same => None,
@@ -128,7 +132,7 @@ impl ValueEdit {
         *expires_at_ms = self.expires_at_ms;
     }
 
-    /// Returns the edit that restores a value after this one has changed it.
+    /// Returns the edit that undoes this edit.
     pub(crate) fn inverse(&self, (value, expires_at_ms): &(Vec<u8>, Option<u64>)) -> Self {
         let offset = self.offset.min(value.len());
         let old = value.split_at(offset).1;

@@ -1,13 +1,13 @@
-//! Writes numbers as Redis does: counts, scores, and the floats that scripts give to commands.
+//! Formats numbers as Redis does: counts, scores, and the floats that scripts pass to commands.
 
-/// Whole numbers up to this one are written without an exponent.
+/// The largest whole number that is written without an exponent.
 const WHOLE_MAX: f64 = (1_u64 << 62) as f64;
 
-/// The digits of that number.
+/// The number of digits in `WHOLE_MAX`.
 const WHOLE_DIGIT_COUNT: usize = 19;
 
-/// Returns the fewest digits that tell a number from all other floats, with an exponent where
-/// Redis 7.4 has one.
+/// Formats a float with the fewest digits that identify it uniquely. Uses an exponent where Redis
+/// 7.4 does.
 pub(crate) fn shortest(number: f64) -> String {
     if !number.is_finite() || number.fract() == 0.0 && number.abs() <= WHOLE_MAX {
         return format_digits(number, WHOLE_DIGIT_COUNT);
@@ -17,12 +17,12 @@ pub(crate) fn shortest(number: f64) -> String {
     let exponent: isize = exponent.parse().unwrap_or_default();
     let digit_count = digits.bytes().filter(u8::is_ascii_digit).count().cast_signed();
     let zero_count = exponent + 1 - digit_count;
-    // A negative count of zeros is one of decimal places.
+    // If `zero_count` is negative, it counts decimal places.
     let is_plain = (-6..=7).contains(&zero_count) || zero_count < 0 && exponent.abs() < 4;
     if is_plain { number.to_string() } else { format!("{digits}e{exponent:+}") }
 }
 
-/// Writes a number with at most `digit_count` digits, as C does with `%.14g`.
+/// Formats a number with at most `digit_count` digits, as C does with `%.14g`.
 pub(crate) fn format_digits(number: f64, digit_count: usize) -> String {
     let digit_count = i32::try_from(digit_count).unwrap_or(i32::MAX);
     #[allow(clippy::cast_possible_truncation, reason = "it is checked")]
@@ -50,7 +50,7 @@ pub(crate) fn format_digits(number: f64, digit_count: usize) -> String {
     trimmed(&format!("{number:.places$}"))
 }
 
-/// Returns a length or a count as the number of a reply.
+/// Converts a length or a count to the integer type of a reply.
 pub(crate) fn count(count: usize) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }

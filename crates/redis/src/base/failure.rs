@@ -1,22 +1,23 @@
-//! The errors that several commands reply with. Those about stored values are in `collections`.
+//! The errors that several commands reply with. Errors about stored values are in `collections`.
 
 use std::borrow::Cow;
 
 pub use collections::{Failure, Outcome, WRONG_TYPE};
 
-/// The reply to a repeated request whose first result is gone.
+/// The reply to a retried request that was already executed, but whose result is no longer known.
 pub const RESULT_GONE: &str = "ERR the command was carried out, but its result is no longer known";
 
-/// How an error begins after which nothing was done, if the client must not repeat its pipeline.
+/// The prefix of errors that mean that the command was not executed, but the client must not repeat
+/// its pipeline.
 pub const NOT_EXECUTED: &str = "ERR the command was not executed";
 
 /// The reply to a request over several slots that cannot run as a transaction.
 pub const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot";
 
-/// Redis's error at its limit of connections.
+/// Redis's error for reaching the connection limit.
 pub const TOO_MANY_CLIENTS: &str = "ERR max number of clients reached";
 
-/// The error for a number that names no database.
+/// The error for a database number that is out of range.
 pub(crate) const NO_SUCH_DATABASE: Failure = Failure(Cow::Borrowed("ERR DB index is out of range"));
 
 /// The error for a write to a database that is at its limit (R93).

@@ -1,4 +1,4 @@
-//! The flags and the group in a command's row.
+//! The flags and the documentation group in a command's row of the command table.
 
 /// A property of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,95 +24,96 @@ pub(crate) enum Flag {
     Stale,
 
     // Flags that only Ringcask has.
-    /// It runs a script, whose keys are counted in argument 2.
+    /// Runs a script. Argument 2 is the number of keys.
     Script,
-    /// It has subcommands, and can be used without one.
+    /// Has subcommands, and can also be used without one.
     HasSubs,
-    /// Its name has a subcommand.
+    /// The command's name includes a subcommand.
     Sub,
-    /// It needs to know only whether its keys have values. A function for one key is shown an empty one.
+    /// Needs to know only whether its keys exist. A single-key handler is given an empty value.
     Blind,
-    /// It needs no more of a string than its length and its expiry.
+    /// Needs only the length and the expiry of a string, not its bytes.
     NoValue,
-    /// Its first argument is the hash of a script.
+    /// The first argument is the hash of a script.
     Hashed,
-    /// It is executed at once in a transaction.
+    /// Executes immediately inside `MULTI`, instead of being queued.
     Unqueued,
-    /// It does not wait until the connection's earlier commands have ended.
+    /// Does not wait for the connection's earlier commands to finish.
     NoWait,
-    /// It looks at all keys.
+    /// Accesses all keys.
     AllKeys,
-    /// It ends a transaction, also if it is refused.
+    /// Ends a `MULTI` transaction, even if the command is refused.
     EndsMulti,
-    /// The user must be allowed to read some key.
+    /// The user must be allowed to read at least one key.
     NeedsRead,
-    /// The user must be an administrator, although Redis does not say so.
+    /// The user must be an administrator, although Redis does not flag the command as `admin`.
     NeedsAdmin,
     /// The user must be allowed to write all keys.
     NeedsFullWrite,
-    /// Each of the keys that its arguments announce is followed by a value.
+    /// Each key in the arguments is followed by a value.
     KeysWithValues,
-    /// Only a cluster has it.
+    /// Available only in a cluster.
     Cluster,
     /// Argument 3 is a payload, each byte of which may be an element.
     Unpacks,
-    /// It changes a part of a string or of a document.
+    /// Changes part of a string or of a document.
     Edits,
-    /// It changes the expiry of a string, and replies with that string.
+    /// Changes the expiry of a string, and replies with that string.
     Renews,
-    /// It deletes keys.
+    /// Deletes keys.
     Deletes,
-    /// It moves an element between lists, which workers must be able to do on a full disk.
+    /// Moves an element between lists, which workers must be able to do on a full disk.
     Moves,
-    /// Only the primary of its key may answer it.
+    /// Only the key's primary may answer the command.
     AtPrimary,
-    /// It is `TIME`.
+    /// Marks `TIME`.
     ShowsTime,
-    /// It clears the slot at the position in argument 2.
+    /// Clears the slot whose position is in argument 2.
     Clears,
-    /// Its function for one key also takes the head of a collection.
+    /// The single-key handler also accepts the head of a collection.
     AnyType,
-    /// It may use keys that are not among its arguments.
+    /// May use keys that are not among its arguments.
     AnyKeys,
-    /// It chooses the database.
+    /// Selects the database.
     Selects,
-    /// It makes its transaction fail if any command does.
+    /// Makes its transaction fail if any command in the transaction fails.
     AbortsOnError,
-    /// It guards the next transaction.
+    /// Watches keys for the next transaction.
     Watches,
-    /// It gives the server the script in argument 1.
+    /// Loads the script in argument 1 into the server's cache.
     LoadsScript,
-    /// It makes the server forget all scripts.
+    /// Clears the server's script cache.
     FlushesScripts,
-    /// It works on all databases.
+    /// Works on all databases.
     AllDatabases,
-    /// A connection that has subscriptions in RESP2 may give it.
+    /// Allowed on a RESP2 connection that has subscriptions.
     ForSubscribers,
-    /// It cannot be part of a transaction.
+    /// Cannot be part of a transaction.
     NoMulti,
-    /// Its reads do not count as uses of its keys (R94).
+    /// The command's reads do not count as uses of its keys (R94).
     NoTouch,
-    /// Its first argument is the name of a function.
+    /// The first argument is the name of a function.
     Function,
-    /// An application may give it, although it needs an administrator or all databases. It then
-    /// sees and changes only what is its own (R122).
+    /// Allowed in an application, although the command otherwise requires an administrator or
+    /// access to all databases. The command then sees and changes only what belongs to the
+    /// application (R122).
     Confined,
-    /// It is confined, and changes nothing that another connection could notice. So an application's
-    /// password that only reads may give it (R161).
+    /// A confined command that changes nothing that another connection could notice. It is
+    /// therefore allowed with an application's read-only password (R161).
     Inspects,
-    /// It is `APP`: it needs a user whom no `db=` limits.
+    /// Marks `APP`, which requires a user who is not restricted by `db=`.
     ManagesApplications,
-    /// Its arguments may have the digest of a password, so the slow log leaves it out.
+    /// The arguments may contain the digest of a password, so the slow log omits the command.
     Secret,
 }
 
 impl Flag {
-    /// Returns its bit in a set of flags.
+    /// Returns the flag's bit in a set of flags.
     pub(crate) const fn bit(self) -> u64 {
         1 << self as u32
     }
 
-    /// Returns its name in Redis, if Redis has it.
+    /// Returns the flag's name in Redis; `None` if Redis has no such flag.
     pub(crate) fn word(self) -> Option<&'static str> {
         let word = match self {
             Self::ReadOnly => "readonly",
@@ -162,16 +163,16 @@ pub(crate) enum Group {
     Internal,
 }
 
-/// Where a command stands in Redis.
+/// A command's origin in Redis: its group and its first version.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Origin {
     pub(crate) group: Group,
-    /// The version of Redis that first had it.
+    /// The version of Redis that introduced the command.
     pub(crate) since: &'static str,
 }
 
 impl Origin {
-    /// That of a command which Redis does not have.
+    /// The origin of a command that Redis does not have.
     pub(crate) const INTERNAL: Self = Group::Internal.since("");
 }
 
@@ -180,7 +181,7 @@ impl Group {
         Origin { group: self, since: version }
     }
 
-    /// Returns its name in `COMMAND DOCS`.
+    /// Returns the group's name in `COMMAND DOCS`.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Bitmap => "bitmap",

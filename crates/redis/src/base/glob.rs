@@ -1,12 +1,13 @@
-//! Patterns such as `user:*`, as Redis matches them.
+//! Matches glob patterns such as `user:*`, as Redis does.
 
-/// Returns whether `text` matches `pattern`: `*` any bytes, `?` one byte, `[a-c]` and `[^a-c]` one of some bytes, `\` the next
-/// byte as it is.
+/// Returns whether `text` matches `pattern`. `*` matches any bytes, `?` one byte, and `[a-c]` or
+/// `[^a-c]` one byte of a class. `\` escapes the next byte.
 ///
-/// The time is at most the product of both lengths: after a mismatch only the last `*` is tried further on.
+/// The running time is at most the product of both lengths, because a mismatch backtracks only to
+/// the last `*`.
 pub(crate) fn matches(pattern: &[u8], text: &[u8]) -> bool {
     let (mut pattern, mut text) = (pattern, text);
-    // What follows the last star, and the text that it is tried on next.
+    // The backtracking point: the pattern after the last star, and the text to match it against.
     let mut retry: Option<(&[u8], &[u8])> = None;
     loop {
         if let [b'*', rest @ ..] = pattern {
@@ -31,20 +32,20 @@ pub(crate) fn matches(pattern: &[u8], text: &[u8]) -> bool {
     }
 }
 
-/// Most bytes of a needle. More would hardly rule out more texts.
+/// Maximum length of a needle. A longer needle would rule out hardly any more texts.
 const NEEDLE_LEN_MAX: usize = 64;
 
-/// Returns bytes that every text contains which matches `pattern`. A search for them takes linear
-/// time, so other servers can do it under a lock, whatever the pattern is.
+/// Returns a *needle*: a substring that occurs in every text that matches `pattern`. A substring
+/// search takes linear time for any pattern, so other servers can run it under a lock.
 pub(crate) fn needle_of(pattern: &[u8]) -> &[u8] {
     let plain = pattern.split(|byte| matches!(byte, b'[' | b'\\')).next().unwrap_or_default();
     let literals = plain.split(|byte| matches!(byte, b'*' | b'?'));
     let longest = literals.max_by_key(|literal| literal.len()).unwrap_or_default();
-    // Keys tend to share their beginnings.
+    // Take the end of the literal, because keys tend to share prefixes.
     longest.split_at(longest.len().saturating_sub(NEEDLE_LEN_MAX)).1
 }
 
-/// Matches one byte. Returns the rest of the pattern if it does.
+/// Matches one byte against the start of the pattern. Returns the rest of the pattern on a match.
 fn match_one(pattern: &[u8], byte: Option<u8>) -> Option<&[u8]> {
     let byte = byte?;
     match pattern {
@@ -56,7 +57,8 @@ fn match_one(pattern: &[u8], byte: Option<u8>) -> Option<&[u8]> {
     }
 }
 
-/// Matches one byte with what follows `[`. A class without `]` ends with the pattern.
+/// Matches one byte against the character class that follows `[`. A class without `]` extends to
+/// the end of the pattern.
 fn match_class(class: &[u8], byte: u8) -> Option<&[u8]> {
     let (is_negated, mut class) = match class {
         [b'^', rest @ ..] => (true, rest),

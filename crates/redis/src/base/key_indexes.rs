@@ -2,8 +2,9 @@
 
 use std::ops::Range;
 
-/// Every `step`th position of a range, and then of a second range. Requests are asked for their keys
-/// several times, and the standard adapters would take longer to set up than to run.
+/// Iterates over every `step`th position of a range, and then over a second range. A request's keys
+/// are listed several times, and the standard iterator adapters would take longer to set up than to
+/// run.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyIndexes {
     range: Range<usize>,
@@ -18,7 +19,7 @@ impl KeyIndexes {
         Self { range, step, later: 0..0, later_step: 1 }
     }
 
-    /// Returns the same positions with a second range behind them.
+    /// Appends a second range of positions.
     #[inline]
     pub(crate) fn followed_by(self, later: Range<usize>, later_step: usize) -> Self {
         Self { later, later_step, ..self }

@@ -1,4 +1,4 @@
-//! The memory that clients can make a server hold, besides keys and the buffers of sockets (R78).
+//! Limits the memory that clients can make a server hold, apart from keys and socket buffers (R78).
 //!
 //! | what | is limited by |
 //! |---|---|
@@ -6,12 +6,14 @@
 //! | queued commands, watched keys, subscriptions, blocked commands and names of connections | one budget for all connections, of which an application has a share (R123) |
 //! | a flush, and reading or changing the functions | a [`MemoryTurn`] |
 //!
-//! All of them also get no more than the rest of the server has left ([`SPARE`]).
+//! In addition, all three are limited to the memory that the rest of the server leaves free
+//! ([`SPARE`]).
 //!
-//! Nothing waits for the first two, because a client may hold it for ever. What does not fit gets `OOM`.
+//! Requests never wait for memory of the first two kinds, because a client may hold it forever. A
+//! request that does not fit gets `OOM`.
 //!
-//! Blocked clients count in the budget of connections with their input, and give up their turn for
-//! more. Slow subscribers are disconnected.
+//! A blocked client's input counts against the connections' budget, and the client gives up its
+//! turn to use more memory. Slow subscribers are disconnected.
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
@@ -22,7 +24,8 @@ use client_memory::{Pool, RUN_LEN_MIN, SPARE};
 
 use crate::base::failure::{Failure, Outcome};
 
-/// Longest reply to a request: about this long, since it may end with a large value.
+/// Maximum length of the reply to a request. The limit is approximate, since a reply may end with a
+/// large value.
 pub const REPLY_LEN_MAX: usize = 512 << 20;
 
 /// The error of a request that is too large for the free memory.
@@ -35,58 +38,61 @@ const NO_CLIENT_MEMORY: &str = "OOM transactions, watched keys and subscriptions
 const NO_SHARE: &str = "OOM this application's transactions, watched keys, subscriptions and \
                         cursors hold its share of the memory that --buffer-bytes and --max-memory allow";
 
-/// A claim of this size is not counted, so ordinary transactions pass whatever others hold.
+/// Claims up to this size are not counted, so ordinary transactions succeed however much memory
+/// other clients hold.
 const UNCOUNTED_LEN_MAX: usize = 16 << 10;
 
-/// The limit is one of the process, like the pool of Lua states.
+/// The memory limit of one request. It is process-wide, like the pool of Lua states.
 static REQUEST_LEN_MAX: AtomicUsize = AtomicUsize::new(usize::MAX);
 
-/// Sets the memory that one request may count. The server calls this as its free memory changes.
+/// Sets the memory limit of one request. The server calls this as its free memory changes.
 pub fn limit_requests(len: usize) {
     REQUEST_LEN_MAX.store(len, Relaxed);
 }
 
-/// Returns the memory that one request may count if other clients hold none.
+/// Returns the memory that one request may use if other clients hold none.
 #[must_use]
 pub fn lone_request_len_max() -> usize {
     REQUEST_LEN_MAX.load(Relaxed)
 }
 
-/// Returns the memory that one request may count now.
+/// Returns the memory that one request may use now.
 #[must_use]
 pub fn request_len_max() -> usize {
     lone_request_len_max().min(SPARE.left_for(Pool::Runs))
 }
 
-/// Returns whether a request may count `len` bytes now.
+/// Returns whether a request may use `len` bytes now.
 #[inline]
 #[must_use]
 pub fn fits_request(len: usize) -> bool {
     len <= lone_request_len_max() && (len <= RUN_LEN_MIN || len <= request_len_max())
 }
 
-/// Checks that a request may count `len` bytes.
+/// Checks that a request may use `len` bytes.
 pub(crate) fn check_request(len: usize) -> Outcome<()> {
     if fits_request(len) { Ok(()) } else { Err(NO_MEMORY.into()) }
 }
 
-/// Lets one connection at a time do work of megabytes that gains nothing from running in parallel.
+/// A lock that lets one connection at a time do work that takes megabytes and gains nothing from
+/// running in parallel.
 #[derive(Debug, Default)]
 pub(crate) struct MemoryTurn(Mutex<()>);
 
 impl MemoryTurn {
-    /// Waits for the turn, which lasts until the result is dropped.
+    /// Waits for the lock, and holds it until the guard is dropped.
     pub(crate) fn take(&self) -> MutexGuard<'_, ()> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The memory that connections hold from one command to the next.
+/// A budget for the memory that connections hold between commands.
 #[derive(Debug)]
 pub(crate) struct ClientBudget {
-    /// What all connections of the server hold.
+    /// The total for all connections of the server.
     whole: Arc<Whole>,
-    /// The part of that which an application holds. `None` for plain clients, who have no share.
+    /// The application's part of that total. `None` for clients without an application, who have no
+    /// quota.
     application_len: Option<AtomicUsize>,
 }
 
@@ -103,17 +109,17 @@ impl Default for ClientBudget {
 }
 
 impl ClientBudget {
-    /// Returns the plain clients' budget at a new server.
+    /// Creates a server's budget for clients without an application.
     pub(crate) fn new(len_max: usize) -> Self {
         Self { whole: Arc::new(Whole { len_max, held_len: 0.into() }), application_len: None }
     }
 
-    /// Returns the budget of a new application at the same server.
+    /// Creates the budget of a new application, which draws on the same server-wide total.
     pub(crate) fn for_application(&self) -> Self {
         Self { whole: Arc::clone(&self.whole), application_len: Some(0.into()) }
     }
 
-    /// Returns what all connections of the server hold.
+    /// Returns the bytes that all connections of the server hold.
     pub(crate) fn held_len(&self) -> usize {
         self.whole.held_len.load(Relaxed)
     }
@@ -122,7 +128,7 @@ impl ClientBudget {
         self.whole.len_max.min(lone_request_len_max()).min(SPARE.left_for(Pool::Sessions))
     }
 
-    /// Returns what the application holds, and may hold.
+    /// Returns the application's usage and quota.
     pub(crate) fn share(&self) -> Share {
         self.share_with(self.application_len.as_ref().map_or(0, |len| len.load(Relaxed)))
     }
@@ -159,7 +165,8 @@ impl ClientBudget {
     }
 }
 
-/// What one part of a connection holds of the [`ClientBudget`]. Dropping it gives that back.
+/// The memory that one part of a connection has reserved from the [`ClientBudget`]. Dropping the
+/// claim releases the memory.
 #[derive(Debug, Default)]
 pub(crate) struct Claim {
     len: usize,
@@ -180,7 +187,7 @@ impl Claim {
         counted_len(self.len) > 0
     }
 
-    /// Adds `more_len` bytes, if the budget has them.
+    /// Reserves `more_len` more bytes, if the budget allows.
     pub(crate) fn grow(&mut self, more_len: usize, budget: &Arc<ClientBudget>) -> Outcome<()> {
         let added_len = counted_len(self.len + more_len) - counted_len(self.len);
         if added_len > 0 {
@@ -198,7 +205,7 @@ impl Claim {
         Ok(())
     }
 
-    /// Gives `less_len` bytes back.
+    /// Releases `less_len` bytes.
     pub(crate) fn shrink(&mut self, less_len: usize) {
         let freed_len = counted_len(self.len) - counted_len(self.len - less_len);
         if let Some(budget) = &self.budget {
@@ -207,7 +214,7 @@ impl Claim {
         self.len -= less_len;
     }
 
-    /// Counts `new_len` bytes in place of `old_len`, if the budget has them.
+    /// Replaces a reservation of `old_len` bytes with one of `new_len` bytes, if the budget allows.
     pub(crate) fn replace(
         &mut self,
         old_len: usize,

@@ -1,4 +1,4 @@
-//! What all other folders use, and what needs none of them.
+//! Basic types and helpers that all other folders use, and that depend on none of them.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -10,7 +10,7 @@
 //! | `digits` | the text of numbers |
 //! | `glob` | patterns such as `user:*` |
 //!
-//! **Owns** the process's limit of a request's memory.
+//! **Owns** the process-wide limit on a request's memory.
 //!
 //! **May call** nothing in this crate.
 
@@ -24,5 +24,6 @@ pub mod memory_limits;
 pub(crate) mod refusals;
 pub(crate) mod run_time;
 
-/// The version of Redis whose commands this server has. Clients choose theirs by it.
+/// The version of Redis whose commands this server implements. Clients use it to choose which
+/// commands to send.
 pub(crate) const REDIS_VERSION: &str = "7.4.7";

@@ -5,19 +5,19 @@ use records::Refusal;
 use crate::base::failure::{CROSS_SLOT, Failure, RESULT_GONE};
 use crate::base::memory_limits::NO_MEMORY;
 
-/// The error for a write or a message behind a write that has failed (R183). No later try in the
-/// same pipeline can succeed.
+/// The error for a write or a message that follows a failed write in its pipeline (R183). No retry
+/// in the same pipeline can succeed.
 pub(crate) const AFTER_FAILURE: &str =
     "ERR the command was not executed: an earlier write of its pipeline has failed";
 
-/// The error for a key that long work has, which makes progress and will end.
+/// The error for a key that is locked by a long transaction, which is making progress and will end.
 pub(crate) const OCCUPIED: &str = "TRYAGAIN a long transaction keeps a key locked";
 
-/// Returns why a command was refused. Nothing was done.
+/// Returns the error text for a refused command. The command had no effect.
 #[must_use]
 pub fn refusal_text(refusal: Refusal) -> &'static str {
     match refusal {
-        // What passes by itself.
+        // Transient conditions.
         Refusal::NotResponsible | Refusal::WriteLock | Refusal::Stopped | Refusal::Failed => {
             "TRYAGAIN the key's server is changing"
         }
@@ -35,7 +35,7 @@ pub fn refusal_text(refusal: Refusal) -> &'static str {
             "ERR in a cluster, the keys of a request and the values that it reads have at most 1 GiB; split the request"
         }
 
-        // The state of the servers, and what is left.
+        // The state of the servers, and all remaining refusals.
         Refusal::Busy => "TRYAGAIN too many writes wait",
         Refusal::Broken => "ERR the disk failed; the server's log says more",
         Refusal::FewCopies => {

@@ -1,13 +1,14 @@
-//! The time of one run of a request. It stands still while the request runs (R40).
+//! The clock of one run of a request. Time is frozen while the request runs (R40).
 
 use resp::Writer;
 
 /// The time at which a run begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RunTime {
-    /// Decides all expiry, in milliseconds since 1970-01-01 UTC.
+    /// The time against which every expiry is checked, in milliseconds since 1970-01-01 UTC.
     pub now_ms: u64,
-    /// What `TIME` shows, in microseconds. It may be ahead of `now_ms`, so that it never repeats.
+    /// The time that `TIME` shows, in microseconds. It may be ahead of `now_ms`, so that it never
+    /// repeats.
     pub shown_us: u64,
 }
 
@@ -16,7 +17,8 @@ impl RunTime {
         Self { now_ms, shown_us: now_ms.saturating_mul(1000) }
     }
 
-    /// Returns the time for a script or a `TIME`, and leaves the next microsecond for the next one.
+    /// Returns the time for a script or a `TIME`, and advances the shown time by a microsecond for
+    /// the next caller.
     pub(crate) fn take(&mut self) -> Self {
         let next = Self { shown_us: self.shown_us.saturating_add(1), ..*self };
         std::mem::replace(self, next)

@@ -1,7 +1,8 @@
-//! Lets blocked clients go before a write that would take away what they wait for (R90).
+//! Holds back a write that would remove what a blocked client waits for, so that the client is
+//! served first (R90).
 //!
-//! A client's *condition* travels to its key's primary, and comes back to each run that writes the
-//! key:
+//! A blocked client's *condition* is sent to its key's primary, which passes it to each run that
+//! writes the key:
 //!
 //! | condition | is met by | a write must wait if it leaves |
 //! |---|---|---|
@@ -9,12 +10,13 @@
 //! | `s`, an id | a stream with a later entry | no entry |
 //! | `g`, a name | a stream with an entry that this consumer group was not given | no entry |
 //!
-//! Only a request's whole change counts, so a `MULTI` or a script is never split. Writes that take
-//! nothing away are not held, or each push to a queue with idle workers would cost two syncs of its
-//! own. Nor are the line protocol's writes and the clearing of a slot (R50).
+//! Only the net change of a whole request counts, so a `MULTI` or a script is never split. Writes
+//! that remove nothing are not held; otherwise each push to a queue with idle workers would cost
+//! two syncs of its own. The line protocol's writes and the clearing of a slot are not held either
+//! (R50).
 //!
-//! The tries of blocked clients are never held, and a held write keeps no lock. Otherwise two
-//! waiters could wait for each other, outside wound-wait (R44).
+//! A blocked client's own tries are never held, and a held write keeps no lock. Otherwise two
+//! waiters could deadlock in a way that wound-wait does not resolve (R44).
 
 use collections::Written;
 use collections::collection::{Database, Head, Kind};
@@ -38,7 +40,7 @@ const STREAM: u8 = b's';
 const GROUP: u8 = b'g';
 
 impl Call<'_> {
-    /// Returns what the client of a blocking command waits for.
+    /// Returns the keys that a blocking command waits for, each with its condition.
     pub(super) fn waits(&self) -> Vec<AwaitedKey> {
         let wanted = self.wanted();
         // The ids of streams are the last arguments, one for each key.
@@ -61,7 +63,8 @@ impl Call<'_> {
     }
 }
 
-/// Ends a request's run if blocked clients must go before this change. Returns whether it has.
+/// Ends the request's run if blocked clients must be served before this change. Returns `true` if
+/// the run was ended.
 pub(crate) fn leaves_for_waiters(
     request: &Request<'_>,
     name: &[u8],

@@ -1,11 +1,12 @@
-//! Makes ordinary requests of a blocking command.
+//! Turns each try of a blocking command into ordinary, non-blocking requests.
 //!
-//! A pop takes one key, because keys of several slots would need a transaction. Among several keys
-//! it first finds the first that exists, with reads that any copy answers. A pop after a wait also
-//! counts what it leaves, so that as many clients can be woken together.
+//! Each pop names a single key, because keys of several slots would need a transaction. A command
+//! with several keys first looks for the first key that exists, using reads that any copy can
+//! answer. A pop after a wait also counts the remaining elements, so that the same number of
+//! clients can be woken together.
 //!
-//! When a client has found the first key that exists, it reads the keys before that one again. A
-//! woken client includes its earlier keys where it is the first in the queue. Otherwise it could
+//! After a client finds the first key that exists, it reads the keys before that key again. A woken
+//! client includes those of its earlier keys for which it is first in the queue. Otherwise it could
 //! pop from the second of two keys that one transaction fills (R57).
 
 use std::collections::BTreeSet;
@@ -23,10 +24,11 @@ use crate::host::{Connection, Retries};
 use crate::run_state::request::{EXEC, Multi, MultiStep, Request};
 use crate::waiters::queues::{Leaving, Wanted};
 
-/// Most keys that a server reads in one round. An unavailable one would fail all later rounds.
+/// Maximum number of keys that a server probes in one round. An unavailable key would fail all
+/// later rounds.
 const PROBED_COUNT_MAX: usize = 128;
 
-/// How long a try waits for a long transaction. Other commands wait for as long.
+/// How long a try waits for a long transaction. Other commands wait equally long.
 const OCCUPIED_MAX: Duration = Duration::from_secs(60);
 
 impl Call<'_> {
@@ -42,12 +44,13 @@ impl Call<'_> {
         }
     }
 
-    /// Returns whether it moves an element from its first key to its second.
+    /// Returns whether the command moves an element from its first key to its second.
     fn is_move(&self) -> bool {
         self.command.keys == (1, 2, 1)
     }
 
-    /// Returns whether only its reply has the element afterwards.
+    /// Returns whether the command removes an element, so that afterwards only the reply contains
+    /// it.
     pub(super) fn is_removal(&self) -> bool {
         self.command.origin.group != Group::Stream && !self.is_move()
     }
@@ -56,8 +59,8 @@ impl Call<'_> {
         self.named_keys().take(if self.is_move() { 1 } else { usize::MAX })
     }
 
-    /// Returns a pop from the first key that has something as a pop from one of these keys. They
-    /// follow its name, or their number.
+    /// Rewrites a multi-key pop as a pop from `key` alone. The keys follow the command's name, or
+    /// the argument that counts them.
     fn for_key<'c>(&'c self, key: &'c [u8]) -> Call<'c> {
         let (start, end, words) = match self.command.more_keys.map(|more_keys| more_keys(self)) {
             Some(keys) => (keys.start - 1, keys.end, &[b"1", key][..]),
@@ -74,7 +77,7 @@ impl Call<'_> {
     }
 }
 
-/// What has come of trying.
+/// The outcome of one try.
 pub(super) enum Tried {
     Reply(Vec<u8>, Leaving),
     Nothing,
@@ -92,7 +95,7 @@ impl Tried {
     }
 }
 
-/// A key that a client waits for, with its position among these.
+/// A key that a client waits for, with its position among the awaited keys.
 #[derive(Clone, Copy)]
 struct Awaited<'k> {
     index: usize,
@@ -104,7 +107,7 @@ fn awaited<'c>(call: &'c Call<'_>) -> impl Iterator<Item = Awaited<'c>> {
 }
 
 impl Session {
-    /// Tries all keys of a command that has just come.
+    /// Makes the first try of a newly arrived command, on all of its keys.
     pub(super) fn try_first(
         &self,
         call: &Call<'_>,
@@ -122,7 +125,7 @@ impl Session {
         })
     }
 
-    /// Tries the keys at the positions that are `due`.
+    /// Tries the keys whose positions are in `due`.
     pub(super) fn try_again(
         &self,
         call: &Call<'_>,
@@ -144,14 +147,14 @@ impl Session {
         let probed = probe_after_hint(keys, call, ends_at, connection);
         pop_first(probed, call, ends_at, connection, |from, connection| {
             match self.pop_and_count(call.for_key(from.key), from, connection) {
-                // As in Redis, a key that gets another type does not end a wait.
+                // As in Redis, a wait does not end when its key changes type.
                 Tried::Reply(reply, _) if is_error(&reply, WRONG_TYPE) => Tried::Nothing,
                 tried => tried,
             }
         })
     }
 
-    /// Pops from one key and counts its other elements, in one `MULTI`.
+    /// Pops from one key and counts its remaining elements, in one `MULTI`.
     fn pop_and_count(
         &self,
         pop: Call<'_>,
@@ -179,11 +182,12 @@ impl Session {
     }
 }
 
-/// Reduces the replies to a pop and a count to the first. An error for both stays as it is.
+/// Removes the count from the replies to a pop and a count, and returns it. An error for the whole
+/// `MULTI` is left unchanged.
 fn take_count(replies: &mut Vec<u8>) -> Option<usize> {
     const HEAD: &[u8] = b"*2\r\n";
     let both = replies.strip_prefix(HEAD)?.strip_suffix(b"\r\n")?;
-    // The second is a number or an error, and so one line.
+    // The second reply is a number or an error, so it is a single line.
     let (first, second) = both.split_at(memchr::memrchr(b'\n', both)? + 1);
     let count = second.strip_prefix(b":").and_then(parse_integer);
     replies.truncate(HEAD.len() + first.len());
@@ -191,7 +195,8 @@ fn take_count(replies: &mut Vec<u8>) -> Option<usize> {
     count?.try_into().ok()
 }
 
-/// Pops from the first of these keys that has something. One that gets a value later has a hint.
+/// Pops from the first of these keys that has an element. A key that gets a value later triggers a
+/// hint.
 fn pop_first<'k>(
     Probed { mut present, mut absent }: Probed<'k>,
     call: &Call<'_>,
@@ -199,8 +204,8 @@ fn pop_first<'k>(
     connection: &mut dyn Connection,
     pop: impl Fn(Awaited<'k>, &mut dyn Connection) -> Tried,
 ) -> Tried {
-    // The reads have no order, so a transaction may have come between two of them. The keys before
-    // the first one with a value are read again, until none of them has one.
+    // The probes are unordered, so a transaction may have committed between two of them. Re-read
+    // the keys before the first key with a value, until none of them has a value.
     while let Some(first) = present.first()
         && !mutant!("a pop from a later key without a second look")
     {
@@ -214,7 +219,7 @@ fn pop_first<'k>(
     }
     for from in present {
         match pop(from, connection) {
-            // Each further key could be refused for as long.
+            // Stop at the timeout: each further key could take equally long to be refused.
             Tried::Refused if is_over(ends_at, connection) => break,
             Tried::Nothing | Tried::Refused => {}
             tried => return tried,
@@ -223,7 +228,7 @@ fn pop_first<'k>(
     Tried::Nothing
 }
 
-/// Keys in their order, without those that are unavailable.
+/// The result of a probe. Both lists keep the order of the keys, and omit unavailable keys.
 #[derive(Default)]
 struct Probed<'k> {
     present: Vec<Awaited<'k>>,
@@ -234,8 +239,8 @@ fn is_over(ends_at: Option<Instant>, connection: &dyn Connection) -> bool {
     ends_at.is_some_and(|at| at <= connection.now())
 }
 
-/// Asks which keys have a value. After a lasting error a key counts as present, so its pop shows
-/// that error.
+/// Checks which keys have a value. A key with a permanent error counts as present, so that its pop
+/// reports the error.
 fn probe<'k>(
     keys: &[Awaited<'k>],
     call: &Call<'_>,
@@ -257,9 +262,10 @@ fn probe<'k>(
             }
         }
         if was_refused {
-            // The next requests get their full time.
+            // Restart the timeout, so that the next requests get their full time.
             connection.wait(&mut || {});
-            // Each further round could be refused for as long.
+            // Stop at the client's timeout: each further round could take equally long to be
+            // refused.
             if is_over(ends_at, connection) {
                 break;
             }
@@ -268,8 +274,8 @@ fn probe<'k>(
     probed
 }
 
-/// Does the same for the keys of a woken client, of which the last has probably got a value. If it
-/// has, the others count as absent, because [`pop_first`] reads them again in any case.
+/// Probes the keys of a woken client, starting with the last key, which has probably received a
+/// value. If so, the others count as absent, because [`pop_first`] reads them again in any case.
 fn probe_after_hint<'k>(
     mut keys: Vec<Awaited<'k>>,
     call: &Call<'_>,
@@ -288,8 +294,8 @@ fn probe_after_hint<'k>(
     }
 }
 
-/// Makes one try. As in Redis it waits for a slow script that has its key, also past the client's
-/// time-out. Otherwise the client would take that key for empty.
+/// Makes one try. As in Redis, the try waits for a slow script that has locked its key, even past
+/// the client's timeout. Otherwise the client would conclude that the key is empty.
 fn try_once<'r>(request: impl Fn() -> Request<'r>, connection: &mut dyn Connection) -> Tried {
     if connection.has_client_ended() && !mutant!("a pop for a client that has gone") {
         return Tried::Gone;
@@ -297,16 +303,18 @@ fn try_once<'r>(request: impl Fn() -> Request<'r>, connection: &mut dyn Connecti
     let ends_at = connection.now() + OCCUPIED_MAX;
     loop {
         let reply = connection.execute(vec![request()], Retries::Brief).pop().unwrap_or_default();
-        // A primary refuses the try of a client that has gone, which must pass its turn on.
+        // A primary refuses the try of a disconnected client, which must hand its turn to the next
+        // client.
         if is_error(&reply, AFTER_FAILURE) && connection.has_client_ended() {
             return Tried::Gone;
         }
         if !reply.strip_prefix(b"-").is_some_and(is_transient) {
             return Tried::of(reply, Leaving::Served);
         }
-        // Nothing was done, and the client is willing to wait. Its other keys may be served.
+        // The request was not executed, and the client is willing to wait. Its other keys may be
+        // served.
         connection.wait(&mut || {});
-        // So does a group (R67).
+        // A group also refuses the try of a disconnected client (R67).
         if connection.has_client_ended() {
             return Tried::Gone;
         }
@@ -316,14 +324,15 @@ fn try_once<'r>(request: impl Fn() -> Request<'r>, connection: &mut dyn Connecti
     }
 }
 
-/// Returns whether an error says that nothing was done, and that a later try may succeed.
+/// Returns whether an error says that the request was not executed, and that a later try may
+/// succeed.
 pub(super) fn is_transient(error: &[u8]) -> bool {
     error.starts_with(b"TRYAGAIN ")
         || error.starts_with(NOT_EXECUTED.as_bytes())
             && !error.starts_with(AFTER_FAILURE.as_bytes())
 }
 
-/// Returns whether a refusal names a long transaction as its cause, with whatever first words.
+/// Returns whether a refusal names a long transaction as its cause, whatever the error's prefix.
 fn is_occupied(reply: &[u8]) -> bool {
     reply.trim_ascii_end().ends_with(OCCUPIED.trim_start_matches("TRYAGAIN").as_bytes())
 }

@@ -24,15 +24,17 @@ use crate::shared::Shared;
 use crate::waiters::clients::{Alarm, BlockedClients};
 use crate::waiters::queues::{End, Leaving, WaitStep};
 
-/// What a key takes in the queues, the reports and its primary's waits, besides its name's copies.
+/// Memory that one awaited key uses in the queues, the reports and its primary's list of waits,
+/// excluding the copies of its name.
 const AWAITED_KEY_LEN: usize = 768;
 const NAME_COPY_COUNT: usize = 6;
 
-/// The input buffer that is part of each connection's allowance.
+/// The length of input that each connection's base allowance already covers.
 const ORDINARY_INPUT_LEN: usize = 16 << 10;
 
 impl Shared {
-    /// Closes the connections of all clients that block, now or later, because the server stops.
+    /// Closes the connections of all clients that are blocked now or block later. Called when the
+    /// server stops.
     pub fn end_waits(&self) {
         self.blocked.wake(|state| {
             state.is_stopping = true;
@@ -42,21 +44,22 @@ impl Shared {
 
     /// Returns whether a blocking pop is under way, or a worker may still be recording its job.
     pub fn has_open_pops(&self, now: Instant) -> bool {
-        // A client notes its pop before it leaves its place, so none slips between the two checks.
+        // A client records its pop before it leaves the queues, so one of the two checks sees every
+        // pop.
         let has_waiters = !self.blocked.lock().alarms.is_empty();
         has_waiters || self.clients.has_any(|client| client.last_pop.may_be_unrecorded(now))
     }
 }
 
-/// How a client has left its queues.
+/// Why a client left its queues.
 enum Waited {
     Served,
     Ended(End),
-    /// A database has changed its form, so the client must wait under new names (R106).
+    /// A database's placement has changed, so the client must wait under new key names (R106).
     Renamed,
 }
 
-/// A client's place in the queues, which it leaves when this is dropped.
+/// A client's place in the queues. Dropping it removes the client from the queues.
 struct QueuePlace<'b> {
     blocked: &'b BlockedClients,
     client: i64,
@@ -79,13 +82,13 @@ impl<'b> QueuePlace<'b> {
         Self { blocked, client, alarm, leaving: Leaving::Unserved }
     }
 
-    /// Replaces the arguments that stand for the present state, and waits for their slots if it
-    /// must. Returns why the wait has ended before that, if it has.
+    /// Resolves the arguments that refer to the current state, waiting for their slots if
+    /// necessary. If the client's wait ends first, returns the reason.
     fn pin(&self, call: &mut Call<'_>, connection: &mut dyn Connection) -> Outcome<Option<End>> {
         let pins = call.command.pins.filter(|_| !mutant!("a stream's end taken anew by each try"));
         let Some(pins) = pins else { return Ok(None) };
         let arrived_at_ms = call.cx.now_ms;
-        // Each try pauses by itself. A sleep between two would only miss new entries.
+        // Each try already pauses. Sleeping between two tries would only miss new entries.
         while let Err(failure) = pins(call, arrived_at_ms, connection) {
             if !is_transient(failure.0.as_bytes()) {
                 return Err(failure);
@@ -102,7 +105,7 @@ impl<'b> QueuePlace<'b> {
         Ok(None)
     }
 
-    /// Returns the next step. Whatever happens after it rings the alarm.
+    /// Returns the next step of the wait, and resets the alarm so that any later event rings it.
     fn step(&self, now: Instant) -> WaitStep {
         let mut state = self.blocked.lock();
         *self.alarm.has_rung() = false;
@@ -135,7 +138,7 @@ impl Session {
         if self.shared.blocked.lock().must_end(self.registration.info.id) {
             return self.end_wait(End::Closed, out);
         }
-        // A client may wait for ever, so nothing must wait for this memory.
+        // A client may block forever, so nothing else may wait for this memory.
         let mut claim = Claim::default();
         let keys_len = call.awaited_keys().map(|key| AWAITED_KEY_LEN + NAME_COPY_COUNT * key.len());
         let input_len = self.input_len.saturating_sub(ORDINARY_INPUT_LEN);
@@ -154,8 +157,8 @@ impl Session {
         }
     }
 
-    /// Joins the queues of a command's keys, and tries it whenever it is woken. Appends its reply if
-    /// it is served.
+    /// Joins the queues of a command's keys, and tries the command whenever the client is woken.
+    /// Appends the reply if the client is served.
     fn wait_in_queues(
         &mut self,
         call: &mut Call<'_>,
@@ -166,7 +169,7 @@ impl Session {
         let shared = Arc::clone(&self.shared);
         let early = mutant!("a first try before its client queues")
             .then(|| self.try_first(call, None, connection));
-        // It joins before its first try, so that no hint falls between the two.
+        // Join the queues before the first try, so that no hint is lost in between.
         let times = (connection.now(), ends_at);
         let mut place = QueuePlace::take(&shared.blocked, self.registration.info.id, call, times);
         if let Some(end) = place.pin(call, connection)? {
@@ -192,7 +195,8 @@ impl Session {
                 Tried::Gone => break End::Closed,
                 Tried::Nothing | Tried::Refused => {}
             }
-            // A worker that always finds a job costs no report.
+            // Report the wait only after a failed try, so a worker that always finds a job sends no
+            // report.
             reported.get_or_insert_with(|| connection.report_waits(call.waits(), self.on_end()));
             let step = place.step(connection.now());
             let limit = if let WaitStep::Sleep(limit) = step { limit } else { Duration::ZERO };
@@ -217,7 +221,7 @@ impl Session {
         Ok(Waited::Ended(end))
     }
 
-    /// Returns what ends the client's wait at once when it has gone.
+    /// Returns a callback that ends the client's wait as soon as the client disconnects.
     fn on_end(&self) -> OnEnd {
         let (shared, client) = (Arc::clone(&self.shared), self.registration.info.id);
         Box::new(move || _ = shared.blocked.end(client, End::Closed))

@@ -1,4 +1,5 @@
-//! Limits of data and eviction, as clients see them (R93). The crate `eviction` decides.
+//! The client-facing side of data limits and eviction (R93). The crate `eviction` makes the
+//! decisions.
 //!
 //! | file | what it does |
 //! |---|---|

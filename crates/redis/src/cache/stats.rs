@@ -1,4 +1,5 @@
-//! What a server's last round of eviction has found. `INFO` shows that, and waits for nobody.
+//! Caches the result of this server's last eviction round, so that `INFO` can show it without
+//! blocking.
 
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -6,34 +7,34 @@ use std::time::Duration;
 use applications::Settings;
 use eviction::{Amounts, Databases, Plan, Rule};
 
-/// How long a change waits until it is in force at its own server.
+/// How long a change of the settings waits to take effect on the server that made it.
 const IN_FORCE_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// A key that has most of a server's requests.
+/// A key that receives most of a server's requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HotKey {
     /// The server's address.
     pub server: String,
     /// The key's [name](record_names).
     pub name: Vec<u8>,
-    /// Its share of the requests, in hundredths.
+    /// The key's percentage of the server's requests.
     pub percent: u64,
 }
 
-/// The outcome of a round.
+/// The result of an eviction round.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Status {
     pub(crate) settings: Settings,
-    /// The data of the whole cluster; `None` while no limit and no policy is set.
+    /// The amount of data in the whole cluster; `None` while no limit and no policy is set.
     pub(crate) totals: Option<Amounts>,
     pub(crate) evicted_count: u64,
-    /// The databases whose keys a move from Redis or a restore keeps from being evicted.
+    /// The databases in which eviction is paused by a migration from Redis or by a restore.
     pub(crate) paused: Databases,
-    /// Whether all primaries go by these settings.
+    /// Whether all primaries have applied these settings.
     is_complete: bool,
 }
 
-/// The last [`Status`], for all threads.
+/// The latest [`Status`], shared between threads.
 #[derive(Debug, Default)]
 pub struct EvictionStats {
     status: Mutex<Status>,
@@ -45,7 +46,7 @@ impl EvictionStats {
         self.status.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Shows the outcome of a round. There is no plan while the settings need none.
+    /// Publishes the result of a round. `plan` is `None` while the settings require no plan.
     pub fn post(&self, settings: &Settings, plan: Option<&Plan>, paused: Databases) {
         let mut status = self.lock();
         *status = Status {
@@ -66,12 +67,12 @@ impl EvictionStats {
         self.lock().evicted_count
     }
 
-    /// Returns the rule of a database.
+    /// Returns the eviction rule of a database.
     pub fn rule_of(&self, database: u8) -> Rule {
         self.lock().settings.rule_of(database)
     }
 
-    /// Waits a moment until this server has read this revision of the settings.
+    /// Waits briefly until this server has read this revision of the settings.
     pub(crate) fn await_read(&self, revision: u64) {
         let is_old = |status: &mut Status| status.settings.revision < revision;
         drop(self.posted.wait_timeout_while(self.lock(), IN_FORCE_WAIT_MAX, is_old));
@@ -82,22 +83,25 @@ impl EvictionStats {
         self.lock().settings.pool_of(database)
     }
 
-    /// Returns the bytes of some databases in the whole cluster, while servers make rounds.
+    /// Returns the cluster-wide size of `databases` in bytes; `None` unless the servers run
+    /// eviction rounds.
     pub fn total_len(&self, databases: &[u8]) -> Option<u64> {
         let databases = eviction::Databases::of(|it| databases.contains(&it));
         Some(self.lock().totals.as_ref()?.of(databases).len)
     }
 
-    /// Returns the data of each database in the whole cluster, while servers make rounds.
+    /// Returns the cluster-wide amount of data in each database; `None` unless the servers run
+    /// eviction rounds.
     pub fn totals(&self) -> Option<Amounts> {
         self.lock().totals
     }
 
-    /// Waits a moment until a complete round has gone by this revision of the settings.
+    /// Waits briefly until a complete round has used this revision of the settings.
     pub(crate) fn await_revision(&self, revision: u64) {
         let is_old =
             |status: &mut Status| status.settings.revision < revision || !status.is_complete;
-        // A primary that is silent learns of the change before it evicts again.
+        // A timeout is harmless: an unresponsive primary learns of the change before it evicts
+        // again.
         drop(self.posted.wait_timeout_while(self.lock(), IN_FORCE_WAIT_MAX, is_old));
     }
 }

@@ -1,4 +1,4 @@
-//! Reads and changes the settings of eviction, which are the value of a system key.
+//! Reads and changes the eviction settings, which are stored in a system key.
 
 use std::thread;
 
@@ -15,12 +15,13 @@ fn parse(value: Option<&[u8]>) -> Outcome<Settings> {
     Ok(Settings::from_stored(value).map_err(unreadable)?)
 }
 
-/// Returns the cluster's present settings.
+/// Returns the cluster's current settings.
 pub(crate) fn read(connection: &mut dyn Connection, cx: CallContext) -> Outcome<Settings> {
     parse(system_keys::read(connection, cx, EVICTION_KEY)?.as_deref())
 }
 
-/// Changes the settings. When it returns, no server evicts a key that they keep (R93).
+/// Changes the settings. Once this function returns, no server evicts a key that the new settings
+/// protect (R93).
 pub(crate) fn change(cx: &mut Context<'_>, change: impl Fn(&mut Settings)) -> Outcome<()> {
     let infallible = |settings: &mut Settings, _: &dyn Servers| {
         change(settings);
@@ -35,14 +36,14 @@ pub(crate) fn try_change(
     mut change: impl FnMut(&mut Settings, &dyn Servers) -> Outcome<()>,
 ) -> Outcome<Settings> {
     let call_cx = cx.session.cx;
-    // After a loss of the settings the revisions go on where they were. Otherwise a server that is
-    // cut off would seem to have confirmed later changes (R177).
+    // If the settings were lost, continue from the highest known revision. Otherwise a partitioned
+    // server would seem to have confirmed later changes (R177).
     let revision_min = cx.session.shared.applications.highest_revision();
     let (old, new) = system_keys::until_written(|| {
         let stored = system_keys::read(cx.connection, call_cx, EVICTION_KEY)?;
         let old = parse(stored.as_deref())?;
         let mut new = Settings { revision: old.revision.max(revision_min), ..old.clone() };
-        // No change of the plain rules may reach an application (R156).
+        // A change to the shared databases' rules must not affect any application (R156).
         new.give_own_rules();
         change(&mut new, cx.servers())?;
         let revision = std::mem::replace(&mut new.revision, old.revision);
@@ -61,7 +62,7 @@ pub(crate) fn try_change(
         cx.servers().caches().reread_settings();
     }
     let stats = &cx.session.shared.cache;
-    // A repetition waits too, if the change before it has not yet.
+    // A repeated request waits too, if the previous change has not finished waiting out the lease.
     cx.connection.wait(&mut || {
         if new.is_lease_open {
             thread::sleep(LEASE);
@@ -73,7 +74,7 @@ pub(crate) fn try_change(
     if new.is_lease_open {
         let stored = new.to_stored();
         let pair = [EVICTION_KEY, &Settings { is_lease_open: false, ..new.clone() }.to_stored()];
-        // If this fails, the next change only waits again.
+        // A failure is harmless: the next change merely waits again.
         drop(system_keys::write_if(cx.connection, call_cx, Some(&stored), &[pair]));
     }
     Ok(new)

@@ -1,4 +1,4 @@
-//! Arguments that the commands of several types of collections have in common.
+//! Parses arguments that are common to the commands of several collection types.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -11,40 +11,41 @@ use crate::command::Wait;
 pub(crate) const NOT_POSITIVE: &str = "ERR value is out of range, must be positive";
 
 impl Call<'_> {
-    /// Returns whether an argument is this word, in letters of any case.
+    /// Returns whether an argument equals `word`, ignoring case.
     pub(crate) fn is(&self, index: usize, word: &str) -> bool {
         self.arg(index).eq_ignore_ascii_case(word.as_bytes())
     }
 
-    /// Returns whether an argument is this option, and another one follows.
+    /// Returns whether an argument is this option and is followed by another argument.
     pub(super) fn is_option(&self, index: usize, word: &str) -> bool {
         self.is(index, word) && index + 1 < self.args.len()
     }
 
-    /// Returns an argument as a number from `min` on. Anything else gets this error.
+    /// Parses an argument as an integer of at least `min`. Returns `error` for anything else.
     pub(crate) fn at_least(&self, index: usize, min: usize, error: &'static str) -> Outcome<usize> {
         let number = self.integer(index).ok().and_then(|number| usize::try_from(number).ok());
         number.filter(|number| *number >= min).ok_or(error.into())
     }
 
-    /// Returns an argument as a number whose negative is one too.
+    /// Parses an argument as an integer that can be negated without overflow.
     pub(super) fn symmetric_integer(&self, index: usize) -> Outcome<i64> {
         let error = "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807";
         Some(self.integer(index)?).filter(|number| *number > i64::MIN).ok_or(error.into())
     }
 
-    /// Returns the error for a number of arguments that the row's arity lets pass.
+    /// Returns the error for a wrong number of arguments that the row's arity does not catch.
     pub(super) fn wrong_arity(&self) -> Failure {
         format!("ERR wrong number of arguments for '{}' command", self.command.name).into()
     }
 
-    /// Returns the positions of the keys whose number is argument `index`, if there are so many.
+    /// Returns the positions of the keys that argument `index` counts. The range is empty if too
+    /// few arguments follow.
     pub(super) fn counted_keys(&self, index: usize) -> Range<usize> {
         let end = self.at_least(index, 0, "").map(|count| (index + 1).saturating_add(count));
         index + 1..end.ok().filter(|end| *end <= self.args.len()).unwrap_or(index + 1)
     }
 
-    /// Returns how long a blocking command waits, by its time-out in seconds.
+    /// Parses a blocking command's timeout in seconds.
     pub(super) fn wait_in_seconds(&self, index: usize) -> Outcome<Option<Wait>> {
         let seconds = str::from_utf8(self.arg(index)).ok().and_then(|it| it.parse::<f64>().ok());
         let seconds = seconds.filter(|seconds| !seconds.is_nan());
@@ -69,13 +70,14 @@ pub(super) fn positions(start: i64, stop: i64, len: usize) -> Range<usize> {
 pub(super) struct MultiPop {
     /// The positions of the keys.
     pub(super) keys: Range<usize>,
-    /// Whether the elements come from the end that has the first name.
+    /// Whether elements are popped from the front, which is the first of the two named ends.
     pub(super) is_front: bool,
     pub(super) count: usize,
 }
 
 impl MultiPop {
-    /// Reads the arguments from the number of keys at `index` on. `ends` are the names of the two ends.
+    /// Parses the arguments, starting with the number of keys at `index`. `ends` holds the names of
+    /// the two ends.
     pub(super) fn parse(call: &Call<'_>, index: usize, ends: [&str; 2]) -> Outcome<Self> {
         call.at_least(index, 1, "ERR numkeys should be greater than 0")?;
         let keys = call.counted_keys(index);

@@ -1,4 +1,4 @@
-//! Conditions on the value of a string, and the commands that delete a key if one holds.
+//! Conditions on the value of a string, and the commands that delete a key conditionally.
 
 use collections::PresentValue;
 use resp::Writer;
@@ -19,7 +19,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("digest", 2, &[ReadOnly, Fast], (1, 1, 1), One(digest), Group::String.since("8.4.0"), "Returns the XXH3 hash of a value"),
 ];
 
-/// The hexadecimal digits of a digest.
+/// The number of hexadecimal digits in a digest.
 const DIGEST_LEN: usize = 16;
 
 /// How a value is compared with an argument.
@@ -43,7 +43,8 @@ impl Comparison {
         found.map(|(_, comparison)| comparison)
     }
 
-    /// Returns whether it holds between a key's value and an argument. A missing value equals none.
+    /// Returns whether the comparison holds between a key's value and an argument. A missing value
+    /// is unequal to every argument.
     pub(super) fn holds(self, value: Option<&[u8]>, given: &[u8]) -> Outcome<bool> {
         let is_equal = match (value, self) {
             (None, _) => false,
@@ -107,7 +108,7 @@ fn delex(
     Ok(delete_if(comparison.holds(Some(value), given)?, out))
 }
 
-/// A condition tells something about the value.
+/// A conditional delete reveals something about the value, so it also needs read permission.
 fn delex_key_use(call: &Call<'_>, _: usize) -> KeyUse {
     if call.args.len() > 2 { KeyUse::Both } else { KeyUse::Write }
 }

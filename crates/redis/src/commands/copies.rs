@@ -1,4 +1,4 @@
-//! Commands that give a value of any type another key or database.
+//! Commands that copy or move a value of any type to another key or database.
 
 use collections::Keys as _;
 use collections::collection::Database;
@@ -25,7 +25,7 @@ pub(super) static COMMANDS: &[Command] = &[
 
 const SAME: &str = "ERR source and destination objects are the same";
 
-/// A value that goes from one [name](record_names) to another.
+/// A copy or move of a value from one [name](record_names) to another.
 #[derive(Clone, Copy)]
 struct Transfer<'n> {
     from: &'n [u8],
@@ -35,7 +35,8 @@ struct Transfer<'n> {
 }
 
 impl Transfer<'_> {
-    /// Executes it if the source has a value, and the target may take it. Returns whether that is so.
+    /// Executes the transfer if the source exists and the target may be written. Returns whether
+    /// both conditions held.
     fn run(&self, call: &Call<'_>, keyspace: &mut Keyspace<'_>) -> Outcome<bool> {
         let (Self { from, to, may_replace, is_moved }, now_ms) = (*self, call.cx.now_ms);
         check_name_len(to.len())?;
@@ -66,7 +67,8 @@ impl Transfer<'_> {
     }
 }
 
-/// A document has a head too, but is one record like a string.
+/// Returns whether a value may have pages. A document has a head too, but is one record like a
+/// string.
 fn may_have_pages(value: &[u8]) -> bool {
     is_head(value) && record_names::document::text_in(value).is_none()
 }

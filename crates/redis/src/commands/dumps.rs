@@ -1,4 +1,4 @@
-//! `DUMP` and `RESTORE`: a value of any type as a payload in Redis's format.
+//! `DUMP` and `RESTORE`, which convert a value of any type to and from a payload in Redis's format.
 
 use collections::Keys as _;
 use collections::collection::{Database, Kind};
@@ -22,10 +22,11 @@ pub(super) static COMMANDS: &[Command] = &[
     command("restore", -4, &[Write, DenyOom], (1, 1, 1), Keys(restore), Group::Generic.since("2.6.0"), "Stores a value that DUMP has returned").with(Flag::Unpacks).only_writes().confirms_its_change().events(|it| it.arrived("restore")),
 ];
 
-/// How much longer than a value a packed node may be, which has other elements beside that value.
+/// How far a packed node may exceed the maximum value length, since it holds other elements besides
+/// the longest value.
 const NODE_EXTRA_LEN: u64 = 1 << 20;
 
-/// A script's time is checked after so many elements.
+/// A script's time limit is checked after this many elements.
 const ELEMENTS_PER_CHECK: u64 = 1024;
 
 /// The options of `RESTORE`.
@@ -36,7 +37,8 @@ struct Options {
 }
 
 impl Options {
-    /// `IDLETIME` and `FREQ` exclude each other. They guide eviction, so they have no effect here.
+    /// Parses the options. `IDLETIME` and `FREQ` are mutually exclusive hints for eviction, and
+    /// have no effect here.
     fn parse(call: &Call<'_>) -> Outcome<Self> {
         let mut options = Self::default();
         let mut has_idle_time = false;
@@ -98,7 +100,8 @@ fn restore(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -
     if expires_at_ms.is_some_and(|ms| i64::try_from(ms).is_err()) {
         return Err(call.invalid_expiry());
     }
-    // A value that has expired is read all the same: a wrong payload must not delete the old one.
+    // Parse the payload even if the value has already expired: an invalid payload must not delete
+    // the old value.
     let is_live = expires_at_ms.is_none_or(|ms| ms > call.cx.now_ms);
     if let Some(kind) = payload::kind_of(reader.kind()) {
         Database::with(call.cx.for_collections(), keyspace, |db| {

@@ -1,4 +1,4 @@
-//! Commands for times to live.
+//! Commands that set and read a key's expiry (time to live).
 
 use collections::PresentValue;
 use resp::{Writer, parse_integer};
@@ -51,7 +51,7 @@ impl ExpiryOption {
         Some(Self { unit: found.1, is_absolute: found.2 })
     }
 
-    /// Returns when a value expires that gets the time `text`.
+    /// Parses the option's argument `text`, and returns the absolute expiry time.
     pub(super) fn expires_at_ms(self, text: &[u8], call: &Call<'_>) -> Outcome<u64> {
         let time = parse_integer(text).ok_or(Failure::NOT_AN_INTEGER)?;
         let millis = match self.unit {
@@ -70,7 +70,7 @@ fn now(call: &Call<'_>) -> i64 {
     i64::try_from(call.cx.now_ms).unwrap_or(i64::MAX)
 }
 
-/// The conditions of `EXPIRE` and its like.
+/// The conditions of `EXPIRE` and related commands.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Conditions {
     is_nx: bool,
@@ -154,7 +154,7 @@ fn pexpireat(
     set_expiry(call, current, ExpiryOption { unit: Unit::Milliseconds, is_absolute: true }, out)
 }
 
-/// Sets when a key expires. A time that is over deletes the key.
+/// Sets a key's expiry. A time in the past deletes the key.
 fn set_expiry(
     call: &Call<'_>,
     current: Option<PresentValue<'_>>,
@@ -226,7 +226,8 @@ fn pexpiretime(
     show_expiry(current, 0, Unit::Milliseconds, out)
 }
 
-/// Writes when a key expires, counted from `since`: -1 is never, -2 a key without a value. Seconds are rounded to the nearest.
+/// Replies with a key's expiry, counted from `since`; -1 if the key never expires, and -2 if it is
+/// missing. Seconds are rounded to the nearest.
 fn show_expiry(
     current: Option<PresentValue<'_>>,
     since: i64,

@@ -1,4 +1,4 @@
-//! Commands for hashes. `members` has the commands that sets have too.
+//! Commands for hashes. Those that work the same way for sets are implemented in `members`.
 
 use collections::collection::Database;
 use collections::collection::Kind::Hash;
@@ -109,7 +109,7 @@ fn all(
     Ok(())
 }
 
-/// Replaces the number in the field in argument 2, which is 0 if there is none.
+/// Updates the number in the field that argument 2 names. A missing field counts as 0.
 fn update(
     call: &Call<'_>,
     db: &Database<'_>,

@@ -51,7 +51,7 @@ impl Stored {
     }
 }
 
-/// Returns the bytes of a HyperLogLog, unless `--max-value-bytes` is too low for them.
+/// Serializes a HyperLogLog. Fails if the result exceeds `--max-value-bytes`.
 fn encode(call: &Call<'_>, sketch: &HyperLogLog) -> Outcome<Vec<u8>> {
     let value = sketch.to_bytes();
     if value.len() > call.cx.value_len_max {

@@ -30,7 +30,7 @@ pub(super) static COMMANDS: &[Command] = &[
 #[rustfmt::skip]
 pub(super) static DEL: Command = command("del", -2, &[Write], (1, -1, 1), One(del), Group::Generic.since("1.0.0"), "Deletes keys").only_writes().with_all(&[Flag::Blind, Flag::Deletes]).counts_its_change();
 
-/// `deletetyped key type` is a `DEL` that spares a key of another type. Only servers can send it.
+/// `deletetyped key type` deletes a key only if it has the given type. Only servers can send it.
 #[rustfmt::skip]
 pub(crate) static DELETE_TYPED: Command = command("deletetyped", 3, &[Write], (1, 1, 1), One(delete_typed), Origin::INTERNAL, "").with_all(&[Flag::AnyType, Flag::Deletes]).events(|events| events.add(GENERIC, "del")).counts_its_change();
 
@@ -46,10 +46,10 @@ pub(crate) static EXISTS: Command = command("exists", -2, &[ReadOnly, Fast], (1,
 #[rustfmt::skip]
 pub(super) static TOUCH: Command = command("touch", -2, &[ReadOnly, Fast], (1, -1, 1), One(exists), Group::Generic.since("3.2.1"), "Counts the given keys that have a value, and uses them").with(Flag::NoValue);
 
-/// Longest value that Redis keeps together with its object. `OBJECT ENCODING` shows it.
+/// The longest value that Redis embeds in its object. `OBJECT ENCODING` shows the difference.
 const EMBEDDED_LEN_MAX: usize = 44;
 
-/// Numbers below this are shared objects in Redis. `OBJECT REFCOUNT` shows it.
+/// Numbers below this are shared objects in Redis. `OBJECT REFCOUNT` shows the difference.
 const SHARED_NUMBER_MAX: i64 = 10_000;
 
 fn del(_: &Call<'_>, current: Option<PresentValue<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
@@ -74,7 +74,7 @@ fn exists(
     Ok(Change::Same)
 }
 
-/// Returns what `TYPE` calls a value.
+/// Returns the name that `TYPE` reports for a value.
 fn type_of(value: &[u8]) -> &'static str {
     match Head::parse(value) {
         Some(head) => head.names().0,
@@ -88,7 +88,8 @@ fn kind(_: &Call<'_>, current: Option<PresentValue<'_>>, out: &mut Writer<'_>) -
     Ok(Change::Same)
 }
 
-/// Replies what Redis would say of such a value, or that there is none.
+/// Replies with `write`'s description of the value, which imitates Redis's, or with null if the key
+/// is missing.
 fn describe(
     current: Option<PresentValue<'_>>,
     out: &mut Writer<'_>,
@@ -129,15 +130,15 @@ fn refcount(
 
 const SWITCHING: &str = "Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.";
 
-/// How little a key is used at all its copies (R94).
+/// How little a key is used, across all its copies (R94).
 struct Coldness {
-    /// Whether the policy of its database counts uses.
+    /// Whether the eviction policy of the key's database counts uses.
     is_counted: bool,
-    /// `None` for a key that the request has just made.
+    /// `None` for a key that the request has just created.
     stored: Option<u32>,
 }
 
-/// Returns the coldness of the call's key, if that has a value.
+/// Returns the coldness of the call's key; `None` if the key is missing.
 fn coldness(call: &Call<'_>, keyspace: &mut Keyspace<'_>) -> Outcome<Option<Coldness>> {
     let name = call.cx.name(call.key());
     if !keyspace.has_value(&name, call.cx.now_ms)? {
@@ -176,7 +177,8 @@ fn freq(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> O
     Ok(())
 }
 
-/// `MEMORY USAGE`: the bytes of the key and its value, with a full leaf for each page of a collection. It needs no `SAMPLES`.
+/// `MEMORY USAGE`: the bytes of the key and its value, counting each page of a collection as a full
+/// leaf. `SAMPLES` is accepted but not needed.
 fn memory_usage(
     call: &Call<'_>,
     current: Option<PresentValue<'_>>,

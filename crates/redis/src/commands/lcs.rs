@@ -17,12 +17,13 @@ pub(super) static COMMANDS: &[Command] = &[
     command("lcs", -3, &[ReadOnly], (1, 2, 1), Keys(lcs), Group::String.since("7.0.0"), "Returns the longest common subsequence of two values"),
 ];
 
-/// Highest product of the two lengths. It takes as many steps, during which the server's writes wait.
+/// Maximum product of the two lengths. The algorithm takes that many steps, during which the
+/// server's writes wait.
 const CELL_COUNT_MAX: usize = 1 << 22;
 
 /// Returns the positions in both values of each byte of the subsequence, the last one first.
 fn common(a: &[u8], b: &[u8]) -> Vec<(usize, usize)> {
-    // For each pair of beginnings: whether the one of `a` is the one to shorten.
+    // Records for each pair of prefixes whether backtracking shortens the prefix of `a`.
     let (mut shortens_a, mut lens) = (Vec::with_capacity(a.len() * b.len()), vec![0_u16; b.len()]);
     for x in a {
         let (mut diagonal, mut left) = (0, 0);

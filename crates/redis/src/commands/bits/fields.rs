@@ -15,13 +15,13 @@ use crate::commands::strings::check_new_len;
 const BAD_OFFSET: &str = "ERR bit offset is not an integer or out of range";
 const BAD_TYPE: &str = "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.";
 
-/// A field.
+/// The position and signedness of a field.
 struct Field {
     bits: Range<usize>,
     is_signed: bool,
 }
 
-/// What becomes of a number that does not fit into its field.
+/// How to handle a number that does not fit into its field.
 #[derive(Clone, Copy)]
 enum Overflow {
     Wrap,
@@ -38,7 +38,7 @@ enum Operation {
 
 type Step = (Field, Operation, Overflow);
 
-/// Reads an offset, which counts units of so many bits. Redis has 2^32 bits at most.
+/// Parses an offset in units of `unit` bits. Redis allows at most 2^32 bits.
 fn parse_offset(text: &[u8], unit: usize) -> Outcome<usize> {
     let offset = parse_integer(text).and_then(|it| usize::try_from(it).ok()?.checked_mul(unit));
     offset.filter(|offset| u32::try_from(*offset).is_ok()).ok_or(BAD_OFFSET.into())
@@ -58,18 +58,19 @@ impl Field {
         Ok(Self { bits: start..start + width, is_signed: *letter == b'i' })
     }
 
-    /// Returns the positions of the bytes that it touches.
+    /// Returns the positions of the bytes that the field touches.
     fn bytes(&self) -> Range<usize> {
         self.bits.start / 8..self.bits.end.div_ceil(8)
     }
 
-    /// Returns the positions of its bits within those bytes.
+    /// Returns the positions of the field's bits, relative to its first byte.
     fn own_bits(&self) -> Range<usize> {
         let start = self.bits.start % 8;
         start..start + self.bits.len()
     }
 
-    /// Returns what it holds if it is given a number.
+    /// Returns the value that the field stores for `number`; `None` if it overflows under
+    /// `Overflow::Fail`.
     fn fit(&self, number: i128, overflow: Overflow) -> Option<i128> {
         let count = 1 << self.bits.len();
         let min = if self.is_signed { -count / 2 } else { 0 };
@@ -81,7 +82,7 @@ impl Field {
     }
 }
 
-/// A string, and the bytes that have been written over it.
+/// A string with an overlay of the bytes written so far.
 struct Draft<'s> {
     string: &'s dyn Parts,
     written: BTreeMap<usize, u8>,

@@ -1,6 +1,6 @@
-//! Commands for the bits of a string. Bit 0 is the highest of the first byte.
+//! Commands for the bits of a string. Bit 0 is the most significant bit of the first byte.
 //!
-//! `fields` has the commands that read and write numbers of some bits.
+//! `fields` implements the commands that read and write bit fields.
 //!
 //! **Owns** no state.
 //!
@@ -36,7 +36,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("setbit", 4, &[Write, DenyOom], (1, 1, 1), One(on_record), Group::Bitmap.since("2.2.0"), "Sets or clears a bit").on_parts(fields::setbit).grows_to(fields::setbit_len).with(Edits),
 ];
 
-/// Returns the number of bits in the unit that an argument names, if it is given.
+/// Returns the number of bits in the unit that argument `index` names. The default unit is a byte.
 fn unit(call: &Call<'_>, index: usize) -> Outcome<usize> {
     match call.args.get(index) {
         Some(_) if call.is(index, "bit") => Ok(1),
@@ -45,7 +45,8 @@ fn unit(call: &Call<'_>, index: usize) -> Outcome<usize> {
     }
 }
 
-/// Returns the bits from unit `start` to unit `end`. Negative ones count from the value's end.
+/// Returns the range of bits from unit `start` to unit `end`. Negative indexes count from the
+/// value's end.
 fn bits_in(len: usize, (start, end): (i64, i64), unit: usize) -> Range<usize> {
     let unit_count = len * 8 / unit;
     let index = |at: i64| usize::try_from(if at < 0 { at + count(unit_count) } else { at });
@@ -53,7 +54,7 @@ fn bits_in(len: usize, (start, end): (i64, i64), unit: usize) -> Range<usize> {
     start.min(unit_count) * unit..(end + 1).min(unit_count) * unit
 }
 
-/// Returns the bytes that have these bits, and the positions of the bits within them.
+/// Returns the bytes that contain `bits`, and the positions of the bits within those bytes.
 fn read_bits<'s>(string: &'s dyn Parts, bits: &Range<usize>) -> (Cow<'s, [u8]>, Range<usize>) {
     let start = bits.start % 8;
     (string.read(bits.start / 8..bits.end.div_ceil(8)), start..start + bits.len())
@@ -66,7 +67,7 @@ fn split(value: &[u8], bits: Range<usize>) -> (Range<usize>, &[u8], Range<usize>
     (bits.start..start, value.get(start / 8..end / 8).unwrap_or_default(), end..bits.end)
 }
 
-/// Returns whether a bit is set. Those after the value's end are not.
+/// Returns whether a bit is set. Bits past the value's end count as clear.
 fn is_set(value: &[u8], bit: usize) -> bool {
     value.get(bit / 8).is_some_and(|byte| byte & 0x80 >> (bit % 8) != 0)
 }
@@ -121,13 +122,13 @@ fn bitpos<'c>(
     let bits = bits_in(string.len(), (start.unwrap_or(0), end.unwrap_or(-1)), unit);
     let (part, own_bits) = read_bits(string, &bits);
     let found = find_bit(&part, own_bits, wanted).map(|bit| bits.start / 8 * 8 + bit);
-    // Without an end, the value counts as followed by zeros.
+    // If the call gives no end, the value is treated as padded with zeros.
     let beyond = (!wanted && end.is_none() && !bits.is_empty()).then_some(bits.end);
     out.integer(found.or(beyond).map_or(-1, count));
     Ok(Vec::new())
 }
 
-/// Returns the first of these bits that is as wanted.
+/// Returns the position of the first bit in `bits` that equals `wanted`.
 fn find_bit(value: &[u8], bits: Range<usize>, wanted: bool) -> Option<usize> {
     // A string that could not be read has no bytes.
     let bits = bits.start..bits.end.min(value.len() * 8);

@@ -1,8 +1,8 @@
 //! Reads and stores the documents of one command, and counts its work.
 //!
-//! [`Documents`] is the meter for all that the command parses, selects and writes. Its steps count
-//! against the run's allowance, so long work leaves the server's lock (R87). Its memory is reserved
-//! as it grows (R78).
+//! [`Documents`] meters everything that the command parses, selects and writes. The command's steps
+//! count against the run's allowance, so long work moves off the server's lock (R87). Memory is
+//! reserved as its use grows (R78).
 
 use collections::{Keys as _, PresentValue};
 use json::{Cost, Detail, Layout, Meter, Path, TextWriter, Value};
@@ -19,21 +19,22 @@ use crate::script::check_time;
 /// The error of most commands for a key without a value.
 pub(super) const NO_KEY: &str = "ERR could not perform this operation on a key that doesn't exist";
 
-/// A step takes about as long as so many bytes of pages, in which allowances are counted.
+/// Converts steps to bytes of pages, the unit of allowances: a step takes about as long as this
+/// many bytes.
 const STEP_WORK_LEN: usize = 8;
 
-/// Steps are reported in advance, so many at a time.
+/// Steps are reported in advance, this many at a time.
 const REPORTED_STEP_COUNT: usize = 128;
 
-/// A script's clock is read after so many steps: about a tenth of a millisecond.
+/// A script's clock is read after this many steps: about a tenth of a millisecond.
 const UNTIMED_STEP_COUNT: usize = 4096;
 
-/// Memory is reserved when it has grown by so many bytes.
+/// Memory is reserved each time its use has grown by this many bytes.
 const UNRESERVED_LEN_MAX: usize = 64 << 10;
 
 /// A copy of a stored document.
 pub(super) struct Document {
-    /// Its head and its text.
+    /// The document's head, followed by its text.
     stored: Vec<u8>,
     pub(super) expires_at_ms: Option<u64>,
 }
@@ -43,7 +44,7 @@ impl Document {
         document::text_in(&self.stored).unwrap_or_default()
     }
 
-    /// Returns the root, parsed as far as a path and its matches need.
+    /// Parses the document only as far as `path` and its matches require, and returns the root.
     pub(super) fn parse_for(
         &self,
         path: &Path,
@@ -54,12 +55,12 @@ impl Document {
     }
 }
 
-/// The documents that a command can use.
+/// A command's metered access to documents.
 pub(in crate::commands) struct Documents<'d, 'k> {
     call: &'d Call<'d>,
     keyspace: &'d mut Keyspace<'k>,
     spent: Cost,
-    /// What the keyspace knows of.
+    /// The cost that has been reported to the keyspace so far.
     reported: Cost,
 }
 
@@ -68,12 +69,13 @@ impl<'d, 'k> Documents<'d, 'k> {
         Self { call, keyspace, spent: Cost::default(), reported: Cost::default() }
     }
 
-    /// Parses the path in an argument. Without that argument it is the root, as an older path.
+    /// Parses the path in argument `index`. A missing argument means the root, in the legacy path
+    /// syntax.
     pub(super) fn path(&mut self, index: usize) -> Outcome<Path> {
         Ok(Path::parse(path_text(self.call, index), self)?)
     }
 
-    /// Gives a key's live value of any type to `look`, and returns the result.
+    /// Passes a key's unexpired value, of any type, to `look`, and returns the result.
     pub(super) fn look<T>(
         &mut self,
         key: &[u8],
@@ -106,7 +108,8 @@ impl<'d, 'k> Documents<'d, 'k> {
         self.find(key)?.transpose()
     }
 
-    /// Returns the stored form of a root, if that is within the limits. `text_len` is a guess.
+    /// Serializes `root` to its stored form, and fails if that exceeds the limits. `text_len` is an
+    /// estimate.
     pub(super) fn encode(
         &mut self,
         root: &Value<'_>,
@@ -120,19 +123,19 @@ impl<'d, 'k> Documents<'d, 'k> {
         Ok(Document { stored, expires_at_ms })
     }
 
-    /// Returns the stored form of a JSON text, if that is valid and within the limits.
+    /// Converts a JSON text to its stored form. Fails if the text is invalid or exceeds the limits.
     pub(in crate::commands) fn stored_form(&mut self, text: &[u8]) -> Outcome<Vec<u8>> {
         let root = Value::parse(text, self)?;
         Ok(self.encode(&root, text.len(), None)?.stored)
     }
 
-    /// Gives a key a document, or deletes the key.
+    /// Stores a document under a key, or deletes the key if `document` is `None`.
     pub(super) fn store(&mut self, key: &[u8], document: Option<Document>) -> Outcome<()> {
         let written = document.map(|document| (document.stored, document.expires_at_ms));
         self.keyspace.put(&self.call.cx.name(key), written)
     }
 
-    /// Stores the edited root of the call's document, unless it has stayed the same.
+    /// Stores the edited root of the call's document, unless it is unchanged.
     pub(super) fn update(&mut self, old: &Document, root: &Value<'_>) -> Outcome<()> {
         let text_len = old.text().len() + self.call.unshared_len();
         let new = self.encode(root, text_len, old.expires_at_ms)?;
@@ -150,12 +153,12 @@ impl<'d, 'k> Documents<'d, 'k> {
         Ok(text)
     }
 
-    /// Returns the bytes of memory that the command has counted.
+    /// Returns the bytes of memory that the command has accounted for.
     pub(super) fn memory_len(&self) -> usize {
         self.spent.memory_len
     }
 
-    /// Says that the command is done with a key, and holds only `kept_len` bytes from now on.
+    /// Records that the command is done with a key, and holds only `kept_len` bytes from now on.
     pub(super) fn release(&mut self, kept_len: usize) -> Outcome<()> {
         self.spent.memory_len = kept_len;
         self.reported.memory_len = kept_len;
@@ -185,24 +188,24 @@ impl<'d, 'k> Documents<'d, 'k> {
 impl Meter for Documents<'_, '_> {
     fn spend(&mut self, cost: Cost) -> Result<(), json::Error> {
         self.spent.spend(cost)?;
-        // The whole request or script ends then, with an error of its own.
+        // If the report fails, the whole request or script ends with an error of its own.
         self.report().or(Err(json::Error::Stopped))
     }
 }
 
-/// Returns the path in an argument, or that of the root if the call has no such argument.
+/// Returns the path in argument `index`, or the root path if the argument is missing.
 fn path_text<'c>(call: &'c Call<'_>, index: usize) -> &'c [u8] {
     call.args.get(index).map_or(b".", |arg| arg)
 }
 
-/// Returns the error for an older path that matches nothing, or no value of the wanted type.
+/// Returns the error for a legacy path that matches nothing, or no value of the wanted type.
 pub(super) fn no_match(call: &Call<'_>, index: usize, wanted: Option<&str>) -> Failure {
     let path = String::from_utf8_lossy(path_text(call, index));
     let other_cause = wanted.map(|wanted| format!(" or not {wanted}")).unwrap_or_default();
     format!("ERR Path '{path:.200}' does not exist{other_cause}").into()
 }
 
-/// Refuses a call with more than so many arguments, the name among them.
+/// Refuses a call with more than `count_max` arguments, including the name.
 pub(super) fn check_arg_count(call: &Call<'_>, count_max: usize) -> Outcome<()> {
     if call.args.len() > count_max { Err(wrong_arg_count(call)) } else { Ok(()) }
 }
@@ -217,12 +220,13 @@ pub(super) fn unknown_option(option: &[u8]) -> Failure {
     format!("ERR syntax error: the option '{option:.40}' is not supported here").into()
 }
 
-/// Returns an index as counted from the start of an array. It may lie outside.
+/// Converts a negative index to one counted from the start of an array. The result may be out of
+/// bounds.
 pub(super) fn from_start(index: i64, len: usize) -> i64 {
     if index < 0 { index + crate::base::digits::count(len) } else { index }
 }
 
-/// Returns the nearest position from 0 to `position_max` for an index into `len` elements.
+/// Resolves an index into `len` elements, and clamps it to `0..=position_max`.
 pub(super) fn nearest(index: i64, len: usize, position_max: usize) -> usize {
     usize::try_from(from_start(index, len)).unwrap_or(0).min(position_max)
 }

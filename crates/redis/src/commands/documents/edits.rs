@@ -1,6 +1,7 @@
 //! The commands that change numbers, booleans, strings and arrays in place.
 //!
-//! Each changes all matches of its type, also with an older path. That gets the last result.
+//! Each command changes all matches of its type, even with a legacy path. With a legacy path, the
+//! reply is the last result.
 
 use json::{Cost, Detail, Layout, Meter, Operator, Value};
 use resp::{Protocol, Writer};
@@ -13,10 +14,10 @@ use crate::base::failure::Outcome;
 use crate::call::Call;
 use crate::run_state::keyspace::Keyspace;
 
-/// What an edit has returned for each match. `None` stands for a value of another type.
+/// The result of an edit for each match. `None` stands for a value of another type.
 struct Edited<T> {
     results: Vec<Option<T>>,
-    /// The argument with the path, if that is an older one.
+    /// The index of the path argument, if it is a legacy path.
     legacy_index: Option<usize>,
 }
 
@@ -36,7 +37,7 @@ fn edit<T>(
     Ok(Edited { results, legacy_index: path.is_legacy().then_some(path_index) })
 }
 
-/// Does the same for the arrays at the path in argument 2.
+/// Edits the arrays that match the path in argument 2, and stores the document.
 fn edit_arrays<T>(
     call: &Call<'_>,
     documents: &mut Documents<'_, '_>,
@@ -44,14 +45,14 @@ fn edit_arrays<T>(
 ) -> Outcome<Edited<T>> {
     edit(call, 2, documents, |value, meter| {
         let Value::Array(elements) = value else { return Ok(None) };
-        // The elements may have to move.
+        // Charge a step per element, since the elements may have to be shifted.
         meter.spend(Cost::steps(elements.len()))?;
         change(elements, meter).map(Some)
     })
 }
 
 impl<T> Edited<T> {
-    /// Writes all results, or the last for an older path. `wanted` names the type in an error.
+    /// Writes all results, or only the last for a legacy path. `wanted` names the type in an error.
     fn reply(
         &self,
         call: &Call<'_>,
@@ -83,7 +84,7 @@ fn write_len(len: &usize, out: &mut Writer<'_>) {
     out.integer(count(*len));
 }
 
-/// `JSON.NUMINCRBY key path number`, and its like.
+/// `JSON.NUMINCRBY key path number`, and the other arithmetic commands.
 pub(super) fn combine(
     operator: Operator,
     call: &Call<'_>,
@@ -137,7 +138,7 @@ pub(super) fn strappend(
 ) -> Outcome<()> {
     check_arg_count(call, 4)?;
     let documents = &mut Documents::new(call, keyspace);
-    // Argument 3 is missing if the path is, and then stands for the root.
+    // Without a path, the path's index points to the missing argument 3, which stands for the root.
     let (path_index, value_index) = if call.args.len() == 4 { (2, 3) } else { (3, 2) };
     let given = Value::parse(call.arg(value_index), documents)?;
     let suffix = given.as_str().ok_or_else(|| wrong_type("string", &given))?;

@@ -8,8 +8,8 @@
 //! | `edits` | those that change numbers, booleans, strings and arrays |
 //! | `replies` | writes JSON values as Redis's types |
 //!
-//! A path with `$` gets a reply for each match, which is null for a value of another type. An older
-//! path gets one reply, and an error if nothing fits.
+//! A path with `$` gets a reply for each match, which is null for a value of another type. A legacy
+//! path (without `$`) gets one reply, or an error if nothing matches.
 //!
 //! **Owns** no state.
 //!

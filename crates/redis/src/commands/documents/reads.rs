@@ -38,7 +38,7 @@ pub(super) fn get(
     let all_paths: Vec<_> = paths.iter().map(|(_, path)| path).collect();
     let root = Value::parse_for(document.text(), &all_paths, Detail::Text, documents)?;
 
-    // One path with `$` makes all of them reply with arrays.
+    // If any path uses `$`, all paths reply with arrays.
     let is_legacy = paths.iter().all(|(_, path)| path.is_legacy());
     let mut found = Vec::with_capacity(paths.len());
     for (index, path) in &paths {
@@ -93,7 +93,7 @@ fn path_to_read(text: &[u8], documents: &mut Documents<'_, '_>) -> Outcome<Path>
     Ok(Path::parse_with(text, Tilde::Operator, documents)?)
 }
 
-/// Replies with the stored text, and parses nothing.
+/// Replies with the stored text, without parsing it.
 fn get_root(
     call: &Call<'_>,
     path: &Path,
@@ -117,7 +117,8 @@ fn write_root(text: &[u8], path: &Path, out: &mut Writer<'_>) {
     out.bulk_of(len, |out| parts.iter().for_each(|part| out.extend_from_slice(part)));
 }
 
-/// Keeps the first of equal paths, since they become the names of an object.
+/// Removes duplicate paths, keeping the first, since the paths become the member names of an
+/// object.
 fn without_repeats<'f, T>(found: &'f [(&'f str, T)]) -> Vec<(&'f str, &'f T)> {
     let mut seen = foldhash::HashSet::default();
     found.iter().filter(|(path, _)| seen.insert(*path)).map(|(path, it)| (*path, it)).collect()
@@ -175,23 +176,23 @@ fn write_part(
     Ok(())
 }
 
-/// What a command replies if it finds nothing. Redis differs from command to command.
+/// A command's reply when it finds nothing. In Redis this differs from command to command.
 #[derive(Clone, Copy)]
 enum Missing {
     Null,
     Error,
-    /// 0 for an older path, and otherwise an empty list.
+    /// 0 for a legacy path, and otherwise an empty list.
     Empty,
 }
 
 /// How a command describes the values at the path in argument 2.
 #[derive(Clone, Copy)]
 struct Description {
-    /// The type that it describes. `None` stands for all.
+    /// The JSON type that the command applies to. `None` stands for all types.
     wanted: Option<&'static str>,
-    /// The reply for a key without a value, with an older path and with `$`.
+    /// The reply for a missing key: with a legacy path, and with a `$` path.
     without_key: (Missing, Missing),
-    /// The reply for an older path without a match.
+    /// The reply for a legacy path without a match.
     without_match: Missing,
     /// How much of a match the reply needs.
     detail: Detail,
@@ -326,7 +327,7 @@ pub(super) fn type_name(
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
     check_arg_count(call, 3)?;
-    // Redis wraps this one reply in a further list.
+    // In RESP3, Redis wraps this command's reply in an extra array.
     if out.protocol() == Protocol::Resp3 {
         out.array(1);
     }
@@ -373,7 +374,7 @@ pub(super) fn arrindex(
     })
 }
 
-/// `JSON.DEBUG MEMORY key [path]`: the bytes of each match as it is stored.
+/// `JSON.DEBUG MEMORY key [path]`: the stored size of each match in bytes.
 pub(super) fn debug_memory(
     call: &Call<'_>,
     keyspace: &mut Keyspace<'_>,

@@ -8,14 +8,15 @@ use crate::base::failure::Outcome;
 use crate::base::memory_limits::REPLY_LEN_MAX;
 use crate::run_state::keyspace::too_long;
 
-/// About the bytes that the protocol adds to an item.
+/// The protocol's approximate overhead per item, in bytes.
 const ITEM_LEN: usize = 16;
 
 pub(super) fn check_reply_len(out: &Writer<'_>) -> Outcome<()> {
     if out.written_len() > REPLY_LEN_MAX { Err(too_long()) } else { Ok(()) }
 }
 
-/// Counts an item of `len` bytes before it is written. A path can select one value many times.
+/// Meters an item of `len` bytes before it is written, because a path can select one value many
+/// times.
 fn count_item(len: usize, meter: &mut dyn Meter, out: &Writer<'_>) -> Outcome<()> {
     check_reply_len(out)?;
     Ok(meter.spend(Cost::allocation(ITEM_LEN + len))?)
@@ -27,7 +28,8 @@ pub(super) fn write_bytes(text: &[u8], meter: &mut dyn Meter, out: &mut Writer<'
     Ok(())
 }
 
-/// Writes an integer, or else a double. In RESP2 that is its JSON text.
+/// Writes a number as an integer if possible, and otherwise as a double. In RESP2 a double is its
+/// JSON text.
 pub(super) fn write_number(number: &Number, out: &mut Writer<'_>) {
     match (number.as_i64(), number.as_f64()) {
         (Some(integer), _) => out.integer(integer),

@@ -12,15 +12,15 @@ use crate::base::failure::{Failure, Outcome};
 use crate::call::Call;
 use crate::run_state::keyspace::Keyspace;
 
-/// `JSON.MSET` edits one parsed document until it has counted so many times that
-/// document's memory. It then writes the text and frees the rest, which keeps the work linear.
+/// `JSON.MSET` edits one parsed document until the metered memory reaches this multiple of the
+/// document's own. It then serializes the document and frees the rest, which keeps the work linear.
 const EDITS_MEMORY_FACTOR: usize = 2;
 
-/// Up to so many singular paths of `JSON.MSET` into one document are applied one by one. Each then
-/// scans and copies the text, which together is quicker than to parse it once.
+/// If `JSON.MSET` has up to this many singular paths for one document, it applies them one by one.
+/// Each write then scans and copies the text, which in total is faster than parsing the text once.
 const SEPARATE_COUNT_MAX: usize = 8;
 
-/// What a write does.
+/// How a write treats existing and missing values.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Mode {
     /// Replaces the path's matches, or adds a value if there is none.
@@ -33,7 +33,7 @@ enum Mode {
     Merge,
 }
 
-/// A value for a path.
+/// A value to write at a path.
 struct Write<'a> {
     path: Path,
     value: Value<'a>,
@@ -43,7 +43,7 @@ struct Write<'a> {
 }
 
 impl<'a> Write<'a> {
-    /// Parses the path and the value that follow the key in an argument.
+    /// Parses the path and the value that follow the key at `key_index`.
     fn parse(
         call: &'a Call<'_>,
         key_index: usize,
@@ -55,7 +55,7 @@ impl<'a> Write<'a> {
         Ok(Self { path, value: Value::parse(text, documents)?, text_len: text.len(), mode })
     }
 
-    /// Returns what a document becomes, or `None` if the write does not apply.
+    /// Returns the document after the write, or `None` if the write does not apply.
     fn apply(
         &self,
         old: Option<&Document>,
@@ -95,7 +95,7 @@ impl<'a> Write<'a> {
         Ok(true)
     }
 
-    /// Adds the value as the member that the path names. Returns whether its object exists.
+    /// Adds the value as the member that the path names. Returns whether the parent object exists.
     fn add_member(&self, root: &mut Value<'_>, meter: &mut dyn Meter) -> Outcome<bool> {
         let (parent, name) = match self.path.target() {
             Some(Target::Member { parent, name }) => (parent, name),
@@ -113,7 +113,8 @@ impl<'a> Write<'a> {
         Ok(added.contains(&true))
     }
 
-    /// Checks that the value fits at these depths. Many edits may precede the check of the text.
+    /// Checks that the value stays within the nesting limit at these depths. The text's own check
+    /// may come only after many edits.
     fn check_depth(&self, depths: impl Iterator<Item = usize>) -> Result<(), json::Error> {
         let is_too_deep = depths.max().is_some_and(|it| it + self.value.depth() > DEPTH_MAX);
         if is_too_deep { Err(json::Error::TooDeep) } else { Ok(()) }
@@ -216,9 +217,9 @@ pub(super) fn mset(
             documents.release(changed_len)?;
         }
     }
-    // From here on the documents count as changes.
+    // From here on the documents' memory is counted as part of the request's changes.
     documents.release(0)?;
-    // The events follow the order of the arguments.
+    // Store in argument order, which determines the order of the keyspace events.
     for key in call.named_keys() {
         if let Some(new) = changed.remove(key) {
             documents.store(key, Some(new))?;
@@ -228,8 +229,8 @@ pub(super) fn mset(
     Ok(())
 }
 
-/// Parses a document once, and applies `first` and some of the key's further writes of `JSON.MSET`.
-/// A write is named by the index of its key's argument.
+/// Parses a document once, and applies `first` and some of the remaining `JSON.MSET` writes to the
+/// same key. A write is identified by the index of its key argument.
 fn set_many<'a>(
     old: &Document,
     first: (usize, Write<'a>),
@@ -263,7 +264,7 @@ fn no_place(call: &Call<'_>, key_index: usize) -> Failure {
     format!("ERR the path {path} matches no value, and no object that could get it").into()
 }
 
-/// `JSON.DEL key [path]`. As in Redis, the key goes with the root's last child.
+/// `JSON.DEL key [path]`. As in Redis, deleting the root's last child deletes the key.
 pub(super) fn del(
     call: &Call<'_>,
     keyspace: &mut Keyspace<'_>,
@@ -293,7 +294,7 @@ pub(super) fn del(
     Ok(())
 }
 
-/// `JSON.CLEAR key [path]`. What is empty or 0 already does not count.
+/// `JSON.CLEAR key [path]`. Values that are already empty or 0 are not counted.
 pub(super) fn clear(
     call: &Call<'_>,
     keyspace: &mut Keyspace<'_>,
@@ -312,7 +313,7 @@ pub(super) fn clear(
     Ok(())
 }
 
-/// Returns whether the value has changed.
+/// Empties an array or an object, or sets a number to 0. Returns whether the value changed.
 fn clear_value(value: &mut Value<'_>) -> bool {
     match value {
         Value::Array(elements) if !elements.is_empty() => elements.clear(),

@@ -1,4 +1,4 @@
-//! Geo commands. They work on sorted sets whose scores stand for places, as in Redis.
+//! Geo commands. As in Redis, they work on sorted sets whose scores encode places.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -8,8 +8,8 @@
 //!
 //! **Owns** no state.
 //!
-//! **May call** `members/`, the crate `collections`, which has the stored form, and `search::grid`,
-//! which turns places into scores, and areas into ranges of scores.
+//! **May call** `members/`, the crate `collections` for the stored form, and `search::grid`, which
+//! turns places into scores, and areas into ranges of scores.
 
 mod query;
 mod search;
@@ -45,12 +45,13 @@ pub(super) static COMMANDS: &[Command] = &[
     command("geosearchstore", -8, &[Write, DenyOom], (1, 2, 1), Collections(|call, db, out| search(call, db, out, SearchStore)), Group::Geo.since("6.2.0"), "Stores the places in a circle or a box").key_use(store_use).stores(),
 ];
 
-/// Returns the permission for a key of `GEORADIUS`, which stores into its second.
+/// Returns the permission for a key of `GEORADIUS`, which reads its first key and stores into its
+/// second.
 fn radius_use(_: &Call<'_>, index: usize) -> KeyUse {
     if index == 0 { KeyUse::Read } else { KeyUse::Write }
 }
 
-/// Parses the longitude at `index`, and the latitude behind it.
+/// Parses the longitude at `index`, and the latitude that follows.
 fn parse_point(call: &Call<'_>, index: usize) -> Outcome<Point> {
     let longitude = score_text::parse(call.arg(index))?;
     let latitude = score_text::parse(call.arg(index + 1))?;
@@ -62,7 +63,7 @@ fn parse_point(call: &Call<'_>, index: usize) -> Outcome<Point> {
     Ok(point)
 }
 
-/// Returns the metres of the unit at `index`.
+/// Parses the unit at `index`, and returns its length in metres.
 fn parse_unit(call: &Call<'_>, index: usize) -> Outcome<f64> {
     grid::unit_m(call.arg(index))
         .ok_or("ERR unsupported unit provided. please use M, KM, FT, MI".into())
@@ -121,7 +122,7 @@ fn distance(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome
     Ok(())
 }
 
-/// Replies with what `write` makes of each member's place.
+/// Replies with an array, calling `write` for each member's place.
 fn each_place(
     call: &Call<'_>,
     db: &Database<'_>,

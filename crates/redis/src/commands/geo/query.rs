@@ -1,4 +1,5 @@
-//! The arguments of `GEOSEARCH`, `GEORADIUS` and their like. Errors come in Redis's order.
+//! Parses the arguments of `GEOSEARCH`, `GEORADIUS` and related commands. Errors are checked in the
+//! same order as in Redis.
 
 use std::ops::Range;
 
@@ -12,7 +13,7 @@ use crate::base::flag::Flag;
 use crate::call::Call;
 use crate::commands::members::score_text;
 
-/// Where a command has its centre and its shape.
+/// The layout of a command's arguments, which determines where the centre and the shape are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Form {
     /// `key longitude latitude radius unit`, and options.
@@ -25,27 +26,28 @@ pub(super) enum Form {
     SearchStore,
 }
 
-/// A shape, and the metres of the unit in which it was given.
+/// A shape, and the length in metres of the unit in which it was given.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Area {
     pub(super) shape: Shape,
     pub(super) unit_m: f64,
 }
 
-/// What a search asks for.
+/// The parameters of a search.
 #[derive(Debug, Default)]
 pub(super) struct Query {
-    /// A search in a key without a value may lack a centre and an area.
+    /// The centre of the search. If the key is missing, the centre and the area may be `None`.
     pub(super) centre: Option<Point>,
     pub(super) area: Option<Area>,
     pub(super) order: Option<Order>,
     pub(super) count_max: Option<usize>,
-    /// Whether the first places that are found will do, although nearer ones may exist.
+    /// Whether the search may stop at the first places that it finds, although nearer ones may
+    /// exist (`ANY`).
     pub(super) takes_any: bool,
     pub(super) shows_distance: bool,
     pub(super) shows_score: bool,
     pub(super) shows_point: bool,
-    /// The position of the key that gets the result.
+    /// The position of the key in which the result is stored.
     pub(super) target: Option<usize>,
     pub(super) stores_distance: bool,
     is_from_member: bool,
@@ -66,7 +68,7 @@ impl Form {
         }
     }
 
-    /// Returns the position of the key behind the last `STORE` or `STOREDIST`, if there is one.
+    /// Returns the position of the key after the last `STORE` or `STOREDIST`, if there is one.
     pub(super) fn target(self, call: &Call<'_>) -> Range<usize> {
         let mut target = 0..0;
         let mut index = self.first_option();
@@ -137,7 +139,7 @@ impl Query {
         Ok(query)
     }
 
-    /// Takes the option at `index`, and returns the number of its arguments.
+    /// Parses the option at `index`, and returns the number of its arguments.
     fn take_option(
         &mut self,
         call: &Call<'_>,
@@ -193,7 +195,7 @@ impl Query {
         Ok(0)
     }
 
-    /// Returns how many things the reply has for each place besides its name.
+    /// Returns how many items the reply has for each place besides its name.
     pub(super) fn detail_count(&self) -> usize {
         [self.shows_distance, self.shows_score, self.shows_point].map(usize::from).iter().sum()
     }

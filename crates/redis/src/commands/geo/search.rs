@@ -1,4 +1,5 @@
-//! Searches an area. It reads the members of up to nine cells, and keeps those that lie inside.
+//! Finds the places in an area. A search reads the members of up to nine grid cells, and keeps
+//! those that lie inside the area.
 
 use std::ops::ControlFlow;
 
@@ -14,18 +15,18 @@ use crate::base::failure::Outcome;
 use crate::call::Call;
 use crate::commands::members::algebra;
 
-/// The most bytes of a distance, a score or a point in a reply.
+/// Maximum length of a distance, a score or a point in a reply.
 const DETAIL_LEN: usize = 64;
 
 /// A member inside the area.
 struct Place {
     member: Vec<u8>,
     score: f64,
-    /// From the centre, in the unit of the query.
+    /// The distance from the centre, in the unit of the query.
     distance: f64,
 }
 
-/// `GEOSEARCH`, `GEORADIUS` and their like.
+/// `GEOSEARCH`, `GEORADIUS` and related commands.
 pub(super) fn search(
     call: &Call<'_>,
     db: &Database<'_>,
