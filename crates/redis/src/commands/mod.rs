@@ -1,11 +1,12 @@
-//! The commands on keys, by family. Each file has its rows, and a function for each.
-//! None of them knows a connection: such commands are in `server_commands/`.
+//! The commands that work on keys, grouped by family. Each file defines its rows of the command
+//! table, and a handler for each row. Commands that need the connection are in `server_commands/`
+//! instead.
 //!
 //! **Owns** the arguments, replies and error texts of commands.
 //!
-//! **May call** the crate `collections`, `run_state/` for other keys, `events/` to name their
-//! changes, `queries/` to read a cursor, `script/` for random numbers and the time limit, `base/`
-//! and `counts/`. A blocking `XREAD` finds its stream's end through `host/`.
+//! **May call** the crate `collections`, `run_state/` to access other keys, `events/` to name
+//! keyspace events, `queries/` to parse a cursor, `script/` for random numbers and the time limit,
+//! `base/` and `counts/`. A blocking `XREAD` finds its stream's end through `host/`.
 
 pub(crate) mod arguments;
 mod bits;

@@ -23,16 +23,16 @@ pub(super) static COMMANDS: &[Command] = &[
 
 pub(super) const NOT_A_FLOAT: &str = "ERR value is not a valid float";
 
-/// Longest number of 64 bits, with its sign.
+/// Maximum length of a 64-bit integer in decimal, including its sign.
 const DIGIT_COUNT_MAX: usize = 20;
 
-/// Longest float, as in Redis. So a large value is refused without being read.
+/// Maximum length of a float's text, as in Redis. A longer value is refused without being parsed.
 const FLOAT_LEN_MAX: usize = 5 * 1024 - 1;
 
-/// Decimal places of a sum of floats.
+/// The number of decimal places in a sum of floats.
 const PLACE_COUNT: u32 = 17;
 
-/// One, as a decimal with [`PLACE_COUNT`] places.
+/// The number 1 in fixed-point form with [`PLACE_COUNT`] decimal places.
 const ONE: i128 = 10_i128.pow(PLACE_COUNT);
 
 fn incr(_: &Call<'_>, current: Option<PresentValue<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
@@ -93,8 +93,8 @@ fn incrbyfloat(
     Ok(Change::Value { value: text.into_bytes(), expires_at_ms })
 }
 
-/// Adds two decimal numbers. Redis uses floats of 80 bits, which show the sum of 0.1 and 0.2 as 0.3. Floats of 64 bits do not, so
-/// numbers of ordinary size are added as decimals.
+/// Adds two decimal numbers. Redis uses 80-bit floats, which show the sum of 0.1 and 0.2 as 0.3.
+/// 64-bit floats do not, so numbers of ordinary size are added in fixed point.
 pub(super) fn add_floats(left: &[u8], right: &[u8]) -> Outcome<String> {
     let (left_float, right_float) = (parse_float(left)?, parse_float(right)?);
     let exact = parse_decimal(left).zip(parse_decimal(right));
@@ -116,7 +116,7 @@ fn shortened(text: String) -> String {
     if text == "-0" { "0".into() } else { text.to_owned() }
 }
 
-/// Parses a float as C's `strtold` does, without spaces around it, and no `nan`.
+/// Parses a float as C's `strtold` does, but rejects surrounding spaces and `nan`.
 pub(super) fn parse_float(text: &[u8]) -> Outcome<f64> {
     if text.len() > FLOAT_LEN_MAX {
         return Err(NOT_A_FLOAT.into());
@@ -130,7 +130,7 @@ pub(super) fn parse_float(text: &[u8]) -> Outcome<f64> {
         }
         _ => text.parse().or(Err(NOT_A_FLOAT))?,
     };
-    // Digits beyond the range of floats are none.
+    // Reject digits that overflow a float. Only a spelled-out infinity is valid.
     let is_out_of_range = value.is_infinite() && text.bytes().any(|byte| byte.is_ascii_digit());
     if value.is_nan() || is_out_of_range { Err(NOT_A_FLOAT.into()) } else { Ok(value) }
 }

@@ -1,4 +1,4 @@
-//! Commands for sets. `members` has the commands that other types have too.
+//! Commands for sets. Those that other types have too are implemented in `members`.
 
 use collections::collection::Database;
 use collections::collection::Kind::Set;

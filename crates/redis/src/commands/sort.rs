@@ -26,7 +26,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("sort_ro", -2, &[ReadOnly, MovableKeys], (1, 1, 1), Collections(sort), Group::Generic.since("7.0.0"), "Sorts the elements of a list, a set or a sorted set").with(Flag::AnyKeys),
 ];
 
-/// What a look-up counts towards the limit of bytes, besides its key and its value.
+/// The overhead that each lookup counts towards the byte limit, besides its key and its value.
 const LOOKUP_LEN: usize = 64;
 
 #[derive(Default)]
@@ -79,12 +79,13 @@ fn target(call: &Call<'_>) -> std::ops::Range<usize> {
     Options::parse(call).ok().and_then(|it| it.target).map_or(0..0, |index| index..index + 1)
 }
 
-/// Finds the values that patterns name.
+/// Looks up the values that `BY` and `GET` patterns refer to.
 struct Lookup<'l, 'k> {
     call: &'l Call<'l>,
     db: &'l Database<'k>,
     source: &'l Collection<'l>,
-    /// Elements times patterns may be many more than there are arguments or records.
+    /// The bytes looked up so far. They need their own limit, because elements times patterns can
+    /// far exceed the number of arguments or records.
     len: Cell<usize>,
 }
 
@@ -120,7 +121,7 @@ impl Lookup<'_, '_> {
     }
 }
 
-/// Reads a weight as C's `strtod` does: up to a zero byte, and after any spaces.
+/// Parses a weight as C's `strtod` does: skips leading spaces, and stops at a zero byte.
 fn parse_weight(text: &[u8]) -> Outcome<f64> {
     match text.split(|byte| *byte == 0).next().unwrap_or_default() {
         [] => Ok(0.0),
@@ -148,7 +149,8 @@ fn ordered(
         }
         all
     };
-    // A set has no order of its own to store, or for a script to rely on.
+    // A set has no defined order, so it must be sorted if the result is stored or a script relies
+    // on it.
     let needs_order = options.target.is_some() || lookup.call.cx.is_in_script;
     let is_by_name = options.is_unsorted && source.kind == Kind::Set && needs_order;
     if options.is_unsorted && !is_by_name {

@@ -42,10 +42,10 @@ pub(super) static COMMANDS: &[Command] = &[
 #[rustfmt::skip]
 pub(super) static GET: Command = command("get", 2, &[ReadOnly, Fast], (1, 1, 1), One(get), Group::String.since("1.0.0"), "Returns the value of a key");
 
-/// The longest string of a Redis.
+/// Maximum length of a string in Redis.
 const REDIS_LEN_MAX: usize = 512 << 20;
 
-/// Checks the length to which a command lets a string grow.
+/// Checks that a string may grow to `len` bytes.
 pub(super) fn check_new_len(call: &Call<'_>, len: usize) -> Outcome<()> {
     const TOO_LONG: &str = "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
     let len_max = call.cx.value_len_max;
@@ -95,7 +95,7 @@ fn range(len: usize, start: i64, end: i64) -> Range<usize> {
     index(position(start))..index(position(end).saturating_add(1))
 }
 
-/// The commands that share their options.
+/// Which command's options are parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verb {
     Set,
@@ -109,7 +109,7 @@ pub(super) struct Options<'a> {
     expiry: Option<(ExpiryOption, &'a [u8])>,
     pub(super) is_nx: bool,
     pub(super) is_xx: bool,
-    /// What the key's value must meet, such as `IFEQ`, with its argument.
+    /// A condition on the key's value, such as `IFEQ`, with its argument.
     condition: Option<(Comparison, &'a [u8])>,
     is_get: bool,
     pub(super) is_keepttl: bool,
@@ -117,7 +117,7 @@ pub(super) struct Options<'a> {
 }
 
 impl<'a> Options<'a> {
-    /// Parses the arguments from `index` on.
+    /// Parses the options, starting at `index`.
     pub(super) fn parse(call: &'a Call<'_>, index: usize, verb: Verb) -> Outcome<Self> {
         let is_set = verb != Verb::Get;
         let mut options = Self::default();
@@ -217,7 +217,8 @@ fn timed_put(call: &Call<'_>, unit: Unit) -> Option<PutArgs> {
     expiring_put(call, 3, ExpiryOption { unit, is_absolute: false }, call.arg(2))
 }
 
-/// Returns a put with a deadline, if that is valid and has not come yet.
+/// Returns the arguments of a put with an expiry; `None` if the expiry is invalid or has already
+/// passed.
 fn expiring_put(
     call: &Call<'_>,
     value_index: usize,
@@ -328,7 +329,8 @@ pub(super) fn parts(current: Option<PresentValue<'_>>) -> (&[u8], Option<u64>) {
     current.map_or((&[], None), |current| (current.value, current.expires_at_ms))
 }
 
-/// Returns what `look` makes of a key's string, which is empty if the key has no value.
+/// Calls `look` with a key's string, and returns the result. A missing key counts as an empty
+/// string.
 pub(super) fn look_at_string<T>(
     call: &Call<'_>,
     keyspace: &mut Keyspace<'_>,

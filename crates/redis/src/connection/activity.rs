@@ -1,4 +1,5 @@
-//! What a connection has done last, for `CLIENT LIST`. Each command changes it, so it has no lock.
+//! Tracks a connection's latest activity, for `CLIENT LIST`. Every command updates it, so it uses
+//! atomics instead of a lock.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
@@ -12,26 +13,26 @@ use crate::table::Table;
 pub(crate) struct Activity {
     /// When the command arrived, in milliseconds since 1970.
     arrived_at_ms: AtomicU64,
-    /// The position of its row in the table, counted from 1.
+    /// The position of the command's row in the table, counted from 1.
     command_number: AtomicUsize,
-    /// One more than the commands of an open transaction.
+    /// The number of commands queued in an open transaction, plus one.
     queue_number: AtomicUsize,
 }
 
 impl Activity {
-    /// Notes that a command has arrived.
+    /// Records that a command has arrived.
     #[inline]
     pub(crate) fn note_arrival(&self, now_ms: u64) {
         self.arrived_at_ms.store(now_ms, Relaxed);
     }
 
-    /// Notes a command that differs from the one before.
+    /// Records a command that differs from the previous one.
     pub(crate) fn note_command(&self, command: &Command, table: &Table) {
         let position = table.position_of(command);
         self.command_number.store(position.map_or(0, |position| position + 1), Relaxed);
     }
 
-    /// Notes how many commands wait for `EXEC`, if a transaction is open.
+    /// Records how many commands wait for `EXEC`, if a transaction is open.
     #[inline]
     pub(crate) fn note_queued_count(&self, count: Option<usize>) {
         self.queue_number.store(count.map_or(0, |count| count + 1), Relaxed);

@@ -1,13 +1,13 @@
-//! Logs the commands that change a server's code or connections, or show its data (R190).
+//! The audit log of commands that change a server's code or connections, or reveal its data (R190).
 //!
-//! A command that has more to say, such as a database or an application, logs its own [`Act`].
+//! A command with more details to log, such as a database or an application, logs its own [`Act`].
 
 use access::Act;
 
 use crate::call::Call;
 use crate::connection::session::Session;
 
-/// Returns whether a command's name is all that the log needs to say of it.
+/// Returns whether the audit log records this command by its name alone.
 fn is_logged_by_name(name: &str) -> bool {
     matches!(
         name,
@@ -26,7 +26,7 @@ fn is_logged_by_name(name: &str) -> bool {
 }
 
 impl Session {
-    /// Logs a command that has succeeded, if the log is to have it.
+    /// Logs a command that has succeeded, if it is one that the audit log records.
     #[inline]
     pub(super) fn log_success(&self, call: &Call<'_>) {
         let act = match call.command.name {
@@ -38,13 +38,13 @@ impl Session {
         self.login.log(act);
     }
 
-    /// Logs a change of the settings. `what` must have no text that a client can choose freely.
+    /// Logs a change of the settings. `what` must contain no text that a client can choose freely.
     pub(crate) fn log_change(&self, what: std::fmt::Arguments<'_>) {
         self.login.log(Act::new(format_args!("{what},")));
     }
 }
 
-/// Returns the act that has a command's name, as users type it.
+/// Returns an audit entry with the command's name, spelled as users type it.
 fn named(call: &Call<'_>) -> Act {
     Act::new(call.command.name.to_ascii_uppercase().replace('|', " "))
 }

@@ -1,4 +1,4 @@
-//! The connections of Redis clients, for `CLIENT LIST` and `CLIENT KILL`.
+//! The registry of Redis client connections, for `CLIENT LIST` and `CLIENT KILL`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -24,7 +24,8 @@ pub struct Endpoints {
     pub local: SocketAddr,
     /// Closes the connection, from any thread.
     pub close: Arc<dyn Fn() + Send + Sync>,
-    /// Has the connection answer what has arrived, and close. An idle one needs a second call.
+    /// Tells the connection to answer the requests that it has received, and then close. An idle
+    /// connection needs a second call.
     pub end: Arc<dyn Fn() + Send + Sync>,
 }
 
@@ -34,10 +35,10 @@ impl fmt::Debug for Endpoints {
     }
 }
 
-/// About the bytes of a line of `CLIENT LIST`, without its names.
+/// Approximate length of a line of `CLIENT LIST`, excluding its names.
 const LINE_LEN: usize = 256;
 
-/// What is known of a connection.
+/// The registry's information about a connection.
 #[derive(Clone, Debug)]
 pub(crate) struct ClientInfo {
     pub(crate) id: i64,
@@ -47,10 +48,10 @@ pub(crate) struct ClientInfo {
     pub(crate) user: String,
     pub(crate) library: [Vec<u8>; 2],
     pub(crate) protocol_number: u8,
-    /// The stored number of its database.
+    /// The stored number of the selected database.
     pub(crate) database: u8,
     pub(crate) numbering: Numbering,
-    /// Of channels, patterns and shard channels.
+    /// The numbers of subscriptions to channels, patterns and shard channels.
     pub(crate) subscription_counts: [usize; 3],
     pub(crate) is_monitor: bool,
     pub(crate) is_tracking: bool,
@@ -58,7 +59,8 @@ pub(crate) struct ClientInfo {
     pub(crate) is_no_touch: bool,
     pub(crate) last_pop: LastPop,
     pub(crate) activity: Arc<Activity>,
-    /// The commands that it can give, by which its activity numbers them.
+    /// The connection's command table. `activity` identifies commands by their position in this
+    /// table.
     pub(crate) table: &'static Table,
 }
 
@@ -67,7 +69,7 @@ impl ClientInfo {
         self.subscription_counts != [0; 3]
     }
 
-    /// Appends the line of `CLIENT LIST`, for a client with this reach.
+    /// Appends the connection's line of `CLIENT LIST`, as seen by a client with this `reach`.
     pub(crate) fn write(&self, reach: &Reach, is_blocked: bool, out: &mut Vec<u8>) {
         let Self { id, endpoints, begun_at, name, user, library, protocol_number, .. } = self;
         let database = reach.shown_number(self.database, self.numbering);
@@ -103,7 +105,7 @@ impl ClientInfo {
     }
 }
 
-/// The open connections by their numbers.
+/// The open connections, by id.
 #[derive(Debug, Default)]
 pub(crate) struct Clients {
     open: Mutex<BTreeMap<i64, ClientInfo>>,
@@ -115,7 +117,7 @@ impl Clients {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns how many connections there have ever been.
+    /// Returns the total number of connections opened so far.
     pub(crate) fn total(&self) -> i64 {
         self.opened_count.load(Ordering::Relaxed)
     }
@@ -143,7 +145,7 @@ impl Clients {
         self.lock().get(&id).cloned()
     }
 
-    /// Closes a connection. It is no longer listed, although its thread may take a moment to end.
+    /// Closes a connection. It is unlisted at once, although its thread may take a moment to end.
     pub(crate) fn kill(&self, id: i64) {
         let killed = self.lock().remove(&id);
         killed.inspect(|info| (info.endpoints.close)());
@@ -153,7 +155,7 @@ impl Clients {
         self.lock().values().any(is_wanted)
     }
 
-    /// Returns about the bytes of a [list](Self::list), and of its text.
+    /// Estimates the bytes of a [list](Self::list) of all connections, and of its text.
     pub(crate) fn list_len(&self) -> usize {
         let names_len =
             |info: &ClientInfo| info.name.len() + info.library.iter().map(Vec::len).sum::<usize>();
@@ -165,7 +167,7 @@ impl Clients {
     }
 }
 
-/// The entry of one connection, which disappears with it.
+/// A connection's entry in the registry. Dropping it removes the entry.
 #[derive(Debug)]
 pub(crate) struct Registration {
     clients: Arc<Clients>,
@@ -173,7 +175,7 @@ pub(crate) struct Registration {
 }
 
 impl Registration {
-    /// Adds a connection, and gives it a number above `id_base`.
+    /// Registers a connection, and assigns it an id above `id_base`.
     pub(crate) fn new(
         clients: &Arc<Clients>,
         id_base: i64,
@@ -206,7 +208,7 @@ impl Registration {
         Self { clients: Arc::clone(clients), info }
     }
 
-    /// Changes what is known of the connection.
+    /// Updates the connection's information, both here and in the registry.
     pub(crate) fn change(&mut self, change: impl FnOnce(&mut ClientInfo)) {
         change(&mut self.info);
         self.clients.lock().entry(self.info.id).and_modify(|listed| listed.clone_from(&self.info));

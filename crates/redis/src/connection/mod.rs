@@ -1,4 +1,4 @@
-//! The connections of Redis clients.
+//! The per-connection state of Redis clients.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -13,7 +13,7 @@
 //! **Owns** each connection's user, database, protocol and queued transaction.
 //!
 //! **May call** `applications/`, `functions/`, `pubsub/`, `tracking/` and `waiters/` for their
-//! parts of a session, `run_state/` to make requests, `script/` to kill scripts, and `base/`,
+//! parts of a session, `run_state/` to build requests, `script/` to kill scripts, and `base/`,
 //! `counts/` and `sentinel/`. It reaches the server through `host/`.
 
 mod activity;

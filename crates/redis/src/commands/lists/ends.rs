@@ -1,4 +1,5 @@
-//! Commands that push and pop. The function of a blocking command is one try, which never waits.
+//! List commands that push and pop. The handler of a blocking command makes one try, and never
+//! waits.
 
 use collections::collection::Database;
 use collections::list::End;
@@ -121,7 +122,7 @@ fn move_one(
     other.into_iter().chain([source]).try_for_each(|list| db.save_list(list))
 }
 
-/// Returns the wait of a command whose last argument is the time-out.
+/// Parses the timeout of a blocking command whose last argument is the timeout.
 pub(super) fn last_wait(call: &Call<'_>) -> Outcome<Option<Wait>> {
     call.wait_in_seconds(call.args.len() - 1)
 }
@@ -149,7 +150,8 @@ pub(super) fn rpoplpush_events(events: &mut KeyEvents<'_>) {
     move_events(events, End::Right, End::Left);
 }
 
-/// A list that is rotated has both events. Redis announces the push first.
+/// Emits the events of a move. A list that is rotated gets both events, and Redis announces the
+/// push first.
 fn move_events(events: &mut KeyEvents<'_>, from: End, to: End) {
     if events.is_arg(2) {
         events.own(if to == End::Left { "lpush" } else { "rpush" });

@@ -1,10 +1,10 @@
 //! Commands for lists.
 //!
-//! `ends` has the commands that push and pop, and `positions` the others.
+//! `ends` implements the commands that push and pop, and `positions` implements the others.
 //!
 //! **Owns** no state.
 //!
-//! **May call** the crate `collections`, which has the stored form.
+//! **May call** the crate `collections`, which defines the stored form.
 
 mod ends;
 mod positions;

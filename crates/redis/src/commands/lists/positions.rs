@@ -18,7 +18,7 @@ pub(super) fn llen(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> 
     Ok(())
 }
 
-/// Returns the position in argument 2, if a list of `len` elements has it.
+/// Resolves the index in argument 2; `None` if it is out of range for a list of `len` elements.
 fn index_in(len: usize, call: &Call<'_>) -> Outcome<Option<usize>> {
     call.integer(2).map(|index| positions(index, index, len).next())
 }
@@ -74,9 +74,9 @@ pub(super) fn ltrim(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) ->
 struct Search<'v> {
     value: &'v [u8],
     order: Order,
-    /// Which of the matches are wanted.
+    /// The range of matches to report, counted from the first match found.
     matches: Range<usize>,
-    /// Most elements to compare.
+    /// Maximum number of elements to compare.
     seen_count_max: usize,
 }
 
@@ -87,7 +87,7 @@ impl<'v> Search<'v> {
         Self { value, order, matches, seen_count_max: usize::MAX }
     }
 
-    /// Gives the position of each wanted match to `visit`.
+    /// Calls `visit` with the position of each wanted match.
     fn run(&self, list: &Collection<'_>, mut visit: impl FnMut(usize)) {
         let mut range = match self.order {
             Order::Ascending => 0..self.seen_count_max,
@@ -114,7 +114,7 @@ impl<'v> Search<'v> {
     }
 }
 
-/// Returns a count for which zero means that there is no limit.
+/// Converts a count to a limit. Zero means unlimited.
 fn limit(count: impl TryInto<usize>) -> usize {
     count.try_into().ok().filter(|count| *count > 0).unwrap_or(usize::MAX)
 }
@@ -143,7 +143,7 @@ pub(super) fn lrem(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> 
         }
     });
     out.integer(count(runs.iter().map(Range::len).sum()));
-    // The last run goes first, so that the others keep their positions.
+    // Remove the last range first, so that the other ranges keep their positions.
     runs.sort_unstable_by_key(|run| run.start);
     runs.into_iter().rev().for_each(|run| list.main.remove_range(run));
     db.save(list)

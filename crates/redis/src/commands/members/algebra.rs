@@ -1,7 +1,8 @@
 //! Unions, intersections and differences of sets and sorted sets.
 //!
-//! An intersection walks its smallest operand and a difference its first one. They look members up in
-//! the others, so a large operand costs only the pages that those are in.
+//! An intersection iterates over its smallest operand, and a difference over its first. Each member
+//! is then looked up in the other operands, so a large operand costs only the pages that those
+//! lookups touch.
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
@@ -18,7 +19,7 @@ use crate::call::Call;
 use crate::command::KeyUse;
 use crate::commands::members::score_text;
 
-/// What is done with the operands.
+/// The set operation to perform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
     Union,
@@ -26,16 +27,16 @@ pub(crate) enum Operation {
     Difference,
 }
 
-/// What is done with the result.
+/// What to do with the result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Output {
     Reply,
-    /// It replaces the key in argument 1.
+    /// The result replaces the key in argument 1.
     Store,
     Count,
 }
 
-/// Makes one score of a member's score so far and that in the next operand.
+/// Combines a member's score so far with its score in the next operand.
 type Aggregate = fn(f64, f64) -> f64;
 
 const SUM: Aggregate = |sum, next| or_zero(sum + next);
@@ -49,21 +50,23 @@ const AGGREGATES: [(&str, Aggregate); 3] = [
 /// Members with their scores.
 type Scored = Vec<(Vec<u8>, f64)>;
 
-/// A union or a difference of up to so many members is sorted, and so is a reply of so many integers,
-/// as Redis sorts a small set of them. Larger ones may keep the order of their operands.
+/// A union or a difference with up to this many members is sorted. So is a reply with up to this
+/// many integers, because Redis sorts small sets of integers. Larger results may keep the order of
+/// their operands.
 const SORTED_COUNT_MAX: usize = 512;
 
 /// The arguments of a command.
 struct Query<'d> {
-    /// Each with its weight.
+    /// The operands, each with its weight.
     operands: Vec<(Collection<'d>, f64)>,
     aggregate: Aggregate,
     has_scores: bool,
-    /// Most members of an intersection.
+    /// Maximum number of members in an intersection.
     limit: usize,
 }
 
-/// Infinity has no product with 0, and no sum with its negative. Redis takes 0 for both.
+/// Replaces NaN with 0, as Redis does. NaN results from infinity times 0, and from infinity minus
+/// infinity.
 fn or_zero(score: f64) -> f64 {
     if score.is_nan() { 0.0 } else { score }
 }
@@ -84,7 +87,7 @@ impl<'d> Query<'d> {
         Ok(())
     }
 
-    /// Reads the options from argument `index` on.
+    /// Parses the options, starting at argument `index`.
     fn read_options(
         &mut self,
         call: &Call<'_>,
@@ -139,7 +142,7 @@ impl<'d> Query<'d> {
 
     fn union(&mut self) -> Scored {
         self.sort_operands();
-        // Each member with its position in the result, and its score.
+        // Maps each member to its position in the result and its score.
         let mut all = HashMap::<Vec<u8>, (usize, f64)>::default();
         for (operand, weight) in &self.operands {
             operand.pass_members(|member, value| {
@@ -150,7 +153,8 @@ impl<'d> Query<'d> {
                 }
             });
         }
-        // The map's own order differs from run to run, and a script must get the same in each (R60).
+        // The map's iteration order differs from run to run, but a script must see the same order
+        // in every run (R60).
         let mut union = vec![(Vec::new(), 0.0); all.len()];
         for (member, (position, score)) in all {
             if let Some(place) = union.get_mut(position) {
@@ -163,7 +167,8 @@ impl<'d> Query<'d> {
         union
     }
 
-    /// Shows the common members and their scores to `visit`, and returns their number.
+    /// Calls `visit` with each common member and its score, and returns the number of common
+    /// members.
     fn intersect(&mut self, mut visit: impl FnMut(&Collection<'_>, &[u8], f64)) -> usize {
         self.sort_operands();
         let Some(((smallest, weight), others)) = self.operands.split_first() else { return 0 };
@@ -186,7 +191,8 @@ impl<'d> Query<'d> {
 
     fn difference(&self) -> Scored {
         let Some(((first, _), others)) = self.operands.split_first() else { return Vec::new() };
-        // Looking each member up in many small operands would cost more than reading those.
+        // Reading the small operands in full is cheaper than looking each member up in many of
+        // them.
         let others = others.iter().map(|(other, _)| other);
         let (small, large): (Vec<_>, Vec<_>) = others.partition(|it| it.len() <= first.len() / 2);
         let mut probes: Vec<_> = large.iter().map(|other| other.probe(first)).collect();
@@ -293,7 +299,7 @@ pub(crate) fn store(
     db.save(target)
 }
 
-/// Returns the permission for a key of a command that stores its result in the first.
+/// Returns the permission for a key of a command that stores its result in its first key.
 pub(crate) fn store_use(_: &Call<'_>, index: usize) -> KeyUse {
     if index == 0 { KeyUse::Write } else { KeyUse::Read }
 }

@@ -1,4 +1,4 @@
-//! Commands for the times to live of hash fields. Each replies with one number for each field.
+//! Commands that set and read the expiry of hash fields. Each replies with one number per field.
 
 use collections::collection::Kind::Hash;
 use collections::collection::{Collection, Database};
@@ -30,7 +30,7 @@ pub(crate) static COMMANDS: &[Command] = &[
     command("hpersist", -5, &[Write, Fast], (1, 1, 1), Collections(persist), ORIGIN, "Lets fields live for ever").only_writes(),
 ];
 
-/// See [`Request::remove_expired_fields`]. No client can give it.
+/// An internal command that clients cannot send. See [`Request::remove_expired_fields`].
 #[rustfmt::skip]
 pub(crate) static REMOVE_EXPIRED: Command = command("hremoveexpired", 3, &[Write], (1, 1, 1), Collections(remove_expired), Origin::INTERNAL, "").without_event();
 
@@ -45,7 +45,7 @@ const MILLISECONDS: ExpiryOption = ExpiryOption { unit: Unit::Milliseconds, is_a
 const UNIX_SECONDS: ExpiryOption = ExpiryOption { is_absolute: true, ..SECONDS };
 const UNIX_MILLISECONDS: ExpiryOption = ExpiryOption { is_absolute: true, ..MILLISECONDS };
 
-// The replies for a field.
+// The reply codes for a single field.
 const NO_FIELD: i64 = -2;
 const NO_DEADLINE: i64 = -1;
 const CONDITION_NOT_MET: i64 = 0;
@@ -55,15 +55,17 @@ const DELETED: i64 = 2;
 const WRONG_COUNT: &str = "ERR Number of fields must be a positive integer";
 
 impl Request<'static> {
-    /// Returns the request that removes up to `count_max` expired fields, or about 256 KiB of
-    /// them, from the hash `key` in the database of `cx`. It replies how many are left.
+    /// Returns the request that removes up to `count_max` expired fields, or about 256 KiB of them,
+    /// from the hash `key` in the database of `cx`. The reply is the number of expired fields that
+    /// remain.
     #[must_use]
     pub fn remove_expired_fields(key: &[u8], count_max: u16, cx: CallContext) -> Self {
         let count_max = count_max.to_string();
         Self::of(Call::of(&REMOVE_EXPIRED, [key, count_max.as_bytes()], cx).to_owned())
     }
 
-    /// Returns the request that reads all pages with the deadlines of a hash, and replies `OK`.
+    /// Returns the request that reads all pages that hold a hash's field deadlines, and replies
+    /// `OK`.
     #[must_use]
     pub fn check_field_deadlines(key: &[u8], cx: CallContext) -> Self {
         Self::of(Call::of(&CHECK, [key], cx).to_owned())
@@ -86,7 +88,7 @@ impl ExpiryOption {
         self.field_deadline_after(time, call)
     }
 
-    /// Returns the deadline that a time in its unit stands for.
+    /// Converts `time`, in this option's unit, to an absolute deadline.
     pub(super) fn field_deadline_after(self, time: u64, call: &Call<'_>) -> Outcome<u64> {
         let at_ms = time.saturating_mul(self.unit_ms()).saturating_add(self.since_ms(call));
         if at_ms > Collection::DEADLINE_MS_MAX {
@@ -96,7 +98,7 @@ impl ExpiryOption {
     }
 }
 
-/// Parses `FIELDS count field …` from argument `index` on.
+/// Parses `FIELDS count field …`, starting at argument `index`.
 fn fields<'c>(
     call: &'c Call<'_>,
     index: usize,
@@ -112,7 +114,7 @@ fn fields<'c>(
     Ok(fields)
 }
 
-/// `HEXPIRE key time [NX | XX | GT | LT] FIELDS count field …` and its like.
+/// `HEXPIRE key time [NX | XX | GT | LT] FIELDS count field …` and related commands.
 fn expire(
     call: &Call<'_>,
     db: &Database<'_>,
@@ -147,7 +149,7 @@ fn expire_events(events: &mut KeyEvents<'_>, option: ExpiryOption) {
     events.edited(if has_passed { "hdel" } else { "hexpire" });
 }
 
-/// `HTTL` and its like. Unlike `TTL`, they round seconds up.
+/// `HTTL` and related commands. Unlike `TTL`, they round seconds up.
 fn show(
     call: &Call<'_>,
     db: &Database<'_>,

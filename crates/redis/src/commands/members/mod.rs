@@ -11,7 +11,7 @@
 //!
 //! **Owns** no state.
 //!
-//! **May call** the crate `collections`, which has the stored form.
+//! **May call** the crate `collections`, which defines the stored form.
 
 pub(super) mod algebra;
 pub(crate) mod field_expiry;
@@ -33,16 +33,16 @@ use crate::call::Call;
 /// How an array of members is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Layout {
-    /// Without their values.
+    /// The members without their values.
     Members,
-    /// Each is followed by its value.
+    /// Each member is followed by its value.
     Flat,
-    /// Each is in an array with its value.
+    /// Each member and its value form a nested array.
     Pairs,
 }
 
 impl Layout {
-    /// Returns the layout of most commands.
+    /// Returns the layout that most commands use.
     pub(super) fn of(call: &Call<'_>, has_values: bool) -> Self {
         match (has_values, call.protocol()) {
             (false, _) => Self::Members,
@@ -68,7 +68,7 @@ impl Layout {
     }
 }
 
-/// Writes what a collection has for a member. For a set, that is whether it has it.
+/// Writes a member's value or score. For a set, writes whether the member exists.
 fn write_value(kind: Kind, value: Option<&[u8]>, out: &mut Writer<'_>) {
     match (kind, value) {
         (Kind::Set, _) => out.integer(value.is_some().into()),
@@ -137,7 +137,7 @@ pub(super) fn remove(
     db.save(collection)
 }
 
-/// Returns the reply to a call that has added or removed members, if it names only one.
+/// Returns the reply to a call that added or removed members, if the call names only one member.
 pub(super) fn counts_one(call: &Call<'_>) -> Option<&'static [u8]> {
     (call.args.len() == 3).then_some(b":1\r\n")
 }

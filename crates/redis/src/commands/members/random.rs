@@ -1,5 +1,5 @@
-//! `HRANDFIELD`, `SRANDMEMBER`, `ZRANDMEMBER` and `SPOP`. They draw positions, so all members are
-//! equally likely.
+//! `HRANDFIELD`, `SRANDMEMBER`, `ZRANDMEMBER` and `SPOP`. They pick random positions, so all
+//! members are equally likely.
 
 use std::collections::BTreeMap;
 
@@ -16,10 +16,12 @@ use crate::commands::arguments::NOT_POSITIVE;
 use crate::run_state::keyspace::too_long;
 use crate::script::random_index;
 
-/// Most members for a negative count. It repeats members, so the collection's size does not limit it.
+/// Maximum number of members for a negative count. A negative count allows repeats, so the
+/// collection's size does not limit the reply.
 pub(super) const REPEATED_COUNT_MAX: usize = 100_000;
 
-/// Returns `count` different members with their values, or all if there are no more.
+/// Returns `count` distinct random members with their values, or all members if the collection has
+/// no more than `count`.
 fn draw(collection: &Collection<'_>, count: usize) -> Vec<(Vec<u8>, Vec<u8>)> {
     if count >= collection.len() {
         return collection.members(ALL);
@@ -33,7 +35,7 @@ fn draw(collection: &Collection<'_>, count: usize) -> Vec<(Vec<u8>, Vec<u8>)> {
 /// Returns the positions of all live members in random order.
 fn shuffled(collection: &Collection<'_>) -> impl Iterator<Item = usize> {
     let len = collection.main.len();
-    // A shuffle step by step, which stores only the positions that have moved.
+    // A lazy Fisher-Yates shuffle, which stores only the positions that have moved.
     let mut moved = BTreeMap::new();
     let positions = (0..len).map(move |step| {
         let (chosen, first) =
@@ -43,7 +45,7 @@ fn shuffled(collection: &Collection<'_>) -> impl Iterator<Item = usize> {
     positions.filter(|index| !collection.has_expired_at(*index))
 }
 
-/// Writes `count` members, each of which is drawn from all.
+/// Writes `count` members that are drawn with replacement.
 fn write_repeated(
     db: &Database<'_>,
     collection: &Collection<'_>,
@@ -59,7 +61,8 @@ fn write_repeated(
     let kind = collection.kind;
     for &index in &positions {
         let item = items.entry(index).or_insert_with(|| {
-            // Expired fields leave gaps, so each drawn number then gets a live field of its own.
+            // Expired fields leave gaps in the positions. If there are any, map each distinct drawn
+            // number to a distinct live field.
             let index =
                 if collection.expired_count() > 0 { live.next().unwrap_or(0) } else { index };
             let mut item = Vec::new();
@@ -74,14 +77,14 @@ fn write_repeated(
             return Err(too_long());
         }
     }
-    // Each member was counted once when it was read.
+    // Reading a member has already counted its memory once, so count only the repeats.
     db.collect(reply_len - items.values().map(Vec::len).sum::<usize>())?;
     layout.begin(count, out);
     positions.iter().filter_map(|index| items.get(index)).for_each(|item| out.raw(item));
     Ok(())
 }
 
-/// Returns the count and the layout, if there is a count.
+/// Parses the count and the layout; `None` if the call gives no count.
 fn options(call: &Call<'_>, kind: Kind) -> Outcome<Option<(i64, Layout)>> {
     let word = if kind == Kind::Hash { "withvalues" } else { "withscores" };
     match call.args.len() {
@@ -110,7 +113,7 @@ pub(crate) fn members(
         return write_repeated(db, &collection, (count, layout), out);
     }
     let mut drawn = draw(&collection, count);
-    // Redis returns a whole sorted set from its end.
+    // Redis returns a whole sorted set in descending order.
     if kind == Kind::SortedSet {
         drawn.reverse();
     }

@@ -1,10 +1,12 @@
 //! `HSCAN`, `SSCAN` and `ZSCAN`.
 //!
-//! The cursor is the order of the next member. Members with equal orders are in one reply, so a member
-//! that stays is returned exactly once. A compact collection is returned whole.
+//! Members are scanned by their *order*, the number that a collection sorts them by, and the cursor
+//! encodes the order of the next member. Members with equal orders are in one reply, so a member
+//! that is present throughout the scan is returned exactly once. A compact collection is returned
+//! whole.
 //!
-//! An order has 48 bits, and so up to 15 digits. A cursor has only its first 26 bits, so that Lua's
-//! `tostring` keeps all digits (R152):
+//! An order has 48 bits, and so up to 15 decimal digits. A cursor holds only the first 26 bits, so
+//! that Lua's `tostring` keeps all of the cursor's digits (R152):
 //!
 //! ```text
 //! | the first 26 bits of the order | a mark of 20 bits |
@@ -28,20 +30,20 @@ use crate::queries::keys::parse_cursor;
 
 const COUNT_DEFAULT: usize = 10;
 
-/// The last bits of an order, which a cursor leaves out. A collection of 67 million members
-/// has one member for each cursor that remains.
+/// The number of low bits of an order that a cursor omits. A collection of 67 million members has
+/// one member per possible cursor.
 const DROPPED_BITS: u32 = 22;
 
-/// The last bits of a cursor. Their value is arbitrary.
+/// The low bits of every cursor. Their value is arbitrary.
 const MARK: u64 = 0x9_e377;
 const MARK_BITS: u32 = 20;
 
-/// Returns the cursor at which the members of an order are returned.
+/// Returns the cursor at which the scan returns the members with this order.
 fn cursor_of(order: &[u8]) -> u64 {
     number_in(order) >> DROPPED_BITS << MARK_BITS | MARK
 }
 
-/// Returns the order at which a cursor continues, unless it lies past the end.
+/// Returns the order at which a cursor continues; `None` if the cursor lies past the end.
 fn order_at(cursor: u64) -> Option<[u8; ORDER_LEN]> {
     let number = (cursor >> MARK_BITS).checked_mul(1 << DROPPED_BITS)?;
     let order = order_of(number);
@@ -58,7 +60,7 @@ pub(crate) fn scan(
     let collection = db.open(call.key(), kind)?;
     let Options { pattern, count, has_values } =
         if collection.exists() { options(call, kind)? } else { Options::default() };
-    // Redis 7.4 still scans a large sorted set with 17 digits.
+    // Redis 7.4 still formats scores with 17 digits when it scans a large sorted set.
     let score_text: fn(f64) -> String = if collection.is_compact() {
         digits::shortest
     } else {
@@ -113,7 +115,7 @@ fn options<'c>(call: &'c Call<'_>, kind: Kind) -> Outcome<Options<'c>> {
     Ok(options)
 }
 
-/// Gives about `count` members from a cursor on to `visit`, and returns the next cursor.
+/// Calls `visit` for about `count` members, starting at `cursor`. Returns the next cursor.
 fn walk(
     collection: &Collection<'_>,
     cursor: u64,

@@ -1,4 +1,4 @@
-//! Scores in arguments and replies.
+//! Parses the scores in arguments, and formats the scores in replies.
 
 use core::fmt::NumBuffer;
 
@@ -8,12 +8,13 @@ use crate::base::digits;
 use crate::base::failure::Outcome;
 use crate::commands::numbers::{NOT_A_FLOAT, parse_float};
 
-/// All whole numbers below this are floats, and are written with all their digits.
+/// Whole numbers below this are exact as floats, and are written with all their digits.
 const EXACT_MAX: u64 = 1 << f64::MANTISSA_DIGITS;
 
-/// Parses a score. A number that is too large or too small for a float is none.
+/// Parses a score. Rejects a number that overflows or underflows a float.
 pub(crate) fn parse(text: &[u8]) -> Outcome<f64> {
-    // Most scores are ids or times. The conversion rounds as the parser of floats does.
+    // Fast path for integers, since most scores are ids or times. The cast rounds as the float
+    // parser does.
     if let Some(whole) = parse_integer(text) {
         return Ok(whole as f64);
     }

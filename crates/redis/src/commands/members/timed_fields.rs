@@ -1,7 +1,7 @@
-//! Commands that write or read fields and change their times to live, in one step.
+//! Commands that write or read hash fields and change their expiry in the same step.
 //!
-//! Redis 8 and Valkey 9 both have them. Where the two differ, the arguments and errors are Valkey's,
-//! and the events and the latest deadline are those of `HEXPIRE`.
+//! Redis 8 and Valkey 9 both have these commands. Where the two differ, the arguments and errors
+//! follow Valkey, and the events and the maximum deadline follow `HEXPIRE`.
 
 use collections::collection::Kind::Hash;
 use collections::collection::{Collection, Database};
@@ -28,7 +28,7 @@ const ORIGIN: Origin = Group::Hash.since("8.0.0");
 const WRONG_COUNT: &str =
     "ERR numfields should be greater than 0 and match the provided number of fields";
 
-/// What becomes of the fields' deadlines.
+/// How a command changes the fields' deadlines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Expiry<'c> {
     Keep,
@@ -51,16 +51,17 @@ struct Arguments<'c> {
     must_key_exist: Option<bool>,
     /// Whether all fields must exist (`FXX`), or none (`FNX`).
     must_fields_exist: Option<bool>,
-    /// The fields, or the fields and their values in turn.
+    /// The fields, or alternating fields and values.
     fields: &'c [Arg<'c>],
 }
 
-/// Sets a condition, unless its opposite was given.
+/// Sets a condition. Fails if the opposite condition was already given.
 fn require(condition: &mut Option<bool>, must_exist: bool) -> Outcome<()> {
     if *condition.get_or_insert(must_exist) == must_exist { Ok(()) } else { Err(Failure::SYNTAX) }
 }
 
-/// Returns the arguments behind the number of fields at `index`. Each field has `width` of them.
+/// Returns the arguments that follow the field count at `index`. Each field takes `width`
+/// arguments.
 fn counted<'c>(call: &'c Call<'_>, index: usize, width: usize) -> Outcome<&'c [Arg<'c>]> {
     call.integer(index)?;
     let rest = call.args_from(index + 1);
@@ -95,7 +96,7 @@ impl<'c> Arguments<'c> {
         Ok(parsed)
     }
 
-    /// Takes an option for the deadlines. Only the same option may come twice.
+    /// Records an expiry option. A second one is an error, unless it repeats the same option.
     fn set_expiry(&mut self, new: Expiry<'c>) -> Outcome<()> {
         match (self.expiry.replace(new), new) {
             (Some(Expiry::Set(old, _)), Expiry::Set(option, _)) if old == option => Ok(()),
@@ -104,7 +105,7 @@ impl<'c> Arguments<'c> {
         }
     }
 
-    /// Returns the deadline that the fields get, if they get one.
+    /// Returns the deadline to set on the fields, if any.
     fn deadline_ms(&self, call: &Call<'_>) -> Outcome<Option<u64>> {
         let Some(Expiry::Set(option, time)) = self.expiry else { return Ok(None) };
         let time = parse_integer(time).ok_or(Failure::NOT_AN_INTEGER)?;

@@ -1,10 +1,11 @@
-//! Commands for sorted sets. `members` has the commands that other types have too.
+//! Commands for sorted sets. Those that other types have too are implemented in `members`.
 //!
-//! `updates` has the commands that add and pop, and `ranges` those that go by rank, score or name.
+//! `updates` implements the commands that add and pop, and `ranges` those that select by rank,
+//! score or name.
 //!
 //! **Owns** no state.
 //!
-//! **May call** `members/`, and the crate `collections`, which has the stored form.
+//! **May call** `members/`, and the crate `collections`, which defines the stored form.
 
 mod ranges;
 mod updates;

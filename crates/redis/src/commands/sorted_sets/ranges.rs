@@ -19,7 +19,7 @@ const LIMIT_BY_RANK: &str =
     "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX";
 const SCORES_BY_NAME: &str = "ERR syntax error, WITHSCORES not supported in combination with BYLEX";
 
-/// What the bounds of a range are.
+/// The kind of a range's bounds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum By {
     Rank,
@@ -27,7 +27,7 @@ pub(super) enum By {
     Name,
 }
 
-/// A place between two members.
+/// A boundary between two adjacent members.
 enum Cut {
     Start,
     BeforeScore(f64),
@@ -37,16 +37,17 @@ enum Cut {
 
 /// The bounds of a range.
 enum Bounds {
-    /// The first and the last one. Negative ones count from the end.
+    /// The first and the last rank. Negative ranks count from the end.
     Ranks(i64, i64),
     Cuts(Cut, Cut),
 }
 
 impl Cut {
-    /// Parses a score, which is excluded if it stands behind `(`.
+    /// Parses a score bound. A leading `(` makes the bound exclusive.
     fn of_score(text: &[u8], is_max: bool) -> Outcome<Self> {
         let (number, is_excluded) = text.strip_prefix(b"(").map_or((text, false), |it| (it, true));
-        // Redis takes more for a bound than for a score: nothing, leading spaces, and any exponent.
+        // Redis parses a bound more leniently than a score: it accepts an empty text, leading
+        // spaces, and any exponent.
         let number = if number.is_empty() { b"0" } else { number.trim_ascii_start() };
         let any = || str::from_utf8(number).ok()?.parse().ok().filter(|it: &f64| !it.is_nan());
         match parse_float(number).ok().or_else(any) {
@@ -57,7 +58,7 @@ impl Cut {
         }
     }
 
-    /// Parses `-`, `+`, or a name behind `[` or, if it is excluded, `(`.
+    /// Parses `-`, `+`, or a name after `[` (inclusive) or `(` (exclusive).
     fn of_name(text: &[u8], is_max: bool) -> Outcome<Self> {
         match (text, is_max) {
             (b"-", _) => Ok(Self::Start),
@@ -70,7 +71,7 @@ impl Cut {
         }
     }
 
-    /// Returns the number of members before it.
+    /// Returns the number of members before this boundary.
     fn rank_in(&self, set: &Collection<'_>) -> usize {
         match self {
             Self::Start => 0,
@@ -81,8 +82,9 @@ impl Cut {
     }
 }
 
-/// Returns the number of members with lower names. Redis defines that only if all scores are equal.
-/// It also works there if names rise with the scores, so those are searched by bisection.
+/// Returns the number of members with lower names. Redis defines the result only if all scores are
+/// equal. In practice Redis also works if names rise with the scores, so a set with differing
+/// scores is searched by bisection.
 fn rank_of_name(set: &Collection<'_>, name: &[u8]) -> usize {
     let (mut low, mut high) = (0, set.len());
     let [first, last] = [0, high.saturating_sub(1)].map(|it| set.scored_at(it).map(|it| it.1));
@@ -100,7 +102,8 @@ fn rank_of_name(set: &Collection<'_>, name: &[u8]) -> usize {
 }
 
 impl Bounds {
-    /// Parses the arguments at `index` and the next. Scores and names are given in this order.
+    /// Parses the bounds at `index` and `index + 1`. Bounds by score or name are given in the
+    /// direction of `order`.
     fn parse(call: &Call<'_>, index: usize, by: By, order: Order) -> Outcome<Self> {
         let cut = match by {
             By::Rank => return Ok(Self::Ranks(call.integer(index)?, call.integer(index + 1)?)),
@@ -111,7 +114,8 @@ impl Bounds {
         Ok(Self::Cuts(cut(call.arg(index + min), false)?, cut(call.arg(index + max), true)?))
     }
 
-    /// Returns the ranks of the members between them. Ranks that are bounds count in this order.
+    /// Returns the ranks of the members within the bounds. Bounds by rank count in the direction of
+    /// `order`.
     fn ranks_in(&self, set: &Collection<'_>, order: Order) -> Range<usize> {
         match self {
             Self::Ranks(start, stop) => {
@@ -125,7 +129,7 @@ impl Bounds {
     }
 }
 
-/// Returns those of the ranks `all` that are at the positions `part` when they are read in this order.
+/// Returns the subrange `part` of the ranks `all`, where `part` counts in the direction of `order`.
 pub(super) fn seen_from(order: Order, all: Range<usize>, part: Range<usize>) -> Range<usize> {
     let (start, end) = (part.start.min(all.len()), part.end.min(all.len()));
     match order {
@@ -134,7 +138,7 @@ pub(super) fn seen_from(order: Order, all: Range<usize>, part: Range<usize>) -> 
     }
 }
 
-/// Writes the members of some ranks.
+/// Writes the members in a range of ranks.
 pub(super) fn write_ranks(
     set: &Collection<'_>,
     (ranks, order): (Range<usize>, Order),
@@ -144,7 +148,8 @@ pub(super) fn write_ranks(
     set.each_member(ranks, order, |member, score| layout.write(set.kind, (member, score), out));
 }
 
-/// Removes the members of some ranks from a key's sorted set. If that is all, it reads no page.
+/// Removes the members in a range of ranks from a key's sorted set. Removing all members reads no
+/// page.
 pub(super) fn remove_and_save(
     db: &Database<'_>,
     (key, mut set): (&[u8], Collection<'_>),
@@ -157,7 +162,7 @@ pub(super) fn remove_and_save(
     db.save(set)
 }
 
-/// The members that `ZRANGE` or one of its like asks for.
+/// The members that `ZRANGE` or a related command selects.
 struct Selection<'d> {
     set: Collection<'d>,
     ranks: Range<usize>,
@@ -165,8 +170,8 @@ struct Selection<'d> {
     has_scores: bool,
 }
 
-/// Reads the arguments from the source's key on, which is argument 2 if the result `is_stored`. Options
-/// choose the kind of bounds and the order, unless the command has a `form` of its own.
+/// Parses the arguments, starting at the source key, which is argument 2 if `is_stored` is set.
+/// Options choose the kind of bounds and the order, unless the command fixes them in `form`.
 fn select<'d>(
     call: &Call<'_>,
     db: &'d Database<'_>,
@@ -198,7 +203,7 @@ fn select<'d>(
     }
     let bounds = Bounds::parse(call, key_index + 1, by, order)?;
     let set = db.open(call.arg(key_index), Kind::SortedSet)?;
-    // A negative offset skips all members, and a negative limit is none.
+    // A negative offset skips all members, and a negative limit means unlimited.
     let [offset, limit] = [offset, limit].map(|it| usize::try_from(it).unwrap_or(usize::MAX));
     let ranks =
         seen_from(order, bounds.ranks_in(&set, order), offset..offset.saturating_add(limit));
@@ -228,7 +233,8 @@ pub(super) fn zrangestore(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'
     algebra::store(db, db.create(call.key(), Kind::SortedSet), &members, out)
 }
 
-/// Returns the sorted set in argument 1, and the ranks between the next two. The reply is their number.
+/// Opens the sorted set in argument 1, and finds the ranks between the bounds in arguments 2 and 3.
+/// Replies with the number of ranks.
 fn counted<'d>(
     call: &Call<'_>,
     db: &'d Database<'_>,

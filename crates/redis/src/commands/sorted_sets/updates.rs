@@ -1,4 +1,5 @@
-//! Commands that add and pop. The function of a blocking command is one try, which never waits.
+//! Sorted-set commands that add and pop. The handler of a blocking command makes one try, and never
+//! waits.
 
 use collections::collection::{Collection, Database, Kind};
 use collections::tree::Order;
@@ -47,7 +48,7 @@ impl Options {
         }
     }
 
-    /// Checks them, and the number of arguments that follow.
+    /// Checks that the options are compatible, and that a valid number of arguments follows them.
     fn check(&self, rest_count: usize) -> Outcome<()> {
         let conditions = [self.only_adds, self.only_raises, self.only_lowers];
         if rest_count == 0 || rest_count % 2 == 1 {
@@ -63,7 +64,7 @@ impl Options {
         }
     }
 
-    /// Returns a member's new score, unless an option leaves it alone.
+    /// Returns a member's new score; `None` if an option prevents the update.
     fn new_score(&self, old: Option<f64>, given: f64) -> Outcome<Option<f64>> {
         let Some(old) = old else { return Ok((!self.only_updates).then_some(given)) };
         match if self.is_increment { old + given } else { given } {
@@ -75,7 +76,7 @@ impl Options {
     }
 }
 
-/// `ZADD`, and `ZINCRBY`, which `is_increment`.
+/// `ZADD`, or `ZINCRBY` if `is_increment` is set.
 pub(super) fn zadd(
     call: &Call<'_>,
     db: &Database<'_>,

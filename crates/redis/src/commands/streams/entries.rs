@@ -12,14 +12,14 @@ use crate::base::digits::count;
 use crate::base::failure::{Failure, Outcome};
 use crate::call::Call;
 
-/// Trimming with `~` removes so many entries at a time, as a node of Redis holds. Most calls of `XADD`
-/// then write only the pages at the stream's end.
+/// Approximate trimming (`~`) removes entries in multiples of this, the size of a stream node in
+/// Redis. Most calls of `XADD` then write only the pages at the stream's end.
 const TRIM_STEP: usize = 100;
 
-/// Most entries that it removes if there is no `LIMIT`.
+/// Maximum number of entries that approximate trimming removes if there is no `LIMIT`.
 const TRIM_COUNT_MAX: usize = 100 * TRIM_STEP;
 
-/// What a stream keeps when it is trimmed.
+/// Which entries a stream keeps when it is trimmed.
 #[derive(Clone, Copy)]
 enum Kept {
     Count(usize),
@@ -34,7 +34,7 @@ struct Options {
     count_max: Option<usize>,
     must_exist: bool,
     references: Option<References>,
-    /// The position of the first argument that is no option.
+    /// The position of the first argument after the options.
     end: usize,
 }
 
@@ -72,7 +72,7 @@ impl Options {
         }
     }
 
-    /// Reads `MAXLEN` or `MINID`, and returns the number of its arguments.
+    /// Parses `MAXLEN` or `MINID`, and returns the number of arguments consumed.
     fn parse_kept(&mut self, call: &Call<'_>, index: usize) -> Outcome<usize> {
         if self.kept.is_some() {
             let text = "MAXLEN and MINID options at the same time are not compatible";
@@ -98,7 +98,7 @@ impl Options {
         Err(format!("ERR syntax error, {text}").into())
     }
 
-    /// Trims a stream, and returns the number of entries that it loses.
+    /// Trims a stream, and returns the number of entries removed.
     fn trim(&self, stream: &mut Stream<'_>) -> usize {
         let mut count = match self.kept {
             None => 0,

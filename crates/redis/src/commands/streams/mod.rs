@@ -9,7 +9,7 @@
 //!
 //! **Owns** no state.
 //!
-//! **May call** `members/`, and the crate `collections`, which has the stored form.
+//! **May call** `members/`, and the crate `collections`, which defines the stored form.
 
 mod entries;
 mod pending;
@@ -58,19 +58,19 @@ pub(super) static COMMANDS: &[Command] = &[
 ];
 
 impl Call<'_> {
-    /// Returns an argument as a count. A negative one is zero.
+    /// Parses an argument as a count. A negative count becomes zero.
     fn clamped(&self, index: usize) -> Result<usize, Failure> {
         self.integer(index).map(|number| number.try_into().unwrap_or(0))
     }
 
-    /// Returns the beginning of an argument for the text of an error.
+    /// Returns an argument, truncated for use in an error message.
     fn shown(&self, index: usize) -> String {
         let arg = self.arg(index);
         String::from_utf8_lossy(arg.get(..NAME_LEN_MAX).unwrap_or(arg)).into_owned()
     }
 }
 
-/// Returns a count for which zero means that there is no limit.
+/// Converts a count to a limit. Zero means unlimited.
 fn limit(count: usize) -> usize {
     if count == 0 { usize::MAX } else { count }
 }

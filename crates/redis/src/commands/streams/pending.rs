@@ -14,7 +14,7 @@ use crate::base::memory_limits::REPLY_LEN_MAX;
 use crate::call::Call;
 use crate::run_state::keyspace::too_long;
 
-/// `XAUTOCLAIM` looks at so many entries for each that it may claim.
+/// `XAUTOCLAIM` examines up to this many entries for each entry that it may claim.
 const ATTEMPT_COUNT: usize = 10;
 
 /// Highest `COUNT` of `XAUTOCLAIM` in Redis.
@@ -56,7 +56,7 @@ pub(super) fn xpending(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>)
     Ok(())
 }
 
-/// Writes a pending entry with a time.
+/// Writes a pending entry, with `ms` as its time field.
 pub(super) fn write_pending(pending: &Pending, has_consumer: bool, ms: u64, out: &mut Writer<'_>) {
     out.array(3 + usize::from(has_consumer));
     pending.id.write(out);
@@ -90,7 +90,7 @@ fn write_summary(stream: &Stream<'_>, group: &Group, out: &mut Writer<'_>) {
     }
 }
 
-/// Gives pending entries to the consumer in argument 3, and collects the items of the reply.
+/// Transfers pending entries to the consumer in argument 3, and collects the items of the reply.
 #[derive(Default)]
 struct Claim {
     idle_ms_min: u64,
@@ -115,7 +115,7 @@ impl Claim {
         })
     }
 
-    /// Reads the options of `XCLAIM`, from `index` on.
+    /// Parses the options of `XCLAIM`, starting at `index`.
     fn parse_options(&mut self, call: &Call<'_>, mut index: usize) -> Outcome<()> {
         let now_ms = call.cx.now_ms;
         while index < call.args.len() {
@@ -148,7 +148,8 @@ impl Claim {
         Ok(())
     }
 
-    /// Claims an entry if it may. Returns whether the entry exists; if not, it is no longer pending.
+    /// Claims an entry if it is eligible. Returns whether the entry exists. A deleted entry is
+    /// removed from the pending list.
     fn take(
         &mut self,
         call: &Call<'_>,

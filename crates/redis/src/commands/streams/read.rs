@@ -1,4 +1,4 @@
-//! `XREAD` and `XREADGROUP`. Their function is one try, which never waits.
+//! `XREAD` and `XREADGROUP`. Their handler makes one try, and never waits.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -25,13 +25,14 @@ use crate::run_state::request::Request;
 const ONLY_WITHOUT_GROUP: &str = "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.";
 const ONLY_WITH_GROUP: &str = "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.";
 
-/// What `>` stands for: the entries that no consumer was given.
+/// The id that represents `>`: the entries that have not been delivered to any consumer.
 const NEW: Id = Id::MAX;
 
-/// How far the times of two servers can differ: each is within a second of the median (R29).
+/// Maximum clock skew between two servers: each is within a second of the median (R29).
 const SKEW_MS_MAX: u64 = 2000;
 
-/// The least and the most time between two records that only say that a consumer is there.
+/// The minimum and the maximum interval between two writes that only record that a consumer is
+/// alive.
 const POLL_PERIOD_MS_MIN: u64 = 1000;
 const POLL_PERIOD_MS_MAX: u64 = 60_000;
 
@@ -39,7 +40,7 @@ const POLL_PERIOD_MS_MAX: u64 = 60_000;
 struct Options {
     wait: Option<Wait>,
     count: usize,
-    /// The position of the group's name. The consumer's follows.
+    /// The position of the group's name. The consumer's name follows it.
     group: Option<usize>,
     is_unacknowledged: bool,
     /// The positions of the keys. Their ids follow.
@@ -133,7 +134,7 @@ impl Call<'_> {
     }
 }
 
-/// Replaces each `$` by the id of its stream's last entry.
+/// Replaces each `$` with the id of its stream's last entry.
 pub(super) fn pin(
     call: &mut Call<'_>,
     arrived_at_ms: u64,
@@ -146,8 +147,8 @@ pub(super) fn pin(
             let last = Request::of(Call::parse(args.into(), call.cx)?);
             let mut last_id =
                 first_id_in(&connection.execute(vec![last], Retries::Brief).concat())?;
-            // After an outage a writer may be faster than this question. An id from the time of
-            // the wait shows that its entry is new to the client.
+            // After an outage, a writer may add an entry before this query is answered. If the last
+            // id dates from the time of the wait, its entry is new to the client.
             let new_from_ms = arrived_at_ms + SKEW_MS_MAX;
             if call.cx.now_ms > new_from_ms {
                 let new_until_ms = connection.wait(&mut || {}) + SKEW_MS_MAX;
@@ -205,8 +206,8 @@ pub(super) fn read(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> 
     streams.into_values().try_for_each(|stream| stream.save(db))
 }
 
-/// Notes that a consumer has asked for entries, even if it finds none. One that waits is noted about
-/// once for each wait, although each is tried many times.
+/// Records that a consumer has asked for entries, even if it finds none. A blocked consumer is
+/// recorded about once per wait, although each wait makes many tries.
 pub(super) fn note_poll(
     call: &Call<'_>,
     stream: &mut Stream<'_>,
@@ -223,7 +224,7 @@ pub(super) fn note_poll(
     stream.see_idle_consumer(group, consumer, call.cx.now_ms, period_ms)
 }
 
-/// Writes the entries of one stream, and returns whether they belong into the reply.
+/// Writes the entries of one stream, and returns whether the stream belongs in the reply.
 fn read_one(
     call: &Call<'_>,
     options: &Options,
@@ -265,7 +266,7 @@ fn read_one(
     Ok(!range.is_empty())
 }
 
-/// Moves a group past new entries, which become pending if they get an owner.
+/// Advances a group past new entries, which become pending if `owner` is given.
 fn deliver(
     stream: &mut Stream<'_>,
     (mut group, owner): (Group, Option<&[u8]>),
@@ -287,7 +288,7 @@ fn deliver(
     stream.put_group(&group)
 }
 
-/// Writes pending entries, and counts this delivery of those that still exist.
+/// Writes pending entries again, and increments the delivery count of those that still exist.
 fn deliver_again(
     stream: &mut Stream<'_>,
     (group, all): (&Group, Vec<Pending>),

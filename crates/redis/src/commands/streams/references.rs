@@ -1,4 +1,4 @@
-//! Deletes entries with regard to the groups that still refer to them: `XDELEX`, `XACKDEL`, and
+//! Deletes stream entries that consumer groups may still refer to: `XDELEX`, `XACKDEL`, and
 //! trimming with `DELREF` or `ACKED`.
 
 use std::ops::Range;
@@ -13,19 +13,19 @@ use super::entries::parse_ids;
 use crate::base::failure::{Failure, Outcome};
 use crate::call::Call;
 
-/// What a delete does about the groups that have not acknowledged an entry.
+/// How a delete treats an entry that some groups have not acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum References {
-    /// The entry goes, and stays pending: `KEEPREF`.
+    /// `KEEPREF`: the entry is deleted, but stays in the pending lists.
     #[default]
     Keep,
-    /// It goes, and is no longer pending: `DELREF`.
+    /// `DELREF`: the entry is deleted, and removed from the pending lists.
     Delete,
-    /// It stays: `ACKED`.
+    /// `ACKED`: the entry is not deleted.
     Respect,
 }
 
-/// What has become of an entry, as the replies say it.
+/// The outcome for one entry, numbered as in the replies.
 #[derive(Clone, Copy)]
 enum Fate {
     Unknown = -1,
@@ -34,14 +34,15 @@ enum Fate {
 }
 
 impl References {
-    /// Reads the option at an index, if it is one of these.
+    /// Parses `KEEPREF`, `DELREF` or `ACKED` at `index`; `None` for any other argument.
     pub(super) fn parse(call: &Call<'_>, index: usize) -> Option<Self> {
         let all = [("keepref", Self::Keep), ("delref", Self::Delete), ("acked", Self::Respect)];
         let found = all.into_iter().find(|(name, _)| call.is(index, name));
         found.map(|(_, references)| references)
     }
 
-    /// Deletes up to `count` of the oldest entries before the position `end`. Returns how many.
+    /// Deletes up to `count` of the oldest entries before the position `end`. Returns the number
+    /// deleted.
     pub(super) fn trim(self, stream: &mut Stream<'_>, count: usize, end: usize) -> usize {
         if self == Self::Keep || count == 0 {
             stream.trees.main.remove_range(0..count);
@@ -62,7 +63,8 @@ impl References {
         ids.len()
     }
 
-    /// Deals with the references to an entry. Returns whether it may go.
+    /// Applies this option to the groups' references to an entry. Returns whether the entry may be
+    /// deleted.
     fn release(self, stream: &mut Stream<'_>, groups: &[Group], id: Id) -> bool {
         match self {
             Self::Keep => true,
@@ -76,7 +78,7 @@ impl References {
         }
     }
 
-    /// Returns the groups that matter.
+    /// Returns the groups that this option must consider.
     fn groups_of(self, stream: &Stream<'_>) -> Vec<Group> {
         if self == Self::Keep { Vec::new() } else { stream.groups() }
     }
@@ -102,7 +104,8 @@ fn is_pending(stream: &Stream<'_>, groups: &[Group], id: Id) -> bool {
     groups.iter().any(|group| stream.pending(group, id).is_some())
 }
 
-/// Reads `[KEEPREF | DELREF | ACKED] IDS count id …` in any order. Returns the positions of the ids.
+/// Parses `[KEEPREF | DELREF | ACKED] IDS count id …` in any order. Returns the option and the
+/// positions of the ids.
 fn parse_options(call: &Call<'_>, mut index: usize) -> Outcome<(References, Range<usize>)> {
     let (mut references, mut ids) = (None, None);
     while index < call.args.len() {

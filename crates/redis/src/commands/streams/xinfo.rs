@@ -13,7 +13,7 @@ use super::xgroup::group_in;
 use crate::base::failure::Outcome;
 use crate::call::Call;
 
-/// `FULL` lists so many entries of each kind, unless `COUNT` is given.
+/// `FULL` lists this many entries of each kind, unless `COUNT` is given.
 const LISTED_COUNT: usize = 10;
 
 /// Writes a name and a number.
@@ -90,7 +90,7 @@ pub(super) fn stream(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -
     };
     out.map(if listed_count.is_some() { 9 } else { 10 });
     number("length", stream.len(), out);
-    // There is no such tree, but clients expect the fields.
+    // Ringcask has no radix tree, but clients expect these fields.
     number("radix-tree-keys", 0, out);
     number("radix-tree-nodes", 0, out);
     id("last-generated-id", stream.last_id, out);
