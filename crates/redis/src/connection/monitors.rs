@@ -4,8 +4,8 @@
 //! +1700000000.123456 [0 10.0.0.9:51234] "set" "key" "value"
 //! ```
 //!
-//! Without monitors a command costs one load of a flag. No client waits for a monitor: one that
-//! falls behind is disconnected, like a subscriber.
+//! Without monitors, the only cost per command is one atomic load of a flag. No client waits for a
+//! monitor: a monitor that falls behind is disconnected, like a subscriber.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
@@ -23,8 +23,8 @@ use crate::connection::clients::ClientInfo;
 use crate::connection::reach::Reach;
 use crate::pubsub::subscriptions::Outlet;
 
-/// Most bytes of a command's words that are shown. Escapes take up to four times as much, and one
-/// large value must not disconnect a monitor.
+/// Maximum number of bytes shown of a command's words. Escaping can make them four times as long,
+/// and one large value must not disconnect a monitor.
 const SHOWN_LEN_MAX: usize = 1 << 20;
 
 /// The monitors of a server.
@@ -40,7 +40,7 @@ struct Monitor {
     outlet: Arc<dyn Outlet>,
 }
 
-/// A connection's place among the monitors, which it leaves when this is dropped.
+/// A connection's registration as a monitor. Dropping it removes the monitor.
 #[derive(Debug)]
 pub(crate) struct Monitoring {
     monitors: Arc<Monitors>,
@@ -61,7 +61,7 @@ pub(crate) fn check_user(login: &Login) -> Outcome<()> {
     Err("NOPERM MONITOR needs the permission to read all keys of all databases".into())
 }
 
-/// Returns the reach of a monitor, if that covers the clients with this numbering.
+/// Returns a monitor's reach; `None` if the monitor may not see clients with this numbering.
 fn reach_over(monitor: &Login, client: Numbering) -> Option<Reach> {
     match monitor.numbering().home() {
         Some(home) if client.home() == Some(home) => Some(Reach::Application(home)),
@@ -96,12 +96,14 @@ impl Monitors {
         Monitoring { monitors: Arc::clone(self), client }
     }
 
-    /// Shows a client's command to the other monitors. As in Redis, administrative ones are left out.
+    /// Shows a client's command to all monitors other than that client. As in Redis, administrative
+    /// commands are left out.
     pub(crate) fn show(&self, client: &ClientInfo, call: &Call<'_>) {
         if call.command.is(Flag::Admin) {
             return;
         }
-        // An application's monitors get its own number of the database, and operators the stored one.
+        // An application's monitors see the application's number for the database, and operators
+        // see the stored number.
         let mut lines = BTreeMap::<u8, Arc<[u8]>>::new();
         let mut reached = Vec::new();
         for (_, monitor) in self.lock().iter_mut().filter(|(id, _)| **id != client.id) {
@@ -123,7 +125,7 @@ impl Monitors {
 }
 
 impl Monitoring {
-    /// Takes over the connection's new user.
+    /// Updates the monitor's login after the connection has changed its user.
     pub(crate) fn set_login(&self, login: &Login) {
         if let Some(monitor) = self.monitors.lock().get_mut(&self.client) {
             monitor.login = login.clone();
@@ -144,7 +146,7 @@ fn line_of(client: &ClientInfo, database: u8, call: &Call<'_>) -> Vec<u8> {
     let time = format!("{}.{:06}", now.as_secs(), now.subsec_micros());
     let mut line = format!("+{time} [{database} {}]", client.endpoints.remote).into_bytes();
     let group = call.command.name.split_once('|').map(|(group, _)| group.as_bytes());
-    // In a wrong `AUTH` or `HELLO`, any argument may be the password.
+    // In a malformed `AUTH` or `HELLO`, any argument may be the password.
     let is_secret = call.command.is(Flag::NoAuth);
     let args = call.args_from(1).iter().map(|arg| if is_secret { b"(redacted)" } else { &**arg });
     push_words(group.into_iter().chain([call.arg(0)]).chain(args), &mut line);

@@ -1,7 +1,8 @@
-//! The permissions that commands need, as their rows say.
+//! Checks the permissions that a command needs, according to its row in the command table.
 //!
-//! A write whose reply tells something about the value also needs permission to read. A script needs
-//! both for every key that it uses, and one that cannot write (`EVAL_RO`) only that to read.
+//! A write whose reply reveals something about the value also needs read permission. A script needs
+//! read and write permission for every key that it uses. A read-only script (`EVAL_RO`) needs only
+//! read permission.
 
 use access::{Denial, Login, Need};
 
@@ -17,11 +18,11 @@ pub const NO_LOGIN: &str = "NOAUTH Authentication required.";
 pub(crate) const WRONG_PASSWORD: &str =
     "WRONGPASS invalid username-password pair or user is disabled.";
 
-/// The flags of the commands that reach beyond one user's keys. An application may give only those
-/// that are marked as confined, so a new one is no leak (R122).
+/// The flags of the commands that reach beyond one user's keys. An application may run such a
+/// command only if it is marked as confined, so a newly added command cannot leak data (R122).
 const PRIVILEGED: &[Flag] = &[Flag::Admin, Flag::NeedsAdmin, Flag::NeedsFullWrite];
 
-/// Checks that a connection may give a command. The errors are those of Redis.
+/// Checks that a connection may run a command. The errors are the same as in Redis.
 pub(crate) fn check(login: &Login, call: &Call<'_>) -> Outcome<()> {
     let command = call.command;
     let need = match () {
@@ -36,7 +37,7 @@ pub(crate) fn check(login: &Login, call: &Call<'_>) -> Outcome<()> {
             }
         }
         () if command.is_any(&[Flag::Admin, Flag::NeedsAdmin]) => Need::Admin,
-        // A script holds up all writes, so it is not for users without any key.
+        // A script holds up all writes, so a user who may read no key may not run one.
         () if command.is_any(&[Flag::NeedsRead, Flag::Script]) => Need::ReadSome,
         () if command.is(Flag::AllKeys) && command.is(Flag::Write) => Need::Write(b""),
         () if command.is(Flag::NeedsFullWrite) => Need::Write(b""),
@@ -55,8 +56,8 @@ fn not_allowed(command: &Command) -> Failure {
     format!("NOPERM this user has no permissions to run the '{}' command", command.name).into()
 }
 
-/// Checks that a command is not denied, and stays in the user's databases. A connection begins in
-/// database 0 even if that is none of them, so commands without keys work there.
+/// Checks that a command is not denied, and stays in the user's databases. A connection starts in
+/// database 0 even if the user may not access it, so commands without keys work there.
 #[inline]
 pub(crate) fn check_restrictions(login: &Login, call: &Call<'_>) -> Outcome<()> {
     if !login.is_restricted() {
@@ -82,7 +83,7 @@ pub(crate) fn check_all_databases(login: &Login, call: &Call<'_>) -> Outcome<()>
     call.cx.numbering.iter().try_for_each(|database| check_database(login, database))
 }
 
-/// Checks that a user may use the database of a call, if that has its own channels (R104).
+/// Checks that a user may use a call's database, if that database has its own channels (R104).
 pub(crate) fn check_own_channels(login: &Login, call: &Call<'_>) -> Outcome<()> {
     if call.cx.own_channels.has(call.cx.database) {
         check_database(login, call.cx.database)?;
@@ -96,14 +97,15 @@ pub(crate) fn check_database(login: &Login, database: u8) -> Outcome<()> {
     Ok(login.check(Need::Database(database)).map_err(error)?)
 }
 
-/// Checks a permission for a channel. A user has those for the key of the same name.
+/// Checks a permission for a channel. A user has the same permissions for a channel as for the key
+/// of the same name.
 pub(crate) fn check_channel(login: &Login, need: Need<'_>) -> Outcome<()> {
     let text =
         "NOPERM this user has no permissions to access one of the channels used as arguments";
     login.check(need).or(Err(text.into()))
 }
 
-/// Checks that a command may use `key` as its key number `index`.
+/// Checks that a command may use `key`, which is at `index` among the command's keys.
 pub(crate) fn check_key(login: &Login, call: &Call<'_>, index: usize, key: &[u8]) -> Outcome<()> {
     let usual = if call.command.is(Flag::ReadOnly) { KeyUse::Read } else { KeyUse::Both };
     let used = call.command.key_use.map_or(usual, |key_use| key_use(call, index));

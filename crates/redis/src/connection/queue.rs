@@ -1,4 +1,5 @@
-//! What a connection collects for `EXEC`: the commands since `MULTI`, and the watched keys.
+//! The state that a connection collects for `EXEC`: the commands since `MULTI`, and the watched
+//! keys.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,35 +15,38 @@ use crate::command::Command;
 /// The error for an `ABORTONERROR` that is not the first command of a transaction.
 pub(crate) const MISPLACED: &str = "ERR ABORTONERROR must be the first command after MULTI";
 
-/// Most memory of a transaction's commands: as much as its changes may have.
+/// Maximum memory of a transaction's queued commands. It equals the limit on the transaction's
+/// changes.
 const CALLS_LEN_MAX: usize = CHANGES_LEN_MAX;
 
-/// About the memory of a queued command, and of each of its words, besides their bytes.
+/// The approximate memory overhead of a queued command, and of each of its words.
 const CALL_HEAD_LEN: usize = 128;
 const ARG_HEAD_LEN: usize = 32;
 
-/// About the memory of a watched key besides its name: its version, and its place in a tree.
+/// The approximate memory of a watched key besides its name: its version, and its entry in a tree.
 const WATCHED_HEAD_LEN: usize = 160;
 
-/// What a connection has collected since `MULTI`, and what it watches.
+/// A connection's queued commands and watched keys.
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
     /// The commands since `MULTI`.
     pub(crate) calls: Option<Vec<Call<'static>>>,
     pub(crate) calls_claim: Claim,
-    /// Whether one of them was wrong.
+    /// Whether a command since `MULTI` was rejected.
     pub(crate) has_error: bool,
-    /// The database that the last `SELECT` among them chooses.
+    /// The database that the last queued `SELECT` chooses.
     pub(crate) database: Option<u8>,
-    /// The names of the watched keys with their versions; `None` if that could not be read.
+    /// The names of the watched keys with their versions. A version is `None` if it could not be
+    /// read.
     pub(crate) watched: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
     pub(crate) watched_claim: Claim,
-    /// Whether a `WATCH` was refused for its keys, its user or its memory, or is void.
+    /// Whether a `WATCH` was refused because of its keys, its user or its memory, or was
+    /// invalidated later.
     pub(crate) has_refused_watch: bool,
 }
 
 impl Queue {
-    /// Returns whether the command waits for `EXEC`.
+    /// Returns whether the command must be queued until `EXEC`.
     pub(crate) fn takes(&self, command: &Command) -> bool {
         self.calls.is_some() && !command.is(Flag::Unqueued)
     }
@@ -57,7 +61,8 @@ impl Queue {
         if self.has_error { &[] } else { self.calls.as_deref().unwrap_or_default() }
     }
 
-    /// Notes a command that is wrong, and returns its error. A later `EXEC` then does nothing. A wrong `EXEC` ends the transaction.
+    /// Records a rejected command, and returns its error. A later `EXEC` then executes nothing. A
+    /// rejected `EXEC` ends the transaction.
     pub(crate) fn note_error(&mut self, command: Option<&Command>, error: Vec<u8>) -> Vec<u8> {
         if !command.is_some_and(|command| command.is(Flag::EndsMulti)) {
             if let Some(calls) = &mut self.calls {
@@ -72,7 +77,8 @@ impl Queue {
         [b"EXECABORT Transaction discarded because of: ", error].concat()
     }
 
-    /// Fails the next `EXEC` if keys are watched, because their versions no longer tell anything.
+    /// Makes the next `EXEC` fail if keys are watched. Used when their versions have become
+    /// meaningless.
     pub(crate) fn fail_watches(&mut self) {
         self.has_refused_watch |= !self.watched.is_empty();
     }
@@ -84,7 +90,7 @@ impl Queue {
         self.has_refused_watch = false;
     }
 
-    /// Notes a command that is well-formed, but not allowed.
+    /// Records a command that is well-formed, but not allowed.
     pub(crate) fn note_refusal(&mut self, command: &Command) {
         self.has_refused_watch |= command.is(Flag::Watches);
     }
@@ -109,7 +115,8 @@ impl Queue {
             return Err(format!("ERR a transaction has at most {mebibytes} MiB; split it"));
         }
         if call.command.is(Flag::Selects) {
-            // As in Redis, a plain client's transaction goes on after a wrong number.
+            // As in Redis, an invalid database number does not abort the transaction of a client
+            // without an application.
             self.database = call.database(1).ok().or(self.database);
         }
         // After an error, `EXEC` executes nothing.
@@ -120,7 +127,8 @@ impl Queue {
         Ok(())
     }
 
-    /// Claims the memory of the keys that are not watched yet. A refusal fails the next `EXEC`.
+    /// Claims memory for the call's keys that are not watched yet. A refusal makes the next `EXEC`
+    /// fail.
     pub(crate) fn claim_watched(
         &mut self,
         call: &Call<'_>,

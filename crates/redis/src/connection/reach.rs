@@ -1,4 +1,5 @@
-//! Says whose connections a client may see and end, so that no application reaches another (R122).
+//! Determines which connections a client may see and close, so that applications stay isolated from
+//! each other (R122).
 
 use eviction::Databases;
 use record_names::Numbering;
@@ -10,19 +11,20 @@ use crate::connection::session::Session;
 use crate::script::owner::Owner;
 use crate::script::{kill_all_long_runs, kill_long_runs_of};
 
-/// The connections that a client's `CLIENT LIST`, `CLIENT KILL` and their like are about.
+/// The connections that a client's `CLIENT LIST`, `CLIENT KILL` and related commands apply to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Reach {
-    /// All, for an operator.
+    /// All connections, for an operator.
     All,
-    /// Those of the application with this stored database 0.
+    /// The connections of the application with this stored database 0.
     Application(u8),
-    /// For a user with `db=`: its own, and the plain ones that have selected one of its databases.
+    /// For a user with `db=`: the user's own connections, and those without an application that
+    /// have selected one of the user's databases.
     Databases { databases: Databases, user: String },
 }
 
 impl Session {
-    /// Returns whose connections the client may see.
+    /// Returns the connections that the client may see.
     pub(crate) fn reach(&self) -> Reach {
         if let Some(home) = self.cx.numbering.home() {
             return Reach::Application(home);
@@ -47,8 +49,8 @@ impl Reach {
         }
     }
 
-    /// Kills the long scripts within it, and returns how many there are. Plain clients are one
-    /// owner, so a user with `db=` reaches the scripts of all of them.
+    /// Kills the long scripts within this reach, and returns their number. All clients without an
+    /// application count as one owner, so a user with `db=` reaches the scripts of all of them.
     pub(crate) fn kill_long_runs(&self) -> usize {
         match self {
             Self::All => kill_all_long_runs(),
@@ -57,8 +59,8 @@ impl Reach {
         }
     }
 
-    /// Returns the number under which a stored database of a client with this numbering is shown.
-    /// An application sees its own numbers, and operators the stored ones.
+    /// Returns the number to show for a stored database of a client with this numbering. An
+    /// application sees its own numbers, and operators see the stored numbers.
     pub(crate) fn shown_number(&self, database: u8, numbering: Numbering) -> u8 {
         match self {
             Self::Application(_) => numbering.number_of(database).unwrap_or_default(),
@@ -66,7 +68,8 @@ impl Reach {
         }
     }
 
-    /// Returns the question and the arguments that ask the other servers within this reach.
+    /// Wraps a question to the other servers and its arguments, so that it applies only within this
+    /// reach.
     pub(crate) fn request<'a>(
         &self,
         question: ClientsQuestion,
@@ -82,7 +85,7 @@ impl Reach {
         (ClientsQuestion::Within, head.into_iter().chain(args).collect())
     }
 
-    /// Returns the reach in the first argument of such a request.
+    /// Parses the reach in the first argument of a question that `request` has wrapped.
     pub(crate) fn of_word(word: &[u8]) -> Option<Self> {
         match word.split_first()? {
             (b'a', home) => Some(Self::Application(parse_integer(home)?.try_into().ok()?)),

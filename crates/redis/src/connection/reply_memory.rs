@@ -1,9 +1,10 @@
-//! Claims the memory of the commands that their connection answers itself, such as `KEYS` and
+//! Claims memory for the commands that a connection answers itself, such as `KEYS` and
 //! `FUNCTION DUMP` (R78).
 //!
-//! A command that can need much memory reserves it as it goes. If that is not free, the command fails
-//! and frees what it has. Its connection then waits for a larger claim, and runs it again. So nobody
-//! waits while holding memory. Only commands that change nothing have long replies.
+//! A command that can need much memory reserves it incrementally. If the memory is not free, the
+//! command fails and releases what it holds. The connection then waits for a larger claim, and runs
+//! the command again. So no command waits while holding memory. Running it again is safe, because
+//! only commands that change nothing have long replies.
 //!
 //! After `EXEC` a command cannot be repeated, so its reply is `OOM`.
 
@@ -14,17 +15,19 @@ use crate::call::Call;
 use crate::connection::session::{Context, Session};
 use crate::host::Connection;
 
-/// Replies of so many bytes together need no claim: each connection has that memory.
+/// Replies up to this total length need no claim: every connection is allowed that much memory.
 const UNCLAIMED_LEN_MAX: usize = 32 << 10;
 
-/// A command that changes something has no longer reply than this, so it is never replaced.
+/// Maximum length of the reply to a command that changes something. A reply this short is never
+/// replaced by an error.
 const SHORT_REPLY_LEN: usize = 512;
 
-/// A command that has failed waits for so many times what it lacked, so that it seldom fails again.
+/// A command that ran out of memory waits for this multiple of what it lacked, so that it seldom
+/// fails again.
 const CLAIM_FACTOR: usize = 2;
 
 impl Context<'_> {
-    /// Says that the present command is about to need `len` bytes in all.
+    /// Reserves a total of `len` bytes, which the current command is about to need.
     pub(crate) fn reserve(&mut self, len: usize) -> Outcome<()> {
         if len <= UNCLAIMED_LEN_MAX || self.connection.try_claim(len) {
             return Ok(());
@@ -33,8 +36,8 @@ impl Context<'_> {
         Err(NO_MEMORY.into())
     }
 
-    /// Reserves the memory of a reply of `len` bytes that is built already. `earlier_len` bytes of its
-    /// transaction's replies precede it.
+    /// Reserves memory for a reply of `len` bytes that is already built. `earlier_len` is the
+    /// length of the preceding replies in its transaction.
     pub(crate) fn reserve_reply(&mut self, earlier_len: usize, len: usize) -> Outcome<()> {
         if len <= SHORT_REPLY_LEN {
             return Ok(());
@@ -47,7 +50,8 @@ impl Context<'_> {
 }
 
 impl Session {
-    /// Appends the reply to a command that is no function of keys, and waits for its memory.
+    /// Executes a command whose handler does not access keys, and appends its reply. If the command
+    /// lacks memory, waits for the memory and retries.
     pub(crate) fn answer_within_memory(
         &mut self,
         call: &Call<'_>,

@@ -1,4 +1,5 @@
-//! A connection of a Redis client: its state, and the commands that it answers itself.
+//! The session of a Redis client: the connection's state, and the execution of the commands that
+//! the connection answers itself.
 
 use std::sync::Arc;
 
@@ -28,7 +29,7 @@ use crate::tracking::session::Tracking;
 pub(crate) enum ReplyMode {
     On,
     Off,
-    /// The next command gets no reply. Then it is `On` again.
+    /// The next command gets no reply. After it the mode returns to `On`.
     SkipNext,
     SkipThis,
 }
@@ -38,51 +39,52 @@ pub(crate) enum ReplyMode {
 pub struct Session {
     /// Who the client is.
     pub login: Login,
-    /// The limits, the protocol, and the time at which the present command arrived.
+    /// The limits, the protocol, and the time at which the current command arrived.
     pub cx: CallContext,
     pub(crate) shared: Arc<Shared>,
     pub(crate) registration: Registration,
-    /// `None` for a plain connection.
+    /// The connection's application; `None` for a connection without one.
     pub(crate) membership: Option<Membership>,
     /// Set from a login to a closed application until the first command.
     pub(crate) awaited_opening: Option<AwaitedOpening>,
     pub(crate) selection: Selection,
-    /// The version of the server's applications and channels that `cx` goes by.
+    /// The version of the server's applications and channel settings that `cx` reflects.
     pub(crate) directory_version: u64,
     pub(crate) reply_mode: ReplyMode,
-    /// Whether the client has sent `READONLY`. It refuses no write.
+    /// Whether the client has sent `READONLY`. The flag does not cause any write to be refused.
     pub(crate) is_readonly: bool,
     pub(crate) queue: Queue,
     /// The memory of the transactions that the server is executing.
     pub(crate) executing: Vec<Claim>,
     /// The memory of the names that the client has given itself and its library.
     pub(crate) names_claim: Claim,
-    /// The memory that the present command has failed to reserve.
+    /// The memory that the current command failed to reserve.
     pub(super) lacking_len: Option<usize>,
-    /// `None` until it first subscribes.
+    /// `None` until the client first subscribes.
     pub(crate) subscriptions: Option<Box<Subscriptions>>,
     pub(crate) monitoring: Option<Monitoring>,
     /// `None` unless the client tracks keys for its cache.
     pub(crate) tracking: Option<Box<Tracking>>,
-    /// The functions by which the commands of this read of the socket go.
+    /// The catalog of functions that the commands from the current socket read use.
     pub(crate) checked_catalog: Option<CheckedCatalog>,
-    /// The last command without subcommands: the next one is often the same.
+    /// Caches the last command without subcommands, because the next command is often the same.
     pub(crate) last_command: Option<&'static Command>,
     /// The command that `CLIENT LIST` shows.
     pub(crate) listed_command: Option<&'static Command>,
-    /// What the present command has left for the server to execute.
+    /// The request that the current command has built for the server to execute.
     pub(crate) request: Option<Request<'static>>,
-    /// Whether it has come to the port that is only a Sentinel.
+    /// Whether the client is connected to the Sentinel-only port.
     pub is_sentinel: bool,
-    /// The bytes of the present read of the socket, which stay in memory while a command blocks.
+    /// The length of the current socket read, whose bytes stay in memory while a command blocks.
     pub input_len: usize,
     pub(crate) is_closing: bool,
     pub(crate) is_http: bool,
-    /// Set from its first command that a closed site refuses.
+    /// The connection's permission to use the data. Set by its first command that a closed site
+    /// would refuse.
     pub(crate) visit: Option<Visit>,
 }
 
-/// What a command about the connection or the server works on.
+/// The context of a handler that needs the connection or the server.
 pub(crate) struct Context<'a> {
     pub(crate) session: &'a mut Session,
     pub(crate) connection: &'a mut dyn Connection,
@@ -97,7 +99,8 @@ impl Context<'_> {
         self.servers().status()
     }
 
-    /// Returns a server's address for this client. A standalone server may listen on 0.0.0.0.
+    /// Returns an address at which this client can reach a server. A standalone server may listen
+    /// on 0.0.0.0.
     pub(crate) fn reachable(&self, mut address: HostPort) -> HostPort {
         if address.is_unspecified() {
             let local = self.session.registration.info.endpoints.local;
@@ -111,7 +114,7 @@ impl Session {
     /// Returns the session of a new connection.
     #[must_use]
     pub fn new(shared: &Arc<Shared>, login: Login, cx: CallContext, endpoints: Endpoints) -> Self {
-        // From here on `CLIENT LIST` has the connection, with the id that its calls carry.
+        // From here on `CLIENT LIST` shows the connection, with the id that its calls carry.
         let id_base = shared.appearance.client_id_base;
         let registration = Registration::new(&shared.clients, id_base, endpoints, cx.table);
         Self {
@@ -144,7 +147,7 @@ impl Session {
         }
     }
 
-    /// Returns a meter for its commands.
+    /// Returns a meter that counts and times the connection's commands.
     #[must_use]
     pub fn meter(&self) -> Meter {
         Meter::new(&self.shared, self.cx.table, self.registration.info.id)
@@ -156,7 +159,8 @@ impl Session {
         self.is_closing
     }
 
-    /// Returns whether the client has turned out to speak HTTP. It gets no replies at all.
+    /// Returns whether the client has turned out to speak HTTP. Such a client gets no replies at
+    /// all.
     #[must_use]
     pub fn is_http(&self) -> bool {
         self.is_http
@@ -168,13 +172,13 @@ impl Session {
         matches!(self.reply_mode, ReplyMode::Off | ReplyMode::SkipThis)
     }
 
-    /// Returns whether it has subscriptions. It then never counts as idle.
+    /// Returns whether the connection has subscriptions. A subscriber never counts as idle.
     #[must_use]
     pub fn is_subscribed(&self) -> bool {
         self.registration.info.is_subscribed()
     }
 
-    /// Brings all that depends on its subscriptions, its protocol and its user up to date.
+    /// Updates all state that depends on the connection's subscriptions, protocol and user.
     pub(crate) fn follow_subscriptions(&mut self) {
         let own = self.subscriptions.as_deref();
         own.inspect(|own| own.set_client((self.cx.protocol, self.login.clone())));
@@ -186,14 +190,14 @@ impl Session {
         self.cx.only_listens = self.is_subscribed() && self.cx.protocol == Protocol::Resp2;
     }
 
-    /// Closes the connection after its reply, and returns the error for that. Client libraries
-    /// connect again after it, and take most others for a wrong password.
+    /// Returns the error for too many clients, and closes the connection after that reply. Client
+    /// libraries reconnect after this error, but mistake most others for a wrong password.
     pub(crate) fn turn_away(&mut self) -> Failure {
         self.is_closing = true;
         TOO_MANY_CLIENTS.into()
     }
 
-    /// Gives the connection's new user to all that sends it messages.
+    /// Propagates the connection's new user to everything that sends messages to the connection.
     pub(crate) fn follow_login(&mut self) {
         self.follow_subscriptions();
         if let Some(monitoring) = &self.monitoring {
@@ -201,7 +205,7 @@ impl Session {
         }
     }
 
-    /// Ends its subscriptions, its tracking and its `MONITOR`.
+    /// Ends the connection's subscriptions, tracking and `MONITOR`.
     pub(crate) fn end_listening(&mut self) {
         self.subscriptions = None;
         self.monitoring = None;
@@ -209,7 +213,7 @@ impl Session {
         self.registration.change(|info| info.is_monitor = false);
     }
 
-    /// Appends the reply to a command that is no function of keys.
+    /// Executes a command whose handler does not access keys, and appends its reply.
     pub(crate) fn answer(
         &mut self,
         call: &Call<'_>,
@@ -220,7 +224,7 @@ impl Session {
         let writer = &mut Writer::new(out, self.cx.protocol);
         let answered = match call.command.run {
             Run::Plain(run) if call.command.is(Flag::ShowsTime) => {
-                // The scripts before it in its pipeline must get earlier times.
+                // Scripts earlier in the pipeline must get earlier times.
                 connection.settle();
                 run(&call.at(connection.take_time()), writer)
             }
@@ -241,7 +245,8 @@ impl Session {
                 unreachable!("{} needs keys", call.command.name)
             }
         };
-        // The reply to `EXEC` stands, because its transaction is done.
+        // The reply to `EXEC` is never replaced by an error, because its transaction has already
+        // executed.
         let len = if call.command.is(Flag::EndsMulti) { 0 } else { out.len() - begin };
         let reserve = |()| Context { session: self, connection }.reserve_reply(begin, len);
         if let Err(Failure(text)) = answered.and_then(reserve) {
@@ -262,20 +267,23 @@ impl Session {
 }
 
 impl Session {
-    /// Notes that all its requests so far are answered, and no longer hold memory.
+    /// Records that all of the connection's requests so far are answered, and releases their
+    /// memory.
     pub fn note_requests_ended(&mut self) {
         self.executing.clear();
         self.checked_catalog = None;
     }
 
-    /// Takes the pinned databases after one has changed its form, which fails all watches (R106).
+    /// Adopts the new set of pinned databases after a change of placement, which fails all watches
+    /// (R106).
     pub fn follow_forms(&mut self, pinned: record_names::Pinned) {
         self.cx.pinned = pinned;
         self.queue.fail_watches();
     }
 
-    /// Takes the pinned databases after `change_count` changes of forms. The watches stay if each
-    /// change can be seen in a database that is not the connection's.
+    /// Adopts the new set of pinned databases after `change_count` changes of placement. The
+    /// watches stay valid if every change is accounted for by a database that the connection cannot
+    /// select.
     pub fn follow_changed_forms(&mut self, pinned: record_names::Pinned, change_count: u32) {
         let changed = self.cx.pinned.0 ^ pinned.0;
         if changed.count_ones() == change_count && changed & self.cx.numbering.mask() == 0 {
@@ -285,13 +293,14 @@ impl Session {
         }
     }
 
-    /// Returns whether it tracks keys. Its cache may answer all reads, so it never counts as idle.
+    /// Returns whether the client tracks keys. Its cache may answer all reads, so it never counts
+    /// as idle.
     #[must_use]
     pub fn is_tracking(&self) -> bool {
         self.tracking.is_some()
     }
 
-    /// Returns whether it has sent `MONITOR`. It then never counts as idle.
+    /// Returns whether the client has sent `MONITOR`. A monitor never counts as idle.
     #[must_use]
     pub fn is_monitor(&self) -> bool {
         self.monitoring.is_some()

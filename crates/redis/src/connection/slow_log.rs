@@ -1,6 +1,6 @@
 //! The slow log, and the command `SLOWLOG`.
 //!
-//! An entry has keys and values, so not everybody sees all (R122):
+//! Entries contain keys and values, so their visibility is restricted (R122):
 //!
 //! | who | sees, counts and resets the entries |
 //! |---|---|
@@ -8,8 +8,8 @@
 //! | a user with `db=` | of its own connections, and of plain clients in its databases |
 //! | any other administrator | all |
 //!
-//! A full log drops the oldest entry of whoever has the most, so that one application's flood
-//! leaves the entries of the others.
+//! A full log drops the oldest entry of the owner with the most entries, so that a flood from one
+//! application does not push out the entries of the others.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -27,16 +27,16 @@ use crate::connection::clients::ClientInfo;
 use crate::connection::reach::Reach;
 use crate::connection::session::Context;
 
-/// The time from which a command is slow. It is Redis's default.
+/// The duration from which a command counts as slow. It is Redis's default.
 pub(crate) const SLOW: Duration = Duration::from_millis(10);
 
-/// How many entries are kept. That is Redis's default too.
+/// Maximum number of entries in the log. It is Redis's default.
 pub const SLOW_COUNT_MAX: usize = 128;
 
-/// The slow log keeps so much of a client's name, which may be as long as a value.
+/// Maximum length of a client's name in the slow log. The full name may be as long as a value.
 const NAME_LEN_MAX: usize = 1024;
 
-/// How many arguments of a slow command are kept, and how much of each.
+/// How many arguments of a slow command are kept, and how many bytes of each.
 const ARG_COUNT_MAX: usize = 32;
 const ARG_LEN_MAX: usize = 128;
 
@@ -46,15 +46,16 @@ pub struct SlowEntry {
     id: u64,
     /// When the command arrived, in milliseconds since 1970.
     pub at_ms: u64,
-    /// How long its connection waited for it.
+    /// How long the connection waited for the command.
     pub took: Duration,
     /// The command with its arguments, shortened.
     pub args: Vec<Vec<u8>>,
-    /// The stored database in which it was sent.
+    /// The stored database in which the command was sent.
     pub database: u8,
-    /// The stored database 0 of its connection's application; `None` for a plain connection.
+    /// The stored database 0 of the connection's application; `None` for a connection without an
+    /// application.
     home: Option<u8>,
-    /// The user of its connection.
+    /// The connection's user.
     pub user: String,
     /// The client's address.
     pub client: String,
@@ -62,14 +63,15 @@ pub struct SlowEntry {
     pub client_name: Vec<u8>,
 }
 
-/// Returns whether a command may go into the log. The others have passwords or their digests among
-/// their arguments, and are slow by design.
+/// Returns whether a command may be logged. The excluded commands have passwords or their digests
+/// among their arguments, and are slow by design.
 pub(super) fn may_show(command: &Command) -> bool {
     !command.is_any(&[Flag::NoAuth, Flag::Secret])
 }
 
 impl SlowEntry {
-    /// Returns the entry of a call. Its `client` is missing if it has been killed meanwhile.
+    /// Returns the entry for a call. `client` is `None` if the connection has been killed
+    /// meanwhile.
     pub(super) fn new(call: &Call<'_>, took: Duration, client: Option<ClientInfo>) -> Self {
         let mut entry = Self {
             at_ms: call.cx.now_ms,
@@ -87,7 +89,8 @@ impl SlowEntry {
         entry
     }
 
-    /// Returns the number of the application or the plain database that it counts for in a full log.
+    /// Returns the application or shared database that the entry counts against when the log is
+    /// full.
     fn owner(&self) -> usize {
         self.home.unwrap_or(self.database).into()
     }
@@ -127,7 +130,7 @@ pub struct SlowLog(Mutex<Entries>);
 
 #[derive(Debug, Default)]
 struct Entries {
-    /// The newest first.
+    /// The entries, newest first.
     kept: VecDeque<SlowEntry>,
     next_id: u64,
 }
@@ -160,14 +163,15 @@ impl SlowLog {
         self.lock().kept.retain(|entry| entry.database != database);
     }
 
-    /// Returns the entries of some stored databases, the newest first.
+    /// Returns the entries of these stored databases, newest first.
     #[must_use]
     pub fn entries_of(&self, databases: &[u8]) -> Vec<SlowEntry> {
         self.lock().kept.iter().filter(|it| databases.contains(&it.database)).cloned().collect()
     }
 }
 
-/// `SLOWLOG GET [count]`; -1 is all. An entry has Redis's six fields, which libraries count.
+/// `SLOWLOG GET [count]`; -1 means all. An entry has exactly Redis's six fields, because client
+/// libraries count them.
 pub(crate) fn get(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let wanted_count = match call.args_from(1) {
         [] => Some(10),

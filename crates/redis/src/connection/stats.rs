@@ -1,9 +1,9 @@
-//! How often each command ran and how long it took (`INFO commandstats`), and the meter that
-//! also feeds each database's counts and the slow log.
+//! Command statistics: how often each command ran and how long it took (`INFO commandstats`). The
+//! meter that collects them also feeds each database's counts and the slow log.
 //!
-//! A command's time is how long its connection waited for it, so in a cluster it includes the other
-//! servers. Commands of a pipeline that are executed together share their time equally, and the slow
-//! log has one of them for all.
+//! A command's time is how long its connection waited for it, so in a cluster it includes the work
+//! of other servers. Commands of a pipeline that are executed together share their time equally,
+//! and one of them represents them all in the slow log.
 
 use std::ptr;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -23,7 +23,7 @@ use crate::counts::rate::{Rate, SAMPLE_EVERY};
 use crate::shared::Shared;
 use crate::table::{ROW_COUNT_MAX, Table};
 
-/// The fields of `INFO stats` that only rise, with their values since the server's start.
+/// The monotonic counters of `INFO stats`, with their values since the server's start.
 pub(crate) type Totals = [(&'static str, u64); 9];
 
 /// A server's statistics.
@@ -31,12 +31,13 @@ pub(crate) type Totals = [(&'static str, u64); 9];
 pub(crate) struct Stats {
     commands: CommandCounts,
     pub(crate) slow_log: SlowLog,
-    /// `CONFIG RESETSTAT` leaves these, because they are metrics.
+    /// `CONFIG RESETSTAT` does not reset these counts, because they are exported as metrics.
     pub(crate) databases: DatabaseCounts,
     database_errors: DatabaseErrors,
-    /// Whether each command of the table is a handshake. It is filled at the first use.
+    /// Whether each command of the table is a handshake. Computed on first use.
     handshakes: OnceLock<Vec<bool>>,
-    /// The totals at the last `CONFIG RESETSTAT`. Metrics share their counters, which must not fall.
+    /// The totals at the last `CONFIG RESETSTAT`. The counters themselves are not reset, because
+    /// the metrics share them and must not decrease.
     at_reset: Mutex<Totals>,
     pub(crate) errors: ErrorCounts,
     rate: Mutex<Rate>,
@@ -58,8 +59,8 @@ impl Default for Stats {
 }
 
 impl Stats {
-    /// Forgets what has happened in a database that an application has given up, so that its next
-    /// owner sees neither the counts nor the slow commands.
+    /// Clears the statistics of a database that an application has given up, so that its next owner
+    /// sees neither the counts nor the slow commands.
     pub(crate) fn forget_database(&self, database: u8) {
         self.commands.forget(database);
         self.errors.forget(database);
@@ -68,7 +69,7 @@ impl Stats {
         self.slow_log.forget(database);
     }
 
-    /// Lets all counts begin at zero again.
+    /// Resets all counts to zero.
     pub(crate) fn reset(&self, totals: Totals) {
         *self.at_reset.lock().unwrap_or_else(PoisonError::into_inner) = totals;
         self.commands.reset();
@@ -90,7 +91,7 @@ impl Stats {
         self.commands.call_count() + hits::scripted_count()
     }
 
-    /// Returns how many commands have lately been executed in a second.
+    /// Returns the recent rate of commands per second.
     pub(crate) fn calls_per_second(&self) -> u64 {
         self.rate().per_second(Instant::now(), self.call_count())
     }
@@ -150,9 +151,10 @@ pub struct Meter {
     table: &'static Table,
     client: i64,
     since: Instant,
-    /// When it next offers a sample for the server's rates.
+    /// When the meter next tries to take a sample for the server's rates.
     sample_at: Instant,
-    /// The commands since then. The last entry stays, for its position.
+    /// The commands counted since `since`. The last entry is kept after a charge, to cache its
+    /// position in the table.
     noted: Vec<Noted>,
 }
 
@@ -183,7 +185,7 @@ impl Meter {
         }
     }
 
-    /// Begins to measure, because commands have arrived.
+    /// Starts the timer. Call this when commands arrive.
     pub fn start(&mut self) {
         self.since = Instant::now();
     }
@@ -193,13 +195,14 @@ impl Meter {
         self.add(call.command, call.cx.database, [1, 0, 0, has_failed.into()]);
     }
 
-    /// Counts a reply to a command in a stored database, if it is an error. Returns whether it is.
+    /// Counts a reply to a command in a stored database, if the reply is an error. Returns `true`
+    /// for an error.
     #[inline]
     pub fn note_if_error(&self, database: u8, command: Option<&Command>, reply: &[u8]) -> bool {
         reply.strip_prefix(b"-").inspect(|text| self.note_error(database, command, text)).is_some()
     }
 
-    /// Counts an error reply by its text. An unknown command has no row.
+    /// Counts an error reply by its text. `command` is `None` for an unknown command.
     #[cold]
     pub fn note_error(&self, database: u8, command: Option<&Command>, text: &[u8]) {
         let stats = &self.shared.stats;
@@ -227,7 +230,7 @@ impl Meter {
         stats.databases.sample(now);
     }
 
-    /// Counts a command that was refused before it ran. An unknown one has no row.
+    /// Counts a command that was refused before it ran. `command` is `None` for an unknown command.
     #[cold]
     pub fn note_rejected(&mut self, database: u8, command: Option<&'static Command>) {
         match command {
@@ -249,8 +252,8 @@ impl Meter {
         }
     }
 
-    /// Shares the time since the last call among the commands that were counted meanwhile. If it is
-    /// long, `slowest` goes into the slow log.
+    /// Divides the time since the last charge among the commands that were counted meanwhile. If
+    /// that time is long, `slowest` goes into the slow log.
     pub fn charge(&mut self, slowest: Option<&Call<'_>>) {
         if self.noted.iter().all(|noted| noted.counts == [0; 4]) {
             return;

@@ -1,4 +1,4 @@
-//! Executes commands that read on a copy of a store, such as a backup.
+//! Executes read commands on a copy of a store, such as a backup.
 
 use bitcask::{SlotId, Store};
 use record_names::FieldExpiry;
@@ -12,7 +12,7 @@ use crate::run_state::request::Request;
 
 pub use crate::copies::small::encode_small_collection;
 
-/// Executes a command that reads one key, and returns its reply. Others get an error.
+/// Executes a command that reads one key, and returns its reply. Any other command gets an error.
 #[must_use]
 pub fn execute(records: &mut SlotRecords<'_>, cx: CallContext, words: Vec<Vec<u8>>) -> Vec<u8> {
     match parse(words, cx) {
@@ -35,15 +35,16 @@ fn parse(words: Vec<Vec<u8>>, cx: CallContext) -> Outcome<Request<'static>> {
     Ok(request)
 }
 
-/// The records of one slot. A collection's pages are in that of its head.
+/// The records of one slot of a store. A collection's pages are in the same slot as its head.
 #[derive(Debug)]
 pub struct SlotRecords<'s> {
     store: &'s Store,
     slot: SlotId,
     now_ms: u64,
-    /// Why the store could not be read. A refusal would not name the cause.
+    /// The error from reading the store. It is kept here because a `Refusal` would not name the
+    /// cause.
     failure: Option<Failure>,
-    /// What the last record that was read says about expiring fields.
+    /// The field expiry in the last record that was read.
     pub field_expiry: Option<FieldExpiry>,
 }
 
@@ -54,7 +55,7 @@ impl<'s> SlotRecords<'s> {
         Self { store, slot, now_ms: cx.now_ms, failure: None, field_expiry: None }
     }
 
-    /// Runs a request that only reads, and returns its reply.
+    /// Runs a read-only request, and returns its reply.
     pub fn run(&mut self, request: &Request<'_>) -> Vec<u8> {
         let mut reply = Vec::new();
         request.run_on(self, &RunSettings::at_ms(request.now_ms()), &mut reply);

@@ -1,4 +1,4 @@
-//! Keys on their way to a backup, and back from an import or a restore.
+//! Reads and encodes keys for a backup, and stores the keys of an import or a restore.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -7,7 +7,7 @@
 //! | `piece_body` | the bytes of a piece of a key |
 //! | `pieces` | the commands that store such a piece |
 //!
-//! **Owns** the form in which keys are copied.
+//! **Owns** the format in which keys are copied.
 //!
 //! **May call** `requests/` and `run_state/` to run its reads, the crate `collections`, and
 //! `base/`.

@@ -1,7 +1,7 @@
-//! Encodes a piece as the body of its frame in the file of a backup.
+//! Encodes a piece of a key as the body of a frame in a backup file.
 //!
-//! Servers encode the keys that have one piece, so that the client only adds a checksum to each.
-//! A body is a sequence of MessagePack values:
+//! Servers encode the keys that fit into one piece, so that the client only adds a checksum to
+//! each. A body is a sequence of MessagePack values:
 //!
 //! ```text
 //! the name of its part; database; key; expiry or 0; its number; whether it is its key's last; rows, as arrays of bytes
@@ -11,18 +11,18 @@ use rmp::encode::{self, ByteBuf};
 
 use crate::copies::pieces::Part;
 
-/// What a body has before its rows.
+/// The fields of a body that precede its rows.
 #[derive(Clone, Copy, Debug)]
 pub struct PieceHead<'k> {
     /// The key's database.
     pub database: u8,
-    /// The key, as its user knows it.
+    /// The key, as clients name it.
     pub key: &'k [u8],
     /// When the key expires, in Unix milliseconds.
     pub end_ms: Option<u64>,
-    /// The piece's place among those of its key, from 1.
+    /// The piece's number among the pieces of its key, counted from 1.
     pub number: u64,
-    /// Whether the key has no further piece.
+    /// Whether this is the key's last piece.
     pub is_last: bool,
 }
 
@@ -31,7 +31,7 @@ pub struct PieceHead<'k> {
 pub struct PieceBody(ByteBuf);
 
 impl PieceBody {
-    /// Begins a new body in the place of the last.
+    /// Clears the buffer, and begins a new body.
     pub fn begin(&mut self, head: PieceHead<'_>, part: Part) {
         let out = &mut self.0;
         out.as_mut_vec().clear();
@@ -45,7 +45,7 @@ impl PieceBody {
 
     /// Adds a row.
     pub fn add_row(&mut self, words: &[impl AsRef<[u8]>]) {
-        // A row with more words would pass the limit of a body, and is refused there.
+        // A row with more words would exceed the limit of a body, and is refused by that check.
         let word_count = u32::try_from(words.len()).unwrap_or(u32::MAX);
         let Ok(_) = encode::write_array_len(&mut self.0, word_count);
         for word in words {

@@ -1,15 +1,17 @@
-//! The commands that store a key piece by piece, for imports and restores.
+//! Generates the commands that store a key piece by piece, for imports and restores.
 //!
-//! They go by elements, since pages must stay in their head's slot (R51). The first piece replaces the
-//! key, so work that was interrupted may begin the key again.
+//! The commands write elements instead of raw pages, since pages must stay in their head's slot
+//! (R51). The first piece replaces the key, so an interrupted import or restore can start the key
+//! over.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// An element, as words in the form of Redis's protocol. An empty word is a number that is not known.
+/// One element, as words in the format of Redis's protocol. An empty word stands for an unknown
+/// number.
 pub type Row = Vec<Vec<u8>>;
 
-/// What the rows of a piece are. The parts of a stream must come in this order.
+/// The kind of rows that a piece holds. The parts of a stream must come in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(missing_docs, reason = "the names say it")]
 pub enum Part {
@@ -26,7 +28,7 @@ pub enum Part {
     LastId,
 }
 
-/// What a word of a row is.
+/// The type of a word in a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs, reason = "the names say it")]
 pub enum Column {
@@ -53,8 +55,9 @@ impl Part {
         Self::LastId,
     ];
 
-    /// Returns its name, and the name and kind of each word of a row. An entry of a stream may have
-    /// more fields and values, and a field of a hash may have its deadline in Unix milliseconds.
+    /// Returns the part's name, and the name and type of each word of a row. A stream entry may
+    /// have more fields and values, and a hash field may be followed by its deadline in Unix
+    /// milliseconds.
     pub fn layout(self) -> (&'static str, &'static [(&'static str, Column)]) {
         use Column::{Bytes, Id, Number, OptionalNumber, Score};
         match self {
@@ -87,12 +90,12 @@ impl Part {
         }
     }
 
-    /// Returns its name in files.
+    /// Returns the part's name in files.
     pub fn name(self) -> &'static str {
         self.layout().0
     }
 
-    /// Returns the type of its key, as `TYPE` does.
+    /// Returns the type of the part's key, as `TYPE` reports it.
     pub fn type_name(self) -> &'static str {
         match self {
             Self::Document => record_names::document::TYPE_NAME,
@@ -102,7 +105,8 @@ impl Part {
     }
 }
 
-/// Gives the commands that store a piece of `key` to `add`. Only the last piece has a time to live.
+/// Calls `add` with each command that stores a piece of `key`. Only the last piece has a time to
+/// live.
 pub fn write_commands(
     (key, part, rows): (&[u8], Part, &[Row]),
     (is_first, ttl): (bool, Option<Duration>),
@@ -146,7 +150,7 @@ pub fn write_commands(
 fn write_fields(key: &[u8], rows: &[Row], add: &mut dyn FnMut(&[&[u8]])) {
     let pairs = rows.iter().flat_map(|row| row.iter().take(2)).map(Vec::as_slice);
     add(&[&b"HSET"[..], key].into_iter().chain(pairs).collect::<Vec<_>>());
-    // If a field comes twice, its last row counts.
+    // If a field occurs twice, its last row wins.
     let mut deadlines = BTreeMap::new();
     for row in rows {
         match row.as_slice() {
@@ -173,8 +177,8 @@ fn write_stream_row(key: &[u8], part: Part, row: &Row, add: &mut dyn FnMut(&[&[u
             add(&[b"XGROUP", b"CREATE", key, group, id, b"ENTRIESREAD", count]);
         }
         (Part::Consumers, [group, name]) => add(&[b"XGROUP", b"CREATECONSUMER", key, group, name]),
-        // Only an entry that exists can be claimed, but a pending one may have been deleted. The
-        // stream is still empty, so each gets a stand-in.
+        // Only an existing entry can be claimed, but a pending entry may have been deleted. The
+        // stream is still empty, so add a temporary placeholder for each pending entry.
         (Part::Pending, [group, id, name, at_ms, count]) => {
             add(&[b"XADD", key, id, b"", b""]);
             let options = [b"TIME", *at_ms, b"RETRYCOUNT", count, b"FORCE", b"JUSTID"];

@@ -1,5 +1,5 @@
-//! Lists the elements of a collection that lies wholly in its head. A backup sends those with the key,
-//! and needs no command for them.
+//! Encodes a collection that is stored entirely in its head. A backup sends the elements along with
+//! the key, and needs no command to read them.
 
 use collections::collection::Kind;
 use collections::scores;

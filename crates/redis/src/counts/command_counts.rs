@@ -9,11 +9,11 @@ use super::per_database::{Audience, PerDatabase};
 /// The counts of one command: calls, nanoseconds, rejected calls and failed calls.
 pub(crate) type Counts = [u64; 4];
 
-/// The counters of one database, in the order of the table of commands. Most databases are never
-/// used, so each gets them with its first command.
+/// The counters of one database, in the order of the command table. Most databases are never used,
+/// so the counters are allocated at a database's first command.
 type Row = OnceLock<Box<[[AtomicU64; 4]]>>;
 
-/// A server's commands since the last reset.
+/// A server's command counts since the last reset.
 #[derive(Debug)]
 pub(crate) struct CommandCounts {
     rows: PerDatabase<Row>,
@@ -47,7 +47,7 @@ impl CommandCounts {
         }
     }
 
-    /// Lets a database's counts begin at zero again.
+    /// Resets a database's counts to zero, and adds them to the row for former databases.
     pub(crate) fn forget(&self, database: u8) {
         let Some(row) = self.rows.get(database) else { return };
         for (position, counters) in counters_of(row).iter().enumerate() {

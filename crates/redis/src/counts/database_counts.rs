@@ -1,16 +1,19 @@
-//! What has happened in each stored database at this server: since its start, and lately (R124).
+//! Counts the activity in each stored database on this server, both since its start and over the
+//! last seconds (R124).
 //!
-//! No thread watches the counts. Whoever adds to one first offers to take a sample of all, so the
-//! oldest sample of the last seconds tells what has been added since.
+//! No background thread samples the counts. Instead, a caller that adds to a count first takes a
+//! sample of all counts if one is due. The recent counts are the increase since the oldest sample
+//! of the last seconds.
 //!
-//! A command counts for its connection's database. So an adopted database has its plain clients'
-//! commands too, and database 0 has those of connections that have not logged in, failed logins,
-//! and `LOADING` for a closed application. The line protocol is not counted. A command's time
-//! includes its waits, so a victim has slow commands too.
+//! A command is attributed to its connection's database. So an adopted database also counts the
+//! commands of its clients without an application. Database 0 also counts the commands of
+//! connections that have not logged in, failed logins, and `LOADING` for a closed application. The
+//! line protocol is not counted. A command's time includes its waits, so an application that
+//! another one slows down shows slow commands too.
 //!
-//! When an application gives a database up, each server forgets its counts and slow commands before
-//! a new owner logs in. Prometheus gets each server's own counters, because a sum falls when a
-//! server restarts.
+//! When an application gives a database up, each server clears the database's counts and slow
+//! commands before a new owner logs in. Prometheus gets each server's own counters, because a sum
+//! would decrease when a server restarts.
 
 use std::collections::VecDeque;
 use std::ops::Index;
@@ -28,19 +31,19 @@ const SAMPLE_EVERY: Duration = Duration::from_secs(1);
 /// What is counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Counted {
-    /// The commands of clients, also refused and unknown ones.
+    /// The commands of clients, including refused and unknown commands.
     Requests,
-    /// How long their connections have waited for them, in nanoseconds.
+    /// How long connections have waited for their commands, in nanoseconds.
     RequestNanos,
     /// The requests with which client libraries set up or check a connection.
     Handshakes,
-    /// The replies that were errors, except those to harmless probes.
+    /// The error replies, except those to harmless probes.
     Errors,
-    /// The entries that the slow log has got.
+    /// The entries added to the slow log.
     SlowCommands,
-    /// How long these have taken, in nanoseconds.
+    /// How long the slow commands have taken, in nanoseconds.
     SlowNanos,
-    /// The commands and logins that were refused at a limit or a share.
+    /// The commands and logins that were refused because of a limit or a quota.
     Refusals,
     /// The keys that this server has evicted.
     Evictions,
@@ -65,7 +68,7 @@ impl Index<Counted> for Counts {
 #[repr(align(64))]
 struct Counters([AtomicU64; COUNTED_COUNT]);
 
-/// The counts of all databases at one time.
+/// A snapshot of the counts of all databases.
 #[derive(Debug)]
 struct Sample {
     at: Instant,
@@ -76,7 +79,7 @@ struct Sample {
 #[derive(Debug)]
 pub struct DatabaseCounts {
     counters: Box<[Counters]>,
-    /// The oldest first.
+    /// The samples, oldest first.
     samples: Mutex<VecDeque<Sample>>,
 }
 
@@ -116,12 +119,12 @@ impl DatabaseCounts {
         self.add_sampled(database, counted, count);
     }
 
-    /// Counts a refusal at a share, whose error does not begin with `OOM`.
+    /// Counts a refusal because of a quota, for errors that do not begin with `OOM`.
     pub fn note_refusal(&self, database: u8) {
         self.add(database, Counted::Refusals, 1);
     }
 
-    /// Lets a database's counts begin at zero again.
+    /// Resets a database's counts to zero.
     pub(crate) fn forget(&self, database: u8) {
         let index = usize::from(database);
         let mut samples = self.samples();
@@ -148,7 +151,8 @@ impl DatabaseCounts {
         let Some(oldest) = samples.iter().find(|sample| sample.is_recent(now)) else {
             return vec![Counts::default(); all.len()];
         };
-        // The sample may be up to a second too old, which would make a steady rate too high.
+        // The sample may be up to a second too old. Scale the counts, or a steady rate would read
+        // too high.
         let age_ms = now.duration_since(oldest.at).max(RECENT).as_millis();
         for (counts, earlier) in all.iter_mut().zip(&oldest.by_database) {
             for (count, earlier) in counts.0.iter_mut().zip(earlier.0) {

@@ -1,4 +1,4 @@
-//! Counts the error replies of each stored database by their kinds (R165).
+//! Counts the error replies of each stored database by kind (R165).
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -9,7 +9,8 @@ use record_names::STORED_DATABASE_COUNT;
 use super::database_counts::RECENT;
 use super::error_kinds::ErrorKind;
 
-/// The most kinds that a database keeps. A further one replaces the one that has rested longest.
+/// Maximum number of error kinds that a database keeps. A new kind replaces the least recently seen
+/// kind.
 const KIND_COUNT_MAX: usize = 32;
 
 const BUCKET_TIME: Duration = Duration::from_secs(1);
@@ -42,7 +43,7 @@ impl Bucket {
 struct Entry {
     kind: ErrorKind,
     total: u64,
-    /// The oldest first.
+    /// The buckets, oldest first.
     buckets: VecDeque<Bucket>,
 }
 
@@ -64,8 +65,8 @@ impl Entry {
     }
 }
 
-/// The errors of all stored databases. Each has its own lock, so that applications do not contend.
-/// Its entries are in the order of their last errors.
+/// The errors of all stored databases. Each database has its own lock, so that applications do not
+/// contend. A database's entries are ordered by the time of their last error.
 #[derive(Debug)]
 pub struct DatabaseErrors(Box<[Mutex<Vec<Entry>>]>);
 
@@ -93,7 +94,7 @@ impl DatabaseErrors {
         entries.push(entry);
     }
 
-    /// Lets a database's counts begin at zero again.
+    /// Resets a database's counts to zero.
     pub(crate) fn forget(&self, database: u8) {
         if let Some(mut entries) = self.entries(database) {
             entries.clear();

@@ -1,7 +1,7 @@
 //! Counts error replies by their first word and their stored database, for `INFO errorstats`.
 //!
-//! A script's error may begin with a key or a value. So a word that is none of Ringcask's own codes
-//! is shown only to a client that may read all keys of its database (R189).
+//! A script's error may begin with a key or a value. So a first word that is not one of Ringcask's
+//! own codes is shown only to a client that may read all keys of the database (R189).
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -9,10 +9,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use super::error_kinds::is_own_code;
 use super::per_database::{Audience, PerDatabase};
 
-/// Stands for a word that must not be shown, or that exceeds the limits below.
+/// Replaces a word that must not be shown, or that exceeds the limits below.
 const OTHER_CODE: &str = "ERR";
 
-/// The most words of one database. Scripts can make up any number of them.
+/// Maximum number of distinct words per database. Scripts can invent any number of them.
 const CODE_COUNT_MAX: usize = 128;
 const CODE_LEN_MAX: usize = 32;
 
@@ -26,7 +26,7 @@ fn lock(row: &Mutex<CountsByCode>) -> MutexGuard<'_, CountsByCode> {
     row.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Returns the word that a client may see in place of `code`, although it may not read the keys.
+/// Returns the word to show in place of `code` to a client that may not read the database's keys.
 fn public_code(code: &str) -> &str {
     if is_own_code(code) { code } else { OTHER_CODE }
 }
@@ -43,7 +43,7 @@ impl ErrorCounts {
         *counts.entry(code.unwrap_or(OTHER_CODE).to_owned()).or_default() += 1;
     }
 
-    /// Lets a database's counts begin at zero again.
+    /// Resets a database's counts to zero, and adds them to the row for former databases.
     pub(crate) fn forget(&self, database: u8) {
         let Some(counts) = self.0.get(database).map(|row| std::mem::take(&mut *lock(row))) else {
             return;

@@ -1,7 +1,8 @@
-//! Tells what kind of error a reply is, in words that anybody may see (R165).
+//! Classifies error replies, using only words that are safe to show to anyone (R165).
 //!
-//! The ECS's page has no login. A script can make a code of a key, and an unknown command may be a
-//! password in the wrong place. So each word of a kind comes from a list, never from a client.
+//! The ECS's web page requires no login. A script can use a key as an error code, and an unknown
+//! command may be a password typed in the wrong place. So each word of a kind comes from a fixed
+//! list, never from a client.
 
 /// The codes of Ringcask's own errors.
 const CODES: [&str; 22] = [
@@ -29,18 +30,19 @@ const CODES: [&str; 22] = [
     "WRONGTYPE",
 ];
 
-/// What stands for any other code.
+/// The placeholder for any code that is not in `CODES`.
 const OTHER_CODE: &str = "OTHER";
 
 /// The commands with which client libraries find out what a server offers.
 const PROBES: [&str; 9] =
     ["acl", "client", "cluster", "command", "config", "hello", "module", "readonly", "sentinel"];
 
-/// The commands of Redis's modules. Applications that need one fail with "unknown command".
+/// The commands of Redis's modules. Applications that need such a module fail with "unknown
+/// command".
 const MODULES: [&str; 8] =
     ["bf.*", "cf.*", "cms.*", "ft.*", "json.*", "tdigest.*", "topk.*", "ts.*"];
 
-/// The commands for search that Redis has, and Ringcask lacks.
+/// The search commands that Redis has and Ringcask lacks.
 const LACKING_COMMANDS: [&str; 19] = [
     "ft.add",
     "ft.config",
@@ -63,21 +65,22 @@ const LACKING_COMMANDS: [&str; 19] = [
     "ft.tagvals",
 ];
 
-/// The same for the options, types and functions of these commands. Errors have these words.
+/// The search options, types and functions that Redis has and Ringcask lacks, spelled as in error
+/// messages.
 const LACKING_OPTIONS: &str = "DIALECT EXPANDER EXPLAINSCORE FILTER FORMAT GEOSHAPE HIGHLIGHT \
     INDEXALL INFIELDS INKEYS INT8 KNN LANGUAGE LANGUAGE_FIELD MAXTEXTFIELDS NOFIELDS NOFREQS NOHL \
     NOOFFSETS NOSTOPWORDS PAYLOAD PAYLOAD_FIELD PHONETIC SCORER SCORE_FIELD SKIPINITIALSCAN SLOP \
     SORTBY SUMMARIZE SVS-VAMANA TEMPORARY UINT8 WITHCURSOR WITHPAYLOADS WITHSORTKEYS COMBINE HLL \
     HLL_SUM geodistance matched_terms wildcard";
 
-/// The code of an error reply, and the command that has got it.
+/// The code of an error reply, and the command that received it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ErrorKind {
     /// The reply's first word.
     pub code: &'static str,
-    /// The command's name, with its subcommand behind a bar. `None` if it is unknown.
+    /// The command's name, with any subcommand after `|`. `None` if the command is unknown.
     pub command: Option<&'static str>,
-    /// The option that the reply calls not supported.
+    /// The option that the reply reports as not supported.
     pub lacking: Option<&'static str>,
 }
 
@@ -94,7 +97,7 @@ impl ErrorKind {
         }
     }
 
-    /// Returns whether client libraries expect this error, and go on.
+    /// Returns whether client libraries expect this error and ignore it.
     #[must_use]
     pub fn is_probe(self) -> bool {
         let Some(command) = self.command else { return false };
@@ -124,14 +127,14 @@ fn without_subcommand(command: &str) -> &str {
     command.split_once('|').map_or(command, |(name, _)| name)
 }
 
-/// Returns the listed option of which an error says that it is not supported.
+/// Returns the option from `LACKING_OPTIONS` that an error reports as not supported.
 fn lacking_option_in(text: &[u8]) -> Option<&'static str> {
     let subject = text.trim_ascii_end().strip_suffix(b" is not supported")?;
     let listed = |word| LACKING_OPTIONS.split(' ').find(|it| it.as_bytes() == word);
     subject.split(|byte| *byte == b' ').find_map(listed)
 }
 
-/// Returns the probe, the command or the module of which an error says that the server lacks it.
+/// Returns the listed probe, command or module that an error reports as unknown.
 fn listed_name_in(text: &[u8]) -> Option<&'static str> {
     let name = match text.strip_prefix(b"ERR unknown command '") {
         Some(rest) => rest.split(|byte| *byte == b'\'').next()?,

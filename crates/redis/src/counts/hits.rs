@@ -1,16 +1,16 @@
-//! Counts the keys that reading commands have found and missed, and the commands inside scripts and
+//! Counts the key hits and misses of read commands, and the commands inside scripts and
 //! transactions. Each is counted once, at the client's server.
 //!
-//! A request may run several times, on any thread and at any server. So a run only makes a [`Tally`],
-//! which travels in front of its reply, as a push that no command can give:
+//! A request may run several times, on any thread and at any server. So a run only produces a
+//! [`Tally`], which is prefixed to its reply as a push message that no command can produce:
 //!
 //! ```text
 //! >2  : misses × 2^32 + hits                           the reply
 //! >3  : misses × 2^32 + hits   : commands of scripts   the reply
 //! ```
 //!
-//! The client's server takes that off the final reply, and counts it. Each thread has its own
-//! counters, so a read needs no locked instruction and shares no cache line.
+//! The client's server strips the tally from the final reply, and counts it. Each thread has its
+//! own counters, so a read needs no locked instruction and shares no cache line.
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -33,7 +33,7 @@ fn add(counter: &AtomicU64, count: u64) {
 
 struct Pool {
     all: Vec<Arc<Counters>>,
-    /// Those whose threads have ended. New threads count on in them.
+    /// The counters of threads that have ended. New threads reuse them and keep counting.
     idle: Vec<Arc<Counters>>,
 }
 
@@ -66,26 +66,27 @@ impl Drop for Own {
 
 thread_local! {
     static OWN: Own = Own::take();
-    /// The tally of the present run.
+    /// The tally of the current run.
     static TALLY: Cell<Tally> = const { Cell::new(Tally::NONE) };
 }
 
-/// How a reply with a tally begins.
+/// The prefix of a reply with a tally.
 const MARK: &[u8] = b">2\r\n:";
 const MARK_WITH_COMMANDS: &[u8] = b">3\r\n:";
 
-/// Most bytes of a tally: its mark, and two numbers with their line ends.
+/// Maximum length of a tally: its mark, and two numbers with their line ends.
 const HEAD_LEN_MAX: usize = 50;
 
-/// Most reads are hits, so those have the short numbers.
+/// The weight of a miss in `lookups`. Most reads are hits, so hits take the low bits, which encode
+/// shorter.
 const MISS: u64 = 1 << 32;
 
 /// The counts of one run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// Its hits, and [`MISS`] for each miss.
+    /// The number of hits, plus [`MISS`] for each miss.
     lookups: u64,
-    /// The commands that its scripts have executed.
+    /// The number of commands that the run's scripts have executed.
     scripted_count: u64,
 }
 
@@ -99,7 +100,7 @@ fn split_number(bytes: &[u8]) -> Option<(u64, &[u8])> {
 impl Tally {
     const NONE: Self = Self { lookups: 0, scripted_count: 0 };
 
-    /// Calls `run`, and returns what it has looked up.
+    /// Calls `run`, and returns its result and its tally.
     #[inline]
     pub fn of<T>(run: impl FnOnce() -> T) -> (T, Self) {
         let outer = TALLY.take();
@@ -107,7 +108,7 @@ impl Tally {
         (result, TALLY.replace(outer))
     }
 
-    /// Adds it to the tally of the present run.
+    /// Adds this tally to the tally of the current run.
     #[inline]
     pub fn note(self) {
         let Self { lookups, scripted_count } = TALLY.get();
@@ -117,7 +118,7 @@ impl Tally {
         });
     }
 
-    /// Adds it to this server's counts.
+    /// Adds this tally to the server's counts.
     #[inline]
     pub fn count(self) {
         if self == Self::NONE {
@@ -130,7 +131,8 @@ impl Tally {
         });
     }
 
-    /// Puts it in front of a reply. Errors stay as they are, because servers tell them by their start.
+    /// Prefixes this tally to a reply. Errors are left unchanged, because servers recognize them by
+    /// their first bytes.
     #[inline]
     pub fn put_before(self, reply: &mut Vec<u8>) {
         if self == Self::NONE || reply.starts_with(b"-") {
@@ -150,7 +152,7 @@ impl Tally {
         reply.rotate_right(head_len);
     }
 
-    /// Returns the tally in front of a reply, and the rest.
+    /// Splits a reply into its tally and the rest.
     #[must_use]
     #[inline]
     pub fn split_off(reply: &[u8]) -> (Self, &[u8]) {
@@ -167,13 +169,13 @@ impl Tally {
     }
 }
 
-/// Notes the read of a key.
+/// Records a hit or a miss for the read of a key.
 #[inline]
 pub(crate) fn note(was_found: bool) {
     Tally { lookups: if was_found { 1 } else { MISS }, ..Tally::NONE }.note();
 }
 
-/// Notes a command that a script executes.
+/// Records a command that a script executes.
 pub(crate) fn note_scripted() {
     Tally { scripted_count: 1, ..Tally::NONE }.note();
 }

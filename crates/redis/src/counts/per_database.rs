@@ -1,17 +1,19 @@
 //! Keeps the counts of `INFO` by stored database, so that each client sees only its own (R189).
 //!
-//! When an application gives a database up, that database's counts move to a row for all former
-//! ones. So its next owner begins at zero, and the sums that an administrator sees never fall.
+//! When an application gives a database up, that database's counts move to a single row for all
+//! former databases. So the next owner starts at zero, and the sums that an administrator sees
+//! never decrease.
 
 use eviction::Databases;
 use record_names::STORED_DATABASE_COUNT;
 
-/// Whose counts a client may see.
+/// The databases whose counts a client may see.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Audience {
-    /// The stored databases whose counts are added up. All of them include the former ones.
+    /// The stored databases whose counts are summed. The set of all databases also includes the row
+    /// for former databases.
     pub(crate) counted: Databases,
-    /// The stored databases of which the client may read every key.
+    /// The stored databases in which the client may read every key.
     pub(crate) readable: Databases,
 }
 
@@ -39,7 +41,8 @@ impl<T> PerDatabase<T> {
         self.rows.iter().chain([&self.former])
     }
 
-    /// Returns the rows that `audience` may see, each with whether it may read that database's keys.
+    /// Returns the rows that `audience` may see, each with whether the audience may read that
+    /// database's keys.
     pub(super) fn shown_to(&self, audience: Audience) -> impl Iterator<Item = (&T, bool)> {
         let row_of = move |database| Some((self.get(database)?, audience.readable.has(database)));
         let former = (audience.counted == Databases::ALL).then_some((&self.former, false));

@@ -1,13 +1,13 @@
-//! How many commands a server has executed lately, for `instantaneous_ops_per_sec`.
+//! Measures a server's recent rate of commands, for `instantaneous_ops_per_sec`.
 //!
-//! No thread watches the count. Connections that are at work take samples of it.
+//! No background thread samples the count. Active connections take the samples instead.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 pub(crate) const SAMPLE_EVERY: Duration = Duration::from_millis(200);
 
-/// The rate is that of this much time at most.
+/// The longest period that the rate covers.
 const WINDOW: Duration = Duration::from_secs(2);
 
 /// The samples of a rising count, the oldest first.
@@ -23,7 +23,7 @@ impl Rate {
         }
     }
 
-    /// Returns by how much the count has lately risen in a second.
+    /// Returns the count's recent increase per second.
     pub(crate) fn per_second(&self, now: Instant, count: u64) -> u64 {
         let oldest = self.0.iter().find(|(at, _)| now.duration_since(*at) <= WINDOW);
         oldest.map_or(0, |(at, earlier)| {

@@ -1,8 +1,8 @@
-//! The cursors that began at this server.
+//! Holds the cursors that were opened at this server.
 //!
-//! Each page gives its cursor a new id. So a client that has lost a reply and sends its command
-//! again gets an error, and not the page behind the lost one. Another server whose answer was lost
-//! gets the same page again, because it repeats the random number of its read.
+//! Each page gives its cursor a new id. So a client that lost a reply and resends its command gets
+//! an error, instead of silently skipping a page. Another server whose answer was lost gets the
+//! same page again, because it repeats the nonce of its read.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -14,18 +14,18 @@ use super::rows::write_rows;
 use crate::base::failure::Outcome;
 use crate::base::memory_limits::{Claim, ClientBudget};
 
-/// Most cursors of a database at one server, as Redis has for an index. Small ones count in no
-/// budget.
+/// Maximum number of cursors per database at one server, the same as Redis allows per index. Small
+/// cursors are not counted in any memory budget.
 const COUNT_MAX: usize = 128;
 
-/// A page ends before its rows have more memory, unless it has only one. It may travel on the link
+/// Maximum memory of a page's rows, unless the page has only one row. A page may travel on the link
 /// that also carries published messages.
 pub(super) const PAGE_LEN_MAX: usize = 1 << 20;
 
-/// Ids stay below this, because JavaScript's clients keep them in doubles.
+/// Ids stay below this, because JavaScript clients store them in doubles.
 const ID_END: i64 = 1 << f64::MANTISSA_DIGITS;
 
-/// What a client calls a cursor at one position.
+/// The id by which a client refers to a cursor at one position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CursorId(pub(crate) i64);
 
@@ -34,10 +34,10 @@ pub(crate) struct CursorId(pub(crate) i64);
 pub(crate) struct Owner {
     /// The stored number of the database.
     pub(crate) database: u8,
-    /// A cursor has one. A reader that names an alias has all of the database, because that may
-    /// have moved.
+    /// A cursor has exactly one index id. A reader that names an alias lists all indexes of the
+    /// database, because the alias may have moved to another index.
     pub(crate) index_ids: Vec<u64>,
-    /// `None` if the user may read all keys.
+    /// The user's permissions as text; `None` if the user may read all keys.
     pub(crate) rights: Option<String>,
 }
 
@@ -46,12 +46,12 @@ pub(crate) struct Owner {
 pub(super) struct Read {
     pub(super) owner: Owner,
     pub(super) id: CursorId,
-    /// Most rows, if that differs from the cursor's own number.
+    /// Maximum number of rows, if it overrides the cursor's own count.
     pub(super) count: Option<usize>,
     pub(super) protocol: Protocol,
-    /// The bytes of a reply for which the reader has claimed memory.
+    /// The reply length for which the reader has claimed memory.
     pub(super) len_max: usize,
-    /// The random number of a read that another server may repeat.
+    /// A random number that identifies a read from another server, which may repeat the read.
     pub(super) nonce: Option<u64>,
 }
 
@@ -62,11 +62,12 @@ pub(super) struct Page {
     pub(super) is_last: bool,
 }
 
-/// What a read gets from its cursor.
+/// The result of reading from a cursor.
 #[derive(Clone, Debug)]
 pub(super) enum Answer {
     Page(Page),
-    /// The reply has so many bytes, which the reader must claim first. The cursor has not moved.
+    /// The reply needs this many bytes, which the reader must claim first. The cursor has not
+    /// advanced.
     TooLong(usize),
 }
 
@@ -74,18 +75,18 @@ pub(super) enum Answer {
 struct Cursor {
     owner: Owner,
     id: CursorId,
-    /// The id before the last read. It can still delete the cursor.
+    /// The cursor's id before the last read. It can still be used to delete the cursor.
     previous_id: Option<CursorId>,
-    /// The rows that are left, the next one last.
+    /// The remaining rows, in reverse order, so that the next row is the last.
     table: Table,
     options: CursorOptions,
     used_at: Instant,
-    /// The last page with the number of its read, if another server has asked for it.
+    /// The nonce and the page of the last read, if that read came from another server.
     sent: Option<(u64, Page)>,
     claim: Claim,
 }
 
-/// The cursors that began at this server.
+/// The cursors that were opened at this server.
 #[derive(Debug, Default)]
 pub struct Cursors(Mutex<Vec<Cursor>>);
 
@@ -110,7 +111,8 @@ impl Cursor {
         self.table.names_len() + row.memory_len()
     }
 
-    /// Moves past the next page, unless its reply has over `len_max` bytes.
+    /// Returns the next page and advances the cursor, unless the reply would exceed `len_max`
+    /// bytes.
     fn next_page(&mut self, protocol: Protocol, len_max: usize) -> Answer {
         let mut len = 0;
         let next_rows = self.table.rows.iter().rev().take(self.options.count);
@@ -143,7 +145,7 @@ impl Cursors {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Frees the cursors that nobody has read for their `MAXIDLE`.
+    /// Frees the cursors that have not been read within their `MAXIDLE`.
     pub fn drop_idle(&self, now: Instant) {
         let idle: Vec<_> = self.lock().extract_if(.., |cursor| cursor.is_idle(now)).collect();
         // Freeing many rows takes long, so it happens outside the lock.
@@ -210,7 +212,7 @@ impl Cursors {
             too_long @ Answer::TooLong(_) => return Some(too_long),
         };
         cursor.sent = read.nonce.map(|nonce| (nonce, page.clone()));
-        // Another server deletes the cursor itself when it has got the last page.
+        // A reader on another server deletes the cursor itself once it has received the last page.
         if page.is_last && read.nonce.is_none() {
             cursors.swap_remove(index);
         }

@@ -1,6 +1,7 @@
-//! The rows of aggregations that clients have yet to read (R195).
+//! Cursors hold the rows of aggregations that clients have yet to read (R195).
 //!
-//! An aggregation runs once, and its server keeps the rows. Any other server fetches a page from it.
+//! An aggregation runs once, and the server that ran it keeps the rows. Any other server fetches
+//! pages from that server.
 //!
 //! | file | what it does |
 //! |---|---|

@@ -1,13 +1,15 @@
-//! Reads and deletes a cursor at whichever server has it, and answers the others' requests.
+//! Reads and deletes a cursor at whichever server holds it, and answers such requests from other
+//! servers.
 //!
 //! ```text
 //! cursor-read   <database> <index,…> <rights> <id> <nonce> <count> <protocol> <length>
 //! cursor-delete <database> <index,…> <rights> <id>
 //! ```
 //!
-//! The rights are `*` for all keys, and otherwise `=` and their text. The count 0 means the cursor's
-//! own. The answer to a read is empty, or has 1 for the last page and the client's whole reply. In
-//! place of a reply that exceeds the claimed length, it has only that reply's length.
+//! `<rights>` is `*` for all keys, and otherwise `=` followed by the text of the permissions. A
+//! count of 0 means the cursor's own count. The answer to a read is either empty, or holds a flag
+//! (1 for the last page) and the client's whole reply. If the reply exceeds the claimed length, the
+//! answer holds only the reply's length.
 
 use std::str::FromStr;
 use std::time::{Duration, Instant};
@@ -21,16 +23,17 @@ use crate::connection::session::Context;
 use crate::peers::exchange::items_of;
 use crate::waiters::clients::Alarm;
 
-/// A read asks so often while a server is silent: for about as long as a search waits.
+/// Maximum number of tries while a server does not answer. Together they take about as long as a
+/// search waits.
 const TRY_COUNT_MAX: usize = 20;
 
-/// The pause between two tries, in which a silent server is probed again.
+/// The pause between two tries, during which an unresponsive server is probed again.
 const TRY_PAUSE: Duration = Duration::from_millis(200);
 
-/// A page is in memory twice: as it is fetched, and in the reply.
+/// A page is in memory twice: once as fetched, and once in the reply.
 const PAGE_FACTOR: usize = 2;
 
-/// Clients look for Redis's words, which have no `ERR`.
+/// Clients match on Redis's exact message, which has no `ERR` prefix.
 pub(crate) const NOT_FOUND: &str = "Cursor not found";
 
 fn word(number: impl ToString) -> Arg<'static> {
@@ -74,7 +77,8 @@ pub(crate) fn read(
 ) -> Outcome<Vec<u8>> {
     let mut read = Read { owner, id, count, protocol, len_max: PAGE_LEN_MAX, nonce: None };
     loop {
-        // A command that lacks memory runs again, so it claims before it moves the cursor.
+        // A command that lacks memory is run again, so claim the memory before advancing the
+        // cursor.
         cx.reserve(PAGE_FACTOR * read.len_max)?;
         match fetch(&read, cx)? {
             Answer::Page(page) => return Ok(page.reply),
@@ -83,7 +87,7 @@ pub(crate) fn read(
     }
 }
 
-/// Returns the answer of the server that has a cursor.
+/// Returns the answer of the server that holds the cursor.
 fn fetch(read: &Read, cx: &mut Context<'_>) -> Outcome<Answer> {
     if let Some(answer) = cx.session.shared.cursors.read(read, Instant::now()) {
         return Ok(answer);
@@ -108,7 +112,7 @@ fn fetch(read: &Read, cx: &mut Context<'_>) -> Outcome<Answer> {
     Err(format!("{NOT_FOUND}, and a server that may have it does not answer").into())
 }
 
-/// Deletes a cursor, and returns whether a server that answers had it.
+/// Deletes a cursor, and returns whether any responding server held it.
 pub(crate) fn delete(owner: &Owner, id: CursorId, cx: &Context<'_>) -> bool {
     cx.session.shared.cursors.delete(owner, id)
         || cx.servers().exchange().sum_of_peers(ClientsQuestion::CursorDelete, &words_of(owner, id))

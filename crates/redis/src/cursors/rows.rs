@@ -1,4 +1,4 @@
-//! Writes the rows of an aggregation in both protocols.
+//! Writes the rows of an aggregation, in RESP2 or RESP3.
 
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ pub(crate) fn write_rows(table: &Table, rows: &[Row], out: &mut Writer<'_>) {
     out.array(0);
 }
 
-/// Writes the reply of `FT.HYBRID`, which took so long.
+/// Writes the reply of `FT.HYBRID`. `took` is the execution time to report.
 pub(crate) fn write_hybrid(table: &Table, took: Duration, out: &mut Writer<'_>) {
     out.map(4);
     out.simple("total_results");

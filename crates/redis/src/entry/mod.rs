@@ -1,5 +1,5 @@
-//! Where commands come in, from clients and from other servers. It is the only folder that knows
-//! all of them.
+//! The entry point for commands, from clients and from other servers. This is the only folder that
+//! knows all commands.
 //!
 //! | file | what it does |
 //! |---|---|

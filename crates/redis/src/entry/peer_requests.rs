@@ -1,5 +1,5 @@
-//! Answers what another server has sent to all. `peers/exchange.rs` and `peers/requests.rs` list
-//! the requests.
+//! Answers the requests that other servers broadcast. `peers/exchange.rs` and `peers/requests.rs`
+//! list the requests.
 
 use records::questions::ClientsQuestion;
 use resp::{Arg, Protocol, Writer};
@@ -14,8 +14,8 @@ use crate::server_commands::client;
 use crate::shared::Shared;
 
 impl Shared {
-    /// Takes what another server has sent to all, and returns the answer. After a gap in its
-    /// messages all subscribers are disconnected, so that none waits for one of them (R56).
+    /// Handles another server's broadcast, and returns the answer. After a gap in that server's
+    /// messages all subscribers are disconnected, so that none waits for a lost message (R56).
     pub fn hear(&self, has_gap: bool, hints: &[Arg<'_>], words: &[Arg<'_>]) -> Vec<u8> {
         let has_gap = has_gap && !mutant!("subscribers kept after a gap");
         if has_gap && let count @ 1.. = self.subscriptions.disconnect(|_, _| true, |_| true) {
@@ -32,9 +32,9 @@ impl Shared {
         answer
     }
 
-    /// Takes what a server behind the fence has sent to all, whose connections go by `revision` or
-    /// a later one (R177). Its questions get empty answers. Its messages are delivered, except to
-    /// applications that have ended their connections since.
+    /// Handles a broadcast from a server behind the fence, whose connections use settings at
+    /// `revision` or later (R177). Its questions get empty answers. Its messages are delivered,
+    /// except to applications that have ended their connections since that revision.
     pub fn hear_from_behind_fence(
         &self,
         revision: u64,
@@ -61,7 +61,8 @@ impl Shared {
     fn answer(&self, words: &[Arg<'_>], reach: &Reach, out: &mut Writer<'_>) -> Option<()> {
         let (question, args) = ClientsQuestion::split(words)?;
         match question {
-            // Every reach that can be sent is narrower than all, so this recurses only once.
+            // Every reach that can be sent is narrower than `Reach::All`, so this recurses only
+            // once.
             ClientsQuestion::Within if *reach != Reach::All => return None,
             ClientsQuestion::Within => {
                 let (reach, words) = args.split_first()?;

@@ -1,5 +1,5 @@
-//! Takes a client's command: finds its row, checks it, and answers it, queues it, or makes a request
-//! of it.
+//! Receives a client's command: looks up its row, checks it, and then answers it, queues it, or
+//! turns it into a request.
 
 use std::ptr;
 
@@ -15,21 +15,23 @@ use crate::host::Connection;
 use crate::run_state::request::Request;
 use crate::server_commands::sentinel::{SENTINEL_COMMANDS, check_at_sentinel};
 
-/// How much of an unknown command is shown in the error.
+/// How many bytes of an unknown command are shown in the error.
 const SHOWN_LEN_MAX: usize = 128;
 
-/// What has become of a command.
+/// The outcome of receiving a command.
 #[derive(Debug)]
 pub enum Accepted<'a> {
-    /// The server must execute it, after the connection's earlier requests.
+    /// The server must execute the request, after the connection's earlier requests.
     Request(Request<'a>),
-    /// The server must [publish](crate::Exchange::publish) it, after the connection's earlier requests.
+    /// The server must [publish](crate::Exchange::publish) the message, after the connection's
+    /// earlier requests.
     Message(Call<'a>),
-    /// It is answered.
+    /// The command has been answered.
     Answered(Call<'a>),
-    /// It waits for `EXEC`, and is answered with that.
+    /// The command is queued until `EXEC`, whose reply will include its result.
     Queued(Call<'a>),
-    /// It is answered with an error, and was not executed. This is its row, if it has one.
+    /// The command was answered with an error, and not executed. Holds the command's row, if it has
+    /// one.
     Rejected(Option<&'static Command>),
 }
 
@@ -46,11 +48,11 @@ impl Accepted<'_> {
     }
 }
 
-/// A command that is refused before it runs, with its row if it has one.
+/// The row of a command that is refused before it runs, if it has one, and the error.
 pub(crate) type Rejection = (Option<&'static Command>, Vec<u8>);
 
 impl Session {
-    /// Takes a command. Unless it becomes a request, its reply is appended to `out`.
+    /// Receives a command. Unless the command becomes a request, its reply is appended to `out`.
     pub fn receive<'a>(
         &mut self,
         args: Vec<Arg<'a>>,
@@ -126,7 +128,7 @@ impl Session {
         Accepted::Queued(call)
     }
 
-    /// Checks that the connection may give a command now.
+    /// Checks that the connection may run a command now.
     fn check(&self, call: &Call<'_>) -> Outcome<()> {
         call.check_lengths()?;
         if self.is_sentinel {
@@ -165,7 +167,8 @@ impl Session {
         if self.shared.monitors.has_any() {
             self.show_to_monitors(&call);
         }
-        // With wrong arguments it is an ordinary request, which finds Redis's first error.
+        // A blocking command with invalid arguments runs as an ordinary request, which reports the
+        // error that Redis would find first.
         if let Ok(Some(wait)) = call.wait() {
             self.settle_invalidations(connection);
             return match self.block((&call, wait), connection, out) {
@@ -185,7 +188,8 @@ impl Session {
                 let Some(mut request): Option<Request<'a>> = self.request.take() else {
                     return Accepted::Answered(call);
                 };
-                // The server takes the memory of the arguments back from the request.
+                // Move the arguments into the call's vector, because the server reclaims that
+                // memory from the request.
                 call.args.clear();
                 call.args.append(&mut request.call.args);
                 request.call.args = call.args;
@@ -195,7 +199,7 @@ impl Session {
         Accepted::Request(request)
     }
 
-    /// Gives a call its script or its library, if it runs one.
+    /// Attaches a call's script or library, if it runs one.
     #[inline]
     fn attach_script(
         &mut self,
@@ -214,7 +218,7 @@ impl Session {
         Accepted::Answered(call)
     }
 
-    /// Returns the command with its arguments, whose number is right.
+    /// Looks up the command, checks the number of its arguments, and returns the call.
     #[inline(always)]
     pub(crate) fn parse<'a>(&mut self, mut args: Vec<Arg<'a>>) -> Result<Call<'a>, Rejection> {
         let arg_count = args.len();
@@ -230,7 +234,7 @@ impl Session {
         if command.is(Flag::Sub) {
             args.remove(0);
         }
-        // A queued `SELECT` holds for the commands that are queued behind it.
+        // A queued `SELECT` applies to the commands that are queued after it.
         let database = self.queue.database.unwrap_or(self.cx.database);
         let cx = CallContext { database, ..self.cx };
         Ok(Call { command: command.form(args.len()), args, cx, script: None })
@@ -238,7 +242,7 @@ impl Session {
 
     fn find(&mut self, args: &[Arg<'_>]) -> Result<&'static Command, Rejection> {
         let name = args.first().map_or(&[][..], |name| name);
-        // The table has subcommands behind a bar, which is no part of a name.
+        // The table names subcommands with `|`, but a client must not be able to send such a name.
         let found = self.cx.table.find(name).filter(|found| !found.is(Flag::Sub));
         let has_command = self.has_command(name);
         let found = found.filter(|_| has_command);
@@ -260,7 +264,8 @@ impl Session {
                 }
             },
             _ if [&b"post"[..], b"host:"].iter().any(|word| name.eq_ignore_ascii_case(word)) => {
-                // This is a request of HTTP, perhaps from a web page that its reader's machine trusts.
+                // This is an HTTP request, perhaps sent by a web page through a browser on a
+                // trusted machine.
                 log::warn!("closed a connection of Redis's protocol that sent a request of HTTP");
                 (self.is_closing, self.is_http, self.reply_mode) = (true, true, ReplyMode::Off);
                 Vec::new()
@@ -270,7 +275,7 @@ impl Session {
         Err((None, error))
     }
 
-    /// Returns whether its port has the command of this name.
+    /// Returns whether the connection's port offers the command with this name.
     #[inline]
     fn has_command(&self, name: &[u8]) -> bool {
         if self.is_sentinel {
@@ -280,7 +285,7 @@ impl Session {
         }
     }
 
-    /// Shows a command to the monitors. Those of a transaction come just before its `EXEC`.
+    /// Shows a command to the monitors. A transaction's commands are shown just before its `EXEC`.
     #[cold]
     fn show_to_monitors(&self, call: &Call<'_>) {
         let queued = if call.command.is(Flag::EndsMulti) { self.queue.calls() } else { &[] };
@@ -305,7 +310,7 @@ fn wrong_arity(name: &[u8]) -> Vec<u8> {
 }
 
 fn unknown_command(args: &[Arg<'_>]) -> Vec<u8> {
-    // Redis shows text up to a zero byte.
+    // Redis truncates the text at a zero byte.
     let text = |bytes: &[u8], len_max: usize| {
         let shown = bytes.split(|byte| *byte == 0).next().unwrap_or_default();
         shown.get(..len_max).unwrap_or(shown).to_vec()

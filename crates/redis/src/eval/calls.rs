@@ -1,4 +1,4 @@
-//! Executes the commands that a script gives with `redis.call`, on its request's keyspace.
+//! Executes the commands that a script calls with `redis.call`, on its request's keyspace.
 
 use resp::{Arg, Protocol, Writer};
 
@@ -10,7 +10,7 @@ use crate::run_state::dispatch;
 use crate::run_state::keyspace::{Keyspace, MemoryUse};
 use crate::script::Commands;
 
-/// What the commands of one script work on.
+/// The context in which one script's commands execute.
 pub(super) struct ScriptCalls<'s, 'r> {
     pub(super) keyspace: &'s mut Keyspace<'r>,
     /// The context of the command that runs the script.
@@ -21,7 +21,7 @@ pub(super) struct ScriptCalls<'s, 'r> {
 }
 
 impl ScriptCalls<'_, '_> {
-    /// Executes a command and appends its reply, if scripts may give it.
+    /// Executes a command and appends its reply, if scripts may call it.
     fn execute_call(&mut self, call: &Call<'_>, reply: &mut Vec<u8>) -> Outcome<()> {
         self.keyspace.guard.admit(call)?;
         if call.command.is(Flag::NoScript) {

@@ -1,4 +1,4 @@
-//! Scripts as commands: joins the Lua states of `script/` with a request's keyspace.
+//! Runs scripts as commands, by connecting the Lua states of `script/` to a request's keyspace.
 //!
 //! | file | what it does |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! `EVAL` and `FCALL`: reads their arguments, and runs the script on a keyspace.
+//! `EVAL` and `FCALL`: parses their arguments, and runs the script on a keyspace.
 
 use resp::Writer;
 
@@ -12,8 +12,8 @@ use crate::script::cache::{NO_SCRIPT, ScriptCache};
 use crate::script::owner::Owner;
 use crate::script::{Script, Stop, check_syntax};
 
-/// Runs a call's script and appends its reply. What a script did before an error stays, as in
-/// Redis, but not if it broke a limit.
+/// Runs a call's script and appends its reply. As in Redis, the changes that a script made before
+/// an error are kept. They are undone only if the script exceeded a limit.
 pub(crate) fn eval(
     call: &Call<'_>,
     keyspace: &mut Keyspace<'_>,
@@ -59,7 +59,7 @@ fn script_of<'a>(call: &'a Call<'a>) -> Outcome<Script<'a>> {
     })
 }
 
-/// Returns whether a call's script may only read, by its command or by its first line.
+/// Returns whether a call's script is read-only, according to its command or its first line.
 fn is_read_only(call: &Call<'_>) -> Outcome<bool> {
     let is_read = call.command.is(Flag::ReadOnly);
     if call.command.is(Flag::Function) {
@@ -72,14 +72,14 @@ fn is_read_only(call: &Call<'_>) -> Outcome<bool> {
     Ok(shebang.is_read_only)
 }
 
-/// Checks a source's first line, and that it can be compiled in the time of a script.
+/// Checks a source's first line, and that the source compiles within a script's time limit.
 pub(crate) fn check(source: &[u8], cx: &CallContext) -> Outcome<()> {
     Shebang::of(source)?;
     check_syntax(source, Owner::of(cx.numbering))
 }
 
 impl ScriptCache {
-    /// Gives a call its script, if it runs one.
+    /// Attaches a call's script, if it runs one.
     pub(crate) fn attach(&self, call: &mut Call<'_>) -> Outcome<()> {
         let unknown = || Failure::from(NO_SCRIPT);
         if call.command.is(Flag::Hashed) {

@@ -1,12 +1,12 @@
-//! A script's first line, if that is `#!lua flags=…`.
+//! Parses a script's optional first line, `#!lua flags=…`.
 
 use crate::base::failure::Outcome;
 use crate::script::split_shebang;
 
 const NO_WRITES: &[u8] = b"no-writes";
 
-/// Flags without an effect. No copy is stale, a script may use keys of any slots, and a full server
-/// judges a script by what it writes (R65).
+/// Flags that are accepted but have no effect. No copy is stale, a script may use keys of any
+/// slots, and a full server admits or refuses a script by what it actually writes (R65).
 const OTHER_FLAGS: [&[u8]; 4] =
     [b"allow-oom", b"allow-stale", b"no-cluster", b"allow-cross-slot-keys"];
 
@@ -24,7 +24,7 @@ impl Shebang {
     /// Returns the declaration of a source, if it has one.
     ///
     /// # Errors
-    /// The declaration is wrong.
+    /// The declaration is invalid.
     pub(crate) fn of(source: &[u8]) -> Outcome<Option<Self>> {
         let (Some(line), code) = split_shebang(source) else { return Ok(None) };
         if code.is_empty() {

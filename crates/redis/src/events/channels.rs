@@ -1,12 +1,13 @@
-//! Turns events into messages, and tells which subscriptions get them.
+//! Turns keyspace events into pub/sub messages, and decides which subscriptions receive them.
 //!
 //! | channel | message |
 //! |---|---|
 //! | `__keyspace@<database>__:<key>` | the event |
 //! | `__keyevent@<database>__:<event>` | the key |
 //!
-//! A subscriber hears of the keys that its user may read, whatever the channel is called. An
-//! application's subscribers hear only of its own keys, by its own numbers and letters (R122).
+//! A subscriber receives events only for the keys that its user may read, whatever the channel is
+//! called. An application's subscribers receive only the events of its own keys, with its own
+//! database numbers and its own `notify-keyspace-events` letters (R122).
 
 use access::{Login, Need};
 use eviction::Databases;
@@ -24,20 +25,20 @@ use crate::shared::Shared;
 const KEYSPACE_PREFIX: &[u8] = b"__keyspace@";
 const KEYEVENT_PREFIX: &[u8] = b"__keyevent@";
 
-/// What both prefixes begin with.
+/// The common start of both prefixes.
 const COMMON_PREFIX: &[u8] = b"__key";
 
-/// So many events are queued under one hold of the registry's lock, and then sent.
+/// This many events are queued under one hold of the registry's lock, and then sent.
 const BATCH_COUNT: usize = 1024;
 
-/// Returns whether a subscription can get the messages of channels that begin with `prefix`.
+/// Returns whether a subscription can match channels that begin with `prefix`.
 fn hears_prefix(kind: Kind, name: &[u8], prefix: &[u8]) -> bool {
     let literal = kind.literal_part(name);
     let is_open = literal.len() < name.len();
     kind != Kind::Shard && (literal.starts_with(prefix) || is_open && prefix.starts_with(literal))
 }
 
-/// Returns whether a subscription can get events.
+/// Returns whether a subscription can receive keyspace events.
 fn hears_events(kind: Kind, name: &[u8]) -> bool {
     hears_prefix(kind, name, KEYSPACE_PREFIX) || hears_prefix(kind, name, KEYEVENT_PREFIX)
 }
@@ -48,7 +49,8 @@ pub(crate) fn is_for_events(kind: Kind, name: &[u8]) -> bool {
 }
 
 impl Shared {
-    /// Sends events to their subscribers. `has_letter` tells the plain clients' setting.
+    /// Sends events to their subscribers. `has_letter` gives the setting of the clients without an
+    /// application.
     pub fn notify(
         &self,
         events: &mut dyn Iterator<Item = KeyEvent<'_>>,
@@ -102,8 +104,9 @@ impl Shared {
         }
     }
 
-    /// Disconnects the subscribers that can get events, because some may be lost. Others stay,
-    /// also those whose own setting has no kind of channel. `has_letter` tells the plain clients'.
+    /// Disconnects the subscribers that can receive events, because some events may be lost. Other
+    /// subscribers stay connected, as do those whose own setting enables neither kind of channel.
+    /// `has_letter` gives the setting of the clients without an application.
     pub fn disconnect_event_subscribers(&self, has_letter: &dyn Fn(u8) -> bool) {
         let applications = self.applications.known();
         let is_owed_events = |login: &Login| {
@@ -119,8 +122,8 @@ impl Shared {
         }
     }
 
-    /// Disconnects only the subscribers that can get the events of a gap: their letters have one
-    /// of its classes, and they listen to its database (R164).
+    /// Disconnects only the subscribers that could have received the events lost in a gap: their
+    /// letters include one of the gap's classes, and they listen to its database (R164).
     pub fn disconnect_subscribers_of(&self, gap: Gap, has_letter: &dyn Fn(u8) -> bool) {
         let Gap { database, classes } = gap;
         let classes: Vec<_> = letters::classes().filter(|class| classes.has(*class)).collect();
@@ -142,12 +145,13 @@ impl Shared {
     }
 }
 
-/// The plain clients, or those of one application.
+/// A set of clients with common event settings: those without an application, or those of one
+/// application.
 #[derive(Clone, Copy)]
 struct Audience {
     /// The application's stored database 0.
     home: Option<u8>,
-    /// What these clients call the event's database.
+    /// The number by which these clients know the event's database.
     number: u8,
 }
 
@@ -172,8 +176,9 @@ impl Audience {
     }
 }
 
-/// Returns who wants any of these classes of a stored database, each time with the letter of a kind
-/// of channel. The servers announce what anybody wants, so each audience gets only its own classes.
+/// Returns the audiences that want any of these event classes of a stored database, once for each
+/// kind of channel that they have enabled. The servers announce the union of all wanted classes, so
+/// each audience must be filtered to its own.
 fn audiences(
     classes: &[u8],
     database: u8,
@@ -198,7 +203,7 @@ fn audiences(
     found
 }
 
-/// Returns an event's message on one kind of channel, whose name it writes into `buffer`.
+/// Returns an event's message on one kind of channel. The channel's name is written into `buffer`.
 fn message_of<'m>(
     letter: u8,
     database: u8,

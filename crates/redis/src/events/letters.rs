@@ -9,7 +9,7 @@ pub(crate) const NEW: u8 = b'n';
 pub(crate) const KEYSPACE: u8 = b'K';
 pub(crate) const KEYEVENT: u8 = b'E';
 
-/// What `A` stands for. Documents have the class of modules, `d`.
+/// The classes that `A` stands for. Documents use the class of modules, `d`.
 const ALL: &[u8] = b"g$lshzxetd";
 const OTHERS: &[u8] = &[NEW, KEYSPACE, KEYEVENT];
 
@@ -37,7 +37,7 @@ pub fn all() -> impl Iterator<Item = u8> + Clone {
     ALL.iter().chain(OTHERS).copied()
 }
 
-/// Returns the letters that a value stands for, or what is wrong with it.
+/// Parses a value of the setting into the letters that it stands for.
 pub(crate) fn parse(value: &[u8]) -> Result<Vec<u8>, &'static str> {
     if value.contains(&b'm') {
         return Err("the class 'm' is not supported, because reads do not pass through a primary");
@@ -50,7 +50,7 @@ pub(crate) fn parse(value: &[u8]) -> Result<Vec<u8>, &'static str> {
     Ok(known.filter(|letter| value.contains(letter) || has_all && ALL.contains(letter)).collect())
 }
 
-/// Returns the value that has these letters, in Redis's order.
+/// Formats the letters for which `has` holds as a value of the setting, in Redis's order.
 pub(crate) fn show(has: impl Fn(u8) -> bool) -> String {
     let among = |letters: &[u8]| -> String {
         letters.iter().copied().filter(|letter| has(*letter)).map(char::from).collect()

@@ -1,7 +1,7 @@
-//! Finds the events of a request's commands.
+//! Collects the keyspace events of a request's commands.
 //!
-//! The overlay notes which keys a command changes. When the command has ended, its row names the
-//! events of each. So a command that changes nothing has none.
+//! The overlay records which keys a command changes. When the command ends, its row names the
+//! events for each changed key. So a command that changes nothing has no events.
 
 use super::KeyEvent;
 use super::letters::{self, GENERIC, HASH, NEW};
@@ -9,7 +9,8 @@ use crate::call::Call;
 use crate::command::Run;
 use crate::run_state::run_records::RunRecords;
 
-/// A request's events become a gap when they take this much memory. No subscriber could take them.
+/// If a request's events take more memory than this, they are dropped and reported as a gap. No
+/// subscriber could accept that many.
 const LEN_MAX: usize = 64 << 20;
 
 /// The events of a run so far.
@@ -32,17 +33,17 @@ struct Logged {
 #[derive(Debug)]
 pub(crate) struct ChangedKey {
     pub(crate) name: Vec<u8>,
-    /// Whether it had no value. That is only looked up while `new` is announced.
+    /// Whether the key had no value before. This is looked up only while `new` events are enabled.
     pub(crate) is_new: bool,
     pub(crate) is_gone: bool,
     pub(crate) has_expiry: bool,
-    /// The event of something that the command has done besides its own work.
+    /// The event for a side effect of the command.
     pub(crate) side_event: Option<&'static str>,
-    /// Whether it is a hash from which the command has also removed expired fields.
+    /// Whether the key is a hash from which the command has also removed expired fields.
     pub(crate) has_expired_fields: bool,
 }
 
-/// What a row names the events of a changed key with.
+/// The builder through which a command's row emits the events of a changed key.
 pub(crate) struct KeyEvents<'e> {
     pub(crate) call: &'e Call<'e>,
     pub(crate) key: &'e ChangedKey,
@@ -87,12 +88,12 @@ impl EventLog {
         self.events.len()
     }
 
-    /// Forgets all events but the first, because their changes are undone.
+    /// Keeps only the first `count` events, because the later changes are undone.
     pub(crate) fn truncate(&mut self, count: usize) {
         self.events.truncate(count);
     }
 
-    /// Gives the events to the records, which have all changes.
+    /// Hands the events to `records`, which holds all of the request's changes.
     pub(crate) fn finish(self, records: &mut RunRecords<'_>) {
         if self.len > LEN_MAX {
             return records.lose_events();
@@ -109,12 +110,12 @@ impl KeyEvents<'_> {
         self.log.push(class, what, &self.key.name);
     }
 
-    /// Adds one in the class of the command's group.
+    /// Adds an event in the class of the command's group.
     pub(crate) fn own(&mut self, what: &'static str) {
         self.add(letters::class_of(self.call.command.origin.group), what);
     }
 
-    /// Adds those of a change to some elements. `del` follows if none is left.
+    /// Adds the event for a change to some elements, followed by `del` if no element is left.
     pub(crate) fn edited(&mut self, what: &'static str) {
         self.own(what);
         if self.key.is_gone {
@@ -122,12 +123,13 @@ impl KeyEvents<'_> {
         }
     }
 
-    /// Adds that of a whole new value, or `del` if there is none.
+    /// Adds the event for a whole new value, or `del` if the key is gone.
     pub(crate) fn replaced(&mut self, what: &'static str) {
         if self.key.is_gone { self.add(GENERIC, "del") } else { self.own(what) }
     }
 
-    /// Adds those of a value that comes from elsewhere. Redis calls it new also if it replaces one.
+    /// Adds the events for a value that comes from elsewhere. Redis reports it as new even if it
+    /// replaces another value.
     pub(crate) fn arrived(&mut self, what: &'static str) {
         if !self.key.is_new && !self.key.is_gone {
             self.add(NEW, "new");
@@ -135,13 +137,13 @@ impl KeyEvents<'_> {
         self.replaced(what);
     }
 
-    /// Returns whether the key is the one in an argument.
+    /// Returns whether the changed key is the key in argument `index`.
     pub(crate) fn is_arg(&self, index: usize) -> bool {
         *self.call.cx.name(self.call.arg(index)) == *self.key.name
     }
 }
 
-/// The events of most commands: their own name.
+/// Emits the default event, which has the name of the command.
 pub(crate) fn by_name(events: &mut KeyEvents<'_>) {
     let command = events.call.command;
     match command.run {

@@ -1,10 +1,10 @@
-//! All libraries of a cluster. Their stored form is an array of RESP:
+//! The catalog of all function libraries in a cluster. It is stored as a RESP array:
 //!
 //! ```text
 //! version { [ name, source, { [ function, description or null, [ flag … ] ] } … ] } …
 //! ```
 //!
-//! It has the functions, so that no server must run a library to know them.
+//! The stored form lists the functions, so that a server need not run a library to learn them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,13 +15,13 @@ use super::library::Library;
 use crate::base::failure::Outcome;
 use crate::script::Function;
 
-/// All libraries.
+/// A catalog of function libraries.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Catalog {
-    /// The value of the version's key; `None` if nothing was ever loaded.
+    /// The value of the version key; `None` if no library was ever loaded.
     pub(crate) version: Option<Vec<u8>>,
     libraries: BTreeMap<Vec<u8>, Arc<Library>>,
-    /// Each function's library and its place there, by its name in small letters.
+    /// Maps each function's lowercase name to its library and its index in that library.
     functions: BTreeMap<Vec<u8>, (Arc<Library>, usize)>,
 }
 
@@ -38,13 +38,13 @@ impl Catalog {
         self.functions.len()
     }
 
-    /// Returns a function with its library. As in Redis, the case of its letters does not matter.
+    /// Returns a function with its library. As in Redis, the name is case-insensitive.
     pub(crate) fn find(&self, name: &[u8]) -> Option<(&Library, &Function)> {
         let (library, index) = self.functions.get(&name.to_ascii_lowercase())?;
         Some((library, library.functions.get(*index)?))
     }
 
-    /// Adds a library whose name and functions are all new.
+    /// Adds a library. Fails if its name, or the name of one of its functions, is already taken.
     pub(crate) fn add(&mut self, library: &Arc<Library>) -> Outcome<()> {
         if self.libraries.contains_key(&library.name) {
             return Err(format!("ERR Library '{}' already exists", text(&library.name)).into());
@@ -59,7 +59,7 @@ impl Catalog {
         Ok(())
     }
 
-    /// Removes a library, and returns whether there was one.
+    /// Removes a library, and returns whether it existed.
     pub(crate) fn remove(&mut self, name: &[u8]) -> bool {
         let Some(library) = self.libraries.remove(name) else { return false };
         for function in &library.functions {
@@ -73,7 +73,7 @@ impl Catalog {
         self.functions.clear();
     }
 
-    /// Returns whether both have the same sources.
+    /// Returns whether both catalogs have the same sources.
     pub(super) fn has_sources_of(&self, other: &Self) -> bool {
         self.libraries().map(|it| &it.script.sha).eq(other.libraries().map(|it| &it.script.sha))
     }
@@ -127,7 +127,7 @@ fn stored_function(function: &Reply<'_>) -> Option<Function> {
     Some(Function { name: bulk(name)?, description: bulk(description), flags })
 }
 
-/// Returns the sources of all libraries, if a stored record is the one that has them.
+/// Returns the sources of all libraries, if this record is the system key that stores them.
 #[must_use]
 pub fn sources_in(name: &[u8], value: &[u8]) -> Option<Vec<Vec<u8>>> {
     if record_names::key_in(name)?
@@ -138,7 +138,7 @@ pub fn sources_in(name: &[u8], value: &[u8]) -> Option<Vec<Vec<u8>>> {
     sources_of(value)
 }
 
-/// Returns the sources in the stored value of any catalog, unless it is damaged.
+/// Returns the sources in the stored value of any catalog; `None` if the value is damaged.
 #[must_use]
 pub fn sources_of(value: &[u8]) -> Option<Vec<Vec<u8>>> {
     Some(Catalog::from_stored(value)?.libraries().map(|it| it.script.source.clone()).collect())

@@ -21,7 +21,7 @@ impl Library {
         Self { name: name.to_vec(), script, functions }
     }
 
-    /// Runs a source, and returns the library that it makes.
+    /// Runs a source, and returns the library that it defines.
     pub(crate) fn load(source: &[u8], owner: Owner) -> Outcome<Self> {
         let name = name_in(source)?;
         let functions = register_functions(source, owner)?;

@@ -1,9 +1,9 @@
 //! Libraries of functions: `FUNCTION` and `FCALL` (R96).
 //!
-//! All libraries are the value of one system key, and another key has a version that changes with
-//! it. Each server keeps a copy, and compares that version before it runs the calls of a pipeline.
-//! A call then is a script, whose source is the library. Each application has a pair of keys, and a
-//! copy, of its own.
+//! One system key stores all libraries, and a second key stores a version that changes with them.
+//! Each server caches a copy, and checks the version before it runs the calls of a pipeline. A call
+//! then executes as a script whose source is the library. Each application has its own pair of keys
+//! and its own cached copy.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -11,10 +11,11 @@
 //! | `catalog` | all libraries, and their stored form |
 //! | `store` | reads and changes the cluster's catalog |
 //!
-//! Each call begins with the variables that the library's own code has left. Otherwise they would
-//! differ between servers, and between two runs of one call. A library runs once in each Lua state,
-//! and what a call has changed is put back. It runs anew for each call only if its variables are
-//! too large, or if its top level does what cannot be put back.
+//! Each call starts with the variables as the library's top-level code left them. Otherwise the
+//! variables would differ between servers, and between two runs of one call. A library runs once in
+//! each Lua state, and a call's changes are rolled back afterwards. The library is rerun for each
+//! call only if its variables are too large, or if its top level does something that cannot be
+//! rolled back.
 //!
 //! **Owns** this server's copy of the catalog.
 //!

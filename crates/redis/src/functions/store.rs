@@ -13,10 +13,11 @@ use crate::eval::eval;
 use crate::host::Connection;
 use crate::system_keys::{self, LibraryKeys};
 
-/// Most bytes of all libraries. Each server has them in memory, and each change writes them all.
+/// Maximum total size of all libraries. Each server keeps them in memory, and each change rewrites
+/// them all.
 const LEN_MAX: usize = 8 << 20;
 
-/// The same for each application, of which there can be dozens.
+/// Maximum total size of one application's libraries. There can be dozens of applications.
 const APPLICATION_LEN_MAX: usize = 1 << 20;
 
 /// The origin of the commands about functions.
@@ -38,7 +39,7 @@ pub(crate) struct KnownCatalog {
     change_turn: MemoryTurn,
 }
 
-/// How much a catalog has.
+/// The size of a catalog.
 pub(crate) struct Size {
     pub(crate) library_count: usize,
     pub(crate) function_count: usize,
@@ -67,10 +68,10 @@ impl KnownCatalog {
     }
 }
 
-/// The catalog by which the calls of one read of a socket go.
+/// The catalog that the calls from one socket read use.
 #[derive(Debug)]
 pub(crate) struct CheckedCatalog {
-    /// The time of arrival of those calls.
+    /// The time at which those calls arrived.
     arrived_at_ms: u64,
     catalog: Arc<Catalog>,
 }
@@ -85,7 +86,7 @@ impl Session {
         LibraryKeys::of(self.libraries_name())
     }
 
-    /// Returns the cluster's present catalog.
+    /// Returns the cluster's current catalog.
     pub(crate) fn read_catalog(
         &mut self,
         connection: &mut dyn Connection,
@@ -98,7 +99,7 @@ impl Session {
         if let Some(known) = present() {
             return Ok(known);
         }
-        // Another connection may read it meanwhile.
+        // Another connection may load the catalog while this one waits for its turn.
         let _turn = functions.read_turn.take();
         if let Some(known) = present() {
             return Ok(known);
@@ -108,7 +109,8 @@ impl Session {
         Ok(functions.set(catalog.ok_or("ERR the stored functions cannot be read")?))
     }
 
-    /// Gives an `FCALL` its library. Calls that have arrived together share one look at the version.
+    /// Attaches its library to an `FCALL`. Calls that arrived together share one check of the
+    /// version.
     pub(crate) fn attach_library(
         &mut self,
         call: &mut Call<'_>,
@@ -142,7 +144,7 @@ pub(crate) fn change(
     change: impl Fn(&mut Catalog) -> Outcome<()>,
 ) -> Outcome<()> {
     let shared = Arc::clone(&cx.session.shared);
-    // One turn for all applications limits the memory of changes.
+    // All applications share one lock, which limits the memory that changes use.
     let _turn = shared.functions.change_turn.take();
     let keys = cx.session.library_keys();
     let len_max = if cx.session.application().is_some() { APPLICATION_LEN_MAX } else { LEN_MAX };
@@ -151,14 +153,14 @@ pub(crate) fn change(
         let old = cx.session.read_catalog(cx.connection)?;
         let mut new = Catalog::clone(&old);
         change(&mut new)?;
-        // Applications load their libraries whenever they start.
+        // Skip the write if nothing changed: applications load their libraries whenever they start.
         if new.has_sources_of(&old) {
             return Ok(Some(()));
         }
         let version = format!("{:032x}", fastrand::u128(..)).into_bytes();
         new.version = Some(version.clone());
         let stored = new.to_stored();
-        // An adopted catalog may be over the limit, and can still shrink.
+        // An adopted catalog may be over the limit, and must still be allowed to shrink.
         if stored.len() > len_max && stored.len() > old.to_stored().len() {
             return Err(format!("ERR all libraries have at most {len_max} bytes together").into());
         }
@@ -171,7 +173,8 @@ pub(crate) fn change(
     })
 }
 
-/// Stores a copy of the plain clients' libraries under an application's name, unless it has had any.
+/// Copies the libraries of the clients without an application to an application's name, unless the
+/// application has ever had libraries.
 pub(crate) fn copy_shared(application: &str, cx: &mut Context<'_>) -> Outcome<()> {
     let call_cx = cx.session.cx;
     let shared = system_keys::read(cx.connection, call_cx, &LibraryKeys::of(None).libraries)?;

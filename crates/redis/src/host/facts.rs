@@ -1,72 +1,73 @@
-//! The values that a host gives to commands.
+//! The value types that the host traits exchange with commands.
 
 use std::time::Duration;
 
 /// The cursor after the last key. Cursors fit into the numbers of all clients.
 pub const CURSOR_END: u64 = 1 << 52;
 
-/// The keys that a command wants next.
+/// A request for the next page of keys.
 #[derive(Clone, Copy, Debug)]
 pub struct KeySearch<'a> {
-    /// The stored number of their database.
+    /// The stored number of the database to scan.
     pub database: u8,
-    /// Where they begin.
+    /// The cursor at which the page begins.
     pub cursor: u64,
-    /// About how many keys are looked at.
+    /// Roughly how many keys to examine.
     pub count: usize,
     /// Keys that do not contain these bytes may be skipped.
     pub needle: &'a [u8],
 }
 
-/// Some successive keys.
+/// A page of successive keys.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct KeyPage {
     /// The keys.
     pub keys: Vec<Vec<u8>>,
-    /// How many further keys were looked at, and left out.
+    /// How many other keys were examined, and skipped.
     pub skipped_count: usize,
     /// The cursor of the next page; zero is the end.
     pub next: u64,
 }
 
-/// What a server says about itself.
+/// A server's identity and basic counters.
 #[derive(Clone, Copy, Debug)]
 pub struct Facts {
-    /// Its id.
+    /// The server's id.
     pub id: u128,
-    /// A number that differs for each of its runs.
+    /// A number that changes each time the server starts.
     pub run_id: u64,
-    /// Whether it was started as a part of a cluster.
+    /// Whether the server was started as part of a cluster.
     pub is_cluster: bool,
-    /// Its port.
+    /// The server's port.
     pub port: u16,
-    /// Seconds since its start.
+    /// Seconds since the server started.
     pub uptime_s: u64,
-    /// Its limit of connections.
+    /// The server's connection limit.
     pub connection_count_max: usize,
-    /// The connections that it has refused.
+    /// The number of connections that the server has refused.
     pub refused_count: u64,
-    /// The requests that it has taken, in any protocol.
+    /// The number of requests that the server has received, in any protocol.
     pub request_count: u64,
 }
 
-/// How many connections a port can take.
+/// A port's capacity for connections.
 #[derive(Clone, Copy, Debug)]
 pub struct ConnectionRoom {
-    /// The limit of the flag, or that of the memory if it is lower.
+    /// The limit that the flag sets, or the limit that memory imposes if that is lower.
     pub count_max: usize,
     /// How many more connections fit now.
     pub free_count: usize,
 }
 
-/// How a server was set up, as far as Redis clients can ask.
+/// The parts of a server's configuration that Redis clients can query.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ServerSettings {
     /// When writes are synced, if that is known.
     pub sync: Option<bitcask::SyncPolicy>,
-    /// The stored databases whose writes are answered before their syncs all the same (R137).
+    /// The stored databases whose writes are acknowledged before they are synced, regardless of
+    /// `sync` (R137).
     pub relaxed: eviction::Databases,
-    /// After what time an idle client is disconnected, if it is.
+    /// The time after which an idle client is disconnected, if any.
     pub idle_timeout: Option<Duration>,
     /// The id of the server's cluster, unless the server is standalone.
     pub cluster_id: Option<u128>,
@@ -75,42 +76,42 @@ pub struct ServerSettings {
 /// The bytes that a server has exchanged with clients.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Traffic {
-    /// Those of requests.
+    /// The bytes of requests.
     pub received_len: u64,
-    /// Those of replies and messages.
+    /// The bytes of replies and messages.
     pub sent_len: u64,
 }
 
-/// The processor time of all threads of a process.
+/// The CPU time of all threads of a process.
 #[derive(Clone, Copy, Debug)]
 pub struct ProcessorTimes {
-    /// In the program's own code.
+    /// Time spent in user mode.
     pub user: Duration,
-    /// In the kernel.
+    /// Time spent in the kernel.
     pub system: Duration,
 }
 
 /// A server's memory, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MemoryUsage {
-    /// What the process has now.
+    /// The process's current memory use.
     pub len: u64,
-    /// The most that the process has had.
+    /// The process's peak memory use.
     pub peak_len: u64,
     /// The server's limit; zero if there is none.
     pub len_max: u64,
-    /// The machine's memory, if the system tells it.
+    /// The machine's memory, if the system reports it.
     pub system_len: Option<u64>,
 }
 
-/// What an operator asks all servers about applications (R124).
+/// A report on applications that an operator requests from all servers (R124).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Report<'a> {
-    /// The data, the connections and the counts of each one.
+    /// The data, the connections and the counts of each application.
     Stats,
-    /// The slow commands of the one with this name.
+    /// The slow commands of the application with this name.
     SlowCommands(&'a str),
-    /// Its largest collections.
+    /// The largest collections of the application with this name.
     Largest(&'a str),
 }
 
@@ -119,6 +120,6 @@ pub enum Report<'a> {
 pub struct AwaitedKey {
     /// The key's [name](record_names).
     pub name: Vec<u8>,
-    /// What the key must have.
+    /// The condition that the key must meet for the client to be served.
     pub condition: Vec<u8>,
 }

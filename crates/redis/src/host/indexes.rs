@@ -1,32 +1,33 @@
-//! What commands need from the servers' indexes.
+//! The interface through which commands use the servers' search indexes.
 
 use search::{Part, Scope, Summary};
 
 use crate::base::failure::Outcome;
 use crate::indexes::Definition;
 
-/// The documents that a question is about.
+/// The set of documents that a query applies to.
 #[derive(Clone, Copy, Debug)]
 pub struct IndexQuestion<'a> {
-    /// Their index.
+    /// The definition of the index.
     pub definition: &'a Definition,
-    /// The text of the user's rights, unless that may read all keys.
+    /// The user's permissions as text; `None` if the user may read all keys.
     pub rights: Option<&'a str>,
-    /// The keys to leave out, in order.
+    /// The keys to leave out, sorted.
     pub hidden_keys: &'a [&'a [u8]],
 }
 
 /// The indexes of all servers.
 pub trait Indexes {
-    /// Makes the servers that can be reached read the definitions now.
+    /// Tells all reachable servers to reread the index definitions now.
     fn announce(&self);
 
-    /// Returns parts that have each slot once (R176). `args` follow the index's name in `FT.SEARCH`.
-    /// With [`Scope::Whole`], a primary that lacks some slots answers as for `Partial(None)`.
-    /// The primaries share `len_max` bytes of memory. Without that each has a request's limit.
+    /// Returns partial results that together cover each slot exactly once (R176). `args` are the
+    /// arguments after the index's name in `FT.SEARCH`. With [`Scope::Whole`], a primary that lacks
+    /// some slots answers as for `Partial(None)`. The primaries share `len_max` bytes of memory. If
+    /// `len_max` is `None`, each primary may use up to the limit of one request.
     ///
     /// # Errors
-    /// A primary cannot be asked, has not built the index in time, or refuses the search.
+    /// A primary is unreachable, has not built the index in time, or refuses the search.
     fn search(
         &self,
         question: IndexQuestion<'_>,
@@ -38,6 +39,6 @@ pub trait Indexes {
     /// Describes an index, as far as it is built.
     ///
     /// # Errors
-    /// A primary cannot be asked.
+    /// A primary is unreachable.
     fn summary(&self, question: IndexQuestion<'_>) -> Outcome<Summary>;
 }

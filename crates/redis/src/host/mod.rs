@@ -1,4 +1,5 @@
-//! What commands need from the server that runs them, as one trait for each kind of caller.
+//! The interface between commands and the server that runs them, with one trait for each kind of
+//! caller.
 //!
 //! | trait | for |
 //! |---|---|
@@ -11,7 +12,8 @@
 //! | [`Indexes`] | `FT.SEARCH` and `FT.INFO` |
 //! | [`Ports`] | Sentinel and logins, which need to know how many connections still fit |
 //!
-//! The crate `execution` implements all of them. `facts` has the values that they return.
+//! The crate `execution` implements all of these traits. `facts` defines the values that they
+//! return.
 //!
 //! **Owns** nothing.
 //!
@@ -43,7 +45,7 @@ pub use indexes::{IndexQuestion, Indexes};
 pub use crate::sentinel::address::HostPort;
 pub use crate::sentinel::address::SentinelAddresses;
 
-/// How long a refused request is tried again.
+/// How long a refused request is retried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Retries {
     /// For as long as a failover may take.
@@ -52,7 +54,7 @@ pub enum Retries {
     Brief,
 }
 
-/// What is done when a client has closed its connection, or the sending half.
+/// A callback for when a client has closed its connection, or the connection's sending half.
 pub type OnEnd = Box<dyn FnOnce() + Send>;
 
 /// One client's connection.
@@ -60,32 +62,34 @@ pub trait Connection {
     /// Returns the servers of the cluster.
     fn servers(&self) -> &dyn Servers;
 
-    /// Waits until the connection's earlier requests have ended, and while the client has too many
-    /// of their replies to read.
+    /// Waits until the connection's earlier requests have ended, and the client no longer has too
+    /// many unread replies.
     fn settle(&mut self);
 
     /// Executes requests that have short replies, and returns the replies in the same order.
     fn execute(&mut self, requests: Vec<Request<'_>>, retries: Retries) -> Vec<Vec<u8>>;
 
-    /// Claims `len` bytes of memory for the present command and its reply, if they are free now.
+    /// Claims `len` bytes of memory for the current command and its reply, if they are free now.
     fn try_claim(&mut self, _len: usize) -> bool {
         true
     }
 
-    /// Gives up that claim, and waits for one of `len` bytes. Returns `false` if the client is gone.
+    /// Releases the current command's claim, and waits for a claim of `len` bytes. Returns `false`
+    /// if the client is gone.
     fn claim(&mut self, _len: usize) -> bool {
         true
     }
 
-    /// Tells the primaries what the client waits for, until the result is dropped (R90).
-    /// Any thread may call the `on_end` of the connection's first report when the client has ended.
+    /// Tells the primaries what the client waits for, until the result is dropped (R90). When the
+    /// client disconnects, any thread may call the `on_end` that was passed with the connection's
+    /// first report.
     fn report_waits(&mut self, keys: Vec<AwaitedKey>, on_end: OnEnd) -> Box<dyn Any>;
 
-    /// Returns an outlet to the client, whose messages follow the replies so far.
+    /// Returns an outlet to the client. Messages sent through the outlet follow the replies so far.
     fn outlet(&mut self) -> Box<dyn Outlet>;
 
-    /// Sends the replies so far, and calls `wait`, whose time counts for no command. Requests get
-    /// their full time limit afterwards. Returns the time of day in milliseconds.
+    /// Sends the replies so far, and calls `wait`, whose duration is not charged to any command.
+    /// Requests get their full time limit afterwards. Returns the wall-clock time in milliseconds.
     fn wait(&mut self, wait: &mut dyn FnMut()) -> u64;
 
     /// [Waits](Self::wait) until the alarm rings, at most for `limit`.
@@ -93,12 +97,12 @@ pub trait Connection {
         self.wait(&mut || _ = alarm.wait(limit))
     }
 
-    /// Returns the present time, for a `TIME` outside any request.
+    /// Returns the current time, for a `TIME` outside any request.
     fn take_time(&mut self) -> RunTime {
         RunTime::at_ms(self.wait(&mut || {}))
     }
 
-    /// Returns the time by which the timeouts of blocked clients go.
+    /// Returns the current time on the clock that measures the timeouts of blocked clients.
     fn now(&self) -> Instant {
         Instant::now()
     }
@@ -107,7 +111,7 @@ pub trait Connection {
     fn has_client_ended(&self) -> bool;
 }
 
-/// All servers of a cluster. Any thread may ask them, also in the middle of a script (R88).
+/// All servers of a cluster. Any thread may query them, even in the middle of a script (R88).
 pub trait Servers {
     /// Returns the state of this server.
     fn status(&self) -> &dyn Status;
@@ -118,7 +122,7 @@ pub trait Servers {
     /// Returns what the command `APP` needs from the servers.
     fn tenancy(&self) -> &dyn Tenancy;
 
-    /// Returns whether this server belongs to a cluster, or is standalone.
+    /// Returns `true` if this server belongs to a cluster, and `false` if it is standalone.
     fn is_cluster(&self) -> bool;
 
     /// Returns the databases that are pinned now.
@@ -126,22 +130,22 @@ pub trait Servers {
         record_names::Pinned::NONE
     }
 
-    /// Returns the way to the subscribers of all servers.
+    /// Returns the exchange through which messages reach the subscribers of all servers.
     fn exchange(&self) -> &Exchange;
 
-    /// Returns the slot of a key. Keys of one slot change together with the least work.
+    /// Returns the slot of a key. Changing several keys together is cheapest if they share a slot.
     fn slot_of(&self, key: &[u8]) -> u16;
 
     /// Returns the next keys of a search: about as many as it asks for, or whole slots.
     ///
     /// # Errors
-    /// The server that has these keys cannot be asked.
+    /// The server that holds these keys is unreachable.
     fn keys_from(&self, search: KeySearch<'_>) -> Outcome<KeyPage>;
 
     /// Returns a random key of a database, if one can be found without listing keys.
     ///
     /// # Errors
-    /// The server that has the keys cannot be asked.
+    /// The server that holds the keys is unreachable.
     fn sample_key(&self, _database: u8) -> Outcome<Option<Vec<u8>>> {
         Ok(None)
     }
@@ -149,14 +153,15 @@ pub trait Servers {
     /// Returns how many keys a database has.
     ///
     /// # Errors
-    /// One of the servers cannot be asked.
+    /// One of the servers is unreachable.
     fn key_count(&self, database: u8) -> Outcome<usize>;
 
-    /// Executes reads whose replies no client gets, and returns the replies in the same order. The
-    /// reads do not wait for any connection's earlier requests.
+    /// Executes internal reads, whose replies go to no client, and returns the replies in the same
+    /// order. The reads do not wait for any connection's earlier requests.
     fn read(&self, requests: Vec<Request<'_>>) -> Vec<Vec<u8>>;
 
-    /// Gives an application's script, or a plain client's, to the other servers that can be reached.
+    /// Sends a script to the other reachable servers, for the cache of `application` or of the
+    /// clients without one.
     fn spread_script(&self, source: &[u8], application: Option<&str>);
 }
 
@@ -168,11 +173,12 @@ impl fmt::Debug for dyn Servers + Send + Sync + '_ {
 
 /// A server's ports for clients.
 pub trait Ports: fmt::Debug + Send + Sync {
-    /// Returns the room at the port of this number, or at the one to which Sentinel sends clients.
+    /// Returns the capacity of the port with this number, or for `None`, of the port to which
+    /// Sentinel sends clients.
     fn room(&self, port: Option<u16>) -> ConnectionRoom;
 }
 
-/// What a server knows without asking another.
+/// What a server knows without asking other servers.
 pub trait Status {
     /// Returns the server's identity and counters.
     fn facts(&self) -> Facts;
@@ -180,7 +186,7 @@ pub trait Status {
     /// Returns the server's memory.
     fn memory(&self) -> MemoryUsage;
 
-    /// Returns the processor time that the server has used, if the system tells it.
+    /// Returns the CPU time that the server has used, if the system reports it.
     fn processor_times(&self) -> Option<ProcessorTimes>;
 
     /// Returns whether the disk has neither failed nor filled up.
@@ -192,7 +198,7 @@ pub trait Status {
     /// Returns how the server was set up.
     fn settings(&self) -> ServerSettings;
 
-    /// Returns the bytes that clients have sent and got.
+    /// Returns the bytes that clients have sent and received.
     fn traffic(&self) -> Traffic {
         Traffic::default()
     }
@@ -209,36 +215,38 @@ pub trait Status {
     /// Returns how many slots cannot take writes, and how many slots there are.
     fn unavailable_slots(&self) -> (usize, usize);
 
-    /// Returns the fewest replicas that any slot has. Only this method may ask the other servers.
-    /// A primary that has not answered within `limit` counts as having none.
+    /// Returns the smallest number of replicas that any slot has. This is the trait's only method
+    /// that may ask the other servers. A primary that has not answered within `limit` counts as
+    /// having no replicas.
     fn other_copy_count(&self, limit: Option<Duration>) -> usize;
 }
 
-/// The servers' part in changes and reports of applications.
+/// The server operations that changes and reports of applications need.
 pub trait Tenancy {
     /// Returns whether the format level allows a sibling with fewer databases than its application.
     fn allows_short_siblings(&self) -> bool;
 
-    /// Returns whether the format level allows the mark of a closed site (R213).
+    /// Returns whether the format level allows marking a site as closed (R213).
     fn allows_closing_the_site(&self) -> bool;
 
-    /// Returns whether servers shut out one that has missed a change of the applications (R177).
+    /// Returns whether servers fence off a server that has missed a change of the applications
+    /// (R177).
     fn has_fences(&self) -> bool;
 
-    /// Asks all servers once, and returns the addresses of the needed ones that do not confirm
+    /// Asks all servers once, and returns the addresses of the `needed` servers that do not confirm
     /// this revision of the settings (R117).
     fn unconfirmed(&self, revision: u64, needed: applications::Needed) -> Vec<String>;
 
     /// Returns whether this server, or one that shares slots with it, is out of memory or disk.
     fn knows_of_full_server(&self) -> bool;
 
-    /// Returns what the servers that answer in time report of applications, as JSON.
+    /// Returns a report on applications as JSON, from the servers that answer in time.
     fn report(&self, report: Report<'_>) -> Vec<u8>;
 }
 
 /// Compactions, which erase deleted data from the servers' files (R187).
 pub trait Compactions {
-    /// Has each server that can be reached compact its files.
+    /// Asks each reachable server to compact its files.
     ///
     /// # Errors
     /// The cluster's format level is too low.
@@ -253,13 +261,14 @@ pub trait Compactions {
 
 /// Eviction, expiry, and the feed of changes for clients' caches and keyspace notifications.
 pub trait Caches {
-    /// Returns the indexes, which are caches of the servers' copies (R175).
+    /// Returns the search indexes, which are caches derived from the servers' copies of the data
+    /// (R175).
     fn indexes(&self) -> &dyn Indexes;
 
-    /// Returns whether the format level allows the options of search that 0.1.16 lacks (R48).
+    /// Returns whether the format level allows the search options that version 0.1.16 lacks (R48).
     fn allows_new_searches(&self) -> bool;
 
-    /// Returns how little a key is used at all its copies, if the key has a value (R94).
+    /// Returns how little a key is used across all its copies; `None` if the key is missing (R94).
     fn coldness(&self, name: &[u8]) -> Option<u32>;
 
     /// Returns how many keys have expired in the slots that this server has led.
@@ -267,32 +276,34 @@ pub trait Caches {
         0
     }
 
-    /// Returns the keys that have most of the requests of their servers.
+    /// Returns the keys that receive most of their servers' requests.
     fn hot_keys(&self) -> Vec<HotKey>;
 
     /// Makes all servers read the settings now.
     fn reread_settings(&self);
 
-    /// Has all servers evict nothing from these databases before `until_ms`, whatever the settings
-    /// become. A server that restarts forgets that.
+    /// Tells all servers to evict nothing from these databases before `until_ms`, even if the
+    /// settings change. A server that restarts forgets the pause.
     fn announce_pause(&self, _databases: eviction::Databases, _until_ms: u64) {}
 
-    /// Waits until all copies have synced this connection's writes to relaxed databases, at most for
-    /// `limit` if there is one. Returns whether they have, and none of these writes was lost (R145).
+    /// Waits until all copies have synced this connection's writes to relaxed databases, at most
+    /// for `limit` if there is one. Returns `true` if the writes are synced and none of them was
+    /// lost (R145).
     fn await_relaxed_writes(&self, _limit: Option<Duration>) -> bool {
         true
     }
 
-    /// Returns once all changes of keys are announced for clients' caches (R95).
+    /// Enables the announcement of all key changes for client-side caches, and waits until it is in
+    /// effect (R95).
     ///
     /// # Errors
-    /// Not all servers confirm that.
+    /// Not all servers confirm the change.
     fn begin_tracking(&self) -> Outcome<()>;
 
     /// Returns a key's version, if this server knows it without asking another.
     fn known_version(&self, name: &[u8]) -> Option<u64>;
 
-    /// Returns whether `notify-keyspace-events` has a letter.
+    /// Returns whether `notify-keyspace-events` contains `letter`.
     fn has_event_letter(&self, letter: u8) -> bool;
 
     /// Changes `notify-keyspace-events` for all servers.
