@@ -1,4 +1,4 @@
-//! Redis's commands and scripts. Nothing here knows of sockets, threads or other servers.
+//! Implements Redis's commands and scripts, without sockets, threads or knowledge of the cluster.
 //!
 //! ```text
 //! arguments ─▶ Session::receive ─▶ the command's row ─┬─▶ about the connection or the server: answered
@@ -6,12 +6,13 @@
 //! Request::run_on(records) ─▶ changes and a reply, wherever and whenever the caller runs it
 //! ```
 //!
-//! **A command is one row and one function**, both in its family's file in `commands/` or
-//! `server_commands/`. The row has its arity, keys, flags and permissions. Nothing else tests a
-//! command's name.
+//! **A command is one row of the command table and one handler function**, both in its family's
+//! file in `commands/` or `server_commands/`. The row declares the command's arity, keys, flags and
+//! permissions. No other code tests a command's name.
 //!
-//! A folder imports none of a higher floor. Those of floor 2 import each other, because a row names
-//! the session and the keyspace that its function gets, and both hold rows.
+//! The folders are layered in floors, and a folder never imports one on a higher floor. The folders
+//! of floor 2 import each other, because a row's type names the session and the keyspace that its
+//! handler receives, and both of those hold rows.
 //!
 //! | floor | where | what it does |
 //! |---|---|---|
@@ -37,10 +38,10 @@
 //! | 0 | `waiters/`, `sentinel/` | decide which blocked client is woken, and which server is the master |
 //! | | `base/`, `counts/` | errors, flags, limits of memory; counters |
 //!
-//! Below them all, the crate `collections` has the stored forms of lists, hashes, sets, sorted sets
-//! and streams.
+//! Below all of these, the crate `collections` defines the stored forms of lists, hashes, sets,
+//! sorted sets and streams.
 //!
-//! The commands are those of Redis 7.4. Some replies are still those of 7.0.
+//! The commands are those of Redis 7.4. Some replies still match Redis 7.0.
 //! `docs/reference/redis-differences.md` lists the differences.
 
 #[macro_use]

@@ -104,7 +104,7 @@ impl DatabaseCounts {
         }
     }
 
-    /// Adds to a count. The caller has lately offered a [sample](Self::sample).
+    /// Adds to a count. The caller must have recently tried to take a [sample](Self::sample).
     #[inline]
     pub(crate) fn add_sampled(&self, database: u8, counted: Counted, count: u64) {
         let counters = self.counters.get(usize::from(database));

@@ -1,4 +1,5 @@
-//! Brings messages and hints to the clients of all servers, and asks all servers about subscribers.
+//! Broadcasts pub/sub messages and hints for blocked clients to all servers, and asks all servers
+//! about their subscribers.
 //!
 //! | what a server sends to all others | their answers |
 //! |---|---|
@@ -26,11 +27,11 @@ pub trait Peers: fmt::Debug + Send + Sync {
     /// Has each of them [hear](Shared::hear) these words, and returns the answers that come in time.
     fn broadcast(&self, words: &[&[u8]], have_messages: bool) -> Vec<Vec<u8>>;
 
-    /// Has each of them hear soon that the key of this name is ready. It does not wait.
+    /// Tells every other server soon that the key with this name is ready. Does not block.
     fn hint(&self, name: &[u8]);
 }
 
-/// The subscribers and blocked clients of all servers.
+/// A server's access to the subscribers and blocked clients of all servers.
 #[derive(Clone, Debug)]
 pub struct Exchange {
     pub(crate) shared: Arc<Shared>,
@@ -58,20 +59,21 @@ pub(crate) fn add_up(mut sums: Vec<i64>, answers: &[Vec<u8>]) -> Vec<i64> {
 }
 
 impl Exchange {
-    /// Returns that of a server.
+    /// Creates a server's exchange.
     #[must_use]
     pub fn new(shared: &Arc<Shared>, peers: impl Peers + 'static) -> Self {
         Self { shared: Arc::clone(shared), peers: Arc::new(peers) }
     }
 
     /// Executes calls that were [accepted as messages](crate::Accepted::Message), and returns how
-    /// many subscribers each has reached.
+    /// many subscribers each message reached.
     pub fn publish<'c>(&self, calls: impl Iterator<Item = &'c Call<'c>>) -> Vec<i64> {
         self.send(&calls.filter_map(Call::as_message).collect::<Vec<_>>())
     }
 
-    /// Takes the final reply to a request, acts on its envelope, and returns the reply for the client.
-    /// `await_commit` waits until the request's changes are durable, and returns whether they are.
+    /// Unwraps the final reply to a request: acts on its envelope, and returns the reply for the
+    /// client. `await_commit` waits until the request's changes are durable, and returns `false` if
+    /// they are not.
     #[inline]
     pub fn open<'r>(
         &self,

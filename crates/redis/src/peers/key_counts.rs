@@ -1,4 +1,5 @@
-//! The counts that other servers have reported, so that `INFO keyspace` waits for none of them.
+//! Caches the key counts that other servers have reported, so that `INFO keyspace` never waits for
+//! another server.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -10,7 +11,7 @@ use resp::Arg;
 use crate::peers::exchange::Exchange;
 use crate::shared::Shared;
 
-/// Each other server's last counts of the keys that it is the primary of, by database.
+/// Each other server's latest counts of the keys for which it is the primary, by database.
 #[derive(Debug, Default)]
 pub(crate) struct ReportedCounts(Mutex<BTreeMap<u128, Vec<KeyCounts>>>);
 
@@ -30,7 +31,7 @@ impl ReportedCounts {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Keeps a report. Returns `None` if it is invalid.
+    /// Stores another server's report. Returns `None` if the report is invalid.
     pub(crate) fn take_report(&self, words: &[Arg<'_>]) -> Option<()> {
         let (server, numbers) = words.split_first()?;
         let counts = numbers
@@ -44,7 +45,8 @@ impl ReportedCounts {
 }
 
 impl Exchange {
-    /// Tells the other servers how many keys of each database `server` is the primary of.
+    /// Reports to the other servers, for each database, the number of keys for which `server` is
+    /// the primary.
     pub fn report_key_counts(&self, server: u128, counts: &[KeyCounts]) {
         let numbers = counts.iter().flat_map(|it| [it.live.to_string(), it.expiring.to_string()]);
         let words = [server.to_string()].into_iter().chain(numbers);

@@ -1,4 +1,4 @@
-//! What makes the servers of a cluster look like one Redis.
+//! The communication between servers that makes a cluster look like one Redis.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -11,7 +11,7 @@
 //! **Owns** this server's readiness, the masters that it names, and the reported counts.
 //!
 //! **May call** `base/`, `pubsub/` to reach subscribers, `sentinel/` to choose a master, and the
-//! [`Peers`](crate::Peers) that the server gives it.
+//! [`Peers`](crate::Peers) that the server provides.
 
 pub(crate) mod exchange;
 pub(crate) mod key_counts;

@@ -1,7 +1,7 @@
 //! Counts the subscribers of all servers, for the reply to `PUBLISH` in a script.
 //!
-//! A run waits for each count (R88). The requests of a batch share the counts, and a run that
-//! publishes to many channels has the servers list their subscriptions instead.
+//! A run blocks while it fetches a count (R88). The requests of a batch share the counts. A run
+//! that publishes to many channels fetches the list of all servers' subscriptions instead.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -17,19 +17,20 @@ use crate::peers::exchange::{Exchange, add_up, items_of};
 use crate::pubsub::space::ChannelSpace;
 use crate::pubsub::subscriptions::{Kind, Registry};
 
-/// Most names that a server lists: a few milliseconds, in which messages wait behind its answer.
+/// Maximum number of names that a server lists. Listing them takes a few milliseconds, during which
+/// messages queue behind the answer.
 const LISTED_COUNT_MAX: usize = 10_000;
 
-/// A run that has waited for so many counts fetches the list.
+/// A run that has fetched this many single counts fetches the whole list.
 const SINGLE_COUNT_MAX: usize = 16;
 
-/// Most counts that a server keeps: two for each request of a batch.
+/// Maximum number of counts that a server caches: two for each request of a batch.
 const RECENT_COUNT_MAX: usize = 1024;
 
 /// A channel or a pattern.
 pub(crate) type Name = (ChannelSpace, Vec<u8>);
 
-/// The last counts of channels, each with the time at which the servers were asked.
+/// The latest subscriber counts of channels, each with the time at which the servers were asked.
 #[derive(Debug, Default)]
 pub(crate) struct RecentReceivers(Mutex<BTreeMap<Name, (Instant, i64)>>);
 
@@ -39,11 +40,11 @@ impl RecentReceivers {
     }
 }
 
-/// The counts that one run has.
+/// The subscriber counts that one run has fetched.
 #[derive(Debug, Default)]
 pub(crate) struct ReceiverCounts {
     by_name: BTreeMap<Name, i64>,
-    /// The subscriptions of all servers, if none of them has had to leave any out.
+    /// The subscriptions of all servers; `None` if the list was not fetched, or may be truncated.
     list: Option<SubscriptionList>,
 }
 
@@ -53,7 +54,7 @@ impl ReceiverCounts {
         self.by_name.get(channel).copied().or_else(listed)
     }
 
-    /// Gets a channel's count. It may be one that another request has asked for after `since`.
+    /// Fetches a channel's count. May reuse a count that another request has fetched after `since`.
     pub(crate) fn fetch(&mut self, channel: &Name, since: Option<Instant>, exchange: &Exchange) {
         let count = match since {
             Some(since) => exchange.receiver_count_since(channel, since),
@@ -69,7 +70,7 @@ impl ReceiverCounts {
     }
 }
 
-/// How many subscribers each name has in some databases.
+/// The number of subscribers of each name, within a set of databases.
 #[derive(Clone, Debug)]
 pub(crate) struct SubscriptionList {
     databases: Databases,
@@ -100,7 +101,7 @@ impl SubscriptionList {
         }
     }
 
-    /// Adds the list that another server has written.
+    /// Adds the list in another server's answer.
     fn add(&mut self, answer: &[u8]) {
         for row in items_of(answer).as_chunks().0 {
             if let [Reply::Bulk(kind), Reply::Bulk(name), Reply::Integer(subscriber_count)] = row
@@ -113,7 +114,7 @@ impl SubscriptionList {
     }
 
     /// Returns how many subscribers a message would reach, by name or by pattern. Returns `None` if
-    /// the list is of other databases.
+    /// the list covers different databases.
     fn receiver_count(&self, (space, name): &Name) -> Option<i64> {
         if space.databases != self.databases {
             return None;
@@ -129,7 +130,7 @@ impl SubscriptionList {
 }
 
 impl Exchange {
-    /// Returns how many subscribers of all servers a message would reach.
+    /// Returns how many subscribers on all servers a message would reach.
     fn receiver_count(&self, (space, name): &Name) -> i64 {
         let own = count(self.shared.subscriptions.receiver_count(*space, name));
         let answers =

@@ -1,4 +1,4 @@
-//! What a server asks all others through the [`Exchange`], besides pub/sub.
+//! The requests other than pub/sub that a server broadcasts through the [`Exchange`].
 //!
 //! | request | answer: an array of |
 //! |---|---|
@@ -20,7 +20,7 @@ use resp::{Arg, Reply};
 use crate::peers::exchange::{Exchange, add_up, items_of};
 
 impl Exchange {
-    /// Returns the answers of the other servers that come in time.
+    /// Broadcasts a question to the other servers, and returns the answers that arrive in time.
     pub(crate) fn ask_peers(&self, question: ClientsQuestion, args: &[Arg<'_>]) -> Vec<Vec<u8>> {
         let words: Vec<_> =
             [question.word()].into_iter().chain(args.iter().map(|arg| &**arg)).collect();
@@ -33,7 +33,7 @@ impl Exchange {
         add_up(vec![0], &self.ask_peers(question, args)).into_iter().sum()
     }
 
-    /// Adds the numbers that the other servers answer to `own`, each to the one in its place.
+    /// Adds the numbers that the other servers answer to `own`, element by element.
     pub(crate) fn add_peers(
         &self,
         own: Vec<i64>,

@@ -1,9 +1,10 @@
-//! Looks the masters up, and tells this server's subscribers when one has changed.
+//! Looks up the masters that Sentinel and cluster clients are sent to, and tells this server's
+//! subscribers when a master changes.
 //!
-//! The `--sentinel-name`s have one master (R72), and each application has its own (R125).
+//! All `--sentinel-name`s share one master (R72), and each application has its own (R125).
 //!
-//! Each look-up asks all servers, so a killed master is not named again. A cluster that has had no
-//! Sentinel or cluster client sends nothing.
+//! Each look-up asks all servers, so a killed master is never named again. A cluster that has never
+//! had a Sentinel or cluster client sends no look-ups.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -28,14 +29,14 @@ use crate::sentinel::master::{Candidate, Readiness, choose};
 use crate::sentinel::shard::Shard;
 use crate::shared::Shared;
 
-/// The subscriptions of plain clients and of applications.
+/// The channel subscriptions of all clients, with or without an application.
 const ALL_CHANNELS: ChannelSpace = ChannelSpace { kind: Kind::Channel, databases: Databases::ALL };
 
-/// A server has no room while no more than this part of its connections is free, or of an
-/// application's share.
+/// A server counts as nearly full while at most `1 / SPARE_PART` of its connections, or of an
+/// application's quota, is free.
 const SPARE_PART: usize = 10;
 
-/// Returns whether a subscription hears of changes of the master.
+/// Returns whether a subscription receives announcements of a new master.
 pub(crate) fn hears_of_changes(kind: Kind, name: &[u8]) -> bool {
     kind != Kind::Shard
         && is_for_sentinels(name)
@@ -45,14 +46,15 @@ pub(crate) fn hears_of_changes(kind: Kind, name: &[u8]) -> bool {
 /// A server's state as a Sentinel.
 #[derive(Debug, Default)]
 pub struct Sentinel {
-    /// `None` until the server takes clients.
+    /// `None` until the server accepts clients.
     own: Mutex<Option<Own>>,
     choices: Mutex<Choices>,
     server_count: AtomicUsize,
     interest: Mutex<Interest>,
-    /// Whether any server has looked the master up. Until then `PSUBSCRIBE *` hears of no change.
+    /// Whether any server has looked up the master. Until then `PSUBSCRIBE *` receives no
+    /// announcements.
     is_used: AtomicBool,
-    /// The subscribers at `--sentinel-port`. No message of a client reaches them.
+    /// The subscribers at `--sentinel-port`. Messages from clients never reach them.
     pub(crate) subscriptions: Arc<Registry>,
 }
 
@@ -60,7 +62,7 @@ struct Own {
     run_id: u128,
     addresses: SentinelAddresses,
     readiness: Readiness,
-    /// Returns the pinned databases whose primary this server is.
+    /// Returns the pinned databases for which this server is the primary.
     led_databases: Box<dyn Fn() -> Databases + Send>,
 }
 
@@ -72,18 +74,19 @@ impl fmt::Debug for Own {
 
 /// The result of a look-up.
 pub(crate) struct Found {
-    /// The other servers that have answered, and then this one.
+    /// The other servers that have answered, followed by this server.
     all: Vec<Candidate>,
     peer_count: usize,
-    /// The masters of the names that were asked for, by their keys.
+    /// The masters of the requested names, by the names' keys.
     masters: BTreeMap<String, Candidate>,
     has_listeners: bool,
 }
 
 impl Found {
-    /// Returns the server for one more client of a name that was asked for. The clients of a
-    /// `--sentinel-name` are sent past a master that is nearly full, unless any client of this
-    /// server listens for changes: go-redis does, and would close its busy connections (R72).
+    /// Returns the server to which a new client of a requested name is sent. If the master of a
+    /// `--sentinel-name` is nearly full, the client is sent to another server. That is not done
+    /// while any client of this server listens for changes: go-redis does, and would close its busy
+    /// connections (R72).
     pub(crate) fn master_of(&self, name: &MasterName) -> Option<&Candidate> {
         let master = self.masters.get(name.key())?;
         if master.has_room || name.home.is_some() || self.has_listeners {
@@ -103,9 +106,9 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Sentinel {
-    /// Says that this server takes Redis clients at `addresses`. It counts as ready for `lapse_max`
-    /// after each call of [`note_ready`](Self::note_ready). `led_databases` returns the bits of the pinned
-    /// databases whose primary it is.
+    /// Records that this server accepts Redis clients at `addresses`. The server counts as ready
+    /// for `lapse_max` after each call of [`note_ready`](Self::note_ready). `led_databases` returns
+    /// the bit mask of the pinned databases for which this server is the primary.
     pub fn begin(
         &self,
         run_id: u128,
@@ -118,7 +121,8 @@ impl Sentinel {
         *lock(&self.own) = Some(Own { run_id, addresses, readiness, led_databases });
     }
 
-    /// Notes that a client has asked for a name. `asker` is the home of the client's application.
+    /// Records that a client has asked for a name. `asker` is the stored database 0 of the client's
+    /// application.
     pub(crate) fn note_interest(&self, name: &MasterName, asker: Option<u8>) {
         let mut interest = lock(&self.interest);
         match (name.home, asker) {
@@ -128,34 +132,34 @@ impl Sentinel {
         }
     }
 
-    /// Says that this server is ready, at this time of day.
+    /// Records that this server is ready at the wall-clock time `now_ms`.
     pub fn note_ready(&self, now_ms: u64) {
         if let Some(own) = &mut *lock(&self.own) {
             own.readiness.note_ready(Instant::now(), now_ms);
         }
     }
 
-    /// Returns where clients reach this server, once it takes them.
+    /// Returns the addresses at which clients reach this server; `None` until it accepts clients.
     pub(crate) fn own_addresses(&self) -> Option<SentinelAddresses> {
         lock(&self.own).as_ref().map(|own| own.addresses.clone())
     }
 
-    /// Says that this server has begun to stop.
+    /// Records that this server has begun to stop.
     pub fn note_stop(&self) {
         if let Some(own) = &mut *lock(&self.own) {
             own.readiness.note_stop();
         }
     }
 
-    /// Returns whether any server has looked the master up since this one started.
+    /// Returns whether any server has looked up the master since this server started.
     fn is_used(&self) -> bool {
         self.is_used.load(Relaxed)
     }
 }
 
 impl Exchange {
-    /// Asks all servers, and announces the masters that have changed. The names in `asked` get a
-    /// master if they have none.
+    /// Asks all servers, and announces the masters that have changed. Chooses a master for each
+    /// name in `asked` that has none.
     pub(crate) fn look_up_masters(&self, asked: &[MasterName]) -> Found {
         let begun_at = Instant::now();
         let answers = self.texts_of_peers(ClientsQuestion::Candidate, &[]);
@@ -166,8 +170,9 @@ impl Exchange {
         Found { all, peer_count, masters, has_listeners: self.shared.has_sentinel_listeners() }
     }
 
-    /// Returns the shard for cluster clients. `home` is that of their application. Unlike Sentinel
-    /// clients they are not sent past a full master, because all must take the same one for it.
+    /// Returns the shard for cluster clients. `home` is the stored database 0 of their application.
+    /// Unlike Sentinel clients, they are not diverted from a full master, because all of them must
+    /// agree on one master.
     pub(crate) fn look_up_shard(&self, home: Option<u8>) -> Option<Shard> {
         let names = self.shared.master_names(home);
         let name = names.iter().find(|name| name.home == home).or(names.first());
@@ -175,8 +180,8 @@ impl Exchange {
         Shard::of(name.and_then(|name| found.masters.get(name.key())), &found.all)
     }
 
-    /// Looks the masters up if the cluster has Sentinel clients, so that this server knows the
-    /// others' choices. Returns whether a client of this server listens for a change.
+    /// Looks up the masters if the cluster has Sentinel clients, so that this server knows the
+    /// other servers' choices. Returns whether a client of this server listens for changes.
     /// `server_count` counts the servers that have not left, running or not.
     pub fn watch_masters(&self, server_count: usize) -> bool {
         let sentinel = &self.shared.sentinel;
@@ -218,8 +223,8 @@ impl Shared {
         })
     }
 
-    /// Returns the names that a client can ask for. `asker` is the home of the client's application,
-    /// which learns no other application's name.
+    /// Returns the names that a client can ask for. `asker` is the stored database 0 of the
+    /// client's application. An application never learns another application's name.
     pub(crate) fn master_names(&self, asker: Option<u8>) -> Vec<MasterName> {
         let common = &self.appearance.sentinel_names;
         let mut names: Vec<_> =
@@ -235,8 +240,9 @@ impl Shared {
         names
     }
 
-    /// Returns whether Sentinel clients would take a message for a change of their master. They
-    /// would send their passwords to the address in it, so they must not get it from a client.
+    /// Returns whether Sentinel clients would mistake a message for a change of their master. They
+    /// would send their passwords to the address in the message, so a client must not be able to
+    /// publish it.
     pub(crate) fn is_announcement(&self, message: Message<'_>) -> bool {
         if message.space.kind != Kind::Channel || !CHANNELS.contains(&message.channel) {
             return false;
@@ -248,7 +254,8 @@ impl Shared {
             first.eq_ignore_ascii_case(name.text.as_bytes())
                 || name.text.eq_ignore_ascii_case("master")
         };
-        // Where only one application listens, a refusal must not tell it another's name.
+        // If only one application listens, a refusal must not reveal another application's name to
+        // it.
         let databases = message.space.databases;
         let only_listener = match databases.iter().next() {
             Some(first) if !Databases::PLAIN.has(first) => self.applications.of_database(first),
@@ -270,8 +277,8 @@ impl Shared {
         CHANNELS.into_iter().any(|channel| subscriptions.receiver_count(ALL_CHANNELS, channel) > 0)
     }
 
-    /// Takes the answers to a look-up, and announces the masters that have changed. Returns the
-    /// masters of the names that were asked for, by their keys.
+    /// Processes the answers to a look-up, and announces the masters that have changed. Returns the
+    /// masters of the requested names, by the names' keys.
     fn take_answers(
         &self,
         answers: &[Candidate],
@@ -288,7 +295,7 @@ impl Shared {
         let has_listeners = self.has_sentinel_listeners();
         let look_up = LookUp { begun_at, answers, server_count, names, asked, has_listeners };
 
-        // The lock keeps announcements in order. Their delivery never waits.
+        // The lock keeps announcements in order. Delivering them never blocks.
         let choices = &mut *lock(&self.sentinel.choices);
         for Switch { key, old, new } in choices.step(&look_up) {
             for name in names.iter().filter(|name| name.key() == key) {
@@ -306,8 +313,9 @@ impl Shared {
         asked.iter().filter_map(with_master).collect()
     }
 
-    /// Announces a change as a Sentinel does. Some clients listen only for the old master's failure.
-    /// `hears` chooses the subscribers, by the homes of their applications.
+    /// Announces a change of master as a Sentinel does, including the old master's failure, which
+    /// is all that some clients listen for. `hears` selects the subscribers by their application's
+    /// stored database 0.
     fn announce_switch(
         &self,
         name: &MasterName,

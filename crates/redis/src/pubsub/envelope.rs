@@ -1,12 +1,12 @@
-//! What others must hear of when a request is committed, and the envelope in which that travels
-//! with the reply to the client's own server.
+//! Notices are the messages and hints to send once a request is committed. They travel with the
+//! reply to the client's own server, in an *envelope*:
 //!
 //! ```text
 //! >3  $ the reply   * { $ name } …   * { *4 $ space  $ channel  $ payload  : place of its count, or -1 } …
 //! ```
 //!
-//! An envelope is a push of RESP3. No command or script can reply with one. It is forwarded and
-//! recorded like any reply (R47), so its messages survive a failover and leave once (R56).
+//! An envelope is a RESP3 push, which no command or script can reply with. It is forwarded and
+//! recorded like any reply (R47), so its messages survive a failover and are sent only once (R56).
 
 use record_names::Name;
 use resp::{Protocol, Writer, parse_integer};
@@ -16,15 +16,16 @@ use crate::base::digits::count;
 use crate::pubsub::space::ChannelSpace;
 use crate::pubsub::subscriptions::Message;
 
-/// What `PUBLISH` replies while a request runs.
+/// The placeholder reply of `PUBLISH` while a request runs.
 pub(crate) const NO_COUNT: &[u8] = b":0\r\n";
 
-/// What others must hear of when a request is committed.
+/// A notification to send once a request is committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Notice {
-    /// Clients that are blocked on the key of this name may find something.
+    /// The key with this name is ready: clients that are blocked on it may find something.
     Ready(Name),
-    /// A message. If the reply has [`NO_COUNT`] for it, that is at `count_offset`.
+    /// A published message. If the reply contains a [`NO_COUNT`] placeholder for it, `count_offset`
+    /// is the placeholder's position.
     Message { space: ChannelSpace, channel: Vec<u8>, payload: Vec<u8>, count_offset: Option<usize> },
 }
 
@@ -33,7 +34,7 @@ pub(crate) enum Notice {
 pub struct Notices(pub(crate) Vec<Notice>);
 
 impl Notices {
-    /// Returns the request's reply, in an envelope if there are any.
+    /// Returns the request's reply, wrapped in an envelope if there are any notices.
     #[must_use]
     pub fn around(self, reply: Vec<u8>) -> Vec<u8> {
         if self.0.is_empty() {
@@ -67,17 +68,19 @@ impl Notices {
         envelope
     }
 
-    /// Returns a reply without its envelope, unless that has messages. Hints may be lost.
+    /// Strips the envelope from a reply, unless the envelope contains messages. Hints are allowed
+    /// to get lost.
     #[must_use]
     pub fn without_hints(reply: &[u8]) -> &[u8] {
         Envelope::open(reply).filter(|it| it.messages.is_empty()).map_or(reply, |it| it.reply)
     }
 }
 
-/// The names of keys. Most requests make one or two ready.
+/// The names of the keys that are ready. Most requests have one or two.
 type Names<'a> = SmallVec<&'a [u8], 2>;
 
-/// Takes a line with this first byte and a number from the front of `bytes`.
+/// Consumes a line that starts with the byte `kind` from the front of `bytes`, and returns its
+/// number.
 #[inline]
 fn take_number(kind: u8, bytes: &mut &[u8]) -> Option<i64> {
     let rest = bytes.strip_prefix(&[kind])?;
@@ -104,12 +107,12 @@ pub(crate) struct Envelope<'a> {
     pub(crate) reply: &'a [u8],
     pub(crate) names: Names<'a>,
     pub(crate) messages: Vec<Message<'a>>,
-    /// For each message, where the reply has [`NO_COUNT`].
+    /// For each message, the position of its [`NO_COUNT`] placeholder in the reply.
     count_offsets: Vec<Option<usize>>,
 }
 
 impl<'a> Envelope<'a> {
-    /// Returns the contents, if this is an envelope.
+    /// Parses an envelope; `None` if `bytes` is an ordinary reply.
     #[inline]
     pub(crate) fn open(bytes: &'a [u8]) -> Option<Self> {
         bytes.starts_with(b">").then(|| Self::read(bytes))?
@@ -132,7 +135,8 @@ impl<'a> Envelope<'a> {
         Some(envelope)
     }
 
-    /// Returns the reply, with the number of subscribers that each message has reached.
+    /// Returns the reply, with each placeholder replaced by the number of subscribers that its
+    /// message reached.
     pub(crate) fn reply_with(&self, counts: Vec<i64>) -> Vec<u8> {
         let (mut reply, mut start) = (Vec::with_capacity(self.reply.len()), 0);
         let places = self.count_offsets.iter().zip(counts);

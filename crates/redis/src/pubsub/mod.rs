@@ -9,7 +9,7 @@
 //! **Owns** this server's subscriptions.
 //!
 //! **May call** `base/`, `sentinel/` for the names of its channels, and the
-//! [`Outlet`](crate::Outlet) that the server gives it.
+//! [`Outlet`](crate::Outlet) that the server provides.
 
 pub(crate) mod envelope;
 pub(crate) mod space;

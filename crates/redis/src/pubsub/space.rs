@@ -1,15 +1,16 @@
-//! Says which subscriptions a message or a question is about (R104).
+//! A *channel space* selects the subscriptions that a message or a question applies to (R104).
 //!
-//! A subscription belongs to the database that its connection had selected. A database with its own
-//! channels reaches only itself, and any other reaches all those without. The databases of an
-//! application share their channels, and its connections subscribe in its database 0 (R122).
+//! A subscription belongs to the database that its connection had selected. A message from a
+//! database with its own channels reaches only that database. A message from any other database
+//! reaches all databases without their own channels. The databases of an application share their
+//! channels, and its connections subscribe in its database 0 (R122).
 //!
-//! Servers send a space as one word: the kind's prefix, and `@` with the bits of the databases unless
-//! these are all.
+//! Servers send a space as one word: the kind's prefix, followed by `@` and the bit mask of the
+//! databases, unless the space covers all shared databases.
 //!
-//! The settings of eviction say which databases have their own channels (R93). A server's first
-//! clients wait up to a second until it has read them. Otherwise programs would hear each other
-//! after each restart.
+//! The eviction settings record which databases have their own channels (R93). A server's first
+//! clients wait up to a second until the server has read these settings. Otherwise programs would
+//! receive each other's messages after each restart.
 
 use std::borrow::Cow;
 
@@ -20,7 +21,7 @@ use resp::parse_integer;
 
 use crate::pubsub::subscriptions::Kind;
 
-/// The subscriptions of one kind that were made in some databases.
+/// The subscriptions of one kind that were made in a set of databases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ChannelSpace {
     pub(crate) kind: Kind,
@@ -28,12 +29,12 @@ pub(crate) struct ChannelSpace {
 }
 
 impl ChannelSpace {
-    /// Returns the subscriptions of this kind in all plain databases.
+    /// Returns the subscriptions of this kind in all shared databases.
     pub(crate) const fn everywhere(kind: Kind) -> Self {
         Self { kind, databases: Databases::PLAIN }
     }
 
-    /// Returns the word by which servers name it.
+    /// Encodes the space as the word that servers send to each other.
     pub(crate) fn to_word(self) -> Cow<'static, [u8]> {
         if self.databases == Databases::PLAIN {
             return self.kind.prefix().into();
@@ -51,11 +52,12 @@ impl ChannelSpace {
     }
 }
 
-/// Says which plain databases share their channels.
+/// Groups the shared databases by the channels that they have in common.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OwnChannels {
-    /// Databases with equal numbers here hear each other: [`SHARED`], a database's own number, or the
-    /// first database of the application that has adopted it.
+    /// The group of each database. Databases in one group receive each other's messages. A group is
+    /// [`SHARED`], a database's own number, or the first database of the application that has
+    /// adopted the database.
     groups: [u8; DATABASE_COUNT as usize],
 }
 
@@ -63,10 +65,10 @@ pub struct OwnChannels {
 const SHARED: u8 = u8::MAX;
 
 impl OwnChannels {
-    /// All plain databases share their channels.
+    /// The state in which no shared database has its own channels.
     pub const NONE: Self = Self { groups: [SHARED; DATABASE_COUNT as usize] };
 
-    /// Returns the groups that the settings give.
+    /// Returns the groups that the settings define.
     #[must_use]
     pub fn of(settings: &Settings) -> Self {
         let mut all = Self::NONE;
@@ -84,12 +86,12 @@ impl OwnChannels {
         self.groups.get(usize::from(database)).copied().unwrap_or(SHARED)
     }
 
-    /// Returns whether a plain database has other channels than the shared ones.
+    /// Returns whether a shared database has channels other than the common ones.
     pub(crate) fn has(&self, database: u8) -> bool {
         self.group_of(database) != SHARED
     }
 
-    /// Returns the plain databases that a message from this one reaches.
+    /// Returns the shared databases that a message from `database` reaches.
     pub(crate) fn reached_from(&self, database: u8) -> Databases {
         if *self == Self::NONE {
             return Databases::PLAIN;

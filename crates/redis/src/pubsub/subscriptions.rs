@@ -1,7 +1,8 @@
-//! Who has subscribed to what at this server, and the delivery of messages to them.
+//! The registry of this server's subscriptions, and the delivery of messages to subscribers.
 //!
 //! Messages and confirmations are queued under the registry's lock, so a client gets a channel's
-//! messages only between its two confirmations. They are sent after the lock is released.
+//! messages only between the confirmations of its subscribe and its unsubscribe. They are sent
+//! after the lock is released.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -17,37 +18,37 @@ use crate::base::memory_limits::Claim;
 use crate::pubsub::space::{ChannelSpace, OwnChannels};
 use crate::sentinel::channels::is_for_sentinels;
 
-/// More than the bytes around a word of a message.
+/// An upper bound on the protocol's overhead for one word of a message.
 const WORD_HEAD_LEN: usize = 16;
 
-/// About the memory of a subscription besides its name, which is kept twice. Most of it is a node of
-/// the tree of its subscribers.
+/// The approximate memory of a subscription besides its name, which is stored twice. Most of it is
+/// a node in the tree of subscribers.
 const SUBSCRIPTION_HEAD_LEN: usize = 384;
 
-/// Returns about the memory of a subscription.
+/// Estimates the memory of a subscription.
 pub(crate) fn subscription_len(name: &[u8]) -> usize {
     SUBSCRIPTION_HEAD_LEN + 2 * name.len()
 }
 
-/// The way to a client for messages that are no replies.
+/// A handle for sending a client messages that are not replies.
 pub trait Outlet: fmt::Debug + Send + Sync {
-    /// Queues a message, or closes the connection if the client is too slow. It never waits.
+    /// Queues a message, or closes the connection if the client is too slow. Never blocks.
     fn queue(&self, message: Arc<[u8]>);
 
-    /// Queues the reply to a command of the client, in order with the messages. It never waits, and
-    /// closes no connection for lack of memory.
+    /// Queues the reply to a command of the client, in order with the messages. Never blocks, and
+    /// never closes the connection for lack of memory.
     fn queue_reply(&self, reply: Vec<u8>) {
         self.queue(reply.into());
     }
 
-    /// Sends what is queued. It never waits.
+    /// Sends the queued messages. Never blocks.
     fn flush(&self);
 
     /// Closes the connection.
     fn close(&self);
 }
 
-/// The kinds of subscriptions. Each has names of its own.
+/// The kinds of subscriptions. Each kind has its own namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
     Channel,
@@ -58,7 +59,8 @@ pub(crate) enum Kind {
 impl Kind {
     pub(crate) const ALL: [Self; 3] = [Self::Channel, Self::Pattern, Self::Shard];
 
-    /// Returns what its commands and messages begin with. Servers name it so, too.
+    /// Returns the prefix of this kind's commands and messages. Servers also use the prefix to name
+    /// the kind.
     pub(crate) fn prefix(self) -> &'static [u8] {
         match self {
             Self::Channel => b"",
@@ -67,7 +69,7 @@ impl Kind {
         }
     }
 
-    /// Returns what all channels begin with that a subscription of this name gets.
+    /// Returns the prefix shared by all channels that a subscription with this name matches.
     pub(crate) fn literal_part(self, name: &[u8]) -> &[u8] {
         let is_special = |byte: &u8| self == Self::Pattern && b"*?[\\".contains(byte);
         name.split(is_special).next().unwrap_or_default()
@@ -112,7 +114,7 @@ pub(crate) struct Message<'a> {
     pub(crate) payload: &'a [u8],
 }
 
-/// A connection that gets messages.
+/// A connection that receives messages.
 #[derive(Debug)]
 pub(crate) struct Subscriber {
     pub(crate) outlet: Box<dyn Outlet>,
@@ -128,14 +130,15 @@ impl Subscriber {
         self.client().0
     }
 
-    /// Returns whether no `db=` keeps its user out of a database.
+    /// Returns whether the `db=` restriction of the subscriber's user, if any, allows a database.
     fn may_use(&self, database: u8) -> bool {
         let (_, login) = &mut *self.client();
         login.refresh();
         login.is_pending() || login.check(Need::Database(database)).is_ok()
     }
 
-    /// Returns its protocol, and what its user's present permissions say about a message.
+    /// Returns the subscriber's protocol, and what its user's current permissions decide about a
+    /// message.
     fn admission(&self, admit: Admit<'_>) -> (Protocol, Admission) {
         let (protocol, login) = &mut *self.client();
         login.refresh();
@@ -143,18 +146,18 @@ impl Subscriber {
     }
 }
 
-/// What a subscriber's permissions say about a message.
+/// What a subscriber's permissions decide about a message.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Admission {
     Hears,
     Skips,
-    /// It may no longer have its subscription, and is disconnected.
+    /// The subscriber is no longer allowed its subscription, and is disconnected.
     Goes,
 }
 
 type Admit<'a> = &'a dyn Fn(&Login) -> Admission;
 
-/// Subscribers by the numbers of their connections.
+/// Subscribers by connection id.
 pub(crate) type Subscribers = BTreeMap<i64, Arc<Subscriber>>;
 
 /// The subscribers of one name, each with the database in which it has subscribed.
@@ -166,7 +169,7 @@ impl Listeners {
         self.0.get(&id).map(|(_, subscriber)| subscriber)
     }
 
-    /// Returns those that have subscribed in these databases, with their numbers.
+    /// Returns the subscribers that have subscribed in these databases, with their connection ids.
     pub(crate) fn within(
         &self,
         databases: Databases,
@@ -175,8 +178,8 @@ impl Listeners {
         found.map(|(id, (_, subscriber))| (*id, subscriber))
     }
 
-    /// Returns those [`within`](Self::within) these databases, except for the users who may not use
-    /// the database whose own channels they would hear.
+    /// Returns the subscribers [`within`](Self::within) these databases. Skips a subscriber if its
+    /// database has its own channels and its user may not use that database.
     fn hearing(
         &self,
         databases: Databases,
@@ -208,14 +211,16 @@ impl Registry {
         self.0.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Sends the allowed messages to their subscribers, and returns how many each has reached.
+    /// Sends the allowed messages to their subscribers, and returns how many subscribers each
+    /// message reached.
     pub(crate) fn deliver(
         &self,
         messages: &[Message<'_>],
         own: OwnChannels,
         is_allowed: impl Fn(Message<'_>) -> bool,
     ) -> Vec<i64> {
-        // Any user may subscribe to Sentinel's channels, but clients' messages there need a permission.
+        // Any user may subscribe to Sentinel's channels, but receiving clients' messages on them
+        // needs a permission.
         self.deliver_to(messages, own, is_allowed, |login, channel| match login.may_read(channel) {
             true => Admission::Hears,
             false if is_for_sentinels(channel) && !login.is_pending() => Admission::Skips,
@@ -223,7 +228,8 @@ impl Registry {
         })
     }
 
-    /// Sends a message of the server itself, which needs no permission, to the chosen users.
+    /// Sends a message from the server itself to the chosen users. Receiving it needs no
+    /// permission.
     pub(crate) fn announce(&self, message: Message<'_>, is_chosen: impl Fn(&Login) -> bool) {
         let admit = |login: &Login, _: &[u8]| match (login.is_pending(), is_chosen(login)) {
             (true, _) => Admission::Goes,
@@ -254,7 +260,8 @@ impl Registry {
                 queue(all.hearing(databases, own), &[&head, channel, payload], admit, &mut reached)
             });
             for (pattern, all) in names.patterns.iter().take_while(|_| kind == Kind::Channel) {
-                // Another application's patterns must not cost this one any time.
+                // Check for subscribers before matching, so that another application's patterns
+                // cost this application no time.
                 let mut all = all.hearing(databases, own).peekable();
                 if all.peek().is_some() && glob::matches(pattern, channel) {
                     let words: [&[u8]; 4] = [b"pmessage", pattern, channel, payload];
@@ -268,7 +275,8 @@ impl Registry {
         counts
     }
 
-    /// Disconnects some users' subscribers of some names, and returns how many there were.
+    /// Disconnects the subscribers whose subscription satisfies `is_concerned` and whose user
+    /// satisfies `is_affected`. Returns their number.
     pub(crate) fn disconnect(
         &self,
         is_concerned: impl Fn(Kind, &[u8]) -> bool,
@@ -317,7 +325,7 @@ impl Registry {
     }
 }
 
-/// Queues a message. Returns for how many subscribers.
+/// Queues a message for each admitted subscriber, and returns their number.
 pub(crate) fn queue<'s>(
     subscribers: impl Iterator<Item = (i64, &'s Arc<Subscriber>)>,
     words: &[&[u8]],
@@ -350,7 +358,7 @@ pub(crate) fn queue<'s>(
     sum
 }
 
-/// The subscriptions of one connection. They end with it.
+/// The subscriptions of one connection. Dropping this value ends them.
 #[derive(Debug)]
 pub(crate) struct Subscriptions {
     registry: Arc<Registry>,
@@ -363,11 +371,11 @@ pub(crate) struct Subscriptions {
     held: Option<Held>,
 }
 
-/// What the commands of a transaction have done, until its reply is whole.
+/// The subscription changes of a transaction, held back until its reply is complete.
 #[derive(Debug, Default)]
 struct Held {
     confirmations: Vec<u8>,
-    /// The new subscriptions. They get no messages yet.
+    /// The new subscriptions, which receive no messages yet.
     added: Vec<NewSubscription>,
 }
 
@@ -379,7 +387,7 @@ struct NewSubscription {
 }
 
 impl Subscriptions {
-    /// Returns none yet, for the connection with this number.
+    /// Creates an empty set of subscriptions for the connection with this id.
     pub(crate) fn new(
         registry: &Arc<Registry>,
         (id, outlet): (i64, Box<dyn Outlet>),
@@ -396,7 +404,7 @@ impl Subscriptions {
         }
     }
 
-    /// Takes over the connection's new protocol or user.
+    /// Updates the connection's protocol and user.
     pub(crate) fn set_client(&self, client: (Protocol, Login)) {
         *self.subscriber.client() = client;
     }
@@ -405,7 +413,8 @@ impl Subscriptions {
         self.names.get(kind)
     }
 
-    /// Subscribes in a database, and queues the confirmation. A name has one database at a time.
+    /// Subscribes in a database, and queues the confirmation. A connection subscribes to a name in
+    /// only one database at a time.
     pub(crate) fn add(&mut self, kind: Kind, name: &[u8], database: u8) {
         if !self.names.get_mut(kind).insert(name.to_vec()) {
             self.claim.shrink(subscription_len(name));
@@ -421,7 +430,8 @@ impl Subscriptions {
         }
     }
 
-    /// Lets messages to these names follow a reply.
+    /// Registers new subscriptions and queues a reply under one lock, so that their messages follow
+    /// the reply.
     fn register(&self, added: Vec<NewSubscription>, reply: Vec<u8>) {
         let mut names = self.registry.write();
         for NewSubscription { kind, name, database } in added {
@@ -431,24 +441,27 @@ impl Subscriptions {
         self.subscriber.outlet.queue_reply(reply);
     }
 
-    /// Keeps confirmations and new subscriptions back, because they are part of a transaction.
+    /// Starts holding back confirmations and new subscriptions, because they are part of a
+    /// transaction.
     pub(crate) fn hold(&mut self) {
         self.held = Some(Held::default());
     }
 
-    /// Returns the confirmations that were kept back since the last call.
+    /// Returns the confirmations that were held back since the last call.
     pub(crate) fn take_confirmations(&mut self) -> Vec<u8> {
         self.held.as_mut().map(|held| std::mem::take(&mut held.confirmations)).unwrap_or_default()
     }
 
-    /// Queues the transaction's reply. Its subscriptions get messages from then on.
+    /// Queues the transaction's reply. The transaction's subscriptions receive messages from then
+    /// on.
     pub(crate) fn release(&mut self, reply: Vec<u8>) {
         let mut added = self.held.take().unwrap_or_default().added;
         added.retain(|new| self.names.get(new.kind).contains(&new.name));
         self.register(added, reply);
     }
 
-    /// Unsubscribes, and queues the confirmation. Without a name it only confirms.
+    /// Unsubscribes, and queues the confirmation. If `name` is `None`, only queues the
+    /// confirmation.
     pub(crate) fn remove(&mut self, kind: Kind, name: Option<&[u8]>) {
         if let Some(name) = name.filter(|name| self.names.get_mut(kind).remove(*name)) {
             self.unregister(kind, name);

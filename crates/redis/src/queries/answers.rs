@@ -1,4 +1,4 @@
-//! The answers that the servers have given to one request.
+//! Caches the answers that the servers have given to one request's queries.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -18,23 +18,24 @@ use crate::host::KeySearch;
 use crate::queries::keys::{PAGE_COUNT, walk};
 use crate::run_state::keyspace::Keyspace;
 
-/// Most bytes of the answers for one request: as much as a script's own memory.
+/// Maximum size of one request's answers. It equals the limit on a script's own memory.
 const LEN_MAX: usize = 256 << 20;
 
-/// What a key or a page takes besides its bytes.
+/// The memory overhead of a key or a page.
 pub(super) const ITEM_HEAD_LEN: usize = 64;
 
-/// What a question counts besides its bytes. Each goes to all servers, so this limits their number.
+/// The cost charged for each question besides its bytes. Each question goes to all servers, so this
+/// limits their number.
 const QUESTION_HEAD_LEN: usize = 16 << 10;
 
-/// A request that has waited so long for answers may ask for no more. It keeps its locks meanwhile,
-/// and waiting does not count as the time of its scripts.
+/// A request that has waited this long for answers may ask no more questions. The request holds its
+/// locks while it waits, and waiting does not count against its scripts' time limit.
 const WAIT_MAX: Duration = Duration::from_secs(20);
 
 const TOO_MUCH: &str =
     "ERR this request lists too many keys or channels; use one step of SCAN in each";
 
-/// A call whose reply does not depend on the request's changes.
+/// The cache key for a call whose reply does not depend on the request's changes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Wording {
     args: Vec<Vec<u8>>,
@@ -74,7 +75,7 @@ impl AnswerCost {
     }
 }
 
-/// The answers for one request. Few requests need any, so their memory is allocated late.
+/// The answers for one request. Few requests need any, so the cache is allocated lazily.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CachedAnswers(OnceLock<Arc<Mutex<Answers>>>);
 
@@ -84,15 +85,15 @@ impl CachedAnswers {
     }
 }
 
-/// The answers for one request. They have only what its user may read. Each `fetch` does
-/// nothing if its answer is known.
+/// The answers for one request. They contain only what the request's user may read. Each `fetch`
+/// method does nothing if its answer is already cached.
 #[derive(Debug, Default)]
 pub(super) struct Answers {
     pub(super) key_counts: BTreeMap<u8, usize>,
     pub(super) keys: BTreeMap<Filter, Vec<Vec<u8>>>,
     pub(super) listings: BTreeMap<Filter, Listing>,
     pub(super) replies: BTreeMap<Wording, Outcome<Vec<u8>>>,
-    /// The seed of `RANDOMKEY`, from the first run on.
+    /// The seed of `RANDOMKEY`, fixed at the first run.
     pub(super) seed: Option<u64>,
     /// The attempt under whose locks the keys and counts were fetched.
     attempt: Option<u64>,
@@ -115,8 +116,8 @@ impl Answers {
         Ok(())
     }
 
-    /// Has the run wait while `fetch` asks the servers. It does so even for a known answer, because a
-    /// run that may not wait may not list either.
+    /// Blocks the run while `fetch` asks the servers. This applies even to a cached answer, because
+    /// a run that may not block may not list keys either.
     pub(super) fn ask(
         &mut self,
         keyspace: &mut Keyspace<'_>,
@@ -130,7 +131,8 @@ impl Answers {
         })
     }
 
-    /// Has the run wait for an answer that is not kept. Its error is that of the command alone.
+    /// Blocks the run while it fetches an answer that is not cached. An error from `ask` fails only
+    /// the command, not the request.
     pub(super) fn ask_anew<T>(
         &mut self,
         call: &Call<'_>,

@@ -1,4 +1,4 @@
-//! What a command about all servers works on, inside a request or outside.
+//! The context of a command that queries all servers, whether inside a request or outside.
 
 use access::Login;
 use resp::Writer;
@@ -10,7 +10,7 @@ use crate::connection::session::Context;
 use crate::host::{Caches, Servers, Status};
 use crate::shared::Shared;
 
-/// A command whose reply does not depend on its request's changes.
+/// The handler of a command whose reply does not depend on its request's changes.
 pub(super) type Describe = fn(&Call<'_>, &Inquiry<'_>, &mut Writer<'_>) -> Outcome<()>;
 
 /// The servers, and the user who asks them.
@@ -37,9 +37,9 @@ impl Inquiry<'_> {
         self.login.is_none_or(|login| login.may_read(key))
     }
 
-    /// Returns the text of the user's rights, unless that may read all keys.
+    /// Returns the user's permissions as text; `None` if the user may read all keys.
     pub(crate) fn limited_rights(&self) -> Option<&str> {
-        // Rights are prefixes, and only the empty one covers the empty key.
+        // Permissions are key prefixes, and only the empty prefix covers the empty key.
         self.login.filter(|login| !login.may_read(b""))?.rights_to_forward()
     }
 

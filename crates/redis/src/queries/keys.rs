@@ -1,5 +1,5 @@
-//! What `SCAN` and `KEYS` do alike inside a request and outside: read their arguments, and walk
-//! the keys of all servers.
+//! The parts of `SCAN` and `KEYS` that are the same inside a request and outside: parsing the
+//! arguments, and walking the keys of all servers.
 
 use std::ops::ControlFlow;
 
@@ -12,13 +12,13 @@ use crate::host::{CURSOR_END, KeyPage, KeySearch};
 use crate::queries::Inquiry;
 use crate::run_state::request::Request;
 
-/// Keys that `SCAN` looks at if it is not told otherwise.
+/// The default number of keys that `SCAN` examines.
 const COUNT_DEFAULT: usize = 10;
 
-/// Keys that are fetched together. `FLUSHALL` deletes them with one sync.
+/// The number of keys that are fetched together. `FLUSHALL` deletes them with one sync.
 pub(crate) const PAGE_COUNT: usize = 20_000;
 
-/// Keys whose types are asked for together.
+/// The number of keys whose types are requested together.
 const TYPED_COUNT_MAX: usize = 256;
 
 /// The arguments of `SCAN`.
@@ -32,7 +32,8 @@ pub(crate) struct ScanOptions<'a> {
 impl<'a> ScanOptions<'a> {
     pub(crate) fn parse(call: &'a Call<'_>) -> Outcome<Self> {
         let cursor = parse_cursor(call.arg(1)).ok_or(Failure::from("ERR invalid cursor"))?;
-        // A scan that went on in the order of the ring would need cursors without a short form.
+        // Convert the cursor to the current scan order. Continuing in the order of the ring would
+        // need cursors that have no short form.
         let cursor = call.cx.scan_order.adopt(to_long(cursor));
         let mut parsed = Self { cursor, count: COUNT_DEFAULT, pattern: None, kind: None };
         let mut options = call.args_from(2).iter();
@@ -58,7 +59,8 @@ pub(crate) fn write_cursor(cursor: u64, out: &mut Writer<'_>) {
     out.bulk(to_short(cursor).to_string());
 }
 
-/// Parses a cursor as C's `strtoul` does: no digits are 0, and a minus sign leads past the end.
+/// Parses a cursor as C's `strtoul` does: an empty text is 0, and a negative number points past the
+/// end.
 pub(crate) fn parse_cursor(text: &[u8]) -> Option<u64> {
     match text {
         [] => Some(0),
@@ -67,7 +69,7 @@ pub(crate) fn parse_cursor(text: &[u8]) -> Option<u64> {
     }
 }
 
-/// Gives all keys of a search to `take`, page by page. Those that the user may not read count as
+/// Passes all keys of a search to `take`, page by page. Keys that the user may not read count as
 /// skipped.
 pub(crate) fn walk(
     cx: &mut Inquiry<'_>,
@@ -88,7 +90,8 @@ pub(crate) fn walk(
     Ok(())
 }
 
-/// Keeps the keys that have a type. One whose value cannot be read stays: it must not hide the others.
+/// Retains the keys of type `kind`. A key whose value cannot be read is retained too, so that its
+/// error does not hide the other keys.
 pub(crate) fn keep_type(
     keys: &mut Vec<Vec<u8>>,
     kind: &[u8],
@@ -96,7 +99,7 @@ pub(crate) fn keep_type(
     mut execute: impl FnMut(Vec<Request<'_>>) -> Vec<Vec<u8>>,
 ) -> Outcome<()> {
     let command = call.cx.table.find(b"type").ok_or(Failure::SYNTAX)?;
-    // A request takes several times the memory of its key.
+    // Ask in chunks, because a request takes several times the memory of its key.
     let ask = |keys: &[Vec<u8>]| {
         execute(keys.iter().map(|key| Request::of(Call::of(command, [&**key], call.cx))).collect())
     };

@@ -1,6 +1,8 @@
-//! The keys that a request has fetched for `SCAN`, cut into parts from which its steps are made.
+//! Caches the keys that a request has fetched for `SCAN`. The keys are cut into parts, and each
+//! step of the scan consists of whole parts.
 //!
-//! Cursors are those of a plain `SCAN`, so a client can pass them from one request to the next.
+//! The cursors are the same as for a `SCAN` outside a request, so a client can pass them from one
+//! request to the next.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,18 +20,19 @@ use crate::call::{Call, CallContext};
 use crate::host::{CURSOR_END, KeySearch};
 use crate::queries::keys::{PAGE_COUNT, keep_type};
 
-/// A scan that passes the end of its listing gets this many times as much. So a scan of a million
-/// keys waits some twenty times, and one that stops early has fetched little more than it used.
+/// When a scan passes the end of its listing, the listing grows by this factor. So a scan of a
+/// million keys waits some twenty times, and a scan that stops early has fetched little more than
+/// it used.
 const GROWTH: usize = 2;
 
-/// The cursors of one slot.
+/// The number of cursor values in one slot.
 const SLOT_SPAN: u64 = CURSOR_END / SLOT_COUNT as u64;
 
 /// Which keys a call wants.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Filter {
     pub(super) database: u8,
-    /// The pinned databases and the order, which decide the cursors of keys.
+    /// The pinned databases and the scan order, which together determine each key's cursor.
     pub(super) pinned: Pinned,
     pub(super) order: ScanOrder,
     pub(super) pattern: Option<Vec<u8>>,
@@ -43,7 +46,7 @@ impl Filter {
         Self { database, pinned, order, pattern: None, kind: None }
     }
 
-    /// Returns bytes that all keys contain which pass the filter.
+    /// Returns a substring that occurs in every key that passes the filter.
     pub(super) fn needle(&self) -> &[u8] {
         glob::needle_of(self.pattern.as_deref().unwrap_or_default())
     }
@@ -65,14 +68,14 @@ impl Placed {
         Self { cursor: order.cursor_of(name), key: record_names::key_of(name).to_vec() }
     }
 
-    /// Returns what sorts before all keys of a cursor.
+    /// Returns a bound that sorts before all keys with this cursor.
     pub(super) fn before(cursor: u64) -> Self {
         Self { cursor, key: Vec::new() }
     }
 }
 
-/// Returns where a cursor's slot begins. A smaller ring's slots are divided, so that its steps are
-/// as fine as those of a full one.
+/// Rounds a cursor down to the start of its slot. The slots of a smaller ring are subdivided, so
+/// that its steps are as fine as those of a full ring.
 fn rounded_down(cursor: u64, order: ScanOrder) -> u64 {
     let Some(hash) = scan_hash_in(cursor) else { return cursor / SLOT_SPAN * SLOT_SPAN };
     let kept_bits = SLOT_COUNT.ilog2().saturating_sub(order.slot_bits.into());
@@ -82,8 +85,8 @@ fn rounded_down(cursor: u64, order: ScanOrder) -> u64 {
     }
 }
 
-/// Returns for each key of a page whether a part may begin with it: its slot is large, and enough
-/// keys follow. The page reaches from `start` to `end`.
+/// Returns, for each key of a page, whether a part may begin at that key: the key's slot is large,
+/// and enough keys follow. The page spans the cursors from `start` to `end`.
 fn possible_cuts(keys: &[Placed], start: u64, end: u64, order: ScanOrder) -> Vec<bool> {
     let slot_of = |placed: &Placed| order.slot_start(placed.cursor);
     let mut cuts = Vec::with_capacity(keys.len());
@@ -98,20 +101,20 @@ fn possible_cuts(keys: &[Placed], start: u64, end: u64, order: ScanOrder) -> Vec
     cuts
 }
 
-/// Successive cursors whose keys are known.
+/// A range of cursors whose keys have been fetched.
 #[derive(Clone, Copy, Debug)]
 struct Part {
     end: u64,
-    /// Its keys, wanted or not.
+    /// The number of keys in the range, whether or not they pass the filter.
     seen_count: usize,
 }
 
-/// The known keys that pass a filter.
+/// The fetched keys that pass a filter.
 #[derive(Clone, Debug)]
 pub(super) struct Listing {
     filter: Filter,
     pub(super) keys: BTreeSet<Placed>,
-    /// By their first cursors. They do not overlap.
+    /// The parts, by their first cursor. They do not overlap.
     parts: BTreeMap<u64, Part>,
     seen_count: usize,
 }
@@ -126,7 +129,8 @@ impl Listing {
         (cursor < part.end).then_some(*part)
     }
 
-    /// Returns where a step ends that looks at `count` keys, if these are known.
+    /// Returns the end cursor of a step that examines `count` keys; `None` if those keys have not
+    /// been fetched.
     pub(super) fn end_of_step(&self, mut cursor: u64, count: usize) -> Option<u64> {
         let mut seen_count = 0;
         while cursor < CURSOR_END && seen_count < count {
@@ -195,8 +199,8 @@ impl Listing {
         Ok(keys)
     }
 
-    /// Adds the keys between two cursors. A part begins with a slot or with a wanted key, so no cursor
-    /// shows the hash of a key that the user may not read.
+    /// Adds the keys between two cursors. A part begins at a slot's start or at a wanted key, so no
+    /// cursor reveals the hash of a key that the user may not read.
     fn add(&mut self, mut start: u64, end: u64, seen: Vec<Placed>, wanted: &[Vec<u8>]) {
         let order = self.filter.order;
         self.seen_count += seen.len();

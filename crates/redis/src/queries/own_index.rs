@@ -1,25 +1,27 @@
-//! The documents of one index that a run has written, from one of its searches to the next (R88).
+//! Indexes the documents that a run has written, and keeps them from one of the run's searches to
+//! the next (R88).
 
 use std::collections::BTreeSet;
 
 use search::Overlay;
 
-/// A run's own part of an index.
+/// A run's private overlay on an index.
 #[derive(Debug)]
 pub(crate) struct OwnIndex {
     /// The revision of the overlay's schema.
     pub(crate) revision: u64,
     pub(crate) overlay: Overlay,
-    /// The fields of hashes that the overlay has. `None` means all.
+    /// The hash fields that the overlay contains. `None` means all.
     pub(crate) fields: Option<BTreeSet<Vec<u8>>>,
-    /// The keys that the overlay stands for, with those that have no document now.
+    /// The keys that the overlay overrides, including those that no longer hold a document.
     pub(crate) keys: BTreeSet<Vec<u8>>,
-    /// The keys of its database that the run has written since the last search.
+    /// The keys in the index's database that the run has written since the last search.
     pub(crate) unread_keys: BTreeSet<Vec<u8>>,
 }
 
 impl OwnIndex {
-    /// Makes the overlay have these fields too. Its documents are read again if they lack any.
+    /// Extends the overlay to these fields. If any of them is new, the overlay's documents are read
+    /// again.
     pub(crate) fn include(&mut self, wanted: Option<&[&[u8]]>) {
         let Some(fields) = &mut self.fields else { return };
         match wanted {

@@ -1,4 +1,5 @@
-//! One run's replies: its request's answers, with its own changes on top.
+//! Builds a run's replies to queries, by applying the run's own changes to the answers that its
+//! request has cached.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, MutexGuard};
@@ -28,7 +29,7 @@ use crate::script::check_time;
 #[derive(Debug)]
 pub(crate) struct ListedChange {
     pub(crate) name: Vec<u8>,
-    /// Whether it had a value before the run.
+    /// Whether the key had a value before the run.
     pub(crate) was_live: bool,
     pub(crate) is_live: bool,
 }
@@ -36,16 +37,16 @@ pub(crate) struct ListedChange {
 /// What the run has changed in one database.
 #[derive(Debug, Default)]
 struct OwnKeys {
-    /// The keys that it has written, and what each adds to the number of keys.
+    /// The keys that the run has written, each with its effect on the key count.
     written: BTreeMap<Vec<u8>, i64>,
     added_count: i64,
-    /// Those that have a value, and that the user may read.
+    /// The written keys that have a value, and that the user may read.
     live: BTreeSet<Placed>,
     /// The indexes that the run has searched, by their ids.
     indexes: BTreeMap<u64, OwnIndex>,
 }
 
-/// A request that may ask the servers.
+/// The login and the cached answers of a request that may query the servers.
 #[derive(Clone, Copy)]
 pub(crate) struct Asker<'a> {
     /// `None` if there are no users.
@@ -173,7 +174,7 @@ impl<'a> RunView<'a> {
         Ok(())
     }
 
-    /// Returns the keys of one step of a scan, and where it ends.
+    /// Returns the keys of one step of a scan, and the step's end cursor.
     fn step(
         &mut self,
         filter: &Filter,
@@ -190,7 +191,8 @@ impl<'a> RunView<'a> {
         let (Some(listing), Some(mut end)) = (listing, end) else { unreachable!("it was fetched") };
         let own = self.databases.entry(filter.database).or_default();
         let until = |end| Placed::before(cursor)..Placed::before(end);
-        // The listing's parts do not count the keys that the run has made.
+        // The listing's parts do not count the keys that the run has created, so shorten the step
+        // if there are many.
         if own.live.len() > SLOT_KEY_COUNT_MAX
             && let Some(placed) = own.live.range(until(end)).nth(count.max(PAGE_KEY_COUNT_MIN))
         {
@@ -221,7 +223,8 @@ impl<'a> RunView<'a> {
         self.answers.lock(call.cx.database, needle, keyspace)
     }
 
-    /// Takes out the run's own part of an index, until [`keep_index`](Self::keep_index).
+    /// Removes and returns the run's overlay on an index. [`keep_index`](Self::keep_index) puts it
+    /// back.
     pub(crate) fn take_index(&mut self, database: u8, id: u64, schema: &Arc<Schema>) -> OwnIndex {
         let own = self.databases.entry(database).or_default();
         // Another client may have added fields since the run's last search.
@@ -235,7 +238,7 @@ impl<'a> RunView<'a> {
         })
     }
 
-    /// Keeps the run's own part of an index for its next search.
+    /// Keeps the run's overlay on an index for its next search.
     pub(crate) fn keep_index(&mut self, database: u8, id: u64, index: OwnIndex) {
         self.databases.entry(database).or_default().indexes.insert(id, index);
     }
@@ -244,8 +247,8 @@ impl<'a> RunView<'a> {
         self.login.is_none_or(|login| login.may_read(key))
     }
 
-    /// Waits while `ask` asks the servers. Each run asks again, because the question may depend on
-    /// its changes.
+    /// Blocks while `ask` queries the servers. Each run asks again, because the question may depend
+    /// on the run's changes.
     pub(crate) fn ask<T>(
         &mut self,
         call: &Call<'_>,
@@ -255,7 +258,7 @@ impl<'a> RunView<'a> {
         self.answers.ask_anew(call, keyspace, ask)
     }
 
-    /// Writes the reply that a call has outside of a request.
+    /// Writes the reply that a call would get outside a request.
     pub(crate) fn reply(
         &mut self,
         describe: Describe,
@@ -272,7 +275,7 @@ impl<'a> RunView<'a> {
     }
 }
 
-/// Returns the keys that match a filter's pattern, unless a script's time ends before.
+/// Returns the keys that match a filter's pattern. Fails if a script's time runs out first.
 fn matching<'k>(
     keys: impl Iterator<Item = &'k Placed>,
     filter: &Filter,

@@ -1,5 +1,5 @@
-//! `ABORTONERROR`, which Redis does not have: a transaction that begins with it is refused whole if
-//! one of its commands fails.
+//! `ABORTONERROR`, an extension to Redis: a transaction that begins with it is refused as a whole
+//! if one of its commands fails.
 //!
 //! A client that has lost the reply to such a transaction needs to know only whether it committed.
 //! `kvclient import --follow` relies on that (R74).
@@ -9,8 +9,8 @@ use resp::{Reply, read_reply};
 use crate::base::failure::Outcome;
 use crate::run_state::request::MultiStep;
 
-/// Checks that a request's reply contains no error, if its `first` step is `ABORTONERROR`. Commands
-/// count from the next step.
+/// Checks that a request's reply contains no error, if its `first` step is `ABORTONERROR`. The
+/// error message numbers the commands from the step after it.
 pub(crate) fn check_replies(first: Option<&MultiStep<'_>>, reply: &[u8]) -> Outcome<()> {
     if !matches!(first, Some(MultiStep::AbortOnError)) {
         return Ok(());

@@ -1,15 +1,16 @@
-//! A request as the arguments that one server sends to another.
+//! Encodes and decodes a request as the arguments that one server forwards to another.
 //!
-//! A command for one key travels as itself. All others, and a read that must keep its place among
-//! writes, travel as one command:
+//! A single-key command is sent as it is. Every other request, including a read that must keep its
+//! order among writes, is wrapped in one command:
 //!
 //! ```text
 //! transaction <first key> <form> <number of keys> { <key> <watched version> } … { <number of arguments> <argument> … | 0 <reply> } …
 //! ```
 //!
-//! The form is `*` for the replies of a transaction, and `1` for the reply of one command. The watched
-//! version is empty if the key is not watched. A script travels with its source. The keys before the commands
-//! are [names](record_names), and the name of a command for another database than 0 is followed by `@` and its number.
+//! The form is `*` for the replies of a transaction, and `1` for the reply of one command. The
+//! watched version is empty if the key is not watched. A script is sent with its source. The keys
+//! before the commands are [names](record_names). If a command's database is not 0, the command's
+//! name is followed by `@` and the database's number.
 //!
 //! More marks may follow that number:
 //!
@@ -22,13 +23,14 @@
 //! | `,r` | the revision of the settings that gave them, so that a request which arrives late is refused (R126) |
 //! | `,h` | nothing. A script or a library has its SHA-1 in the place of its source |
 //!
-//! `FCALL` has the source of its library as a further, last argument. If a script may use undeclared
-//! keys (R107), its form ends in `+`, or in `=` and the rights of its user.
+//! `FCALL` carries the source of its library as an extra, last argument. If a script may use
+//! undeclared keys (R107), the form ends in `+`, or in `=` and the permissions of the script's
+//! user.
 //!
-//! A source of 512 bytes or more travels as its SHA-1 once its server has forwarded it. A primary
-//! that lacks the source refuses the request and the rest of its round, so that no later write
-//! overtakes the script (R30). A write that names no key goes to the slot of its database, if that
-//! is pinned.
+//! Once a server has forwarded a source of 512 bytes or more, it sends only the SHA-1 from then on.
+//! A primary that lacks the source refuses the request and the rest of its round, so that no later
+//! write overtakes the script (R30). A write that names no key goes to the slot of its database, if
+//! that database is pinned.
 
 use std::borrow::Cow;
 use std::sync::atomic::Ordering::Relaxed;
@@ -55,23 +57,26 @@ const TRANSACTION: &[u8] = b"transaction";
 
 const UNKNOWN: &str = "ERR the key's server has another version and does not know the command";
 
-/// The error for a request whose source must come with its next try. No client gets it.
+/// The error that asks the sender to retry a request with the full source. It never reaches a
+/// client.
 pub const UNKNOWN_SOURCE: &str = "ERR the key's server does not know the script's hash";
 
-/// The error for a request whose application was closed or removed, or has lost a database, on its way.
+/// The error for a request whose application was closed or removed, or lost a database, while the
+/// request was in flight.
 pub const OUTDATED: &str = "ERR the application has been closed or removed, or has lost a database";
 
-/// The last mark of a call that has a hash in the place of its source.
+/// The last mark of a call whose source is replaced by its hash.
 const HASH_MARK: &[u8] = b",h";
 
-/// A shorter source always travels whole. That costs less than the retry after an unknown hash.
+/// A source shorter than this is always sent whole, which costs less than a retry after an unknown
+/// hash.
 const HASHED_SOURCE_LEN_MIN: usize = 512;
 
-/// How the sources of scripts and libraries travel.
+/// How the sources of scripts and libraries are sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Sources {
     Whole,
-    /// By their hashes, if the other server may know those.
+    /// As hashes, where the other server may already know the source.
     Hashed,
 }
 
@@ -79,8 +84,8 @@ fn number(count: usize) -> Arg<'static> {
     Cow::Owned(count.to_string().into_bytes())
 }
 
-/// Returns the pinned databases among those that a command can use. So a pinned application costs
-/// the requests of other clients no mark.
+/// Returns the pinned databases among those that a command can use. This way a pinned application
+/// adds no mark to the requests of other clients.
 fn pinned_in_reach(cx: &CallContext) -> Pinned {
     if cx.pinned == Pinned::NONE {
         return Pinned::NONE;
@@ -92,7 +97,7 @@ fn pinned_in_reach(cx: &CallContext) -> Pinned {
     Pinned(cx.pinned.0 & (named | own))
 }
 
-/// Returns the command's name with what the other server must know of its context.
+/// Returns the command's name, followed by marks for the context that the other server needs.
 fn marked_name(name: &'static str, cx: &CallContext) -> Arg<'static> {
     let is_plain = cx.numbering.home().is_none();
     let pinned = pinned_in_reach(cx);
@@ -127,7 +132,7 @@ fn parse_numbering(list: &[u8]) -> Option<Numbering> {
     Numbering::of_application(&numbers.collect::<Option<SmallVec<u8, 16>>>()?)
 }
 
-/// Returns the context that the marks behind a name describe.
+/// Returns the context that the marks after a command's name describe.
 fn marked_context(marks: &[u8], mut cx: CallContext) -> Option<CallContext> {
     let mut marks = marks.split(|byte| *byte == b',');
     cx.database = parse_integer(marks.next()?)?.try_into().ok()?;
@@ -154,7 +159,7 @@ fn arg_count(call: &Call<'_>) -> usize {
     call.args.len() + usize::from(call.command.is(Flag::Function))
 }
 
-/// Returns the hash that may stand for a call's source. A source that is new travels whole once.
+/// Returns the hash that may replace a call's source. A new source is sent whole the first time.
 fn hash_for_source<'r>(call: &'r Call<'_>) -> Option<&'r str> {
     let script = call.script.as_deref()?;
     if script.source.len() < HASHED_SOURCE_LEN_MIN {
@@ -163,7 +168,7 @@ fn hash_for_source<'r>(call: &'r Call<'_>) -> Option<&'r str> {
     if script.was_forwarded.swap(true, Relaxed) { Some(&script.sha) } else { None }
 }
 
-/// Appends a command's arguments. The name in the table tells subcommands apart.
+/// Appends a command's arguments. The command's name in the table distinguishes subcommands.
 fn push_call<'r>(call: &'r Call<'_>, sources: Sources, args: &mut Vec<Arg<'r>>) {
     let is_function = call.command.is(Flag::Function);
     let name = match (&call.script, is_function, call.command.is(Flag::ReadOnly)) {
@@ -187,7 +192,7 @@ fn push_call<'r>(call: &'r Call<'_>, sources: Sources, args: &mut Vec<Arg<'r>>) 
     }
 }
 
-/// Returns the command of these arguments.
+/// Parses forwarded arguments into a call.
 fn read_call<'a>(mut args: Vec<Arg<'a>>, cx: CallContext, shared: &Shared) -> Outcome<Call<'a>> {
     // Take the marks off the name.
     let name = args.first().map_or(&[][..], |name| name);
@@ -224,7 +229,8 @@ fn read_call<'a>(mut args: Vec<Arg<'a>>, cx: CallContext, shared: &Shared) -> Ou
     Ok(call)
 }
 
-/// Returns the user whose rights limit a forwarded request's scripts, by the end of its form.
+/// Parses the end of a forwarded request's form into the login whose permissions limit the
+/// request's scripts.
 fn read_login(text: &[u8]) -> Outcome<Option<Box<Login>>> {
     match text {
         [] | [b'+'] => Ok(None),
@@ -238,7 +244,8 @@ fn read_login(text: &[u8]) -> Outcome<Option<Box<Login>>> {
 }
 
 impl<'a> Request<'a> {
-    /// Returns the form of its reply, and behind that the keys that its scripts may use.
+    /// Returns the request's form: the shape of its reply, followed by the key permissions of its
+    /// scripts.
     fn forwarded_form(&self) -> Arg<'static> {
         let form: &[u8] = if self.transaction.is_some() { b"*" } else { b"1" };
         if !self.calls().any(|call| call.command.is(Flag::AnyKeys)) {
@@ -250,14 +257,15 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Appends the arguments with which another server gets it. `is_update` says that it must keep
-    /// its place among writes.
+    /// Appends the arguments that forward the request to another server. `is_update` means that the
+    /// request must keep its order among writes.
     pub fn to_forwarded<'r>(&'r self, is_update: bool, args: &mut Vec<Arg<'r>>) {
         self.push_forwarded(is_update, Sources::Whole, args);
     }
 
-    /// Appends the arguments for its first try, in which hashes stand for long sources (R107). After
-    /// [`UNKNOWN_SOURCE`], the next round must have the source from [`to_forwarded`](Self::to_forwarded).
+    /// Appends the arguments for the request's first try, in which hashes replace long sources
+    /// (R107). After [`UNKNOWN_SOURCE`], the next round must send the source with
+    /// [`to_forwarded`](Self::to_forwarded).
     pub fn to_first_forwarded<'r>(&'r self, is_update: bool, args: &mut Vec<Arg<'r>>) {
         self.push_forwarded(is_update, Sources::Hashed, args);
     }
@@ -298,16 +306,19 @@ impl<'a> Request<'a> {
         self.calls().any(|call| shared.applications.is_outdated(&call.cx))
     }
 
-    /// Returns the request that another server has sent, and whether it must keep its place among writes.
+    /// Parses a request that another server has forwarded. Also returns whether the request must
+    /// keep its order among writes.
     ///
     /// # Errors
-    /// This version does not know it, it passes this server's limits, or [`UNKNOWN_SOURCE`].
+    /// This version does not know the request, the request exceeds this server's limits, or its
+    /// source is unknown ([`UNKNOWN_SOURCE`]).
     pub fn read_forwarded(
         args: Vec<Arg<'a>>,
         cx: CallContext,
         shared: &Shared,
     ) -> Outcome<(Self, bool)> {
-        // The names must be the sender's, even if this server has another map.
+        // Keys must get the same stored names as at the sender, even if this server has another
+        // map.
         let cx = CallContext { pinned: Pinned::NONE, ..cx };
         if args.first().is_none_or(|name| **name != *TRANSACTION) {
             let request = Self::of(read_call(args, cx, shared)?);
@@ -333,7 +344,8 @@ impl<'a> Request<'a> {
                 .extend((!version.is_empty()).then(|| (key.into_owned(), version.into_owned())));
         }
 
-        // Each step follows its count of arguments. With 0, it is a finished reply.
+        // Each step starts with its number of arguments. A count of 0 is followed by a finished
+        // reply.
         while let Ok(word) = next() {
             transaction.steps.push(match count(word)? {
                 0 => MultiStep::Answered(next()?.into_owned()),
@@ -345,13 +357,14 @@ impl<'a> Request<'a> {
             });
         }
 
-        // A server whose own map is outdated sends no rights with its scripts, and must be no way around them.
+        // A server whose own map is outdated sends no permissions with its scripts. That must not
+        // become a way to bypass them.
         let may_use_any = |step: &MultiStep<'_>| matches!(step, MultiStep::Call(call) if call.command.is(Flag::AnyKeys));
         if rights.is_empty() && transaction.steps.iter().any(may_use_any) {
             return Err(UNKNOWN.into());
         }
 
-        // Without an array as its reply, it is one command that runs as a transaction.
+        // If the reply is not an array, the request is a single command that runs as a transaction.
         if is_array {
             let numbering = transaction.steps.iter().find_map(|step| match step {
                 MultiStep::Call(call) => Some(call.cx.numbering),

@@ -1,11 +1,13 @@
-//! Which keys of a request need no more than the [outline](record_names::outlined_len) of a long string.
+//! Predicts which keys of a request need only the [outline](record_names::outlined_len) of a long
+//! string.
 //!
-//! A server reads a request's keys before it runs: into its cache, or from their primaries. For these
-//! keys it leaves a long string unread. A run that needs one after all reads it then, so a wrong
-//! answer only costs time.
+//! Before a request runs, its server reads the request's keys into the cache, or fetches them from
+//! their primaries. For the predicted keys it skips the bytes of a long string. A run that needs
+//! the bytes after all reads them then, so a wrong prediction only costs time.
 //!
-//! Nobody knows what a script will do with its keys. So each position in its `KEYS` is marked with what
-//! the script needed of the last long string there. At first that is the outline.
+//! What a script will do with its keys is not known in advance. So each position in the script's
+//! `KEYS` is marked with what the script needed from the last long string at that position. The
+//! initial guess is the outline.
 
 use std::hash::BuildHasher as _;
 use std::sync::atomic::AtomicU16;
@@ -34,7 +36,8 @@ fn mark_of(script: &Call<'_>) -> &'static AtomicU16 {
 /// The mark of a call that needs the values of all its keys.
 const ALL_POSITIONS: u16 = u16::MAX;
 
-/// Returns the bit for a position among a call's keys. The 16th and all later ones share a bit.
+/// Returns the bit for a position among a call's keys. The 16th and all later positions share a
+/// bit.
 fn bit_of(position: usize) -> u16 {
     1 << position.min(u16::BITS as usize - 1)
 }
@@ -51,7 +54,8 @@ fn needed_positions(call: &Call<'_>) -> u16 {
 }
 
 impl Request<'_> {
-    /// Returns the [keys](Self::keys) for which an outline will probably do, in order and each once.
+    /// Returns the [keys](Self::keys) for which an outline will probably suffice, sorted and
+    /// without duplicates.
     #[must_use]
     pub fn outline_keys(&self) -> Vec<&[u8]> {
         if self.calls().all(|call| needed_positions(call) == ALL_POSITIONS) {
@@ -68,7 +72,8 @@ impl Request<'_> {
         last_uses.filter(|(_, needs_value)| !needs_value).map(|(key, _)| *key).collect()
     }
 
-    /// Notes what a run has needed of the long strings that its scripts declare.
+    /// Updates the scripts' marks with what a run has needed from the long strings among their
+    /// declared keys.
     pub(super) fn note_long_reads(&self, reads: &ReadCache<'_>) {
         for script in self.calls().filter(|call| call.runs_script()) {
             let mut needed = 0;

@@ -1,4 +1,4 @@
-//! Runs a request on records: executes its commands, and gives the records their changes.
+//! Runs a request on records: executes its commands, and writes their changes to the records.
 //!
 //! A run has no other effect, so it may happen at any server, and more than once.
 
@@ -31,8 +31,9 @@ use crate::script::{self, seed_random, take_turn_for};
 pub use crate::base::refusals::refusal_text;
 pub use crate::run_state::run_records::RunSettings;
 
-/// Writes the clearing of a slot (R50): `clear <its key> <one of 4,096 positions on the ring>`. It is not in the
-/// table, so only servers can send it. [`Request::run_on`] executes it.
+/// The internal command that clears a slot (R50):
+/// `clear <its key> <one of 4,096 positions on the ring>`. It is not in the table, so only servers
+/// can send it. [`Request::run_on`] executes it.
 pub(crate) static CLEAR: Command = command(
     "clear",
     3,
@@ -46,19 +47,21 @@ pub(crate) static CLEAR: Command = command(
 .confirms_its_change();
 
 impl Request<'_> {
-    /// Calls `run`, which runs it outside the server's lock. Its scripts get `limit` of the processor's
-    /// time, or the usual time if that is `None`. Runs with the same `seed` draw the same random numbers.
+    /// Calls `run`, which runs the request outside the server's lock. The request's scripts get
+    /// `limit` of CPU time, or the default limit if `limit` is `None`. Runs with the same `seed`
+    /// draw the same random numbers.
     pub fn run_apart<T>(&self, limit: Option<Duration>, seed: u64, run: impl FnOnce() -> T) -> T {
         seed_random(seed);
         if self.has_script() { take_turn_for(self.owner(), limit, seed, run) } else { run() }
     }
 
-    /// Returns whose turns the request's scripts take. A forwarded `EXEC` does not tell that itself.
+    /// Returns the owner whose turns the request's scripts take. It comes from the first call,
+    /// because a forwarded `EXEC` does not carry it.
     fn owner(&self) -> Owner {
         Owner::of(self.calls().next().unwrap_or(&self.call).cx.numbering)
     }
 
-    /// Runs a command for one key, which needs no keyspace unless its string has pages.
+    /// Runs a single-key command, which needs no keyspace unless its string has pages.
     fn run_simple(
         &self,
         mut records: RunRecords<'_>,
@@ -86,7 +89,7 @@ impl Request<'_> {
             out.truncate(reply_start);
             return self.run_steps(records, out, notices);
         }
-        // Write its change, unless a blocked client must go first.
+        // Write the command's change, unless a blocked client must be served first.
         if !self.call.may_add() {
             records.stored.mark_as_drain();
         }
@@ -122,7 +125,7 @@ impl Request<'_> {
                 return Ok(());
             }
         }
-        // A large request leaves before it does any work.
+        // A large request leaves its execution path before it does any work.
         let Allowance { element_count, command_count, .. } = *records.stored.allowance();
         let is_large = self.calls().map(Call::element_count).sum::<usize>() > element_count
             || self.steps().len() > command_count;
@@ -142,7 +145,8 @@ impl Request<'_> {
         keyspace
     }
 
-    /// Executes the request's commands, and gives their changes to `records` if the run counts.
+    /// Executes the request's commands, and writes their changes to `records` unless the run is
+    /// discarded.
     fn run_on_keyspace(
         &self,
         mut records: RunRecords<'_>,
@@ -192,8 +196,8 @@ impl Request<'_> {
         }
     }
 
-    /// Returns whether a run that has executed all its commands takes an exit. Fails if the request
-    /// is refused as a whole.
+    /// Returns whether a run that has executed all its commands must still leave its execution
+    /// path. Fails if the request is refused as a whole.
     #[inline]
     fn must_leave(&self, keyspace: &mut Keyspace<'_>, reply: &[u8]) -> Outcome<bool> {
         // Messages travel with the reply.
@@ -207,7 +211,8 @@ impl Request<'_> {
             return Ok(true);
         }
         check_replies(self.steps().next(), reply)?;
-        // Each changed key may meet a database's limit (R93), or a blocked client (R90).
+        // Each changed key may hit a database's limit (R93), or have to wait for a blocked client
+        // (R90).
         let has_added = !guard.drains.is_drain();
         let refused = records.settings.refused;
         for (name, written) in changes.iter().filter(|(name, _)| !record_names::is_page(name)) {
@@ -224,7 +229,8 @@ impl Request<'_> {
         Ok(false)
     }
 
-    /// Returns whether the time of its scripts is over, and another run would get more.
+    /// Returns whether the request's scripts ran out of time, and another run would get a longer
+    /// limit.
     fn wants_more_time(&self) -> bool {
         self.has_script()
             && script::passed_short_limit()
@@ -233,8 +239,8 @@ impl Request<'_> {
 }
 
 impl Request<'_> {
-    /// Runs the request: gives its changes to `stored`, and appends the reply. Returns what others
-    /// must hear of. `stored` must have all values that are live at the run's time.
+    /// Runs the request: writes its changes to `stored`, and appends the reply. Returns the notices
+    /// to send after the commit. `stored` must contain all values that are live at the run's time.
     pub fn run_on(
         &self,
         stored: &mut dyn Records,
@@ -245,7 +251,7 @@ impl Request<'_> {
         let mut notes = RunNotes::new(settings);
         let mut records = RunRecords { stored, settings, notes: &mut notes };
         let begin = out.len();
-        // Most commands for one string need less than a keyspace.
+        // Most commands for one string need no keyspace.
         let ran = match self.call.command.run {
             Run::One(_) if !self.is_blind() && !records.wants_events() => {
                 self.run_simple(records, out, &mut notices)
@@ -270,8 +276,9 @@ impl Request<'_> {
         notices
     }
 
-    /// Does the same for the only request of a batch. If its scripts pass the usual time while no other
-    /// script is long, it calls `on_long`, and they go on up to `long_limit` (R61).
+    /// Like `run_apart`, for the only request of a batch. If the request's scripts exceed the
+    /// default time limit while no other script is long, calls `on_long` and lets them continue up
+    /// to `long_limit` (R61).
     pub fn run_until_long<T>(
         &self,
         long_limit: Duration,
@@ -288,7 +295,8 @@ impl Request<'_> {
         })
     }
 
-    /// Calls `run`, which runs it as a read, unless its script would have to wait for another.
+    /// Calls `run`, which runs the request as a read. Returns `None` if the request's script would
+    /// have to wait for another script.
     pub fn run_at_once<T>(&self, run: impl FnOnce() -> T) -> Option<T> {
         if self.has_script() { script::try_turn(self.owner(), run) } else { Some(run()) }
     }
@@ -305,7 +313,8 @@ fn execute_call<'r>(
         return;
     }
     keyspace.guard.drains.note_call(call);
-    // Others may reach the limit of changes when half of them is done. Scripts undo their own.
+    // Other commands may hit the limit on changes halfway through, so they need a savepoint.
+    // Scripts undo their own changes.
     let is_whole = matches!(call.command.run, Run::One(_))
         || call.command.is_any(&[Flag::Deletes, Flag::ReadOnly, Flag::Script]);
     let begin = out.len();

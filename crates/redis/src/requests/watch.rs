@@ -1,4 +1,4 @@
-//! The versions that `WATCH` notes and `EXEC` compares (R45).
+//! The key versions that `WATCH` records and `EXEC` compares (R45).
 //!
 //! | text | the key has | `EXEC` fails if |
 //! |---|---|---|
@@ -6,11 +6,12 @@
 //! | `7@900` | a hash whose next field expires at this time | the same, or that time has come |
 //! | `-7` | no value | it has a value, or a record above this lsn |
 //!
-//! An expiry changes no record, and a sweep does so later. Neither moment may be taken for the
-//! other. So `WATCH` first removes what has expired and is still stored, which the primary shows by
-//! a `!` at the end. Then no sweep writes the key unless something else has expired.
+//! A key expires without any change to its record, and a sweep changes the record later. The two
+//! events must not be confused. So `WATCH` first removes whatever has expired but is still stored,
+//! which the primary signals with a `!` at the end of the version. After that, no sweep writes the
+//! key unless something else has expired.
 //!
-//! Servers ask each other for a version with `version <key>`, and remove what has expired with
+//! Servers ask each other for a version with `version <key>`, and remove an expired value with
 //! `deleteexpired <key>`.
 
 use collections::collection::{Database, Kind};
@@ -25,14 +26,15 @@ use crate::command::{Command, command};
 use crate::run_state::request::Request;
 use crate::run_state::run_records::{RunRecords, Version};
 
-/// Ends the version of a key in which something has expired and is still stored.
+/// The suffix of the version of a key that still stores something that has expired.
 const HAS_EXPIRED: &str = "!";
 
-/// So many expired fields are removed by one request, as in a sweep.
+/// Maximum number of expired fields that one request removes, as in a sweep.
 pub(super) const FIELD_COUNT_MAX: u16 = 256;
 
-/// Returns the version of a key, for `WATCH`. Clients cannot send it, and [`Request::run_on`](crate::Request::run_on) answers it.
-/// Replicas drop tombstones at their own times, so only the primary's version can be compared.
+/// The internal command that returns the version of a key, for `WATCH`. Clients cannot send it, and
+/// [`Request::run_on`](crate::Request::run_on) answers it. Replicas drop tombstones at different
+/// times, so only the primary's versions can be compared.
 pub(crate) static VERSION: Command = command(
     "version",
     2,
@@ -44,7 +46,7 @@ pub(crate) static VERSION: Command = command(
 )
 .with(Flag::AtPrimary);
 
-/// Deletes a key's value if it has expired. Clients cannot send it.
+/// The internal command that deletes a key's value if it has expired. Clients cannot send it.
 pub(super) static DELETE_EXPIRED: Command = command(
     "deleteexpired",
     2,
@@ -73,7 +75,8 @@ impl Version {
             return false;
         }
         match version {
-            // The tombstone may be gone by now, and the number is then one that it was below.
+            // The tombstone may have been dropped by now. The number is then an upper bound on the
+            // tombstone's lsn.
             [b'-', digits @ ..] => !self.is_live && Some(self.number) <= number(digits),
             digits => self.is_live && Some(self.number) == number(digits),
         }
@@ -120,7 +123,7 @@ impl Request<'_> {
         Ok(())
     }
 
-    /// Returns when the next field of its key's hash expires.
+    /// Returns when the next field of the request's hash expires.
     fn next_field_deadline(&self, records: RunRecords<'_>) -> Outcome<Option<u64>> {
         let call = self.call.at(records.settings.time);
         let mut keyspace = self.keyspace_on(records);
@@ -150,12 +153,13 @@ pub(crate) fn versions_of(keys: &[Arg<'_>], cx: CallContext, execute: Execute<'_
         return replies;
     }
     if !mutant!("a watch that takes a sweep for a change") {
-        // If these are refused, as on a full disk, a later sweep only makes `EXEC` fail.
+        // If these deletes are refused, as on a full disk, the only harm is that a later sweep
+        // makes `EXEC` fail.
         execute(requests(&DELETE_EXPIRED, &values, cx));
         remove_expired_fields(&hashes, cx, execute);
         replies = execute(requests(&VERSION, &keys, cx));
     }
-    // What is marked now has expired during `WATCH`, so its sweep may count as a change.
+    // Anything that is marked now expired during `WATCH`, so its sweep may count as a change.
     for reply in &mut replies {
         if let Some(version) = marked_version(reply) {
             let mut unmarked = Vec::new();
@@ -170,13 +174,13 @@ fn requests<'k>(command: &'static Command, keys: &[&'k [u8]], cx: CallContext) -
     keys.iter().map(|key| Request::of(Call::of(command, [*key], cx))).collect()
 }
 
-/// Returns the version in a reply without its mark, if it has the mark.
+/// Returns the version in a reply without its `!` mark; `None` if the version has no mark.
 fn marked_version(reply: &[u8]) -> Option<&[u8]> {
     let (Reply::Bulk(version), _) = read_reply(reply).ok()?? else { return None };
     version.strip_suffix(HAS_EXPIRED.as_bytes())
 }
 
-/// Removes the expired fields of hashes, as long as they become fewer.
+/// Removes the expired fields of hashes, repeating for as long as their number decreases.
 fn remove_expired_fields(hashes: &[&[u8]], cx: CallContext, execute: Execute<'_>) {
     let mut left: Vec<_> = hashes.iter().map(|key| (*key, i64::MAX)).collect();
     while !left.is_empty() {

@@ -1,4 +1,4 @@
-//! Executes one command on a keyspace, by the kind of function that its row has.
+//! Executes one command on a keyspace, dispatching on the kind of its handler.
 
 use collections::collection::Database;
 use collections::{Keys as _, PresentValue};
@@ -48,7 +48,8 @@ fn execute_one(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Vec<u8>) 
     }
     if call.command.is(Flag::NoValue) {
         let mut read = || keyspace.read_outline(key, &mut |current| _ = call.change(current, out));
-        // A look such as `TTL` is no use of its key, also among commands that are (R94).
+        // An inspection such as `TTL` does not count as a use of its key, even among commands that
+        // do (R94).
         let is_look = call.command.is(Flag::NoTouch);
         return if is_look { bitcask::counting_uses(false, read) } else { read() };
     }

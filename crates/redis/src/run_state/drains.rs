@@ -1,4 +1,5 @@
-//! Tells the requests that work a backlog off, which a full disk still takes (R65).
+//! Recognizes *drains*: the requests that work off a backlog, which a server with a full disk still
+//! accepts (R65).
 //!
 //! | a request | is a drain if |
 //! |---|---|
@@ -6,39 +7,42 @@
 //! | a script | its first write is one. Setting a lock before that does not count |
 //! | a `MULTI` | all its commands and scripts that write are |
 //!
-//! A primary also takes other requests if they do not grow the data. It finds that out by itself.
+//! A primary also accepts other requests if they do not grow the data. The primary determines that
+//! itself.
 
 use std::cell::Cell;
 
 use crate::base::flag::Flag;
 use crate::call::Call;
 
-/// The longest value that is taken for a lock, if it expires. It is enough for a UUID and a number.
+/// An expiring value of up to this length is treated as a lock. It is enough for a UUID and a
+/// number.
 const LOCK_LEN_MAX: usize = 64;
 
-/// Watches the commands of one run.
+/// Tracks whether the commands of one run form a drain.
 #[derive(Debug, Default)]
 pub(crate) struct DrainCheck {
     has_drained: Cell<bool>,
     has_added: Cell<bool>,
-    /// Whether the script that runs now has made its first write.
+    /// Whether the current script has made its first write.
     has_script_written: Cell<bool>,
 }
 
 impl Call<'_> {
-    /// Returns whether it may add data, and is not needed to work a backlog off.
+    /// Returns whether the call may add data, and is not needed to work off a backlog.
     pub(crate) fn may_add(&self) -> bool {
         self.command.is(Flag::DenyOom) && !self.command.is(Flag::Moves)
     }
 
-    /// BullMQ's check for stalled jobs begins with such a write.
+    /// Returns whether the call sets a lock. BullMQ's check for stalled jobs begins with such a
+    /// write.
     fn sets_lock(&self) -> bool {
         matches!(self.as_put(), Some((value, Some(_))) if value.len() <= LOCK_LEN_MAX)
     }
 }
 
 impl DrainCheck {
-    /// Notes a command or a script that the client has sent, before it is executed.
+    /// Records a command or a script that the client has sent, before it is executed.
     pub(crate) fn note_call(&self, call: &Call<'_>) {
         self.has_script_written.set(false);
         if call.command.is(Flag::Write) {
@@ -46,7 +50,7 @@ impl DrainCheck {
         }
     }
 
-    /// Notes a command that a script gives.
+    /// Records a command that a script calls.
     pub(crate) fn note_script_call(&self, call: &Call<'_>) {
         if !self.has_script_written.get() && call.command.is(Flag::Write) && !call.sets_lock() {
             self.has_script_written.set(true);
@@ -59,7 +63,7 @@ impl DrainCheck {
         noted.set(true);
     }
 
-    /// Notes that the run adds data, although its command usually does not.
+    /// Records that the run adds data, although its command usually does not.
     pub(crate) fn note_addition(&self) {
         self.has_added.set(true);
     }

@@ -1,4 +1,5 @@
-//! Checks the keys and commands that a script uses, which its request need not have named.
+//! Checks the keys and commands that a script uses at run time, since its request need not have
+//! declared them.
 
 use access::Login;
 
@@ -23,7 +24,7 @@ pub(crate) struct Guard<'r> {
 pub(crate) struct ActiveChecks<'r> {
     /// The command, if it may use any keys: a script, or `SORT` with a pattern.
     pub(crate) call: Option<&'r Call<'r>>,
-    /// Whether a script has given the command, so that each access checks the script's time.
+    /// Whether a script has called the command, so that each access checks the script's time limit.
     pub(crate) is_timed: bool,
 }
 
@@ -51,7 +52,7 @@ impl<'r> Guard<'r> {
         record_names::key_in(name).map_or(Ok(()), |(_, key)| check_key(login, call, 0, key))
     }
 
-    /// Checks that the running script may give a command.
+    /// Checks that the running script may call a command.
     pub(crate) fn admit(&mut self, given: &Call<'_>) -> Outcome<()> {
         if self.active.call.is_none() {
             return Ok(());
@@ -60,7 +61,7 @@ impl<'r> Guard<'r> {
         self.login.map_or(Ok(()), |login| check_restrictions(login, given))
     }
 
-    /// Returns whether the running script's user may have it give a command.
+    /// Returns whether the running script's user may call a command from the script.
     pub(crate) fn is_allowed(&self, given: &Call<'_>) -> bool {
         // A forwarded script does not say whether its user is an administrator.
         let is_for_scripts =

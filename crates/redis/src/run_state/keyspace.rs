@@ -1,8 +1,10 @@
-//! The keys that commands work on: the run's records, under the changes that are not written yet.
+//! The keyspace that commands work on: the run's records, overlaid with the changes that are not
+//! written yet.
 //!
-//! A [`Keyspace`] is the overlay of a run. It reads from the records and collects changes, which the caller then writes
-//! together. Commands that follow see them. A value is copied when it first changes, and edited in
-//! place from then on. After a savepoint the overlay also keeps what it needs to go back.
+//! A [`Keyspace`] is the overlay of a run. It reads from the records and collects changes, which
+//! the caller then writes together. Later commands see the changes. A value is copied when it first
+//! changes, and edited in place from then on. After a savepoint the overlay also keeps undo
+//! information.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -32,7 +34,7 @@ use crate::run_state::read_cache::ReadCache;
 /// What a request needs memory for, besides its changes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum MemoryUse {
-    /// The replies of the commands and scripts that have ended. No other runs now.
+    /// The replies of the finished commands and scripts. Set only while no command is running.
     Reply,
     /// The heap of the running script, between two of its commands.
     Script,
@@ -43,7 +45,7 @@ pub(crate) enum MemoryUse {
 /// A question for all servers.
 pub(crate) type AskServers<'q> = &'q mut dyn FnMut(&mut Inquiry<'_>) -> Outcome<()>;
 
-/// A look at the present value of a key.
+/// A callback that inspects a key's current value, and returns the key's change.
 pub(crate) type LookAndChange<'l> = &'l mut dyn FnMut(Option<PresentValue<'_>>) -> Change;
 
 /// Returns the error for a reply that is too long.
@@ -51,10 +53,11 @@ pub(crate) fn too_long() -> Failure {
     format!("ERR a reply has at most {REPLY_LEN_MAX} bytes").into()
 }
 
-/// What a change takes besides its key and value.
+/// The memory overhead of a change, besides its key and value.
 const CHANGE_HEAD_LEN: usize = 64;
 
-/// A larger table of undo notes is not reused, because emptying it takes time for each place.
+/// An undo table with more capacity than this is not reused, because clearing it takes time
+/// proportional to its capacity.
 const KEPT_UNDO_COUNT_MAX: usize = 64;
 
 const NO_SERVERS: &str = "ERR there are no servers to ask";
@@ -63,54 +66,62 @@ const NO_SERVERS: &str = "ERR there are no servers to ask";
 pub(crate) struct Keyspace<'a> {
     pub(crate) source: ReadCache<'a>,
     pub(crate) changes: Changes,
-    /// Bytes of the changes, and the most that they may have.
+    /// The total size of the changes, and its limit.
     pub(super) len: usize,
     pub(super) len_max: usize,
-    /// Beyond these bytes, a script or a command of several records asks to leave its way.
+    /// When the changes exceed this size, a script or a multi-record command asks to leave its
+    /// execution path.
     changes_len_max: usize,
-    /// The ids of pages that this request has made.
+    /// The ids of pages that this request has created.
     pub(super) new_ids: HashSet<PagesId, FixedState>,
-    /// Bytes of strings in pages that the request has read and written.
+    /// The bytes of paged strings that the request has read and written.
     strings_len: usize,
-    /// The request's work on documents, as bytes of pages that take as long. `None` once it is long.
+    /// The request's work on documents, measured in bytes of pages that take as long. `None` once
+    /// the run has become long.
     work_len: Option<usize>,
     memory: RunMemory,
     notices: Vec<Notice>,
-    /// The events so far, if notifications are on, and the time by which a key counts as new.
+    /// The events so far, if notifications are on. `now_ms` is the time used to decide whether a
+    /// key is new.
     pub(crate) event_log: Option<Box<EventLog>>,
     pub(crate) now_ms: u64,
     savepoint: Option<Savepoint>,
-    /// The way back for each change that is older than the savepoint, by its position.
+    /// The undo information for each change that is older than the savepoint, by the change's
+    /// position.
     undos: HashMap<usize, Undo>,
-    /// Why none of the changes may be written.
+    /// The error that refuses the whole request. If set, none of the changes may be written.
     pub(crate) refusal: Option<Failure>,
     /// What the running script may use.
     pub(crate) guard: Guard<'a>,
     pub(crate) asker: Option<Asker<'a>>,
     receiver_counts: Option<Box<ReceiverCounts>>,
-    /// The run's view of all keys once it has listed some, and the changed keys that the view lacks.
+    /// The run's view of all keys, once it has listed some. `unreported` holds the changed keys
+    /// that the view has not seen yet.
     view: Option<Box<RunView<'a>>>,
     unreported: BTreeSet<Vec<u8>>,
 }
 
-/// The way back to an earlier state of the changes.
+/// An earlier state of the changes that the run can roll back to.
 #[derive(Debug)]
 struct Savepoint {
     len: usize,
-    /// Later changes need no undo notes: they are cut off.
+    /// The number of changes at the savepoint. Later changes need no undo information, because a
+    /// rollback truncates them.
     change_count: usize,
     notice_count: usize,
     event_count: usize,
-    /// Bytes of the changes that were changed again. The way back keeps at most these.
+    /// The size of the older changes that were overwritten. It bounds the memory of the undo
+    /// information.
     replaced_len: usize,
 }
 
-/// The way back for one key: restore `replaced`, then apply `edits` from the last to the first.
+/// The undo information for one key: restore `replaced`, then apply `edits` from the last to the
+/// first.
 #[derive(Debug, Default)]
 struct Undo {
     /// The key's change when it was first replaced as a whole.
     replaced: Option<Written>,
-    /// The inverses of the edits before that, and their bytes.
+    /// The inverses of the edits before that replacement, and their total size.
     edits: Vec<ValueEdit>,
     edits_len: usize,
 }
@@ -119,7 +130,7 @@ pub(super) fn change_len(key: &[u8], written: &Written) -> usize {
     CHANGE_HEAD_LEN + key.len() + written.as_ref().map_or(0, |(value, _)| value.len())
 }
 
-/// Returns what must be noted about the change at `index`, unless its way back is complete.
+/// Returns the undo entry for the change at `index`; `None` if nothing more needs to be recorded.
 fn open_undo<'u>(
     savepoint: Option<&Savepoint>,
     undos: &'u mut HashMap<usize, Undo>,
@@ -133,7 +144,7 @@ fn open_undo<'u>(
 }
 
 impl<'a> Keyspace<'a> {
-    /// Returns present values, of which changes of up to `len_max` bytes are collected.
+    /// Creates an overlay on `source` that collects up to `len_max` bytes of changes.
     pub(crate) fn new(source: ReadCache<'a>, len_max: usize) -> Self {
         Self {
             changes_len_max: source.records.stored.allowance().changes_len,
@@ -159,7 +170,7 @@ impl<'a> Keyspace<'a> {
         }
     }
 
-    /// Gives the changes and their events to the records, and returns the notices.
+    /// Writes the changes and their events to the records, and returns the notices.
     pub(crate) fn write(&mut self) -> Outcome<Vec<Notice>> {
         let notices = std::mem::take(&mut self.notices);
         let event_log = self.event_log.take();
@@ -194,13 +205,13 @@ impl<'a> Keyspace<'a> {
     fn recount(&mut self, old_len: usize, new_len: usize) -> Outcome<()> {
         let len = self.len - old_len + new_len;
         if len > self.len_max {
-            // A script that went on could leave half of a tree's change.
+            // Refuse the whole request: a script that continued could leave a tree half changed.
             return self.or_refuse(Err(Failure::TOO_MANY_BYTES));
         }
         let is_long = self.savepoint.is_some() && len - new_len > self.changes_len_max;
         if is_long {
             if self.source.records.stored.exit(Exit::Size) {
-                // This only ends the run, which counts for nothing.
+                // This error only ends the run, whose result is discarded.
                 return self.or_refuse(Err(Failure::TOO_MANY_BYTES));
             }
             self.changes_len_max = usize::MAX;
@@ -213,13 +224,13 @@ impl<'a> Keyspace<'a> {
         Ok(())
     }
 
-    /// Refuses the whole request if this is an error.
+    /// Refuses the whole request if `outcome` is an error.
     #[inline]
     fn or_refuse<T>(&mut self, outcome: Outcome<T>) -> Outcome<T> {
         outcome.inspect_err(|failure| _ = self.refusal.get_or_insert_with(|| failure.clone()))
     }
 
-    /// Reserves all memory of the run, with changes of this length.
+    /// Reserves the run's total memory, assuming `changes_len` bytes of changes.
     #[inline]
     fn reserve_with(&mut self, changes_len: usize) -> Outcome<()> {
         let undo_len = self.savepoint.as_ref().map_or(0, |savepoint| savepoint.replaced_len);
@@ -244,7 +255,7 @@ impl<'a> Keyspace<'a> {
         Ok(!self.is_live(key, self.now_ms)?)
     }
 
-    /// Tells the event log of a key's change.
+    /// Records a key's change in the event log.
     #[inline]
     fn log_change(&mut self, key: &[u8], is_new: bool) {
         let Some(log) = self.event_log.as_mut().filter(|_| !is_page(key)) else { return };
@@ -259,7 +270,7 @@ impl<'a> Keyspace<'a> {
         });
     }
 
-    /// Tells the view of the keys that have changed since the last call.
+    /// Reports to the view the keys that have changed since the last call.
     fn report_changes(&mut self, view: &mut RunView<'_>, cx: CallContext) -> Outcome<()> {
         let now_ms = cx.now_ms;
         while let Some(name) = self.unreported.pop_first() {
@@ -271,7 +282,7 @@ impl<'a> Keyspace<'a> {
         Ok(())
     }
 
-    /// Takes a key's change out. There must be no savepoint.
+    /// Removes a key's change. There must be no savepoint.
     pub(super) fn forget(&mut self, key: &[u8]) {
         self.len -= self.changes.swap_remove(key).map_or(0, |written| change_len(key, &written));
     }
@@ -297,7 +308,7 @@ impl<'a> Keyspace<'a> {
         self.replace(key, index, written)
     }
 
-    /// Gives a key its change. `index` is the position of its earlier one.
+    /// Sets a key's change. `index` is the position of the key's earlier change, if any.
     fn replace(&mut self, key: &[u8], index: Option<usize>, written: Written) -> Outcome<()> {
         self.note_change(key);
         let is_new = written.is_some() && self.is_new(key)?;
@@ -318,7 +329,7 @@ impl<'a> Keyspace<'a> {
         Ok(())
     }
 
-    /// Edits a value that has changed before.
+    /// Edits a value that the run has already changed.
     fn edit(&mut self, key: &[u8], edit: &ValueEdit) -> Outcome<()> {
         let old_len = self.len_of(key);
         self.recount(old_len, change_len(key, &None) + edit.len)?;
@@ -327,7 +338,8 @@ impl<'a> Keyspace<'a> {
             unreachable!("only a present value is edited")
         };
         match open_undo(self.savepoint.as_ref(), &mut self.undos, index) {
-            // The way back must not grow much larger than the value.
+            // Keep a full copy instead, so that the undo information does not grow much larger than
+            // the value.
             Some(undo) if undo.edits_len > written.0.len() => {
                 undo.replaced = Some(Some(written.clone()));
             }
@@ -344,9 +356,9 @@ impl<'a> Keyspace<'a> {
     }
 }
 
-/// What commands use.
+/// The methods that commands use.
 impl Keyspace<'_> {
-    /// Gives a key's value to `look`, which returns the key's change.
+    /// Passes a key's value to `look`, and applies the change that `look` returns.
     pub(crate) fn look_at(&mut self, key: &[u8], look: LookAndChange<'_>) -> Outcome<()> {
         self.guard.check_key(key)?;
         let mut change = Change::Same;
@@ -370,7 +382,8 @@ impl Keyspace<'_> {
         self.store(key, written)
     }
 
-    /// Gives a key's value to `look`, or only the [outline](record_names::outlined_len) of a long string.
+    /// Passes a key's value to `look`, or only the [outline](record_names::outlined_len) of a long
+    /// string.
     pub(crate) fn read_outline(
         &mut self,
         key: &[u8],
@@ -419,8 +432,8 @@ impl Keyspace<'_> {
         self.replace(to, self.changes.get_index_of(to), old.unwrap_or(stored))
     }
 
-    /// Says how much memory a part of the request needs now. It fails if the request is refused as
-    /// a whole, for this reason or an earlier one.
+    /// Reserves the memory that a part of the request needs now. Fails if the request is refused as
+    /// a whole, for lack of memory or for an earlier reason.
     pub(crate) fn reserve(&mut self, part: MemoryUse, len: usize) -> Outcome<()> {
         if let Some(refusal) = &self.refusal {
             return Err(refusal.clone());
@@ -429,16 +442,16 @@ impl Keyspace<'_> {
         self.reserve_with(self.len)
     }
 
-    /// Counts work that takes as long as `len` bytes of pages. The run may have to leave its way for
-    /// that, or becomes long (R87).
+    /// Accounts for work that takes as long as `len` bytes of pages. Too much work makes the run
+    /// leave its execution path, or become long (R87).
     pub(crate) fn expect_work(&mut self, len: usize) -> Outcome<()> {
         let Some(work_len) = &mut self.work_len else { return Ok(()) };
         *work_len += len;
         let stored = &mut *self.source.records.stored;
-        // A batch allows any number of pages, and becomes long by its changes.
+        // A batch allows any number of pages, so its limit on changes decides when it becomes long.
         if *work_len > stored.allowance().pages_len.min(stored.allowance().changes_len) {
             if stored.exit(Exit::Size) {
-                // This only ends the run, which counts for nothing.
+                // This error only ends the run, whose result is discarded.
                 return self.or_refuse(Err(Failure::TOO_MANY_BYTES));
             }
             self.work_len = None;
@@ -454,7 +467,7 @@ impl Keyspace<'_> {
     /// Ends the run, if the request can run again with a claim of `len` bytes.
     pub(crate) fn exit_for_claim(&mut self, len: usize) {
         if self.source.records.stored.exit_for_claim(len) {
-            // The commands behind a script are skipped, and no client sees this error.
+            // The commands after the script are skipped, and no client sees this error.
             self.refusal.get_or_insert(NO_MEMORY.into());
         }
     }
@@ -464,13 +477,15 @@ impl Keyspace<'_> {
         self.event_log.as_deref_mut()
     }
 
-    /// Adds the notice of a message. The reply has its number of receivers at `count_offset`.
+    /// Adds a notice for a published message. `count_offset` is the position of the receiver count
+    /// in the reply.
     pub(crate) fn publish(
         &mut self,
         message: Message<'_>,
         count_offset: Option<usize>,
     ) -> Outcome<()> {
-        // A channel is checked like a key. A script gets the number itself, and not its reply.
+        // A channel is checked like a key. A script receives the count directly, so its reply has
+        // no placeholder.
         self.guard.check_key(message.channel)?;
         let count_offset = count_offset.filter(|_| !self.guard.is_on());
         let Message { space, channel, payload } = message;
@@ -480,7 +495,8 @@ impl Keyspace<'_> {
         Ok(())
     }
 
-    /// Executes a command about all servers, from the request's [cached answers](crate::queries).
+    /// Executes a command that queries all servers, using the request's [cached
+    /// answers](crate::queries).
     pub(crate) fn query(&mut self, call: &Call<'_>, out: &mut Writer<'_>) -> Outcome<()> {
         let run = call.command.query.ok_or(Failure::SYNTAX)?;
         let mut view = match self.view.take() {
@@ -507,7 +523,7 @@ impl Keyspace<'_> {
         self.or_refuse(locked)
     }
 
-    /// Waits while `ask` fetches such answers. A failure refuses the whole request.
+    /// Blocks while `ask` fetches answers from the servers. A failure refuses the whole request.
     pub(crate) fn inquire(&mut self, ask: AskServers<'_>) -> Outcome<()> {
         let login = self.asker.and_then(|asker| asker.login);
         let mut answered = Err(NO_SERVERS.into());
@@ -517,7 +533,7 @@ impl Keyspace<'_> {
         self.or_refuse(asked.and(answered))
     }
 
-    /// Returns how many subscribers of all servers a message will reach.
+    /// Returns how many subscribers on all servers a message will reach.
     pub(crate) fn receiver_count(&mut self, message: Message<'_>) -> Outcome<i64> {
         let channel = (message.space, message.channel.to_vec());
         let counts = self.receiver_counts.get_or_insert_default();
@@ -533,7 +549,7 @@ impl Keyspace<'_> {
         Ok(count)
     }
 
-    /// Marks the present state, so that the changes that follow can be undone. Marks do not nest.
+    /// Sets a savepoint, so that the changes that follow can be undone. Savepoints do not nest.
     pub(crate) fn set_savepoint(&mut self) {
         let notice_count = self.notices.len();
         self.savepoint = Some(Savepoint {
@@ -627,14 +643,15 @@ impl Keys for Keyspace<'_> {
         id
     }
 
-    /// The bytes count like pages that are read, zeros too, so the run may have to leave (R53).
+    /// Accounts for the bytes of a paged string like pages that are read, including zeros. So the
+    /// run may have to leave its execution path (R53).
     fn expect_string(&mut self, len: usize) -> Outcome<()> {
         self.strings_len += len;
         let records = &mut self.source.records;
         if self.strings_len > records.stored.allowance().pages_len
             && records.stored.exit(Exit::Size)
         {
-            // This only ends the run, which counts for nothing.
+            // This error only ends the run, whose result is discarded.
             return self.or_refuse(Err(Failure::TOO_MANY_BYTES));
         }
         Ok(())

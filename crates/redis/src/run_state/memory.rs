@@ -30,7 +30,7 @@ impl RunMemory {
         }
     }
 
-    /// Reserves the memory of all uses, and `changes_len` bytes for changes and kept records.
+    /// Reserves the memory of all uses, plus `changes_len` bytes for changes and cached records.
     pub(super) fn reserve(&mut self, changes_len: usize, records: &mut dyn Records) -> Outcome<()> {
         let len = changes_len + self.reply_len + self.script_len + self.command_len;
         if len > self.reserved_len {
