@@ -24,7 +24,8 @@ use crate::shared::Shared;
 
 /// The other servers.
 pub trait Peers: fmt::Debug + Send + Sync {
-    /// Has each of them [hear](Shared::hear) these words, and returns the answers that come in time.
+    /// Makes every other server [hear](Shared::hear) these words, and returns the answers that
+    /// arrive in time.
     fn broadcast(&self, words: &[&[u8]], have_messages: bool) -> Vec<Vec<u8>>;
 
     /// Tells every other server soon that the key with this name is ready. Does not block.

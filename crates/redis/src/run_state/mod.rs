@@ -1,4 +1,5 @@
-//! What a request is, and what its commands work on. `requests/` runs it.
+//! Defines a request, and the state that its commands work on during a run. `requests/` runs the
+//! request.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -15,9 +16,9 @@
 //!
 //! **Owns** the changes of one run. The caller commits them.
 //!
-//! **May call** the crate `collections`, `events/`, `pubsub/`, `peers/` and `queries/` for what a
-//! run tells and asks, `script/` for its limits, the permissions of `connection/`, `base/` and
-//! `counts/`. It reaches the server through `host/`.
+//! **May call** the crate `collections`, `events/`, `pubsub/`, `peers/` and `queries/` for a run's
+//! notifications and queries, `script/` for the run's limits, the permissions of `connection/`,
+//! `base/` and `counts/`. It reaches the server through `host/`.
 
 mod changes;
 pub(crate) mod dispatch;

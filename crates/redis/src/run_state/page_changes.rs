@@ -1,4 +1,4 @@
-//! Reduces the changes of pages when a request has run (R64).
+//! Drops unnecessary page changes after a request has run (R64).
 //!
 //! | pages | what is written |
 //! |---|---|
@@ -6,7 +6,7 @@
 //! | many of a stored collection that is gone | nothing: its anchor stays, so the sweep finds them |
 //!
 //! Each change of a collection writes its head (R52). So changed pages are garbage unless a changed
-//! head names them.
+//! head refers to them.
 
 use std::collections::BTreeMap;
 
@@ -16,17 +16,18 @@ use record_names::{Cut, PagesId};
 
 use crate::run_state::keyspace::Keyspace;
 
-/// The changes of the pages with one id, with their anchor and their cuts.
+/// The changes to the pages with one id, including their anchor and their cuts.
 #[derive(Default)]
 struct Changed {
-    /// Whether a changed head has the id.
+    /// Whether a changed head refers to the id.
     has_owner: bool,
     names: Vec<Vec<u8>>,
     /// The numbers of the deleted pages.
     deleted: Vec<u64>,
 }
 
-/// Returns the id of the pages that a change is about, if it is one of a page, an anchor or a cut.
+/// Returns the id of the pages that a change belongs to, if the changed record is a page, an anchor
+/// or a cut.
 fn id_of(name: &[u8], written: &Written) -> Option<PagesId> {
     let id = PagesId::in_name(name)?;
     let cut = written.as_ref().and_then(|(value, _)| Cut::parse(value));
@@ -34,7 +35,7 @@ fn id_of(name: &[u8], written: &Written) -> Option<PagesId> {
 }
 
 impl Keyspace<'_> {
-    /// Drops the changes of pages that no head reaches.
+    /// Drops the changes to pages that no head refers to.
     pub(super) fn reduce_page_changes(&mut self) {
         if self.changes.len() <= DELETED_COUNT_MAX && self.new_ids.is_empty() {
             return;

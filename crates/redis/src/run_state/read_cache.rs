@@ -1,8 +1,8 @@
-//! Keeps large values that a transaction or a script reads again and again.
+//! Caches large values that a transaction or a script reads repeatedly.
 //!
-//! `GETBIT` and `GETRANGE` need little of a value, but the store reads and checks all of it.
-//! A value is kept when it is read for the second time, so `MGET` of many keys keeps nothing.
-//! Pages do not come this way, because two scans would keep a whole collection.
+//! `GETBIT` and `GETRANGE` need little of a value, but the store reads and checks all of it. A
+//! value is cached when it is read for the second time, so an `MGET` of many keys caches nothing.
+//! Pages bypass this cache, because two scans would otherwise cache a whole collection.
 
 use collections::PresentValue;
 use foldhash::HashMap;
@@ -11,10 +11,10 @@ use records::Extent;
 use crate::base::failure::Outcome;
 use crate::run_state::run_records::RunRecords;
 
-/// Shorter values are read as fast as a command runs.
+/// Values shorter than this are not cached: reading one takes no longer than running a command.
 const CACHED_LEN_MIN: usize = 4096;
 
-/// Most bytes of the values: as many as may change together.
+/// Maximum total size of the cached values. It equals the limit on a request's changes.
 const LEN_MAX: usize = 512 << 20;
 
 /// The records, and the large values that were read from them.
@@ -29,7 +29,7 @@ pub(crate) struct ReadCache<'a> {
 struct LargeValue {
     /// Whether a command has needed the bytes.
     was_needed: bool,
-    /// Whether the records have given the bytes.
+    /// Whether the bytes have been read from the records before.
     was_read: bool,
     cached: Option<Cached>,
 }
@@ -45,7 +45,7 @@ impl<'a> ReadCache<'a> {
         Self { records, values: HashMap::default(), len: 0 }
     }
 
-    /// Returns the bytes that it keeps.
+    /// Returns the total size of the cached values.
     pub(crate) fn memory_len(&self) -> usize {
         self.len
     }
@@ -55,7 +55,8 @@ impl<'a> ReadCache<'a> {
         !self.values.is_empty()
     }
 
-    /// Returns how much the commands have needed of a key's value, if they have met a large one.
+    /// Returns how much of a key's value the commands have needed; `None` unless the value is
+    /// large.
     pub(crate) fn wanted_of(&self, key: &[u8]) -> Option<Extent> {
         Some(if self.values.get(key)?.was_needed { Extent::Whole } else { Extent::Outline })
     }
@@ -76,7 +77,7 @@ impl<'a> ReadCache<'a> {
             return Ok(());
         }
 
-        // Keep a large value from its second read on, while there is room.
+        // Cache a large value on its second read, if it fits.
         let look_and_keep = &mut |current: Option<PresentValue<'_>>| {
             look(current);
             let Some(PresentValue { value, expires_at_ms }) = current else { return };

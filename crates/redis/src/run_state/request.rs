@@ -1,6 +1,6 @@
 //! A request: a command, a transaction or a script, as a function from records to changes and a reply.
 //!
-//! This file says what a request is and which keys it names. `run` runs it.
+//! This file defines a request, and the keys that it names. `requests/run.rs` runs it.
 
 use std::borrow::Cow;
 use std::hash::{BuildHasher as _, Hash as _, Hasher as _};
@@ -19,13 +19,13 @@ use crate::command::{Command, Merge, Run, command};
 use crate::counts::hits;
 use crate::queries::CachedAnswers;
 
-/// Most keys of a request in a cluster.
+/// Maximum number of keys of a request in a cluster.
 pub(crate) const KEY_COUNT_MAX: usize = 1024;
 
 /// A version that no key has.
 pub(crate) const NO_VERSION: &[u8] = b"none";
 
-/// Stands for the `EXEC` of a transaction that no client of this server has queued.
+/// A placeholder for the `EXEC` of a transaction that no client of this server has queued.
 pub(crate) static EXEC: Command = command(
     "exec",
     1,
@@ -42,26 +42,30 @@ pub struct Request<'a> {
     /// The command; for a transaction, its `EXEC`.
     pub(crate) call: Call<'a>,
     pub(crate) transaction: Option<Box<Multi<'a>>>,
-    /// The user whose permissions limit the keys and commands of its scripts, if there are users.
+    /// The user whose permissions limit the keys and commands of the request's scripts; `None` if
+    /// there are no users.
     pub(crate) login: Option<Box<Login>>,
-    /// The [names](record_names) of its keys, if any is not in a spread database 0. Otherwise they are the keys themselves.
+    /// The stored [names](record_names) of the request's keys. Empty if all keys are in a spread
+    /// database 0, where a key is its own name.
     names: Box<[Vec<u8>]>,
-    /// As [`Call::only_key_index`].
+    /// Caches [`Call::only_key_index`].
     only_key_index: Option<u8>,
-    /// Whether it waits for its syncs even in a relaxed database, as the deletes of a flush do (R138).
+    /// Whether the request waits for its syncs even in a relaxed database, as the deletes of a
+    /// flush do (R138).
     pub must_be_synced: bool,
     pub(crate) answers: CachedAnswers,
 }
 
-/// What `EXEC` executes.
+/// The transaction that `EXEC` executes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Multi<'a> {
-    /// Names of keys with the versions that they must still have, in the form of [`watch`](crate::requests::watch).
+    /// The names of the watched keys, with the versions that they must still have, in the format of
+    /// [`watch`](crate::requests::watch).
     pub(crate) watched: Vec<(Vec<u8>, Vec<u8>)>,
     pub(crate) steps: Vec<MultiStep<'a>>,
 }
 
-/// A command of a transaction, or the reply to one that has no keys.
+/// A step of a transaction: a command, or the finished reply to a command without keys.
 #[derive(Clone, Debug)]
 pub(crate) enum MultiStep<'a> {
     Call(Call<'a>),
@@ -79,14 +83,14 @@ impl<'a> MultiStep<'a> {
     }
 }
 
-/// Returns a number that differs for each row of the table of commands.
+/// Returns a number that identifies the call's row in the command table.
 #[inline]
 fn row_of(call: &Call<'_>) -> u64 {
     std::ptr::from_ref::<Command>(call.command).addr() as u64
 }
 
 impl<'a> Request<'a> {
-    /// Returns a command whose keys are all among its arguments.
+    /// Creates the request for a command whose keys are all among its arguments.
     pub(crate) fn of(call: Call<'a>) -> Self {
         Self::new(call, None, None)
     }
@@ -109,7 +113,7 @@ impl<'a> Request<'a> {
             must_be_synced: false,
             answers,
         };
-        // An empty argument is rare, and quicker to find than the keys.
+        // Check for an empty argument first: it is rare, and quicker to find than the keys.
         let has_empty_key = |call: &Call<'_>| {
             call.args.iter().any(|arg| arg.is_empty()) && call.named_keys().any(<[u8]>::is_empty)
         };
@@ -125,7 +129,7 @@ impl<'a> Request<'a> {
     }
 
     fn name_keys(&mut self) {
-        // The key of a clearing is a whole name already.
+        // The key of a slot's clearing is already a stored name.
         if !self.call.command.is(Flag::Clears) {
             let named =
                 self.calls().flat_map(|call| call.named_keys().map(|key| call.cx.name(key)));
@@ -133,10 +137,10 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Returns the request of a command or a script that may use any keys.
+    /// Parses the request for a command or a script that may use any keys.
     ///
     /// # Errors
-    /// The arguments are no such command.
+    /// The arguments are not a valid command that works on keys.
     pub fn parse(args: Vec<Arg<'a>>, cx: CallContext) -> Outcome<Self> {
         let call = Call::parse(args, cx).map_err(Failure::from)?;
         let call = Some(call).filter(|call| call.command.needs_keys()).ok_or(Failure::SYNTAX)?;
@@ -150,7 +154,7 @@ impl<'a> Request<'a> {
         &self.call
     }
 
-    /// Returns the memory of the command's arguments.
+    /// Consumes the request, and returns its vector of arguments for reuse.
     #[must_use]
     #[inline]
     pub fn into_args(self) -> Vec<Arg<'a>> {
@@ -166,7 +170,7 @@ impl<'a> Request<'a> {
         self.transaction.as_ref().map_or(&[], |transaction| &transaction.watched)
     }
 
-    /// Returns the commands that it executes.
+    /// Returns the commands that the request executes.
     #[inline]
     pub(crate) fn calls(&self) -> impl Iterator<Item = &Call<'a>> {
         let mut own = if self.transaction.is_none() { Some(&self.call) } else { None };
@@ -174,15 +178,16 @@ impl<'a> Request<'a> {
         std::iter::from_fn(move || own.take().or_else(|| steps.find_map(MultiStep::as_call)))
     }
 
-    /// Returns the [names](record_names) of the keys among its arguments. They may repeat.
+    /// Returns the [names](record_names) of the keys among the request's arguments. They may
+    /// repeat.
     pub fn keys(&self) -> impl Iterator<Item = &[u8]> {
         let mut only = self.only_key();
         let mut several = if only.is_none() { Some(self.all_keys()) } else { None };
         std::iter::from_fn(move || several.as_mut().map_or_else(|| only.take(), Iterator::next))
     }
 
-    /// Returns the name of its key, if it plainly has exactly one. Most requests
-    /// have, and they are asked for their keys several times.
+    /// Returns the name of the request's key, if it obviously has exactly one. This is a fast path:
+    /// most requests have one key, and a request's keys are listed several times.
     #[inline]
     fn only_key(&self) -> Option<&[u8]> {
         let index = self.only_key_index?.into();
@@ -195,19 +200,19 @@ impl<'a> Request<'a> {
         watched.map(|(key, _)| key).chain(&self.names).map(Vec::as_slice).chain(plain)
     }
 
-    /// Returns the keys that it names and can use.
+    /// Returns the keys that the request names and is able to use.
     pub fn valid_keys(&self) -> impl Iterator<Item = &[u8]> {
         self.keys().filter(|name| self.is_valid_key(name))
     }
 
-    /// Returns whether another server may execute it.
+    /// Returns whether another server may execute the request.
     #[must_use]
     pub fn may_be_forwarded(&self) -> bool {
         let is_local = |step| matches!(step, &MultiStep::Time | &MultiStep::AbortOnError);
         !self.has_listing() && !self.steps().any(is_local)
     }
 
-    /// Returns its keys in order, each once.
+    /// Returns the request's keys, sorted and without duplicates.
     pub(crate) fn distinct_keys(&self) -> Vec<&[u8]> {
         let mut keys: Vec<_> = self.keys().collect();
         keys.sort_unstable();
@@ -215,14 +220,14 @@ impl<'a> Request<'a> {
         keys
     }
 
-    /// Returns whether it is a command for one key. Other requests may take long.
+    /// Returns whether the request is a single-key command. Other requests may take long.
     #[must_use]
     #[inline]
     pub fn is_simple(&self) -> bool {
         matches!(self.call.command.run, Run::One(_))
     }
 
-    /// Returns the name of its first key, which is empty if it names none.
+    /// Returns the name of the request's first key, or an empty name if it has no key.
     #[must_use]
     #[inline]
     pub fn key(&self) -> &[u8] {
@@ -234,14 +239,15 @@ impl<'a> Request<'a> {
         name.or_else(|| self.all_keys().next()).unwrap_or_default()
     }
 
-    /// Returns the key of its first command, if that is the name of its first key.
+    /// Returns the key of the first command, if that key is also the stored name of the request's
+    /// first key.
     fn plain_first_key(&self) -> Option<&[u8]> {
         let is_plain = self.names.is_empty() && self.watched().is_empty();
         self.calls().next().filter(|call| is_plain && call.command.has_fixed_key()).map(Call::key)
     }
 
-    /// Returns which of 4,096 positions on the ring is in the slot that it clears, if it clears one. Its key
-    /// is the same in every slot.
+    /// If the request clears a slot, returns a position in that slot, out of 4,096 positions on the
+    /// ring. The request's key cannot identify the slot, because it is the same in every slot.
     #[must_use]
     #[inline]
     pub fn cleared_position(&self) -> Option<u16> {
@@ -249,7 +255,7 @@ impl<'a> Request<'a> {
         parse_integer(position)?.try_into().ok()
     }
 
-    /// Returns whether it names no other key than the first.
+    /// Returns whether the request names at most one distinct key.
     #[must_use]
     #[inline]
     pub fn has_one_key(&self) -> bool {
@@ -261,7 +267,7 @@ impl<'a> Request<'a> {
         keys.next().is_none_or(|first| keys.all(|key| key == first))
     }
 
-    /// Returns whether it may change keys.
+    /// Returns whether the request may change keys.
     #[must_use]
     #[inline]
     pub fn is_write(&self) -> bool {
@@ -271,35 +277,35 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Returns whether it only deletes.
+    /// Returns whether the request only deletes.
     #[must_use]
     #[inline]
     pub fn is_delete(&self) -> bool {
         self.call.command.is(Flag::Deletes)
     }
 
-    /// Returns whether any copy of its key can answer it, with [`read`](Self::read).
+    /// Returns whether any copy of the request's key can answer it, with [`read`](Self::read).
     #[must_use]
     pub fn is_read(&self) -> bool {
         self.is_simple() && !self.is_write()
     }
 
-    /// Returns whether it needs to know only whether its keys have values.
+    /// Returns whether the request needs to know only whether its keys exist.
     #[must_use]
     #[inline]
     pub fn is_blind(&self) -> bool {
         self.call.command.is_any(&[Flag::Blind, Flag::AtPrimary])
     }
 
-    /// Returns the value and its expiry if it only stores them and replies `OK`.
+    /// Returns the value and its expiry, if the request only stores them and replies `OK`.
     #[must_use]
     #[inline]
     pub fn as_put(&self) -> Option<(&[u8], Option<u64>)> {
         self.call.as_put()
     }
 
-    /// Returns the value and its time to live, if it is such a request and that time counts from
-    /// its execution.
+    /// Returns the value and its time to live, if the request only stores a value whose expiry
+    /// counts from the request's execution.
     #[must_use]
     #[inline]
     pub fn as_timed_put(&self) -> Option<(&[u8], u64)> {
@@ -307,7 +313,8 @@ impl<'a> Request<'a> {
         Some((value, put.expires_at_ms? - self.now_ms()))
     }
 
-    /// Returns a number that is equal for requests with the same commands and scripts.
+    /// Returns the request's *shape*: a number that is equal for requests with the same commands
+    /// and scripts.
     #[must_use]
     #[inline]
     pub fn shape(&self) -> u64 {
@@ -331,8 +338,8 @@ impl<'a> Request<'a> {
         hasher.finish()
     }
 
-    /// Returns about how many bytes it takes, and adds to values. It shares
-    /// [further bytes](Self::shared_len) with the requests of the same shape.
+    /// Estimates the bytes that the request occupies, plus the bytes that it adds to values. It
+    /// shares [further bytes](Self::shared_len) with the requests of the same shape.
     #[must_use]
     #[inline]
     pub fn byte_len(&self) -> usize {
@@ -344,15 +351,17 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Returns the bytes of its script or library. The requests of one [shape](Self::shape) need
-    /// them only once, in memory and on their way to a primary (R147).
+    /// Returns the length of the request's script or library. The requests of one
+    /// [shape](Self::shape) need these bytes only once, both in memory and when they are sent to a
+    /// primary (R147).
     #[must_use]
     #[inline]
     pub fn shared_len(&self) -> usize {
         self.call.script.as_ref().map_or(0, |script| script.source.len())
     }
 
-    /// Returns the reply if an earlier try has executed it, and only its change is known.
+    /// Returns the reply for a request that an earlier try has executed, when all that is known is
+    /// that it made a change.
     #[must_use]
     pub fn repeated_reply(&self) -> Option<&'static [u8]> {
         (self.call.command.repeated?)(&self.call)
@@ -374,7 +383,8 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Returns how many successive microseconds a run may show: one for each script and `TIME`.
+    /// Returns how many successive microseconds a run may show: one for each script and each
+    /// `TIME`.
     #[must_use]
     pub fn shown_time_count(&self) -> usize {
         if self.transaction.is_none() {
@@ -384,7 +394,7 @@ impl<'a> Request<'a> {
         script_count + self.steps().filter(|step| matches!(step, MultiStep::Time)).count()
     }
 
-    /// Returns it with its own copy of the arguments.
+    /// Returns a copy of the request that owns its arguments.
     #[must_use]
     pub fn to_owned(&self) -> Request<'static> {
         let own = |step: &MultiStep<'_>| match step {
@@ -408,7 +418,7 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Returns a request for each of its keys, if they need not be used at one moment.
+    /// Splits the request into one request per key, if the keys need not be accessed atomically.
     pub fn split(&self) -> Option<(Merge, impl ExactSizeIterator<Item = Request<'_>>)> {
         let (one, merge) = self.call.command.per_key?;
         let keys = self.call.args_from(1).iter();
@@ -423,14 +433,16 @@ impl<'a> Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    /// Does the same without moving the request, which may only be dropped afterwards.
+    /// Takes the vector of arguments for reuse, without moving the request. The request may only be
+    /// dropped afterwards.
     #[inline]
     pub fn take_args(&mut self) -> Vec<Arg<'a>> {
         std::mem::take(&mut self.call.args)
     }
 
-    /// Names its keys anew, if it was made while other databases were pinned. Returns whether it has.
-    /// A watched key that gets another name counts as changed (R106).
+    /// Recomputes the names of the keys, if the request was created while a different set of
+    /// databases was pinned. Returns `true` in that case. A watched key whose name changes counts
+    /// as changed (R106).
     pub fn rename(&mut self, pinned: Pinned) -> bool {
         if self.call.cx.pinned == pinned && self.calls().all(|call| call.cx.pinned == pinned) {
             return false;
@@ -454,7 +466,7 @@ impl<'a> Request<'a> {
     }
 
     /// Returns the pinned database of a write that names no key, such as a script that declares
-    /// none. Its keys will most likely be there.
+    /// none. The write's keys will most likely be in that database.
     #[must_use]
     #[inline]
     pub fn implied_database(&self) -> Option<u8> {
@@ -462,7 +474,7 @@ impl<'a> Request<'a> {
         (self.key().is_empty() && self.is_write()).then_some(first.cx.database)
     }
 
-    /// Gives the same keys to `visit`, which is quicker.
+    /// Calls `visit` with each key that `keys` returns. This is faster than iterating.
     #[inline]
     pub fn visit_keys<'s>(&'s self, mut visit: impl FnMut(&'s [u8])) {
         match self.only_key() {
@@ -471,48 +483,51 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Returns whether it can use the key of this name.
+    /// Returns whether the request can use the key with this name.
     #[must_use]
     #[inline]
     pub fn is_valid_key(&self, name: &[u8]) -> bool {
         record_names::key_in(name).is_some_and(|(_, key)| self.call.cx.check_key_len(key).is_ok())
     }
 
-    /// Returns how many arguments and watched keys it has. It has no more keys than that.
+    /// Returns the number of arguments and watched keys, which is an upper bound on the number of
+    /// keys.
     #[must_use]
     #[inline]
     pub fn arg_count(&self) -> usize {
         self.watched().len() + self.calls().map(|call| call.args.len()).sum::<usize>()
     }
 
-    /// Returns whether it is one command for one key, and no script.
+    /// Returns whether the request is one command for one key, and not a script.
     #[must_use]
     #[inline]
     pub fn is_plain_command(&self) -> bool {
         self.call.command.has_fixed_key()
     }
 
-    /// Returns whether one of its own commands lists or counts keys. A script may do so too.
+    /// Returns whether one of the request's own commands lists or counts keys. A script may also do
+    /// so, which this does not detect.
     #[must_use]
     pub fn has_listing(&self) -> bool {
         self.calls().any(|call| call.command.query.is_some())
     }
 
-    /// Returns whether only its primary can execute it: it shows a version, or clears a slot.
+    /// Returns whether only the primary can execute the request: it returns a version, or clears a
+    /// slot.
     #[must_use]
     #[inline]
     pub fn is_for_primary(&self) -> bool {
         self.call.command.is_any(&[Flag::AtPrimary, Flag::Clears])
     }
 
-    /// Returns whether it compares the versions that `WATCH` has noted.
+    /// Returns whether the request compares versions that `WATCH` has recorded.
     #[must_use]
     #[inline]
     pub fn has_watched_keys(&self) -> bool {
         !self.watched().is_empty()
     }
 
-    /// Returns whether it runs a script.
+    /// Returns whether the request runs a script.
     #[must_use]
     #[inline]
     pub fn has_script(&self) -> bool {
@@ -523,14 +538,15 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Returns whether it changes a part of a string, and so writes a whole record or page again.
+    /// Returns whether the request changes part of a string, and so rewrites a whole record or
+    /// page.
     #[must_use]
     #[inline]
     pub fn is_edit(&self) -> bool {
         self.call.command.is(Flag::Edits)
     }
 
-    /// Returns whether it has a command for which a client may block.
+    /// Returns whether the request contains a blocking command.
     #[must_use]
     pub fn may_block(&self) -> bool {
         self.calls().any(|call| call.command.blocks.is_some())
@@ -542,7 +558,7 @@ impl<'a> Request<'a> {
         hits::count_queued(self.steps().len(), reply);
     }
 
-    /// Returns the database of its first command that may add data, if it has one.
+    /// Returns the database of the first command that may add data, if any.
     #[must_use]
     pub fn growing_database(&self) -> Option<u8> {
         let may_add = |call: &&Call<'_>| {
@@ -558,14 +574,14 @@ impl<'a> Request<'a> {
         self.call.cx.database
     }
 
-    /// Returns the number of its client.
+    /// Returns the id of the request's client.
     #[must_use]
     #[inline]
     pub fn client_id(&self) -> i64 {
         self.call.cx.client_id
     }
 
-    /// Returns whether its reads count as uses of their keys (R94).
+    /// Returns whether the request's reads count as uses of their keys (R94).
     #[must_use]
     #[inline]
     pub fn is_use(&self) -> bool {
@@ -573,7 +589,8 @@ impl<'a> Request<'a> {
         if self.transaction.is_none() { is_use(&self.call) } else { self.calls().any(is_use) }
     }
 
-    /// Returns the number of its client, if that needs to hear nothing of its own writes (R95).
+    /// Returns the id of the request's client, if that client needs no invalidations for its own
+    /// writes (R95).
     #[must_use]
     #[inline]
     pub fn noloop_client(&self) -> Option<i64> {
@@ -581,15 +598,16 @@ impl<'a> Request<'a> {
         first.filter(|call| call.cx.is_noloop).map(|call| call.cx.client_id)
     }
 
-    /// Returns whether it needs no more of a string than its [outline](record_names::outlined_len).
+    /// Returns whether the request needs only the [outline](record_names::outlined_len) of a
+    /// string.
     #[must_use]
     #[inline]
     pub fn needs_only_outline(&self) -> bool {
         self.call.command.is(Flag::NoValue)
     }
 
-    /// Returns about how many bytes a command for one key reads from pages, if its key has this
-    /// value. Other requests find that out while they run.
+    /// Estimates how many bytes a single-key command reads from pages, if its key has this value.
+    /// Other requests find that out while they run.
     #[must_use]
     #[inline]
     pub fn paged_read_len(&self, value: &[u8]) -> usize {
@@ -601,8 +619,8 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Returns whether it is one command that writes only under some condition, and that any server
-    /// can run.
+    /// Returns whether the request is a single command that writes only conditionally, and that any
+    /// server can run.
     #[must_use]
     #[inline]
     pub fn may_be_no_op(&self) -> bool {
@@ -613,7 +631,8 @@ impl<'a> Request<'a> {
             && self.as_put().is_none()
     }
 
-    /// Returns whether it is a `GETEX`: its reply is its key's string, whose expiry it may change.
+    /// Returns whether the request is a `GETEX`, which replies with its key's string and may change
+    /// the expiry.
     #[must_use]
     #[inline]
     pub fn is_renewal(&self) -> bool {

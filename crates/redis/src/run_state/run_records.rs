@@ -1,4 +1,5 @@
-//! The records of one run, by name and at the run's time: all values expire by that time (R40).
+//! Gives one run access to its records by name. Every expiry is checked against the run's time
+//! (R40).
 
 use std::time::Instant;
 
@@ -13,29 +14,31 @@ use crate::base::refusals::failure;
 use crate::base::run_time::RunTime;
 use crate::host::Servers;
 
-/// What a server tells one run of a request, besides the records.
+/// The parameters that a server passes to one run of a request, besides the records.
 #[derive(Clone, Copy, Debug)]
 pub struct RunSettings<'a> {
     /// The time of the run.
     pub time: RunTime,
     /// The server's clock, if values may expire during the run and no vote will check for that.
     pub expiry_clock: Option<fn() -> u64>,
-    /// Returns the time up to which expired values may be deleted for good. A tombstone is final,
-    /// so a clock that has jumped forward must not decide (R29).
+    /// Returns the time up to which expired values may be permanently deleted. A tombstone is
+    /// final, so a clock that has jumped forward must not cause one (R29).
     pub deletable_until_ms: fn() -> u64,
     /// The classes of events that the run announces.
     pub event_classes: Classes,
-    /// The databases that take no more data (R93).
+    /// The databases that accept no more data (R93).
     pub refused: Databases,
     /// The databases whose new pages are marked, so that a history can leave them out (R131).
     pub disposable: Databases,
-    /// The client's number as text, if its cache needs to hear nothing of this run (R95).
+    /// The client's id as text, if its cache needs no invalidations from this run (R95).
     pub noloop_client: &'a [u8],
-    /// The other servers, if the request's client is at this one.
+    /// The other servers, if the request's client is connected to this server.
     pub servers: Option<&'a (dyn Servers + Send + Sync)>,
-    /// When the run's batch got its locks. What was counted since then is recent enough.
+    /// When the run's batch got its locks. Subscriber counts that were fetched since then are
+    /// recent enough.
     pub locked_at: Option<Instant>,
-    /// With a longer reply the run leaves its way, because no memory is claimed for that (R78).
+    /// A run with a longer reply leaves its execution path, because no memory is claimed for such a
+    /// reply (R78).
     pub reply_len_max: usize,
 }
 
@@ -61,13 +64,13 @@ impl RunSettings<'_> {
 /// The newest record of a key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Version {
-    /// It rises with each write of the key. It is 0 if the key has no record.
+    /// A number that increases with each write of the key. It is 0 if the key has no record.
     pub number: u64,
-    /// Whether it is a value that has not expired.
+    /// Whether the record is a value that has not expired.
     pub is_live: bool,
 }
 
-/// What a run has noted so far.
+/// The state that a run accumulates.
 pub(crate) struct RunNotes {
     /// Whether the run has seen a value that may expire. Otherwise it depends on no deadline.
     may_have_deadline: bool,
@@ -96,7 +99,7 @@ impl RunRecords<'_> {
         RunRecords { stored: self.stored, settings: self.settings, notes: self.notes }
     }
 
-    /// Gives so much of a key's value to `look`.
+    /// Passes a key's value to `look`, either whole or as an outline, depending on `extent`.
     #[inline]
     pub(crate) fn read(
         &mut self,
@@ -127,14 +130,15 @@ impl RunRecords<'_> {
         held_time::as_of(at_ms, || self.stored.newest(slot, key, at_ms))
     }
 
-    /// Takes a change when the request has run, at most once for each key.
+    /// Writes a change after the request has run. Call this at most once for each key.
     pub(crate) fn write(&mut self, key: &[u8], written: Written) {
         let slot = self.stored.slot_of(key);
         if self.notes.may_have_deadline
             && !record_names::is_page(key)
             && self.revives(slot, key, &written)
         {
-            // Readers may have seen the value go, so the request runs again at a later time.
+            // Readers may have seen the value expire, so the request must run again at a later
+            // time.
             self.stored.exit(Exit::Expiry);
         }
         let state = match written {
@@ -174,14 +178,14 @@ impl RunRecords<'_> {
         self.notes.announcer.classes().has(class)
     }
 
-    /// Takes the next event of the changes.
+    /// Queues the next event of the run's changes.
     pub(crate) fn announce(&mut self, event: KeyEvent<'_>) {
         if self.wants_class(event.class) {
             self.notes.announcer.push(self.stored.slot_of(event.name), event);
         }
     }
 
-    /// Says that the changes have too many events to announce.
+    /// Records that the changes have too many events to announce.
     pub(crate) fn lose_events(&mut self) {
         self.notes.announcer.give_up();
     }
@@ -191,14 +195,15 @@ impl RunRecords<'_> {
         self.stored.lock_listing(database, needle).map_err(failure)
     }
 
-    /// Gives the servers to `ask`, which may wait for them (R88). Fails if this run may not wait.
+    /// Passes the servers to `ask`, which may block on them (R88). Fails if this run may not block.
     pub(crate) fn ask_servers(
         &mut self,
         why: Exit,
         mut ask: impl FnMut(&dyn Servers),
     ) -> Outcome<()> {
         let servers = self.settings.servers;
-        // A forwarded request is never a batch, so it leaves before it would need a server.
+        // A forwarded request is never a batch, so it leaves its execution path before it would
+        // need a server.
         let mut ask = || {
             if let Some(servers) = servers {
                 ask(servers);

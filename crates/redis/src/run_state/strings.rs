@@ -1,4 +1,4 @@
-//! Runs a command for a string, whether that is one record or lies in pages (R91).
+//! Runs a command on a string, whether the string is stored in one record or in pages (R91).
 //!
 //! | the command | on one record | on a single page | on chunks |
 //! |---|---|---|---|
@@ -6,8 +6,8 @@
 //! | needs the whole value | gets it | gets it | gets a copy that is put together |
 //! | takes any type, like `EXPIRE` | gets the value, and may move it into a single page | gets the head | gets the head |
 //!
-//! Each command first runs on its key's record. If that returns [`Change::NeedsPages`], it has done
-//! nothing, and [`execute_on_pages`] runs it again.
+//! Each command first runs on its key's record. If it returns [`Change::NeedsPages`], it has had no
+//! effect, and [`execute_on_pages`] runs it again.
 
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -27,7 +27,8 @@ use crate::call::{Call, CallContext};
 use crate::command::{KeyUse, OnParts};
 use crate::run_state::keyspace::Keyspace;
 
-/// A string of which only the length is known. It counts the bytes that it is asked for.
+/// A stand-in for a string of which only the length is known. It counts the bytes that are
+/// requested from it.
 struct Unread {
     len: usize,
     asked_len: Cell<usize>,
@@ -55,7 +56,7 @@ impl Call<'_> {
         run(self, &Unread { len, asked_len: 0.into() }, out).map(|_| Change::Same)
     }
 
-    /// Returns about how many bytes a command for one key reads of a string of `len` bytes in pages.
+    /// Estimates how many bytes a single-key command reads from a paged string of `len` bytes.
     pub(crate) fn read_len_of(&self, len: usize) -> usize {
         let Some(run) = self.command.on_parts else {
             return if self.command.is(Flag::AnyType) { 0 } else { len };
@@ -65,17 +66,17 @@ impl Call<'_> {
         string.asked_len.get()
     }
 
-    /// Returns whether a command for one key reads the page of a string that has only one.
+    /// Returns whether a single-key command reads the page of a single-page string.
     pub(crate) fn reads_single_page(&self) -> bool {
         if self.command.is(Flag::AnyType) {
-            // That is a `SET` which returns or compares the old value.
+            // Among these commands, only a `SET` that returns or compares the old value reads it.
             return self.command.key_use.is_some_and(|of| matches!(of(self, 0), KeyUse::Both));
         }
         !self.command.is(Flag::NoValue)
     }
 }
 
-/// Runs a command's function for parts on a string in one record.
+/// Runs a command's `on_parts` handler on a string that is stored in one record.
 pub(crate) fn on_record(
     call: &Call<'_>,
     current: Option<PresentValue<'_>>,
@@ -95,7 +96,7 @@ pub(crate) fn on_record(
     Ok(Change::patch(current, first.offset, &patched(&current, &patches, first.offset..last.end())))
 }
 
-/// Returns the bytes that a string has in `range` after these patches.
+/// Returns the bytes of a string in `range`, with these patches applied.
 fn patched(string: &dyn Parts, patches: &[Patch<'_>], range: Range<usize>) -> Vec<u8> {
     let mut bytes = string.read(range.clone()).into_owned();
     bytes.resize(range.len(), 0);
@@ -115,7 +116,8 @@ pub(super) fn execute_on_value(
 ) -> Outcome<()> {
     let mut needs_pages = false;
     let mut moved = None;
-    // A value that this request writes anyway stays one record, as in `MULTI`, `APPEND`, `EXPIRE`.
+    // A value that this request has already written stays one record, as in `MULTI`, `APPEND`,
+    // `EXPIRE`.
     let may_move = keyspace.changes.is_empty() || !keyspace.changes.contains_key(name);
     keyspace.look_at(name, &mut |current| {
         let change = call.change(current, out);
@@ -133,7 +135,7 @@ pub(super) fn execute_on_value(
     }
 }
 
-/// Executes a command whose string lies in pages, or moves there.
+/// Executes a command whose string is stored in pages, or moves into pages.
 #[cold]
 fn execute_on_pages(
     call: &Call<'_>,
@@ -171,7 +173,8 @@ fn change_head(keyspace: &mut Keyspace<'_>, name: &[u8], mut change: Change) -> 
     keyspace.look_at(name, &mut |head| std::mem::replace(&mut change, Change::Same).for_head(head))
 }
 
-/// Returns what `look` makes of a key's live string, if that lies in a single page.
+/// Calls `look` with a key's live string and returns the result, if the string is stored in a
+/// single page.
 fn look_at_single_page<T>(
     cx: &CallContext,
     keyspace: &mut Keyspace<'_>,
@@ -197,7 +200,8 @@ fn edit_pages(
     let mut string = db.open_string(call.key())?;
     let patches = run(call, &string, out)?;
     let Some(first) = patches.first() else { return Ok(()) };
-    // An export or a restore stores the string as one record, which must not pass for a head (R51).
+    // An export or a restore stores the string as one record, which must not be mistaken for a head
+    // (R51).
     if first.offset < PREFIX.len() && is_head(&patched(&string, &patches, 0..PREFIX.len())) {
         return Err(Failure::RESERVED_VALUE);
     }
@@ -207,7 +211,7 @@ fn edit_pages(
     string.save()
 }
 
-/// Gives a key's live value to `look`. A string in pages is put together first.
+/// Passes a key's live value to `look`. A paged string is assembled first.
 #[inline]
 pub(crate) fn look_at_whole(
     cx: &CallContext,

@@ -1,4 +1,4 @@
-//! Records in memory, on which this crate's unit tests run requests.
+//! An in-memory store of records, on which this crate's unit tests run requests.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ pub(crate) struct Store {
     pub(crate) now_ms: u64,
     /// The longest value that a command may store.
     pub(crate) value_len_max: usize,
-    /// Whether a request can run again elsewhere, when it asks to.
+    /// Whether a request that asks to leave its execution path may do so.
     pub(crate) may_leave: bool,
     pub(crate) costs: Costs,
 }
@@ -89,7 +89,8 @@ impl Store {
         String::from_utf8(reply).unwrap().trim_end().replace("\r\n", " ")
     }
 
-    /// Gives `work` a keyspace that collects changes of up to `len_max` bytes. None is written.
+    /// Passes `work` a keyspace that collects up to `len_max` bytes of changes. The changes are not
+    /// written.
     pub(crate) fn on_keyspace<T>(
         &mut self,
         len_max: usize,

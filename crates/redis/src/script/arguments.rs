@@ -1,4 +1,4 @@
-//! Arguments of library functions, with the errors of Lua's own functions.
+//! Parses the arguments of library functions, with the same errors as Lua's own functions.
 
 use mlua::{Function, IntoLuaMulti, Lua, MultiValue, Value};
 
@@ -14,7 +14,7 @@ pub(super) struct Arguments<'l> {
     given: MultiValue,
 }
 
-/// Returns a function for scripts.
+/// Wraps `work` as a function that scripts can call.
 pub(super) fn function<R: IntoLuaMulti>(
     lua: &Lua,
     work: impl Fn(&Lua, Arguments<'_>) -> mlua::Result<R> + Send + 'static,
@@ -32,7 +32,7 @@ pub(super) fn type_name(value: &Value) -> &'static str {
 }
 
 impl<'l> Arguments<'l> {
-    /// Returns the arguments of a call, unless the script's time is over.
+    /// Wraps the arguments of a call. Fails if the script's time is up.
     pub(super) fn new(lua: &'l Lua, given: MultiValue) -> mlua::Result<Self> {
         limits::check(lua)?;
         Ok(Self { lua, given })
@@ -42,7 +42,7 @@ impl<'l> Arguments<'l> {
         &self.given
     }
 
-    /// Returns whether an argument is there and not `nil`.
+    /// Returns whether an argument is present and not `nil`.
     pub(super) fn is_given(&self, index: usize) -> bool {
         self.get(index).is_some_and(|value| !value.is_nil())
     }
@@ -55,7 +55,7 @@ impl<'l> Arguments<'l> {
         self.given.get(index.wrapping_sub(1))
     }
 
-    /// Returns an argument as text. Numbers become texts.
+    /// Returns an argument as a string. Numbers are converted.
     pub(super) fn text(&self, index: usize) -> mlua::Result<mlua::LuaString> {
         if let Some(Value::String(text)) = self.get(index) {
             return Ok(text.clone());
@@ -64,13 +64,13 @@ impl<'l> Arguments<'l> {
         text.transpose()?.flatten().ok_or_else(|| self.wrong_type(index, "string"))
     }
 
-    /// Returns an argument as a number. Texts that are numbers will do.
+    /// Returns an argument as a number. Numeric strings are converted.
     pub(super) fn number(&self, index: usize) -> mlua::Result<f64> {
         let number = match self.get(index) {
             Some(Value::Number(number)) => Some(*number),
             Some(Value::Integer(number)) => Some(*number as f64),
             Some(value) => {
-                // One long text can be thousands of arguments.
+                // Check the time: a script can pass one long string as thousands of arguments.
                 limits::check(self.lua)?;
                 self.lua.coerce_number(value.clone())?
             }
@@ -88,7 +88,7 @@ impl<'l> Arguments<'l> {
         }
     }
 
-    /// Returns an argument as C's `long`. What does not fit becomes what it becomes on x86-64.
+    /// Returns an argument as C's `long`. A number out of range converts as it does on x86-64.
     #[allow(clippy::cast_possible_truncation, reason = "numbers are cut to integers")]
     pub(super) fn c_long(&self, index: usize) -> mlua::Result<i64> {
         self.number(index)

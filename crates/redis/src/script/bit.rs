@@ -1,10 +1,11 @@
-//! Scripts' library `bit`: operations on the lowest 32 bits of numbers.
+//! The `bit` library for scripts: operations on the lowest 32 bits of numbers.
 
 use mlua::{Lua, MultiValue, Table, Value};
 
 use super::arguments::Arguments;
 
-/// Added to a number, it moves the lowest 32 bits of the whole number to the lowest bits of the float: 2^52 + 2^51.
+/// 2^52 + 2^51. Adding it to a number moves the integer's lowest 32 bits into the lowest bits of
+/// the float's representation.
 const TO_LOWEST_BITS: f64 = 6_755_399_441_055_744.0;
 
 /// An operation on all arguments.
@@ -19,7 +20,8 @@ type Single = fn(u32) -> u32;
 const SINGLE: [(&str, Single); 3] =
     [("tobit", |bits| bits), ("bnot", |bits| !bits), ("bswap", u32::swap_bytes)];
 
-/// Operations that move bits by the second argument, of which the lowest five bits count.
+/// Operations that shift or rotate by the second argument, of which only the lowest five bits
+/// count.
 const SHIFTS: [(&str, Fold); 5] = [
     ("lshift", u32::wrapping_shl),
     ("rshift", u32::wrapping_shr),
@@ -68,7 +70,8 @@ fn bits(args: &Arguments<'_>, index: usize) -> mlua::Result<u32> {
     args.number(index).map(|number| (number + TO_LOWEST_BITS).to_bits() as u32)
 }
 
-/// Returns the last digits of a number, as many as the second argument says. If that is negative, letters are capitals.
+/// Returns the last hexadecimal digits of a number. The second argument is the number of digits; if
+/// it is negative, the letters are uppercase.
 fn to_hex(lua: &Lua, args: MultiValue) -> mlua::Result<Value> {
     let args = Arguments::new(lua, args)?;
     let number = bits(&args, 1)?;

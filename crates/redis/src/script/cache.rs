@@ -1,17 +1,17 @@
-//! The scripts that a server knows.
+//! The server's cache of scripts.
 //!
 //! | a script of | stays until | when its part of the cache is full |
 //! |---|---|---|
 //! | `SCRIPT LOAD` | `SCRIPT FLUSH` | a new one is refused |
 //! | `EVAL` | it is evicted | the least recently used ones are evicted |
 //!
-//! Clients of `EVAL` have the source, and send it again after `NOSCRIPT`. No operation but `clear`
-//! takes longer when more scripts are known.
+//! Clients of `EVAL` have the source, and send it again after `NOSCRIPT`. Only `clear` gets slower
+//! as the number of scripts grows.
 //!
-//! The plain clients have one cache, and each application has its own. All lie in one *space*. An
-//! application's `SCRIPT LOAD` is refused beyond its share of that (R123). An `EVAL` evicts from
-//! the cache that has most, so an application that writes its arguments into its sources evicts
-//! only its own.
+//! The clients without an application share one cache, and each application has its own. All caches
+//! share one *space*, with common limits. An application's `SCRIPT LOAD` is refused beyond its
+//! quota of that space (R123). An `EVAL` evicts from the largest cache, so an application that
+//! writes its arguments into its sources evicts only its own scripts.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
@@ -27,23 +27,23 @@ use crate::base::failure::Failure;
 use crate::script::owner::{ByOwner, Owner};
 use crate::script::sha1_hex;
 
-/// Most bytes of the scripts of `SCRIPT LOAD`: thousands of times what applications load.
+/// Maximum total size of the scripts of `SCRIPT LOAD`: thousands of times what applications load.
 const LOADED_LEN_MAX: usize = 64 << 20;
 
-/// Most bytes of the scripts of `EVAL`. An application that writes its arguments into the source
-/// fills any cache, so this one is small. The newest script stays even if it is larger.
+/// Maximum total size of the scripts of `EVAL`. An application that writes its arguments into the
+/// source fills any cache, so this limit is small. The newest script stays even if it is larger.
 const EVALUATED_LEN_MAX: usize = 16 << 20;
 
-/// What a script takes besides its source: its hash, and its place in a table.
+/// The memory overhead of a script besides its source: its hash, and its entry in a table.
 const ENTRY_LEN: usize = 200;
 
-/// The digits of a hash.
+/// The number of digits in a hash.
 const SHA_LEN: usize = 40;
 
 /// The error for a hash whose script is not known.
 pub(crate) const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
 
-/// The number of the plain clients' cache in its space.
+/// The number of the cache for clients without an application.
 const PLAIN_NUMBER: u64 = 0;
 
 /// A script that the server knows.
@@ -51,7 +51,8 @@ const PLAIN_NUMBER: u64 = 0;
 pub(crate) struct KnownScript {
     pub(crate) sha: String,
     pub(crate) source: Vec<u8>,
-    /// Whether this server has forwarded it before, so that others may know its hash (R107).
+    /// Whether this server has forwarded the script before, so that other servers may know its hash
+    /// (R107).
     pub(crate) was_forwarded: AtomicBool,
 }
 
@@ -61,7 +62,7 @@ impl KnownScript {
     }
 }
 
-/// Known scripts, by their hashes. They go when this is dropped.
+/// A cache of scripts, by their hashes. Dropping the cache frees its scripts.
 #[derive(Debug)]
 pub(crate) struct ScriptCache {
     space: Arc<Space>,
@@ -80,12 +81,12 @@ struct Space {
 #[derive(Debug, Default)]
 struct Caches {
     by_number: BTreeMap<u64, Known>,
-    /// The sums of all caches.
+    /// The totals over all caches.
     loaded_len: usize,
     evaluated_len: usize,
 }
 
-/// The scripts and libraries that other servers have forwarded. No client can name these.
+/// The scripts and libraries that other servers have forwarded. Clients cannot refer to these.
 #[derive(Debug)]
 pub(crate) struct ForwardedSources(ByOwner<ScriptCache>);
 
@@ -96,7 +97,8 @@ impl Default for ForwardedSources {
 }
 
 impl ForwardedSources {
-    /// Returns caches that take as much as the scripts of `EVAL` do [within](ScriptCache::within) `len`.
+    /// Creates caches whose total limit equals that of the `EVAL` scripts in a space
+    /// [within](ScriptCache::within) `len`.
     pub(crate) fn within(len: usize) -> Self {
         let first = ScriptCache::within(len);
         Self(ByOwner(std::array::from_fn(|_| first.for_application())))
@@ -113,7 +115,7 @@ impl Default for ScriptCache {
     }
 }
 
-/// The number of known scripts, and about their bytes.
+/// The number of cached scripts, and their approximate size.
 pub(crate) struct CacheSize {
     pub(crate) count: usize,
     pub(crate) len: usize,
@@ -141,8 +143,8 @@ impl Known {
 }
 
 impl Caches {
-    /// Evicts scripts of `EVAL` until all have at most `len_max` bytes, or only the newest script
-    /// of the cache `newest_in` is left.
+    /// Evicts scripts of `EVAL` until their total size is at most `len_max`, or only the newest
+    /// script of the cache `newest_in` is left.
     fn evict(&mut self, len_max: usize, newest_in: u64) {
         while self.evaluated_len > len_max {
             let has_victim = |(number, known): &(&u64, &mut Known)| {
@@ -160,8 +162,8 @@ impl Caches {
 }
 
 impl ScriptCache {
-    /// Returns the plain clients' cache in a new space. Its parts have their usual sizes, or `len`
-    /// bytes together if that is less.
+    /// Creates a new space, and returns its cache for clients without an application. The two parts
+    /// of the space get their default limits, or `len` bytes together if that is less.
     pub(crate) fn within(len: usize) -> Self {
         let evaluated_len_max = EVALUATED_LEN_MAX.min(len / 5);
         let space = Space {
@@ -183,7 +185,7 @@ impl ScriptCache {
         self.space.caches.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the bytes that this cache has of `SCRIPT LOAD`, and those that it may have.
+    /// Returns this cache's usage and quota for the scripts of `SCRIPT LOAD`.
     pub(crate) fn loaded_share(&self) -> Share {
         self.share_in(&self.lock())
     }
@@ -209,7 +211,7 @@ impl ScriptCache {
         text.into()
     }
 
-    /// Keeps a script of `SCRIPT LOAD` and returns its hash; `None` if there is no space for it.
+    /// Stores a script of `SCRIPT LOAD` and returns its hash; `None` if there is no space for it.
     pub(crate) fn add(&self, source: &[u8]) -> Option<String> {
         let sha = sha1_hex(source);
         let len = ENTRY_LEN + source.len();
@@ -231,7 +233,7 @@ impl ScriptCache {
         Some(sha)
     }
 
-    /// Keeps a script of `EVAL` for as long as there is space.
+    /// Stores a script of `EVAL`, until it is evicted.
     pub(crate) fn add_evaluated(&self, source: &[u8]) -> Arc<KnownScript> {
         let sha = sha1_hex(source);
         let caches = &mut *self.lock();
@@ -247,14 +249,14 @@ impl ScriptCache {
         script
     }
 
-    /// Returns a script. This counts as a use.
+    /// Returns a script, and marks it as recently used.
     pub(crate) fn get(&self, sha: &[u8]) -> Option<Arc<KnownScript>> {
         let mut sha: [u8; SHA_LEN] = sha.try_into().ok()?;
         sha.make_ascii_lowercase();
         self.lock().by_number.get_mut(&self.number)?.get(str::from_utf8(&sha).ok()?).cloned()
     }
 
-    /// Returns how much it holds.
+    /// Returns the number and size of the cached scripts.
     pub(crate) fn size(&self) -> CacheSize {
         let caches = self.lock();
         let Some(known) = caches.by_number.get(&self.number) else {

@@ -1,9 +1,9 @@
-//! The processor time that scripts may take.
+//! Limits the CPU time of scripts.
 //!
-//! Reading a thread's processor time is a system call, and reading the wall clock is not. A thread
-//! cannot use more time than passes, so the first is read only when the second says that the time
-//! may be over. In the same way the coarse wall clock, which takes a quarter of the time, spares
-//! most readings of the exact one.
+//! Reading a thread's CPU time is a system call, and reading the wall clock is not. A thread cannot
+//! use more CPU time than wall time passes, so the CPU time is read only when the wall clock says
+//! that the limit may have been reached. Likewise the coarse wall clock, which is four times as
+//! fast to read, saves most readings of the exact one.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -17,32 +17,32 @@ use super::kill::{LongRun, Watch};
 use super::owner::Owner;
 use super::pool;
 
-/// Longest time of the processor for a script that is not long: a quarter of a lease.
+/// CPU time limit of a short script: a quarter of a lease.
 pub const TIME_MAX: Duration = Allowance::NOT_LONG.script_time;
 
-/// A script that has ended sooner is not worth a system call to measure it.
+/// A script that ends sooner than this is not worth a system call to measure.
 const MEASURED_MIN: Duration = Duration::from_millis(1);
 
-/// How far the coarse clock may be behind: one tick of the kernel, and one more if that is late.
+/// How far the coarse clock may lag: one tick of the kernel, and a second in case the tick is late.
 static COARSE_LAG_MAX: LazyLock<Duration> =
     LazyLock::new(|| 2 * duration_of(clock_getres(ClockId::MonotonicCoarse)));
 
 #[derive(Clone, Copy, Debug)]
 struct Deadline {
     limit: Duration,
-    /// By [`wall_time`].
+    /// The start time, by [`wall_time`].
     begun_at: Duration,
-    /// In the thread's processor time.
+    /// The deadline, in the thread's CPU time.
     until: Duration,
-    /// When that can be reached at the earliest.
+    /// The earliest wall time at which `until` can be reached.
     not_before: Duration,
-    /// While the coarse clock shows less than this, `not_before` has not come.
+    /// While the coarse clock shows less than this, `not_before` has not been reached.
     coarse_not_before: Duration,
-    /// Only a long run can be killed.
+    /// Detects `SCRIPT KILL`. Only a long run can be killed.
     watch: Option<Watch>,
 }
 
-/// The long time limit that a script may get without starting again.
+/// The long time limit that a script may get without being restarted.
 struct Extension {
     owner: Owner,
     limit: Duration,
@@ -61,8 +61,8 @@ pub(super) fn processor_time() -> Duration {
     read_clock(ClockId::ThreadCPUTime)
 }
 
-/// Returns the time since some moment. It takes half as long as `Instant::now`, and each command of
-/// a script asks several times.
+/// Returns the monotonic time since an arbitrary origin. It is twice as fast as `Instant::now`, and
+/// each command of a script calls it several times.
 pub(super) fn wall_time() -> Duration {
     read_clock(ClockId::Monotonic)
 }
@@ -78,13 +78,14 @@ fn duration_of(time: Timespec) -> Duration {
     Duration::new(seconds.unwrap_or_default(), nanos.unwrap_or_default())
 }
 
-/// Runs `work`, whose scripts have the time of one together, because the server does nothing else
-/// meanwhile.
+/// Runs `work`, whose scripts share the time limit of a single script, because the server does
+/// nothing else meanwhile.
 pub(super) fn share_time<T>(work: impl FnOnce() -> T) -> T {
     with_limit(TIME_MAX, None, work)
 }
 
-/// Runs `work`, whose scripts may go on up to `limit` when this thread's present limit has passed.
+/// Runs `work`, whose scripts may continue up to `limit` once this thread's current limit has
+/// passed.
 pub(crate) fn with_extension<T>(
     owner: Owner,
     limit: Duration,
@@ -99,8 +100,8 @@ pub(crate) fn with_extension<T>(
     done
 }
 
-/// Makes the running script long, and returns whether it has. The script does not wait for another
-/// long one, because each waiting script would keep its memory.
+/// Extends the running script to the long limit, and returns whether that succeeded. The script
+/// does not wait for another long script to end, because each waiting script would keep its memory.
 fn extend(deadline: Deadline) -> bool {
     let Some(Extension { owner, limit, seed, on_long }) = EXTENSION.take() else { return false };
     if !pool::try_long_turn(owner) {
@@ -114,7 +115,8 @@ fn extend(deadline: Deadline) -> bool {
     true
 }
 
-/// Runs `work`, whose scripts have `limit` together, unless this thread has a limit already.
+/// Runs `work` with `limit` as its scripts' shared CPU time, unless this thread already has a
+/// limit.
 pub(super) fn with_limit<T>(limit: Duration, watch: Option<Watch>, work: impl FnOnce() -> T) -> T {
     if DEADLINE.get().is_some() {
         return work();
@@ -129,7 +131,7 @@ pub(super) fn with_limit<T>(limit: Duration, watch: Option<Watch>, work: impl Fn
     done
 }
 
-/// Calls `wait` without this thread's limit. The time of that does not count.
+/// Calls `wait` with this thread's limit suspended. The time spent in `wait` does not count.
 pub(super) fn suspend<T>(wait: impl FnOnce() -> T) -> T {
     let Some(deadline) = DEADLINE.take() else { return wait() };
     let extension = EXTENSION.take();
@@ -140,7 +142,8 @@ pub(super) fn suspend<T>(wait: impl FnOnce() -> T) -> T {
     waited
 }
 
-/// Returns whether the time of this thread's scripts is over. If it is, it stays over.
+/// Returns whether this thread's scripts have run out of time. Once `true`, the result stays
+/// `true`.
 pub(crate) fn is_over() -> bool {
     let Some(Deadline { not_before, coarse_not_before, watch, .. }) = DEADLINE.get() else {
         return false;
@@ -153,7 +156,7 @@ pub(crate) fn is_over() -> bool {
         && is_used_up()
 }
 
-/// Returns whether the processor time has reached the deadline, and notes when to look again.
+/// Returns whether the CPU time has reached the deadline, and records when to check again.
 #[cold]
 #[inline(never)]
 fn is_used_up() -> bool {
@@ -164,7 +167,8 @@ fn is_used_up() -> bool {
     left.is_zero() && !extend(deadline)
 }
 
-/// Returns the limit of this thread's scripts, if they have passed it and it is not the long one.
+/// Returns the limit of this thread's scripts, if they have exceeded it and it is not the long
+/// limit.
 pub(crate) fn passed_short_limit() -> Option<Duration> {
     if !is_over() {
         return None;
@@ -173,7 +177,7 @@ pub(crate) fn passed_short_limit() -> Option<Duration> {
     if deadline.watch.is_some() { None } else { Some(deadline.limit) }
 }
 
-/// Returns about how much time this thread's scripts have taken.
+/// Returns the approximate CPU time that this thread's scripts have used.
 pub(crate) fn used_time() -> Duration {
     match DEADLINE.get() {
         Some(Deadline { limit, begun_at, until, .. }) if wall_time() >= begun_at + MEASURED_MIN => {
@@ -183,7 +187,7 @@ pub(crate) fn used_time() -> Duration {
     }
 }
 
-/// Returns whether `SCRIPT KILL` has ended that time.
+/// Returns whether `SCRIPT KILL` has killed this thread's scripts.
 pub(crate) fn was_killed() -> bool {
     DEADLINE.get().and_then(|deadline| deadline.watch).is_some_and(Watch::was_killed)
 }

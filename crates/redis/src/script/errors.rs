@@ -1,24 +1,25 @@
-//! Errors that functions in Rust raise in a script.
+//! Errors that Rust functions raise in a script.
 //!
-//! Lua's errors are values of any type, and `mlua`'s are objects with Rust's texts in them. So the
-//! value waits in Lua's registry, where it counts as the script's memory, and the object only says
-//! that it is there. Whatever catches an error takes the value out before the script goes on.
+//! Lua's errors are values of any type, whereas `mlua`'s errors are objects that hold Rust strings.
+//! So the error value is stored in Lua's registry, where it counts as the script's memory, and the
+//! `mlua` object only marks that it is there. Code that catches an error takes the value out before
+//! the script continues.
 
 use mlua::chunk::Chunk;
 use mlua::{Lua, Value};
 
 use super::limits;
 
-/// The name of the server's own Lua code in the places of errors.
+/// The name of the server's own Lua code in error locations.
 const PRELUDE_NAME: &str = "prelude";
 
-/// Lua's error when it gets no memory.
+/// Lua's error when an allocation fails.
 pub(super) const NO_MEMORY: &str = "not enough memory";
 
-/// The value's name in the registry.
+/// The error value's name in the registry.
 const THROWN: &str = "thrown";
 
-/// Most frames between a function of a library and the script that called it.
+/// Maximum number of frames between a library function and the script that called it.
 const LEVEL_MAX: usize = 8;
 
 /// An error whose value is in the registry.
@@ -36,7 +37,7 @@ pub(super) struct Caught {
     pub(super) reply_line: Option<usize>,
 }
 
-/// Returns an error with any value.
+/// Returns an error that carries an arbitrary Lua value.
 pub(super) fn throw(lua: &Lua, value: Value) -> mlua::Error {
     match value {
         Value::Error(error) => *error,
@@ -62,13 +63,14 @@ pub(super) fn error_reply(lua: &Lua, text: impl AsRef<[u8]>) -> mlua::Error {
     store_text(lua, text, Some(line))
 }
 
-/// Does the same in `redis.call`, where the frame of `packed_call.c` lies below the function's own.
+/// Like `error_reply`, for use in `redis.call`, where the frame of `packed_call.c` lies below the
+/// function's own frame.
 pub(super) fn command_error(lua: &Lua, text: &[u8]) -> mlua::Error {
     let line = caller(lua, 2).map_or(0, |(_, line)| line);
     store_text(lua, text, Some(line))
 }
 
-/// Returns an error with the place in the script that called the function.
+/// Returns an error prefixed with the location in the script that called the function.
 pub(super) fn error_at_caller(lua: &Lua, text: &str) -> mlua::Error {
     let place = caller(lua, 1).map_or(String::new(), |(source, line)| format!("{source}:{line}: "));
     store_text(lua, place + text, None)
@@ -89,31 +91,32 @@ fn caller(lua: &Lua, frame_count: usize) -> Option<(String, usize)> {
     Some((source, line.filter(|line| *line > 0)?))
 }
 
-/// Loads Lua code of the server. Errors do not show its lines.
+/// Loads the server's own Lua code. Errors do not show its lines.
 pub(super) fn load_own(lua: &Lua, source: &'static str) -> Chunk<'static> {
     lua.load(source).set_name(format!("@{PRELUDE_NAME}"))
 }
 
-/// Returns the rest of an error's text that begins with a place in the server's own code.
+/// Strips a location in the server's own code from the start of an error's text; `None` if the text
+/// has no such location.
 pub(super) fn without_own_place(text: &[u8]) -> Option<&str> {
     let rest = text.strip_prefix(PRELUDE_NAME.as_bytes())?.strip_prefix(b":")?;
     Some(str::from_utf8(rest).ok()?.split_once(": ")?.1)
 }
 
-/// Returns an error of a function in C that the prelude called, with the script's place instead of
+/// Returns the error of a C function that the prelude called, with the script's location instead of
 /// the prelude's.
 pub(super) fn relocated(lua: &Lua, cause: Value) -> mlua::Error {
     let own_text =
         cause.as_string().and_then(|text| without_own_place(&text.as_bytes()).map(str::to_owned));
     match own_text {
-        // Lua's own `sort` compares in C, where errors have no place.
+        // Lua's own `sort` compares in C, where errors have no location.
         Some(text) if text.starts_with("attempt to compare") => store_text(lua, text, None),
         Some(text) => error_at_caller(lua, &text),
         None => throw(lua, cause),
     }
 }
 
-/// Returns the value that a script sees of an error.
+/// Returns the value that a script sees when it catches an error.
 pub(super) fn catch(lua: &Lua, cause: Value) -> mlua::Result<Caught> {
     let (value, reply_line) = match cause.as_error().map(innermost) {
         Some(error) => match error.downcast_ref::<Thrown>() {

@@ -1,14 +1,17 @@
-//! Counts the heaps of running scripts in the spare memory, and limits each to what is left (R78).
+//! Accounts for the heaps of running scripts in the server's spare memory, and limits each heap to
+//! what is left (R78).
 //!
 //! `mlua` enforces one fixed limit for each state. So the script's hook and its garbage collections
-//! count what the heap has grown by, and set that limit anew. In between, each script may take only
-//! its share of what is free, so all of them together never take more than is free.
+//! account for the heap's growth, and then set a new limit. Between two such counts, each script
+//! may take only its fraction of the free memory, so all scripts together never take more than is
+//! free.
 //!
-//! All heaps together get what one request may count. The allocator keeps much of a heap when its
-//! script has ended, and the buffers of large requests then come on top of that.
+//! All heaps together get the memory limit of one request. The allocator retains much of a heap
+//! after its script has ended, and the buffers of large requests then come on top of that.
 //!
-//! A script whose share was too small counts for nothing. Its request waits for a claim of all that
-//! a script may have, and runs again. The claim keeps large scripts and replies waiting meanwhile.
+//! If a script's fraction was too small, its run is discarded. Its request waits for a claim of the
+//! maximum that a script may have, and runs again. Meanwhile that claim makes other large scripts
+//! and replies wait.
 
 use std::cell::Cell;
 
@@ -17,29 +20,29 @@ use client_memory::{Pool, SPARE};
 use super::turns::LONG_COUNT_MAX;
 use crate::base::memory_limits::lone_request_len_max;
 
-/// Most memory of a script, in bytes: a few of the largest values.
+/// Maximum memory of a script, in bytes: a few of the largest values.
 const LEN_MAX: usize = 256 << 20;
 
-/// A heap may always grow by so much, whatever other clients hold.
+/// A heap may always grow by this much, however much memory other clients hold.
 const GROWTH_LEN_MIN: usize = 1 << 20;
 
-/// Most scripts that run at the same time: one under the state machine's lock, a short one beside
-/// it, and the long ones.
+/// Maximum number of scripts that run at the same time: one under the state machine's lock, a short
+/// one beside it, and the long ones.
 const RUNNING_COUNT_MAX: usize = 2 + LONG_COUNT_MAX;
 
-/// Growth is counted in such steps, so an ordinary script counts nothing.
+/// Growth is counted in steps of this size, so an ordinary script counts nothing.
 const STEP_LEN: usize = 128 << 10;
 
 /// The heap of a running script.
 #[derive(Clone, Copy, Debug)]
 struct Heap {
-    /// The libraries and compiled scripts that its state had when it began.
+    /// The size of the state when the script began: its libraries and compiled scripts.
     start_len: usize,
     counted_len: usize,
     len_max: usize,
-    /// Whether its request has claimed the memory of the largest heap.
+    /// Whether the script's request has claimed the memory of the largest heap.
     is_claimed: bool,
-    /// Whether it has ever had a lower limit than that.
+    /// Whether the heap's limit has ever been below the maximum.
     was_restricted: bool,
     /// Whether the script has lacked memory that a claim would provide.
     needs_claim: bool,
@@ -65,38 +68,39 @@ fn lone_len_max() -> usize {
     lone_request_len_max().min(LEN_MAX)
 }
 
-/// Notes what the request of the next script has claimed.
+/// Records the claim of the next script's request.
 pub(super) fn set_claim(claimed_len: usize) {
     // The limit may have risen since the claim was made, and a claim counts twice in the spare memory.
     let is_claimed = claimed_len >= lone_len_max() / 2;
     HEAP.set(Heap { is_claimed, was_restricted: false, needs_claim: false, ..HEAP.get() });
 }
 
-/// Notes that this thread's script was refused memory, whether or not it catches the error.
+/// Records that this thread's script was refused memory, whether or not it catches the error.
 pub(super) fn note_refusal() {
     if HEAP.get().was_restricted {
         note_crowded();
     }
 }
 
-/// Notes that other clients have held memory which this thread's script needed.
+/// Records that other clients held memory that this thread's script needed.
 pub(crate) fn note_crowded() {
     let heap = HEAP.get();
     HEAP.set(Heap { needs_claim: !heap.is_claimed, ..heap });
 }
 
-/// Returns what the request of this thread's script must claim before it runs again, if it must.
+/// Returns the memory that the script's request must claim before it runs again; `None` if it needs
+/// no claim.
 pub(super) fn wanted_claim_len() -> Option<usize> {
     HEAP.get().needs_claim.then(lone_len_max)
 }
 
-/// Notes that a script begins in a state of `used_len` bytes. Returns the state's limit.
+/// Records that a script begins in a state of `used_len` bytes. Returns the state's limit.
 pub(super) fn begin(used_len: usize) -> usize {
     HEAP.set(Heap { start_len: used_len, ..HEAP.get() });
     count(used_len)
 }
 
-/// Counts a state that has `used_len` bytes now. Returns its new limit.
+/// Accounts for a state that now has `used_len` bytes. Returns the state's new limit.
 pub(super) fn count(used_len: usize) -> usize {
     let heap @ Heap { start_len, counted_len: old_len, .. } = HEAP.get();
     let counted_len = used_len.saturating_sub(start_len) / STEP_LEN * STEP_LEN;
@@ -117,8 +121,8 @@ pub(super) fn count(used_len: usize) -> usize {
     len_max
 }
 
-/// Returns by how much one heap may grow until its next count. All heaps have `all_len` bytes, the
-/// other pools leave them `left_len`, and their own limit is `pool_len_max`.
+/// Returns how much one heap may grow until it is next counted. All heaps together use `all_len`
+/// bytes, the other pools leave them `left_len`, and their own limit is `pool_len_max`.
 fn growth_until_count(all_len: usize, left_len: usize, pool_len_max: usize) -> usize {
     let share_len = left_len.saturating_sub(all_len) / RUNNING_COUNT_MAX;
     share_len.min(pool_len_max.saturating_sub(all_len))
@@ -129,12 +133,13 @@ pub(super) fn len_max() -> usize {
     HEAP.get().len_max
 }
 
-/// Gives back what this thread's script has counted.
+/// Releases the memory that was counted for this thread's script.
 pub(super) fn end() {
     SPARE.replace(Pool::Scripts, HEAP.replace(Heap::NONE).counted_len, 0);
 }
 
-/// Calls `wait`, which may run other scripts on this thread. The present one stays counted.
+/// Calls `wait`, which may run other scripts on this thread. The current script's memory stays
+/// counted.
 pub(super) fn suspend<T>(wait: impl FnOnce() -> T) -> T {
     let heap = HEAP.replace(Heap::NONE);
     let waited = wait();

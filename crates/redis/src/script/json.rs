@@ -1,7 +1,9 @@
-//! Scripts' library `cjson`, and how it reads JSON. What it takes beyond JSON, and its error texts, are those of Redis.
+//! The `cjson` library for scripts, and its JSON parser. The extensions to JSON and the error texts
+//! match Redis.
 //!
-//! Crates for JSON refuse what scripts rely on: texts that are no UTF-8, `NaN`, `Infinity`, numbers such as `0x1f` and `007`. Nested values are kept in a list,
-//! because a script can allow any depth.
+//! The available JSON crates refuse input that scripts rely on: strings that are not UTF-8, `NaN`,
+//! `Infinity`, and numbers such as `0x1f` and `007`. The parser keeps nested values on an explicit
+//! stack, because a script can allow any depth.
 
 use std::borrow::Cow;
 
@@ -13,7 +15,7 @@ use super::json_settings::{self, Choice, Settings, Shared};
 use super::limits::{self, CHECK_EVERY_LEN, TOO_LONG};
 use super::{deadline, json_encode, values};
 
-/// A part of a JSON text.
+/// A token of a JSON text.
 #[derive(Debug, PartialEq)]
 enum Token<'a> {
     ObjectBegin,
@@ -31,7 +33,7 @@ enum Token<'a> {
 }
 
 impl Token<'_> {
-    /// Returns its name in errors.
+    /// Returns the token's name in error messages.
     fn name(&self) -> &'static str {
         match self {
             Token::ObjectBegin => "T_OBJ_BEGIN",
@@ -50,7 +52,7 @@ impl Token<'_> {
     }
 }
 
-/// Splits a JSON text into its parts.
+/// Splits a JSON text into tokens.
 struct Tokens<'a> {
     text: &'a [u8],
     offset: usize,
@@ -158,7 +160,8 @@ impl<'a> Tokens<'a> {
     }
 }
 
-/// Reads `\u00e9`, or `\ud83d\ude00` for a character above 65,535. Returns it with the length of the escape.
+/// Parses `\u00e9`, or `\ud83d\ude00` for a character above 65,535. Returns the character and the
+/// length of the escape.
 fn read_unicode(text: &[u8]) -> Option<(char, usize)> {
     let unit = |at: usize| {
         let digits = text.get(at..at + 6)?.strip_prefix(b"\\u")?;
@@ -173,7 +176,7 @@ fn read_unicode(text: &[u8]) -> Option<(char, usize)> {
     Some((found, 12))
 }
 
-/// Returns whether a text begins with a number that C knows and JSON does not.
+/// Returns whether a text begins with a number that is valid in C but not in JSON.
 fn is_only_c(text: &[u8]) -> bool {
     let digits = text.strip_prefix(b"-").unwrap_or(text);
     let word = digits.get(..3).unwrap_or_default();
@@ -183,7 +186,8 @@ fn is_only_c(text: &[u8]) -> bool {
         || word.eq_ignore_ascii_case(b"nan")
 }
 
-/// Reads the longest number at the beginning of a text, as C does. Returns it with its length.
+/// Parses the longest number at the beginning of a text, as C does. Returns the number and its
+/// length.
 fn read_number(text: &[u8]) -> Option<(f64, usize)> {
     let sign_len = usize::from(matches!(text, [b'-' | b'+', ..]));
     let digits = text.get(sign_len..).unwrap_or_default();
@@ -223,16 +227,16 @@ fn read_number(text: &[u8]) -> Option<(f64, usize)> {
     Some((number, len))
 }
 
-/// A value that has begun.
+/// An array or object that is still being parsed.
 enum Open<'a> {
     Array(Table, usize),
-    /// The key's value comes next.
+    /// An object, and the key whose value comes next.
     Object(Table, Cow<'a, [u8]>),
 }
 
-/// Why a text cannot be read.
+/// Why a text cannot be parsed.
 enum Failure {
-    /// Its text is for the script.
+    /// Invalid JSON, with the error text for the script.
     Invalid(String),
     Lua(mlua::Error),
 }
@@ -288,7 +292,8 @@ impl<'a> Decoder<'a, '_> {
         }
     }
 
-    /// Begins an array or an object. Returns the beginning of its first value, or the table if it is empty.
+    /// Begins an array or an object. Returns the first token of its first value, or the table if it
+    /// is empty.
     fn begin(&mut self, is_array: bool) -> Result<Result<Token<'a>, Table>, Failure> {
         let depth = self.open.len() + 1;
         if depth > self.depth_max {
@@ -310,7 +315,7 @@ impl<'a> Decoder<'a, '_> {
         })
     }
 
-    /// Reads a key, and returns the beginning of its value.
+    /// Parses a key, and returns the first token of its value.
     fn begin_pair(&mut self, table: Table, token: Token<'a>) -> Result<Token<'a>, Failure> {
         let Token::Text(key) = token else {
             return Err(self.unexpected("object key string", &token));
@@ -323,7 +328,8 @@ impl<'a> Decoder<'a, '_> {
         Ok(self.tokens.next())
     }
 
-    /// Puts a value where it belongs, and ends what ends with it. Returns the beginning of the next value, or the whole value.
+    /// Adds a value to its container, and closes the containers that end after it. Returns the
+    /// first token of the next value, or the root value once it is complete.
     fn end(&mut self, mut value: Value) -> Result<Result<Token<'a>, Value>, Failure> {
         loop {
             let next = match self.open.pop() {
@@ -361,7 +367,7 @@ impl<'a> Decoder<'a, '_> {
     }
 }
 
-/// Reads a JSON text.
+/// Parses a JSON text.
 fn decode(lua: &Lua, text: &[u8], settings: Settings) -> mlua::Result<Value> {
     if let [0, _, ..] | [_, 0, ..] = text {
         return Err(error_at_caller(lua, "JSON parser does not support UTF-16 or UTF-32"));
@@ -387,7 +393,7 @@ pub(super) fn library(lua: &Lua, settings: &Shared) -> mlua::Result<Table> {
         let args = Arguments::new(lua, args)?;
         let value = args.get(1).filter(|_| args.count() == 1);
         let value = value.ok_or_else(|| args.error(1, "expected 1 argument"))?;
-        // The only values that it makes are keys, which Lua has already.
+        // The encoder creates no values except keys, which already exist in Lua.
         let encode = || json_encode::encode(lua, value.clone(), *own.lock());
         lua.create_string(limits::making_values(lua, 0, encode)?)
     };

@@ -1,6 +1,6 @@
-//! Writes values as JSON for scripts' library `cjson`, with the forms and error texts of Redis.
+//! Encodes values as JSON for the `cjson` library, with the same output and error texts as Redis.
 //!
-//! Tables that contain others are kept in a list, because a script can allow any depth.
+//! The encoder keeps nested tables on an explicit stack, because a script can allow any depth.
 
 use std::iter::Peekable;
 use std::vec::IntoIter;
@@ -15,15 +15,16 @@ use super::tables::{Items, Key, items_of};
 use crate::base::digits::format_digits;
 
 /// The first values of a table are kept from the walk over its keys, which saves looking them up.
-/// Lua has room for a few thousand outside of tables, so that is done only for the outer levels.
+/// Lua can hold only a few thousand values outside of tables, so this is done only for the outer
+/// levels.
 const KEPT_COUNT_MAX: usize = 32;
 const KEPT_DEPTH_MAX: usize = 16;
 
-/// A table that has begun.
+/// A table that is still being encoded.
 struct Open {
     table: Table,
     keys: Peekable<IntoIter<Key>>,
-    /// The values of the next keys, as far as they are known.
+    /// The values of the next keys, if they were kept.
     values: IntoIter<Value>,
     /// The last index that was written; `None` for an object.
     index: Option<i64>,
@@ -142,7 +143,7 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    /// Returns the value that comes next, with its key written, and ends the tables that have no more.
+    /// Closes the tables that are finished, writes the next key, and returns its value.
     fn next(&mut self) -> mlua::Result<Option<Value>> {
         while let Some(mut open) = self.open.pop() {
             let Some(key) = open.keys.peek() else {
@@ -184,7 +185,7 @@ impl Encoder<'_> {
     }
 }
 
-/// Appends a text as it stands between quotes. Bytes that are no UTF-8 stay as they are.
+/// Appends a string, escaped for use between quotes. Bytes that are not UTF-8 are left unchanged.
 fn escape(text: &[u8], out: &mut Vec<u8>) {
     let is_plain = |byte: &u8| !matches!(byte, b'"' | b'\\' | b'/' | 0..0x20 | 0x7f);
     let (plain, rest) = text.split_at(text.iter().take_while(|byte| is_plain(byte)).count());

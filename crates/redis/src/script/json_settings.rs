@@ -1,4 +1,4 @@
-//! What scripts can choose for `cjson`.
+//! The settings of `cjson` that scripts can change.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -6,7 +6,8 @@ use mlua::{Lua, MultiValue, Table, Value};
 
 use super::arguments::Arguments;
 
-/// A switch. Invalid numbers can also become `null`.
+/// An on/off setting. The setting for invalid numbers can also be `Null`, which encodes them as
+/// `null`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Choice {
     Off,
@@ -14,19 +15,20 @@ pub(super) enum Choice {
     Null,
 }
 
-/// The settings of one `cjson`.
+/// The settings of one `cjson` instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Settings {
-    /// Whether arrays with mostly holes become objects. Otherwise they are an error.
+    /// Whether excessively sparse arrays become objects. Otherwise they are an error.
     pub(super) sparse_convert: Choice,
-    /// An array has mostly holes if it has more than this many places for each item, unless it is short.
+    /// An array is excessively sparse if it has more than this many slots per item, unless it is
+    /// short.
     pub(super) sparse_ratio: i64,
     pub(super) sparse_safe: i64,
     pub(super) encode_depth_max: i64,
     pub(super) decode_depth_max: i64,
-    /// Digits of numbers.
+    /// The number of digits for encoded numbers.
     pub(super) precision: i64,
-    /// This has no effect.
+    /// Accepted, but has no effect.
     keep_buffer: Choice,
     pub(super) encode_invalid: Choice,
     pub(super) decode_invalid: Choice,
@@ -66,17 +68,18 @@ impl Shared {
     }
 }
 
-/// One argument of a function for settings.
+/// One argument of a settings function.
 #[derive(Clone, Copy)]
 enum Setting {
     Choice(fn(&mut Settings) -> &mut Choice),
-    /// With its lowest and highest value.
+    /// A number, with its lowest and highest allowed value.
     Number(fn(&mut Settings) -> &mut i64, i64, i64),
 }
 
 const MAX: i64 = i32::MAX as i64;
 
-/// The functions for settings. Each changes those for which it gets values, and returns all of its own.
+/// The settings functions. Each changes the settings for which it gets arguments, and returns the
+/// values of all its settings.
 const FUNCTIONS: [(&str, &[Setting]); 7] = [
     (
         "encode_sparse_array",
@@ -94,7 +97,7 @@ const FUNCTIONS: [(&str, &[Setting]); 7] = [
     ("decode_invalid_numbers", &[Setting::Choice(|all| &mut all.decode_invalid)]),
 ];
 
-/// Adds the functions for settings.
+/// Adds the settings functions to the library.
 pub(super) fn add_to(library: &Table, lua: &Lua, settings: &Shared) -> mlua::Result<()> {
     for (name, own) in FUNCTIONS {
         let settings = settings.clone();
@@ -115,7 +118,7 @@ pub(super) fn add_to(library: &Table, lua: &Lua, settings: &Shared) -> mlua::Res
     Ok(())
 }
 
-/// Changes a setting if there is a value for it, and returns it.
+/// Changes a setting if its argument is given, and returns the setting's value.
 fn change(
     lua: &Lua,
     args: &Arguments<'_>,

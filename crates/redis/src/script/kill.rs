@@ -1,6 +1,6 @@
-//! `SCRIPT KILL`: ends long runs of this process as if their time were over.
+//! `SCRIPT KILL`: ends this process's long runs as if they had run out of time.
 //!
-//! A short run ends by itself within 100 ms, or becomes a long one. A request may run again, for
+//! A short run ends by itself within 100 ms, or becomes a long run. A request may run again, for
 //! example after a wrong guess of a key, so its thread remembers that it was killed.
 
 use std::cell::Cell;
@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize};
 
 use super::owner::{ByOwner, Owner};
 
-/// Clients know the reply to a killed script by its beginning.
+/// Clients recognize the reply to a killed script by its prefix.
 pub(crate) const KILLED: &str =
     "ERR Script killed by user with SCRIPT KILL, so nothing of it was done";
 
@@ -29,13 +29,13 @@ thread_local! {
     static LAST: Cell<Option<Watch>> = const { Cell::new(None) };
 }
 
-/// Tells whether a request was killed.
+/// Detects whether a request was killed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Watch {
-    /// All runs of a request have the same seed.
+    /// Identifies the request: all runs of a request have the same seed.
     seed: u64,
     runs: &'static Runs,
-    /// The kills before its first long run.
+    /// The owner's kill count before the request's first long run.
     kill_count: u64,
 }
 
@@ -45,7 +45,7 @@ impl Watch {
     }
 }
 
-/// A run that can be killed, until this is dropped.
+/// Registers a run as killable until this value is dropped.
 pub(super) struct LongRun(pub(super) Watch);
 
 impl LongRun {
@@ -76,12 +76,12 @@ impl Runs {
     }
 }
 
-/// Kills the long runs that have begun, and returns how many there are.
+/// Kills all long runs in progress, and returns their number.
 pub(crate) fn kill_all_long_runs() -> usize {
     RUNS.0.iter().map(Runs::kill).sum()
 }
 
-/// Kills the long runs that one owner has begun, and returns how many there are.
+/// Kills one owner's long runs in progress, and returns their number.
 pub(crate) fn kill_long_runs_of(owner: Owner) -> usize {
     RUNS.get(owner).kill()
 }

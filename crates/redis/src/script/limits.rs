@@ -1,6 +1,7 @@
-//! Holds a running script to its limits of time and memory.
+//! Enforces a running script's limits on time and memory.
 //!
-//! Nothing can interrupt Lua from outside, so the script must come to look at the clock:
+//! Nothing can interrupt Lua from outside, so the script itself must reach a point that checks the
+//! clock:
 //!
 //! | where it spends its time | what looks at the clock |
 //! |---|---|
@@ -17,39 +18,43 @@ use mlua::{HookTriggers, Lua, VmState};
 use super::{deadline, heap};
 use crate::base::failure::Outcome;
 
-/// The limit of memory that `mlua` takes for none.
+/// The value that `mlua` interprets as no memory limit.
 const NO_LIMIT: usize = 0;
 
-/// Most instructions between two looks at the clock, as a power of two.
+/// Maximum number of instructions between two checks of the clock, as a power of two.
 const INSTRUCTIONS_LOG_MAX: u32 = 10;
 
-/// The instructions between two looks at the clock, times the bytes of the heap, as a power of two.
-/// If each instruction goes through the whole heap, they take some tens of milliseconds together.
+/// The limit on the instructions between two checks of the clock, times the bytes of the heap, as a
+/// power of two. If each instruction traverses the whole heap, they take some tens of milliseconds
+/// together.
 const WORK_LOG_MAX: u32 = 24;
 
-/// Bytes that a function of a library deals with between two looks at the clock.
+/// The number of bytes that a library function processes between two checks of the clock.
 pub(super) const WORK_LEN_MAX: usize = 16 * 1024;
 
-/// The same for bytes of JSON or of a table's keys, where every few bytes are a value of Lua. A look
-/// at the clock takes longer than many a value.
+/// The number of bytes of JSON, or of a table's keys, between two checks of the clock. Every few of
+/// these bytes are a Lua value, and a check takes longer than many values do.
 pub(super) const CHECK_EVERY_LEN: usize = 1024;
 
-/// Most memory of the values that one byte of text stands for. One byte of MessagePack is an empty
-/// table, which takes 64 bytes, and up to 48 for its place in an array that is growing.
+/// An upper bound on the memory of the values that one byte of input produces. One byte of
+/// MessagePack can be an empty table, which takes 64 bytes, and up to 48 more for its slot in a
+/// growing array.
 const VALUE_LEN_PER_BYTE: usize = 128;
 
 pub(super) const TOO_LONG: &str = "ERR the script took too long, so nothing of it was done";
 
 thread_local! {
-    /// The bytes of all [`Held`].
+    /// The total size of all [`Held`] buffers.
     static HELD_LEN: Cell<usize> = const { Cell::new(0) };
-    /// The heap when the script began: libraries, and the scripts that were compiled before.
+    /// The size of the heap when the script began: libraries, and the scripts that were compiled
+    /// before.
     static BASE_LEN: Cell<usize> = const { Cell::new(0) };
-    /// Whether the script's request was refused. Otherwise a new hook would let the script go on.
+    /// Whether the script's request was refused. Without this flag a new hook would let the script
+    /// continue.
     static IS_REFUSED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Sets the limits for a script that begins.
+/// Sets the limits at the start of a script.
 pub(super) fn start(lua: &Lua) -> mlua::Result<()> {
     IS_REFUSED.set(false);
     let used_len = lua.used_memory();
@@ -58,14 +63,14 @@ pub(super) fn start(lua: &Lua) -> mlua::Result<()> {
     hook_every(lua, instruction_count_at(used_len))
 }
 
-/// Does the same after the [`start`], when the script is compiled and its arguments are made.
+/// Updates the limits after [`start`], once the script is compiled and its arguments are created.
 pub(super) fn start_again(lua: &Lua) -> mlua::Result<()> {
     let used_len = BASE_LEN.replace(lua.used_memory());
     let count = instruction_count_at(BASE_LEN.get());
     if count < instruction_count_at(used_len) { hook_every(lua, count) } else { Ok(()) }
 }
 
-/// Returns how many instructions may run until the next look at the clock.
+/// Returns how many instructions may run until the next check of the clock.
 fn instruction_count(lua: &Lua) -> u32 {
     instruction_count_at(lua.used_memory())
 }
@@ -88,7 +93,7 @@ fn hook_every(lua: &Lua, count: u32) -> mlua::Result<()> {
     })
 }
 
-/// Runs when a coroutine takes over. Its hook may be from a time when the heap was smaller.
+/// Runs on a switch to a coroutine, whose hook may date from a time when the heap was smaller.
 pub(super) fn switch(lua: &Lua) -> mlua::Result<()> {
     check(lua)?;
     hook_every(lua, instruction_count(lua))
@@ -104,7 +109,8 @@ pub(super) fn after_collection(lua: &Lua) -> mlua::Result<()> {
     hook_every(lua, instruction_count(lua))
 }
 
-/// Changes the limit of memory, unless there is none: nothing may fail in [`making_values`].
+/// Changes the memory limit, unless it is switched off: no allocation may fail in
+/// [`making_values`].
 fn limit_memory(lua: &Lua, len: usize) -> mlua::Result<()> {
     if lua.set_memory_limit(len)? == NO_LIMIT {
         lua.set_memory_limit(NO_LIMIT)?;
@@ -112,8 +118,9 @@ fn limit_memory(lua: &Lua, len: usize) -> mlua::Result<()> {
     Ok(())
 }
 
-/// Calls `make`, which makes values from `len` bytes of text and runs no Lua. If they are sure to fit,
-/// it has no limit of memory: under a limit `mlua` protects each call, which costs more than the value.
+/// Calls `make`, which creates values from `len` bytes of text and runs no Lua code. If the values
+/// are sure to fit, the memory limit is switched off meanwhile: under a limit `mlua` protects each
+/// call, which costs more than creating the value.
 pub(super) fn making_values<T>(
     lua: &Lua,
     len: usize,
@@ -128,8 +135,8 @@ pub(super) fn making_values<T>(
     made
 }
 
-/// Ends a script whose time is over, or whose request was refused: from now on every instruction
-/// fails, also where it catches errors.
+/// Ends a script that has run out of time, or whose request was refused. From then on every
+/// instruction fails, even in code that catches errors.
 pub(super) fn check(lua: &Lua) -> mlua::Result<()> {
     if !is_refused() && !deadline::is_over() {
         return Ok(());
@@ -137,7 +144,8 @@ pub(super) fn check(lua: &Lua) -> mlua::Result<()> {
     stop(lua)
 }
 
-/// Notes an error for lack of memory. A script that must end anyway gets none on purpose.
+/// Records an out-of-memory error, unless the script must end anyway and is denied memory on
+/// purpose.
 pub(super) fn note_no_memory() {
     if !is_refused() && !deadline::is_over() {
         heap::note_refusal();
@@ -149,14 +157,15 @@ pub(super) fn is_refused() -> bool {
     IS_REFUSED.get()
 }
 
-/// Reserves memory for the script's heap and `len` more bytes. Ends the script if its request is
-/// refused, which then has the refusal as its reply.
+/// Reserves memory for the script's heap and `len` more bytes. If the request is refused, ends the
+/// script, and the refusal becomes the request's reply.
 pub(super) fn reserve(
     lua: &Lua,
     len: usize,
     reserve: impl FnOnce(usize) -> Outcome<()>,
 ) -> mlua::Result<()> {
-    // With the base, every script of a job library would need a claim, and wait for large replies.
+    // Exclude the base heap. Otherwise every script of a job library would need a claim, and would
+    // wait behind large replies.
     let own_len = lua.used_memory().saturating_sub(BASE_LEN.get());
     if reserve(own_len + len).is_ok() {
         return Ok(());
@@ -171,7 +180,7 @@ fn stop(lua: &Lua) -> mlua::Result<()> {
     Err(mlua::Error::runtime(TOO_LONG))
 }
 
-/// Ends a command of a script whose time is over.
+/// Fails a script's command if the script has run out of time.
 pub(crate) fn check_time() -> Outcome<()> {
     if deadline::is_over() { Err(TOO_LONG.into()) } else { Ok(()) }
 }
@@ -181,7 +190,7 @@ pub(super) fn check_len(lua: &Lua, len: usize) -> mlua::Result<()> {
     check_memory(lua, len).and_then(|()| check(lua))
 }
 
-/// Checks only the memory.
+/// Checks that there is memory for `len` bytes outside of Lua and one copy of them.
 pub(super) fn check_memory(lua: &Lua, len: usize) -> mlua::Result<()> {
     let free_len = || heap::len_max().saturating_sub(lua.used_memory() + HELD_LEN.get());
     if len > WORK_LEN_MAX && len > free_len() / 2 {
@@ -190,7 +199,7 @@ pub(super) fn check_memory(lua: &Lua, len: usize) -> mlua::Result<()> {
     Ok(())
 }
 
-/// Calls `wait`, whose scripts are not charged what this thread's script holds.
+/// Calls `wait`. Scripts that run meanwhile are not charged for what this thread's script holds.
 pub(super) fn suspend<T>(wait: impl FnOnce() -> T) -> T {
     let held_len = HELD_LEN.take();
     let base_len = BASE_LEN.get();
@@ -202,7 +211,8 @@ pub(super) fn suspend<T>(wait: impl FnOnce() -> T) -> T {
     waited
 }
 
-/// Bytes outside of Lua that a function keeps while it calls others. [`check_len`] counts them.
+/// Accounts for bytes outside of Lua that a function holds while it calls other functions.
+/// [`check_len`] includes them.
 #[derive(Debug)]
 pub(super) struct Held(usize);
 

@@ -1,4 +1,5 @@
-//! Runs Lua scripts. It knows no command: `eval/` gives it a script, and executes what that calls.
+//! Runs Lua scripts. This folder knows no Redis command: `eval/` passes it a script, and executes
+//! the commands that the script calls.
 //!
 //! ```text
 //! source ─▶ a state of the pool compiles it once ─▶ runs it ─▶ its reply
@@ -6,9 +7,9 @@
 //! ```
 //!
 //! Scripts are Lua 5.1 with its libraries `string`, `table` and `math`, and Redis's `cjson`,
-//! `cmsgpack`, `bit` and `struct`. They have no access to files, processes or the time, and share no
-//! variables. A script that passes its limit of time, or needs more than 256 MiB, ends with an error,
-//! and nothing of it is done. Its way of execution sets the time (R87).
+//! `cmsgpack`, `bit` and `struct`. They have no access to files, processes or the time, and share
+//! no variables. A script that exceeds its time limit, or needs more than 256 MiB, ends with an
+//! error and has no effect. The time limit depends on the script's execution path (R87).
 //!
 //! | file | what it does |
 //! |---|---|
@@ -24,7 +25,7 @@
 //!
 //! **Owns** the Lua states and the cache of scripts.
 //!
-//! **May call** `base/`, and the [`Commands`] that it is given.
+//! **May call** `base/`, and the [`Commands`] that the caller provides.
 
 mod arguments;
 mod bit;

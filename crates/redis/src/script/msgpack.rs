@@ -1,4 +1,5 @@
-//! Reads and writes MessagePack for scripts' library `cmsgpack`. Binary data, dates and extensions are no part of it, as in Redis.
+//! Encodes and decodes MessagePack for the `cmsgpack` library of scripts. As in Redis, binary data,
+//! dates and extensions are not supported.
 
 use mlua::{Lua, LuaString, MultiValue, Table, Value};
 use rmp::{Marker, encode};
@@ -8,19 +9,19 @@ use super::errors::error_at_caller;
 use super::limits;
 use super::tables::{Items, items_of};
 
-/// Most values that a function may return and keep on Lua's stack.
+/// Maximum number of values that a function may return and keep on Lua's stack.
 pub(super) const STACK_LEN_MAX: usize = 8000;
 
-/// Places of the stack that Redis needs for an open array or map.
+/// The stack slots that Redis needs for an open array or map.
 const OPEN_LEN: usize = 2;
 
 const MISSING: &str = "Missing bytes in input.";
 const BAD_FORMAT: &str = "Bad data format in input.";
 
-/// Two powers between which floats can be whole numbers of 64 bits: -2^63 and 2^63.
+/// The range in which a float can be a 64-bit integer: -2^63 to 2^63.
 const WHOLE: std::ops::Range<f64> = -9_223_372_036_854_775_808.0..9_223_372_036_854_775_808.0;
 
-/// How deeply tables may contain each other. Deeper ones become `nil`.
+/// Maximum nesting depth of tables. Deeper tables become `nil`.
 const PACKED_DEPTH_MAX: usize = 16;
 
 /// Writes values.
@@ -98,18 +99,18 @@ fn pack(lua: &Lua, args: MultiValue) -> mlua::Result<LuaString> {
         return Err(args.error(0, "MessagePack pack needs input."));
     }
     let mut encoder = Encoder { lua, out: Vec::new() };
-    // The only values that it makes are keys, which Lua has already.
+    // The encoder creates no values except keys, which already exist in Lua.
     limits::making_values(lua, 0, || args.all().iter().try_for_each(|arg| encoder.write(arg, 0)))?;
     lua.create_string(encoder.out)
 }
 
-/// An array or a map that has begun, and how many values are to come.
+/// An array or a map that is still being decoded, with the number of items left.
 enum Open {
     Array { table: Table, count: usize, left: u32 },
     Map { table: Table, key: Option<Value>, left: u32 },
 }
 
-/// What begins a value.
+/// The start of a value: a complete scalar, or the length of an array or a map.
 enum Begun {
     Scalar(Value),
     Array(u32),
@@ -182,7 +183,7 @@ impl Decoder<'_, '_> {
         Ok(Begun::Scalar(value))
     }
 
-    /// Reads one value. `kept_count` others are on the stack.
+    /// Decodes one value. `kept_count` other values are already on the stack.
     fn decode(&mut self, kept_count: usize) -> mlua::Result<Value> {
         loop {
             limits::check(self.lua)?;
@@ -212,7 +213,7 @@ impl Decoder<'_, '_> {
         }
     }
 
-    /// Puts a value where it belongs. Returns it if it belongs nowhere.
+    /// Adds a value to its container. Returns the root value once it is complete.
     fn put(&mut self, mut value: Value) -> mlua::Result<Option<Value>> {
         loop {
             match self.open.last_mut() {
@@ -251,7 +252,8 @@ impl Decoder<'_, '_> {
     }
 }
 
-/// Reads up to `limit` values from `offset` on, and returns them behind the offset of the next one: -1 at the end.
+/// Decodes up to `limit` values, starting at `offset`. The results begin with the offset of the
+/// next value, which is -1 at the end.
 fn unpack_some(
     lua: &Lua,
     args: &Arguments<'_>,

@@ -1,8 +1,9 @@
 //! Keeps a burst of endless scripts from holding the state machine's lock for 10 ms each (R123).
 //!
-//! A script first tries a way that holds others up, and leaves it when its time there is over (R87).
-//! After one script of an application has, its further ones get a tenth of that time for a second.
-//! No result depends on that: a script that leaves runs again as a batch.
+//! A script first tries an execution path that holds up other requests, and leaves that path when
+//! it runs out of time there (R87). After one of an application's scripts has run out of time, its
+//! other scripts get a tenth of that time for one second. No result depends on this: a script that
+//! leaves runs again as a batch.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -11,17 +12,19 @@ use super::deadline::{self, TIME_MAX};
 use super::owner::{ByOwner, Owner};
 use super::pool;
 
-/// The part of its time that a script gets after an overrun. Most scripts need far less.
+/// After an overrun, a script gets `1 / REDUCED_PART` of its time. Most scripts need far less.
 const REDUCED_PART: u32 = 10;
 
-/// How long that lasts. So an application's overruns take a hundredth of the lock's time, and a
-/// millisecond for each further script.
+/// How long the reduction lasts. So an application's overruns take a hundredth of the lock's time,
+/// plus a millisecond for each further script.
 const REDUCED_MS: u64 = 1000;
 
-/// Until when each application has less time, in milliseconds of [`deadline::wall_time`].
+/// The time until which each application's limit is reduced, in milliseconds of
+/// [`deadline::wall_time`].
 static REDUCED_UNTIL_MS: ByOwner<AtomicU64> = ByOwner([const { AtomicU64::new(0) }; Owner::COUNT]);
 
-/// Runs `work`, whose scripts have `limit` together, or less if their application has just overrun it.
+/// Runs `work` with `limit` as its scripts' shared time, or with less if their application has just
+/// overrun the limit.
 pub(crate) fn with_time<T>(owner: Owner, limit: Duration, work: impl FnOnce() -> T) -> T {
     if owner == Owner::PLAIN || limit >= TIME_MAX || pool::skips_turns() {
         return deadline::with_limit(limit, None, work);

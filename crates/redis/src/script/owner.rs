@@ -1,9 +1,9 @@
-//! Whose script it is: an application's, or a plain client's.
+//! The owner of a script: an application, or the clients without one.
 
 use record_names::{Numbering, STORED_DATABASE_COUNT};
 
-/// An application, by its stored database 0, or all plain clients together. A forwarded request
-/// has the same owner as at its client's server.
+/// An application, identified by its stored database 0, or all clients without an application
+/// together. A forwarded request has the same owner as at its client's server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Owner(u8);
 
@@ -20,7 +20,7 @@ impl Owner {
         numbering.home().and_then(Self::of_home).unwrap_or(Self::PLAIN)
     }
 
-    /// Returns the application with this stored database 0, if there can be one.
+    /// Returns the application with this stored database 0; `None` if the number is out of range.
     pub(crate) fn of_home(home: u8) -> Option<Self> {
         (home < STORED_DATABASE_COUNT).then_some(Self(home))
     }

@@ -1,19 +1,20 @@
-//! Lua 5.1's patterns.
+//! Matches Lua 5.1's string patterns.
 //!
 //! This follows `lstrlib.c` step by step, with its error texts and its quirks: a pattern ends at a
-//! zero byte, and a mistake in it shows only when the search gets there. Unlike the original it
-//! looks at the clock, because a search can take exponential time, and it limits its recursion.
+//! zero byte, and a mistake in a pattern is reported only when the search reaches it. Unlike the
+//! original, this version checks the clock, because a search can take exponential time, and limits
+//! its recursion.
 
 use std::ops::Range;
 
 use super::deadline;
 use super::limits::{TOO_LONG, WORK_LEN_MAX};
 
-/// Most captures, as in Lua.
+/// Maximum number of captures, as in Lua.
 const CAPTURE_COUNT_MAX: usize = 32;
 
-/// Most repetitions, optional items and parentheses that a search is inside at once. Each takes a
-/// frame of the stack.
+/// Maximum nesting of repetitions, optional items and parentheses during a search. Each level takes
+/// a stack frame.
 const DEPTH_MAX: usize = 1000;
 
 const INVALID_INDEX: &str = "invalid capture index";
@@ -33,22 +34,23 @@ enum Capture {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Captured {
     Text(Range<usize>),
-    /// Counted from 1.
+    /// A position capture, counted from 1.
     Position(usize),
 }
 
-/// A search in a text. `at` is an offset in the text, and `item` one in the pattern.
+/// A search in a text. In its methods, `at` is an offset in the text, and `item` is an offset in
+/// the pattern.
 #[derive(Debug)]
 pub(super) struct Matcher<'a> {
     text: &'a [u8],
     pattern: &'a [u8],
     captures: Vec<Capture>,
     depth: usize,
-    /// Bytes looked at since the last look at the clock.
+    /// The bytes examined since the last check of the clock.
     work_len: usize,
 }
 
-/// Returns a byte, or the zero that follows a text in C.
+/// Returns the byte at `offset`, or past the end the zero that terminates a C string.
 fn byte_at(bytes: &[u8], offset: usize) -> u8 {
     bytes.get(offset).copied().unwrap_or(0)
 }
@@ -71,7 +73,7 @@ fn is_in_class(byte: u8, class: u8) -> bool {
     is_in == class.is_ascii_lowercase()
 }
 
-/// Returns whether a set matches a byte. `set` is what follows `[`, with the `]`.
+/// Returns whether a set matches a byte. `set` is what follows `[`, including the `]`.
 fn is_in_set(byte: u8, set: &[u8]) -> bool {
     let (mut rest, is_positive) = set.strip_prefix(b"^").map_or((set, true), |rest| (rest, false));
     loop {
@@ -127,7 +129,7 @@ impl<'a> Matcher<'a> {
         self.text.get(range).unwrap_or_default()
     }
 
-    /// Counts work, and fails if the script's time is over.
+    /// Accounts for work, and fails if the script has run out of time.
     pub(super) fn spend(&mut self, len: usize) -> Outcome<()> {
         self.work_len += len;
         if self.work_len >= WORK_LEN_MAX {
@@ -222,7 +224,7 @@ impl<'a> Matcher<'a> {
         })
     }
 
-    /// `*` and `+`.
+    /// Matches `*` and `+`, which are greedy.
     fn longest(&mut self, at: usize, class: &Range<usize>) -> Outcome<Option<usize>> {
         let mut last = at;
         while self.is_match(last, class)? {
@@ -236,7 +238,7 @@ impl<'a> Matcher<'a> {
         Ok(None)
     }
 
-    /// `-`.
+    /// Matches `-`, which is lazy.
     fn shortest(&mut self, mut at: usize, class: &Range<usize>) -> Outcome<Option<usize>> {
         loop {
             let end = self.descend(at, class.end + 1)?;
@@ -278,7 +280,7 @@ impl<'a> Matcher<'a> {
         }
     }
 
-    /// `%b()`. Returns the offset behind the closing byte.
+    /// Matches `%b()`. Returns the offset after the closing byte.
     fn balanced(&mut self, at: usize, item: usize) -> Outcome<Option<usize>> {
         let (open, close) = (byte_at(self.pattern, item), byte_at(self.pattern, item + 1));
         if open == 0 || close == 0 {
@@ -301,7 +303,7 @@ impl<'a> Matcher<'a> {
         Ok(None)
     }
 
-    /// `%f[set]`. Returns where it ends in the pattern.
+    /// Matches `%f[set]`. Returns the offset in the pattern after the set.
     fn frontier(&mut self, at: usize, item: usize) -> Outcome<Option<usize>> {
         if byte_at(self.pattern, item) != b'[' {
             return Err("missing '[' after '%f' in pattern");
@@ -312,7 +314,7 @@ impl<'a> Matcher<'a> {
         Ok((!is_in_set(before, set) && is_in_set(here, set)).then_some(end))
     }
 
-    /// `%1`. Returns the offset behind the repetition.
+    /// Matches a back reference such as `%1`. Returns the offset after the matched text.
     fn repeated(&mut self, at: usize, digit: u8) -> Outcome<Option<usize>> {
         let captured = match self.captures.get(usize::from(digit.wrapping_sub(b'1'))) {
             None | Some(Capture::Unfinished(_)) => return Err(INVALID_INDEX),

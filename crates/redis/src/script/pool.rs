@@ -1,9 +1,9 @@
-//! The Lua states of a process, each with a stack of its own.
+//! The process's pool of Lua states, each with its own stack.
 //!
-//! Any thread that holds the state machine's lock may run a script, and most have small stacks. So a
-//! thread borrows a state and switches to its stack, which takes a few nanoseconds. One script runs
-//! under the state machine's lock and three beside it ([`turns`]). A script that waits for a
-//! record keeps its state, and its request has claimed that memory.
+//! Any thread that holds the state machine's lock may run a script, and most threads have small
+//! stacks. So a thread borrows a state and switches to the state's stack, which takes a few
+//! nanoseconds. One script runs under the state machine's lock, and three outside it ([`turns`]). A
+//! script that waits for a record keeps its state, and its request has claimed that memory.
 
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -18,15 +18,15 @@ use super::turns::{self, Turn, Turns};
 use super::vm::{Stop, Vm};
 use super::{deadline, heap, limits, random};
 
-/// Bytes of a stack. Lua allows 225 nested calls through C or Rust, and the last may match a
-/// pattern. That takes about 3 MiB in a build without optimization. Only pages that were used take
-/// memory.
+/// The size of a stack in bytes. Lua allows 225 nested calls through C or Rust, and the last may
+/// match a pattern. That takes about 3 MiB in a build without optimization. Only pages that were
+/// used take memory.
 const STACK_LEN: usize = 16 << 20;
 
-/// Most states that are kept for later scripts.
+/// Maximum number of states that are kept for later scripts.
 const IDLE_COUNT_MAX: usize = 16;
 
-/// The states that no thread uses. A stack has none after a script that left a large heap.
+/// The idle stacks with their states. A stack has no state after a script that left a large heap.
 static IDLE: Mutex<Vec<(DefaultStack, Option<Box<Vm>>)>> = Mutex::new(Vec::new());
 
 thread_local! {
@@ -34,8 +34,8 @@ thread_local! {
     static SKIPS_TURNS: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Lets this thread's scripts run without turns. Simulated servers share a process, and the course
-/// of one seed must not depend on the others.
+/// Lets this thread's scripts run without turns. Simulated servers share a process, and the run of
+/// one seed must not depend on the others.
 #[cfg(feature = "mutants")]
 pub fn skip_turns() {
     SKIPS_TURNS.set(true);
@@ -52,7 +52,7 @@ fn take_turn(turns: &'static Turns, owner: Owner) {
     OWN_TURN.set(Some(turns.take(owner)));
 }
 
-/// Ends the turn, also after a panic.
+/// A guard that ends this thread's turn, even after a panic.
 struct End;
 impl Drop for End {
     fn drop(&mut self) {
@@ -60,19 +60,20 @@ impl Drop for End {
     }
 }
 
-/// Takes a turn in place of this thread's present one, unless it would have to wait.
+/// Takes a turn in place of this thread's current one. Returns `false` if it would have to wait.
 fn try_take_turn(turns: &'static Turns, owner: Owner) -> bool {
     let Some(turn) = turns.try_take(owner) else { return false };
     OWN_TURN.set(Some(turn));
     true
 }
 
-/// Exchanges this thread's turn for one of long scripts. Returns whether one was free.
+/// Exchanges this thread's turn for a turn of long scripts. Returns `false` if none is free.
 pub(super) fn try_long_turn(owner: Owner) -> bool {
     try_take_turn(&turns::LONG, owner)
 }
 
-/// Runs scripts without the state machine's lock, unless they would have to wait for their turn.
+/// Runs scripts without the state machine's lock. Returns `None` if they would have to wait for
+/// their turn.
 pub(crate) fn try_turn<T>(owner: Owner, work: impl FnOnce() -> T) -> Option<T> {
     if !skips_turns() && !try_take_turn(&turns::SHORT, owner) {
         return None;
@@ -85,8 +86,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Runs scripts without the state machine's lock. Threads take turns, or each could use all the memory
-/// of a script, and a processor. `seed` is the same for all runs of a request.
+/// Runs scripts without the state machine's lock. Threads take turns, because otherwise each could
+/// use a script's full memory and a CPU. `seed` is the same for all runs of a request.
 pub(crate) fn take_turn_for<T>(
     owner: Owner,
     long_limit: Option<Duration>,
@@ -100,8 +101,8 @@ pub(crate) fn take_turn_for<T>(
     deadline::with_limit(limit, Some(run.0), work)
 }
 
-/// Calls `wait` in the middle of a run. Other scripts may run meanwhile, on this thread too: the run
-/// may be waiting for one of them.
+/// Calls `wait` in the middle of a run. Other scripts may run meanwhile, even on this thread,
+/// because the run may be waiting for one of them.
 pub fn suspend_scripts<T>(wait: impl FnOnce() -> T) -> T {
     let given_up = OWN_TURN.take().map(|turn| (turn.turns, turn.owner));
     let waited = deadline::suspend(|| random::suspend(|| limits::suspend(wait)));
@@ -111,10 +112,10 @@ pub fn suspend_scripts<T>(wait: impl FnOnce() -> T) -> T {
     waited
 }
 
-/// Gives a state to `work`, on a large stack and for the time of a script.
+/// Passes a Lua state to `work`, which runs on a large stack and under a script's time limit.
 pub(super) fn with_vm(work: impl FnOnce(&mut Vm) -> Result<(), Stop>) -> Result<(), Stop> {
     deadline::share_time(|| {
-        // A transaction may have 100,000 more scripts.
+        // Stop early: a transaction may have 100,000 more scripts.
         if deadline::is_over() {
             return Err(Stop::time_over());
         }
@@ -136,24 +137,26 @@ pub(super) fn with_vm(work: impl FnOnce(&mut Vm) -> Result<(), Stop>) -> Result<
     })
 }
 
-/// Gives the state in `place`, or a new one, to `work`. Leaves it there if it is fit for more.
+/// Passes the state in `place`, or a new state, to `work`. Puts the state back if it can be reused.
 fn use_vm(
     place: &mut Option<Box<Vm>>,
     work: impl FnOnce(&mut Vm) -> Result<(), Stop>,
 ) -> Result<(), Stop> {
-    // `mlua` panics where Rust holds more of Lua's values than there is space for.
+    // `mlua` panics if Rust holds more Lua values than there is space for.
     let ran = catch_unwind(AssertUnwindSafe(|| {
         let mut vm = match place.take() {
             Some(vm) => vm,
-            // On a slow machine this could take all the time of a short script, again and again.
+            // Do not count this time: on a slow machine it could use up a short script's whole
+            // limit, on every try.
             None => deadline::suspend(|| Vm::new().map(Box::new))?,
         };
         let done = work(&mut vm);
-        // The script may have caught the error that was to end it.
+        // The script may have caught the error that was meant to end it.
         let is_late = deadline::is_over();
         let done = if is_late { Err(Stop::time_over()) } else { done };
         *place = if is_late || limits::is_refused() {
-            // A new state would have to compile its scripts again, which makes them late too.
+            // Recover the state. A new state would have to compile its scripts again, which would
+            // make them time out too.
             deadline::suspend(|| vm.recovered()?.tidied())
         } else {
             vm.tidied()

@@ -1,4 +1,4 @@
-//! Scripts' library `redis`.
+//! The `redis` library for scripts.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,7 +19,7 @@ use crate::base::failure::{Failure, Outcome};
 
 const NO_WORD: &str = "ERR Lua redis lib command arguments must be strings or integers";
 
-/// Between two commands a state keeps the memory for so many arguments, and bytes of a reply.
+/// Between two commands, a state keeps buffers for up to this many arguments and reply bytes.
 const KEPT_ARG_COUNT_MAX: usize = 64;
 const KEPT_REPLY_LEN_MAX: usize = 4096;
 
@@ -28,7 +28,7 @@ pub(super) const PROTECTED: LightUserData = LightUserData(std::ptr::dangling_mut
 
 /// The server, as a running script sees it.
 pub(crate) trait Commands {
-    /// Executes a command, and appends its reply. Returns the memory of `args`.
+    /// Executes a command, and appends its reply. Returns the vector `args` for reuse.
     fn execute<'a>(
         &mut self,
         args: Vec<Arg<'a>>,
@@ -36,10 +36,11 @@ pub(crate) trait Commands {
         reply: &mut Vec<u8>,
     ) -> Vec<Arg<'a>>;
 
-    /// Returns whether the script's user may have it give a command.
+    /// Returns whether the script's user may call a command from the script.
     fn is_allowed(&mut self, args: Vec<Arg<'_>>) -> Outcome<bool>;
 
-    /// Says that the script now needs `len` bytes of memory. Fails if its request is refused.
+    /// Reserves the `len` bytes of memory that the script now needs. Fails if its request is
+    /// refused.
     fn reserve(&mut self, len: usize) -> Outcome<()>;
 
     /// Returns the bytes of memory that are claimed for the script's request alone.
@@ -52,24 +53,25 @@ pub(crate) trait Commands {
 /// Executes or checks a command of the running script, and returns the result.
 type Execute<'e> = dyn FnMut(&Lua, &Words<'_>, Purpose) -> mlua::Result<Value> + 'e;
 
-// It is empty while a command runs, so a script that runs on this thread meanwhile cannot reach it.
+// This is unset while a command runs, so another script that runs on this thread meanwhile cannot
+// reach it.
 scoped_thread_local!(static mut EXECUTE: for<'e> &'e mut Execute<'e>);
 
-/// Why a script names a command.
+/// Whether a script calls a command, or only checks its permissions.
 #[derive(Clone, Copy)]
 enum Purpose {
     Call(Protocol, OnError),
     CheckPermissions,
 }
 
-/// What becomes of a command's error reply.
+/// How a command's error reply is delivered to the script.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum OnError {
     Raise,
     Return,
 }
 
-/// The memory that all commands of a state's scripts use in turn.
+/// The buffers that a state reuses for all commands of its scripts.
 #[derive(Debug, Default)]
 pub(super) struct CallBuffers {
     args: Vec<Arg<'static>>,
@@ -150,7 +152,8 @@ fn set_version(redis: &Table) -> mlua::Result<()> {
     redis.set("REDIS_VERSION_NUM", numbers.fold(0, |all, number| all << 8 | number))
 }
 
-/// `redis.set_repl`. Scripts use it to save work; here every write reaches all copies anyway.
+/// `redis.set_repl`. Scripts use it to save work. It has no effect here, because every write
+/// reaches all copies.
 fn set_repl(lua: &Lua, args: Arguments<'_>) -> mlua::Result<()> {
     match (args.count(), args.c_long(1).unwrap_or(0)) {
         (1, 0..=3) => Ok(()),
@@ -175,7 +178,8 @@ fn tagged(lua: &Lua, args: &Arguments<'_>, tag: &str) -> mlua::Result<Table> {
     Ok(table)
 }
 
-/// An error reply begins with a word in capitals. A single word gets `ERR` before it.
+/// Formats the text of an error reply, which must begin with an uppercase code. A single word is
+/// prefixed with `ERR`.
 fn error_text(text: &[u8]) -> Vec<u8> {
     match text.strip_prefix(b"-") {
         Some(text) => text.to_vec(),
@@ -192,7 +196,7 @@ fn sha1hex(lua: &Lua, args: Arguments<'_>) -> mlua::Result<String> {
     sha1_in_time(lua, text.as_ref().map(LuaString::as_bytes).as_deref().unwrap_or_default())
 }
 
-/// Returns the SHA-1 of a text as hexadecimal digits, unless the script's time ends before.
+/// Returns the SHA-1 of a text as hexadecimal digits. Fails if the script runs out of time first.
 pub(super) fn sha1_in_time(lua: &Lua, text: &[u8]) -> mlua::Result<String> {
     let mut hash = Sha1::new();
     for part in text.chunks(WORK_LEN_MAX) {
@@ -232,7 +236,7 @@ pub(super) fn call_function(lua: &Lua, protocol: &ScriptProtocol) -> mlua::Resul
 
 fn in_script(lua: &Lua, words: &Words<'_>, purpose: Purpose) -> mlua::Result<Value> {
     if !EXECUTE.is_set() {
-        // The `__tostring` of an error runs after its script.
+        // An error's `__tostring` runs after its script has ended.
         return Err(mlua::Error::runtime("the script has ended"));
     }
     EXECUTE.with(|execute| execute(lua, words, purpose))
@@ -253,7 +257,8 @@ fn call(
     commands: &mut impl Commands,
     buffers: &mut CallBuffers,
 ) -> mlua::Result<()> {
-    // One long text can be thousands of arguments, and one large value the value of as many keys.
+    // A script can pass one long string as thousands of arguments, or one large value for as many
+    // keys.
     limits::check_memory(lua, words.len())?;
     let reply = &mut buffers.reply;
     match words.to_args(std::mem::take(&mut buffers.args)) {
@@ -264,7 +269,7 @@ fn call(
     limits::reserve(lua, reply.len(), |len| commands.reserve(len))
 }
 
-/// Returns a command's reply as a Lua value, or raises it.
+/// Returns a command's reply as a Lua value, or raises it as an error.
 fn reply_to_lua(
     lua: &Lua,
     reply: &[u8],

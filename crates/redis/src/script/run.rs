@@ -20,7 +20,7 @@ pub fn script_start_count() -> u64 {
 }
 
 impl Script<'_> {
-    /// Runs the script, which gives its commands to `commands`, and appends its reply.
+    /// Runs the script, which sends its commands to `commands`, and appends its reply.
     pub(crate) fn run(&self, commands: &mut impl Commands, out: &mut Vec<u8>) -> Result<(), Stop> {
         START_COUNT.fetch_add(1, Relaxed);
         with_vm(|vm| {
@@ -36,7 +36,7 @@ impl Script<'_> {
     }
 }
 
-/// Checks that a source can be compiled in the time of a script.
+/// Checks that a source compiles within a script's time limit.
 pub(crate) fn check_syntax(source: &[u8], owner: Owner) -> Outcome<()> {
     let compiled = take_turn_for(owner, None, 0, || {
         with_vm(|vm| vm.compiled(source, None, Origin::Script).map(drop))
@@ -44,7 +44,8 @@ pub(crate) fn check_syntax(source: &[u8], owner: Owner) -> Outcome<()> {
     compiled.map_err(|stop| String::from_utf8_lossy(&stop.text).into_owned().into())
 }
 
-/// Runs the source of a library in the time of a script, and returns what it registers.
+/// Runs the source of a library within a script's time limit, and returns the functions that it
+/// registers.
 pub(crate) fn register_functions(source: &[u8], owner: Owner) -> Outcome<Vec<Function>> {
     let mut functions = Vec::new();
     let register = |vm: &mut Vm| vm.registered(source).map(|found| functions = found);

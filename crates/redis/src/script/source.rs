@@ -1,4 +1,4 @@
-//! A script with its arguments, its name, and the functions that a library registers.
+//! A script with its arguments and its hash, and the functions that a library registers.
 
 use resp::{Arg, Protocol};
 use sha1::{Digest, Sha1};
@@ -13,7 +13,7 @@ pub(crate) struct Script<'a> {
     pub(crate) function: Option<&'a [u8]>,
     pub(crate) keys: &'a [Arg<'a>],
     pub(crate) args: &'a [Arg<'a>],
-    /// The protocol of its reply.
+    /// The protocol of the script's reply.
     pub(crate) protocol: Protocol,
 }
 
@@ -45,8 +45,8 @@ impl Function {
     }
 }
 
-/// Returns the first line if it begins with `#!`, and the Lua code. That begins with the line's
-/// end, so that its lines keep their numbers.
+/// Splits a source into its first line, if that begins with `#!`, and the Lua code. The code starts
+/// with that line's newline, so that its lines keep their numbers.
 pub(crate) fn split_shebang(source: &[u8]) -> (Option<&[u8]>, &[u8]) {
     if !source.starts_with(b"#!") {
         return (None, source);

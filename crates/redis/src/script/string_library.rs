@@ -1,4 +1,5 @@
-//! The functions of Lua's `string` and `math` whose originals can run for long without allocating.
+//! Interruptible replacements for the functions of Lua's `string` and `math` libraries that can run
+//! for long without allocating.
 //!
 //! | function | why the original can |
 //! |---|---|
@@ -6,7 +7,7 @@
 //! | `rep` | it repeats an empty text two billion times |
 //! | `format`, `char`, `math.max`, `math.min` | they read one long text as a number for each of thousands of arguments |
 //!
-//! Results and error texts are those of the originals.
+//! Results and error texts match the originals.
 
 use std::ops::Range;
 
@@ -17,8 +18,8 @@ use super::errors::{error_at_caller, load_own, passed_up, text_of, without_own_p
 use super::limits::{self, Held, WORK_LEN_MAX};
 use super::pattern::{Captured, Matcher};
 
-/// Makes the iterator of `gmatch` from [`next_matches`]. Its state is in Lua, because Rust can hold
-/// only a few thousand of Lua's values.
+/// Builds the iterator of `gmatch` from [`next_matches`]. The iterator's state is in Lua, because
+/// Rust can hold only a few thousand Lua values.
 const ITERATOR: &str = "
 local next_matches, sub = ..., string.sub
 local function captures(text, found, at, last)
@@ -38,20 +39,20 @@ return function(text, pattern)
     end
 end";
 
-/// About how many numbers [`next_matches`] returns at most. A call of it costs as much as several
-/// matches.
+/// The approximate maximum of numbers that [`next_matches`] returns. One call costs as much as
+/// several matches.
 const BATCH_COUNT_MAX: usize = 256;
 
-/// Calls a function with the items of a table.
+/// Calls a function with the items of a table as its arguments.
 const SPREAD: &str = "
 local unpack = unpack
 return function(work, args, count) return work(unpack(args, 1, count)) end";
 
-/// Most arguments that are forwarded directly. A function in Rust has 8,000 places on Lua's stack
-/// for its own arguments and those that it forwards.
+/// Maximum number of arguments that are forwarded directly. A Rust function has 8,000 slots on
+/// Lua's stack for its own arguments and those that it forwards.
 const DIRECT_COUNT_MAX: usize = 3000;
 
-/// Shorter texts are read as numbers in no time.
+/// Strings up to this length convert to numbers in negligible time.
 const NUMBER_LEN_MAX: usize = 256;
 
 /// Replaces functions of Lua's libraries.
@@ -81,7 +82,8 @@ fn extreme(args: &Arguments<'_>, is_better: fn(f64, f64) -> bool) -> mlua::Resul
     })
 }
 
-/// Calls a function in C, if there is time to read its long texts as numbers.
+/// Calls a C function, after checking that there is time to convert its long string arguments to
+/// numbers.
 fn forward(
     lua: &Lua,
     args: Arguments<'_>,
@@ -130,14 +132,14 @@ fn position(offset: usize) -> Value {
     Value::Number(offset as f64)
 }
 
-/// Returns the offset at which argument 3 begins a search. A negative one counts from the end.
+/// Returns the offset at which argument 3 begins a search. A negative position counts from the end.
 fn start_offset(args: &Arguments<'_>, len: usize) -> mlua::Result<usize> {
     let start = if args.is_given(3) { args.c_long(3)? } else { 1 };
     let distance = usize::try_from(start.unsigned_abs()).unwrap_or(usize::MAX);
     Ok(if start < 0 { len.saturating_sub(distance) } else { distance.saturating_sub(1).min(len) })
 }
 
-/// Returns a search, and the offsets from `start` on at which a match may begin.
+/// Returns a matcher, and the offsets at or after `start` at which a match may begin.
 fn search<'a>(text: &'a [u8], pattern: &'a [u8], start: usize) -> (Matcher<'a>, Range<usize>) {
     match pattern.strip_prefix(b"^") {
         Some(pattern) => (Matcher::new(text, pattern), start..start + 1),
@@ -208,11 +210,12 @@ fn first_match(lua: &Lua, args: Arguments<'_>) -> mlua::Result<MultiValue> {
     whole.map_or_else(|| Ok(nil()), |whole| captures(lua, &matcher, &whole, 1))
 }
 
-/// Finds matches for `gmatch` from the offset in argument 3 on, until it has more numbers than
-/// argument 4 says. So the batches grow, and a loop that ends early wastes little.
+/// Finds a batch of matches for `gmatch`, starting at the offset in argument 3, until the batch
+/// holds more numbers than argument 4. So the batches grow, and a loop that ends early wastes
+/// little.
 ///
-/// Returns the offset for the next call, how many numbers a match has, and two for each capture: its
-/// first and last position, or a position and `false`.
+/// Returns the offset for the next call, how many numbers each match has, and then two values for
+/// each capture: its first and last position, or a position and `false`.
 fn next_matches(lua: &Lua, args: Arguments<'_>) -> mlua::Result<MultiValue> {
     let (text, pattern) = (args.text(1)?, args.text(2)?);
     let (text, pattern) = (&*text.as_bytes(), &*pattern.as_bytes());
@@ -223,7 +226,7 @@ fn next_matches(lua: &Lua, args: Arguments<'_>) -> mlua::Result<MultiValue> {
         let whole = match matcher.find(from..text.len() + 1) {
             Ok(Some(whole)) => whole,
             Err(text) if found.is_empty() => return Err(error_at_caller(lua, text)),
-            // The next call meets the error again.
+            // Return the matches so far. The next call hits the error again.
             Err(_) => break,
             Ok(None) => {
                 from = text.len() + 1;
@@ -296,7 +299,7 @@ impl Substitution<'_> {
         self.push(self.matcher.part(part))
     }
 
-    /// Appends a text in which `%1` stands for a capture.
+    /// Appends a template, in which `%1` stands for a capture.
     fn expand(&mut self, mut template: &[u8], whole: &Range<usize>) -> mlua::Result<()> {
         let lua = self.lua;
         let refuse = |text| error_at_caller(lua, text);
@@ -319,7 +322,7 @@ impl Substitution<'_> {
         self.push(template)
     }
 
-    /// Appends what a function returns for the captures, or what a table has for the first.
+    /// Appends a function's result for the captures, or a table's value for the first capture.
     fn look_up(&mut self, replacement: &Value, whole: &Range<usize>) -> mlua::Result<()> {
         let lua = self.lua;
         limits::check(lua)?;

@@ -1,4 +1,5 @@
-//! Scripts' library `struct`: numbers and texts as bytes, in the order of a format such as `>I2 s`.
+//! The `struct` library for scripts: packs numbers and strings into bytes, according to a format
+//! such as `>I2 s`.
 //!
 //! ```text
 //! b B h H i I l L T   whole number of 1, 2, 4, 8 and 8 bytes; i and I take another length: i3
@@ -15,10 +16,10 @@ use super::errors::error_at_caller;
 use super::limits;
 use super::msgpack::STACK_LEN_MAX;
 
-/// Longest whole number in bytes.
+/// Maximum length of an integer in bytes.
 const WHOLE_LEN_MAX: usize = 32;
 
-/// What `!` alone means.
+/// The alignment that `!` without a number selects.
 const ALIGNMENT: usize = 8;
 
 /// 2^64.
@@ -28,11 +29,11 @@ const BEYOND_U64: f64 = 18_446_744_073_709_551_616.0;
 struct Part {
     option: u8,
     len: usize,
-    /// Zero bytes before it.
+    /// The number of zero bytes before the part.
     padding_len: usize,
 }
 
-/// Reads a format.
+/// A parser for a format.
 struct Format<'a, 'l> {
     args: &'a Arguments<'l>,
     lua: &'l Lua,
@@ -43,7 +44,7 @@ struct Format<'a, 'l> {
 
 impl<'a, 'l> Format<'a, 'l> {
     fn new(lua: &'l Lua, args: &'a Arguments<'l>, text: &'a [u8]) -> Self {
-        // As in C, it ends at a zero byte.
+        // As in C, the format ends at a zero byte.
         let rest = memchr::memchr(0, text).map_or(text, |len| text.split_at(len).0);
         Self { args, lua, rest, is_big_endian: false, alignment: 1 }
     }
@@ -60,7 +61,7 @@ impl<'a, 'l> Format<'a, 'l> {
         Ok(number.unwrap_or(default))
     }
 
-    /// Returns the next part that stands for data. It begins at `position`, or after its padding.
+    /// Returns the next part that stands for data. The part begins at `position`, plus its padding.
     fn next(&mut self, position: usize) -> mlua::Result<Option<Part>> {
         while let Some((option, rest)) = self.rest.split_first() {
             limits::check(self.lua)?;
@@ -117,7 +118,7 @@ impl<'a, 'l> Format<'a, 'l> {
         Ok(())
     }
 
-    /// Returns bytes whose lowest one comes first in the order of the format, or those in that order as numbers have them.
+    /// Converts bytes between little-endian order and the format's byte order, in either direction.
     fn ordered<const LEN: usize>(&self, mut bytes: [u8; LEN]) -> [u8; LEN] {
         if self.is_big_endian {
             bytes.reverse();
@@ -126,7 +127,8 @@ impl<'a, 'l> Format<'a, 'l> {
     }
 }
 
-/// Returns a number as a whole one. What does not fit becomes what it becomes in C on usual processors.
+/// Converts a number to an integer. A number out of range converts as it does in C on common
+/// processors.
 #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "that is its purpose")]
 fn whole(number: f64) -> u64 {
     match number {
