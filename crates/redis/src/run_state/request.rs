@@ -425,8 +425,8 @@ impl<'a> Request<'a> {
         Some((merge, keys.map(|key| Request::of(Call::of(one, [&**key], self.call.cx)))))
     }
 
-    /// Appends the reply to a request that [`is_read`](Self::is_read). Returns `false` instead if it
-    /// needs the pages of a string, and so must be [run](Self::run_on).
+    /// Appends the reply to a request for which `is_read` holds. Returns `false` instead if the
+    /// request needs the pages of a string, and so must be run with `run_on`.
     pub fn read(&self, current: Option<PresentValue<'_>>, out: &mut Vec<u8>) -> bool {
         !matches!(self.call.change(current, out), Change::NeedsPages)
     }

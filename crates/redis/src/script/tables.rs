@@ -1,20 +1,22 @@
-//! Tables of scripts, for functions that write them as text.
+//! Lists the contents of a script's table, for functions that serialize tables.
 
 use mlua::{Lua, Table, Value};
 
 use super::limits::{self, CHECK_EVERY_LEN, Held, WORK_LEN_MAX};
 
-/// Highest index of an array: that of C's `int`.
+/// The highest index of an array, which is the maximum of C's `int`.
 const INDEX_MAX: i64 = i32::MAX as i64;
 
-/// What a table contains. Most values stay in the table: Lua has room for a few thousand at a time outside of it.
+/// The contents of a table. Most values stay in the table, because Lua can hold only a few thousand
+/// values outside of tables at a time.
 pub(super) struct Items {
-    /// The highest key if all of them are positive whole numbers. Then they are in order.
+    /// The highest key, if all keys are positive integers. `keys` is then sorted.
     pub(super) last_index: Option<i64>,
     pub(super) keys: Vec<Key>,
     /// The values of the first keys, if the caller has asked for some.
     pub(super) values: Vec<Value>,
-    /// The memory of the keys. A table that contains itself has them once for each level.
+    /// Accounts for the memory of the keys. A table that contains itself holds them once for each
+    /// level.
     pub(super) held: Held,
 }
 
@@ -37,7 +39,7 @@ impl Key {
     }
 }
 
-/// Returns what a table contains, with up to `value_count_max` of its values.
+/// Returns the keys of a table, with up to `value_count_max` of its values.
 pub(super) fn items_of(lua: &Lua, table: &Table, value_count_max: usize) -> mlua::Result<Items> {
     let mut keys = Vec::with_capacity(table.raw_len().min(WORK_LEN_MAX));
     let (mut is_array, mut is_ordered, mut last) = (true, true, 0);

@@ -1,8 +1,9 @@
-//! Decides which scripts run beside the state machine's lock: one short one, and two long ones (R123).
+//! Decides which scripts run outside the state machine's lock: one short script, and two long ones
+//! (R123).
 //!
-//! Without turns each connection could take a processor, and all the memory of a script. An
-//! [owner](Owner) has at most one turn of each kind, and owners get their turns in the order in
-//! which they have asked:
+//! A script needs a *turn* to run. Without turns each connection could take a CPU, and a script's
+//! full memory. An [owner](Owner) holds at most one turn of each kind, and owners get their turns
+//! in the order in which they asked:
 //!
 //! ```text
 //! the threads of an owner ─▶ one at a time ─▶ the line of all owners ─▶ a turn
@@ -15,26 +16,28 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError, TryLockError};
 
 use super::owner::{ByOwner, Owner};
 
-/// Most long scripts that run at the same time.
+/// Maximum number of long scripts that run at the same time.
 pub(super) const LONG_COUNT_MAX: usize = 2;
 
 /// The turn to run or compile a script for up to 100 ms.
 pub(super) static SHORT: Turns = Turns::new(1);
 
-/// The turns of scripts that have proved long, so that short ones do not wait for them.
+/// The turns of scripts that have proved long. They are separate, so that short scripts do not wait
+/// for long ones.
 pub(super) static LONG: Turns = Turns::new(LONG_COUNT_MAX);
 
 /// The turns of one kind.
 #[derive(Debug)]
 pub(super) struct Turns {
     count_max: usize,
-    /// Each is held by its owner's thread that has a turn, or waits in the line.
+    /// One lock for each owner, held by the owner's thread that has a turn or waits in the line.
     owners: ByOwner<Mutex<()>>,
     line: Mutex<Line>,
     moved: Condvar,
 }
 
-/// The owners that wait have the tickets from `first_ticket` up to `next_ticket`.
+/// The queue of owners. The waiting owners hold the tickets from `first_ticket` up to
+/// `next_ticket`.
 #[derive(Debug)]
 struct Line {
     running_count: usize,
@@ -42,7 +45,7 @@ struct Line {
     next_ticket: u64,
 }
 
-/// A turn that a thread has, until it drops this.
+/// A thread's turn, which lasts until this value is dropped.
 #[derive(Debug)]
 pub(super) struct Turn {
     pub(super) turns: &'static Turns,
@@ -100,7 +103,8 @@ impl Turns {
         Some(Turn { turns: self, owner, _own: own })
     }
 
-    /// Waking costs a system call, so it is left out if nobody could go on.
+    /// Wakes the waiting threads. That costs a system call, so it is skipped if none of them could
+    /// proceed.
     fn wake_next(&self, line: &Line) {
         if !line.is_empty() && line.running_count < self.count_max {
             self.moved.notify_all();

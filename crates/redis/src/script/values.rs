@@ -1,4 +1,4 @@
-//! Replies as Lua values, and back.
+//! Converts replies to Lua values, and back.
 //!
 //! | reply | Lua |
 //! |---|---|
@@ -16,26 +16,28 @@ use super::limits;
 use crate::base::digits;
 use crate::base::memory_limits::{REPLY_LEN_MAX, fits_request};
 
-/// How deeply tables may contain each other in a reply.
+/// Maximum nesting depth of tables in a reply.
 const DEPTH_MAX: usize = 32;
 
-/// A text of up to so many bytes is checked for UTF-8 faster than `mlua` makes a handle for it.
+/// For a string of up to this many bytes, a UTF-8 check is faster than creating an `mlua` handle.
 const SHORT_TEXT_LEN_MAX: usize = 1024;
 
-/// Most items of an array that is made in one step. It needs no look at the clock for short texts.
+/// Maximum number of items of an array that is created in one step. Its short strings need no check
+/// of the clock.
 const SHORT_ARRAY_COUNT_MAX: usize = 128;
 
-/// Returns bytes as a `str`, if they are short. `mlua` gives only that type to Lua without a handle.
+/// Returns bytes as a `str`, if they are short and valid UTF-8. That is the only type that `mlua`
+/// passes to Lua without a handle.
 fn as_short_str(bytes: &[u8]) -> Option<&str> {
     if bytes.len() > SHORT_TEXT_LEN_MAX { None } else { str::from_utf8(bytes).ok() }
 }
 
-/// Returns bytes as what becomes a Lua string at the least cost.
+/// Wraps bytes in the type that is cheapest to convert to a Lua string.
 pub(super) fn text(bytes: &[u8]) -> impl IntoLua {
     as_short_str(bytes).map_or_else(|| Either::Right(LuaString::wrap(bytes)), Either::Left)
 }
 
-/// An item of an array that is converted when its turn has come.
+/// An item of an array, which is converted lazily.
 struct Item<'r>(&'r Reply<'r>, Protocol);
 
 impl IntoLua for Item<'_> {
@@ -54,7 +56,7 @@ fn array_to_lua(lua: &Lua, items: &[Reply<'_>], protocol: Protocol) -> mlua::Res
         }
         return Ok(table);
     }
-    // The table gets the size to which it would have grown, because `#` depends on that once a
+    // Give the table the size to which it would have grown, because `#` depends on that size once a
     // script has made a hole.
     lua.create_sequence_from((0..items.len().next_power_of_two()).map(|index| {
         Some(match items.get(index)? {
@@ -92,15 +94,15 @@ pub(super) fn to_lua(lua: &Lua, reply: &Reply<'_>, protocol: Protocol) -> mlua::
     }
 }
 
-/// Returns the items of a set as a Lua value. [`Reply`] has them as an array.
+/// Returns the items of a set as a Lua value. [`Reply`] represents a set as an array.
 pub(super) fn set_to_lua(lua: &Lua, items: &[Reply<'_>]) -> mlua::Result<Value> {
     let table = lua.create_table()?;
     items.iter().try_for_each(|item| table.raw_set(to_lua(lua, item, Protocol::Resp3)?, true))?;
     lua.create_table_from([("set", table)]).map(Value::Table)
 }
 
-/// Fails if a reply, with those before it in its transaction, would be too long, or would need more
-/// memory than a request may have.
+/// Fails if a reply, together with the earlier replies in its transaction, would be too long, or
+/// would need more memory than a request may use.
 pub(super) fn check_reply_len(len: usize) -> mlua::Result<()> {
     if len > REPLY_LEN_MAX {
         return Err(mlua::Error::runtime(format!("a reply has at most {REPLY_LEN_MAX} bytes")));
@@ -130,7 +132,7 @@ fn write(
     writer: &mut Writer<'_>,
     depth: usize,
 ) -> mlua::Result<()> {
-    // A small table that contains itself, or one text many times, is a huge reply.
+    // A small table that contains itself, or contains one string many times, makes a huge reply.
     limits::check(lua)?;
     let bytes = value.as_string().map(LuaString::as_bytes);
     let bytes = bytes.as_deref().unwrap_or_default();
@@ -162,7 +164,7 @@ fn write_table(
         return Ok(());
     }
     if let Value::String(text) = table.raw_get("ok")? {
-        // A byte that is no UTF-8 becomes three.
+        // A byte that is not valid UTF-8 becomes three bytes.
         limits::check_len(lua, 3 * text.as_bytes().len())?;
         let text = text.to_string_lossy();
         check_reply_len(writer.written_len() + text.len())?;
@@ -193,7 +195,8 @@ fn write_table(
     }
     for (tag, is_map) in [("map", true), ("set", false)] {
         let Value::Table(items) = table.raw_get(tag)? else { continue };
-        // They stay in the table: Lua has room for a few thousand at a time outside of it.
+        // Count the items without collecting them: Lua can hold only a few thousand values outside
+        // of tables at a time.
         let mut pairs = items.pairs::<Value, Value>();
         let count = pairs.try_fold(0, |count, _| limits::check(lua).map(|()| count + 1))?;
         if is_map {
@@ -207,7 +210,7 @@ fn write_table(
             both.try_for_each(|item| write(lua, &item, script_protocol, writer, depth + 1))
         });
     }
-    // An item that is read as a boolean needs no handle.
+    // Read the items as booleans to count them, which needs no handles.
     let mut item_count = 0;
     table.for_each_value(|_: bool| {
         item_count += 1;

@@ -1,4 +1,4 @@
-//! A Lua state: it compiles scripts, keeps the recent ones, and runs them.
+//! A Lua state, which compiles scripts, caches the recent ones, and runs them.
 
 use std::borrow::Cow;
 
@@ -17,28 +17,30 @@ use super::source::{self, Script};
 use super::{bit, deadline, json, msgpack, random, string_library, structs, values};
 use crate::base::memory_limits::lone_request_len_max;
 
-/// Most compiled scripts of a state, and most bytes of their sources. The least recently used ones
-/// are compiled again when they are needed. A larger heap would slow all scripts down.
+/// Maximum number of compiled scripts in a state, and maximum total size of their sources. The
+/// least recently used scripts are dropped, and compiled again when needed. A larger heap would
+/// slow all scripts down.
 const FUNCTION_COUNT_MAX: usize = 500;
 const SOURCES_LEN_MAX: usize = 1 << 20;
 
-/// The heap that a state may keep between scripts: this much, and so much for each byte of source.
+/// The heap that a state may keep between scripts: a fixed size, plus an amount for each byte of
+/// source.
 const IDLE_LEN_MAX: usize = 1 << 20;
 const IDLE_LEN_PER_BYTE: usize = 4;
 
-/// Beside that, it may keep so many bytes of libraries' variables and their copies. With little memory
-/// it is this part of what a request may have.
+/// In addition, a state may keep this many bytes of libraries' variables and their copies. With
+/// little memory, the limit is `1 / SAVED_PART` of a request's limit.
 const SAVED_LEN_MAX: usize = 16 << 20;
 const SAVED_PART: usize = 16;
 
-/// About what a text in a table takes besides its bytes.
+/// The approximate memory overhead of a string in a table.
 const TEXT_HEAD_LEN: usize = 48;
 
 /// Why a script ended.
 #[derive(Debug)]
 pub(crate) struct Stop {
     pub(crate) text: Vec<u8>,
-    /// Whether nothing of it counts.
+    /// Whether the script's changes are undone.
     pub(crate) is_undone: bool,
 }
 
@@ -57,7 +59,7 @@ impl Stop {
     }
 }
 
-/// An error outside of the script's own code.
+/// Converts an error that occurred outside of the script's own code.
 impl From<mlua::Error> for Stop {
     fn from(error: mlua::Error) -> Self {
         match errors::text_of(&error) {
@@ -68,7 +70,7 @@ impl From<mlua::Error> for Stop {
     }
 }
 
-/// What a source is.
+/// Whether a source is a script or a library.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Origin {
     Script,
@@ -80,7 +82,7 @@ impl Origin {
         if script.function.is_some() { Self::Library } else { Self::Script }
     }
 
-    /// Returns the name of the source in the places of errors.
+    /// Returns the name of the source in error locations.
     fn name(self) -> &'static str {
         if self == Self::Script { "user_script" } else { "user_function" }
     }
@@ -98,19 +100,20 @@ pub(super) struct Vm {
     pcall: Function,
     /// Runs a library, and returns what it registers.
     register: Function,
-    /// Calls one of a library's functions, and runs the library first if it must.
+    /// Calls one of a library's functions, and runs the library first if necessary.
     call_function: Function,
-    /// Puts back what the last call has changed in its library's variables. Returns the bytes of all
+    /// Rolls back the last call's changes to its library's variables. Returns the total size of all
     /// libraries' variables.
     undo_last_call: Function,
     /// Completes the prelude's work that an interrupted script has cut short.
     recover: Function,
-    /// What the script has chosen for `cjson`.
+    /// The script's settings for `cjson`.
     json_settings: Shared,
     protocol: ScriptProtocol,
     buffers: CallBuffers,
-    /// Compiled scripts with the lengths of their sources, by their hashes. They are in the
-    /// registry, because Rust can hold only 8,000 values and `redis.call` may need nearly all.
+    /// Compiled scripts with the lengths of their sources, by their hashes. They are kept in Lua's
+    /// registry, because Rust can hold only 8,000 values and `redis.call` may need nearly all of
+    /// them.
     functions: LruCache<String, (RegistryKey, usize), RandomState>,
     sources_len: usize,
     lua: Lua,
@@ -195,7 +198,7 @@ impl Vm {
         })
     }
 
-    /// Returns a script's function, with the script's hash.
+    /// Returns a script's compiled function, and the script's hash.
     pub(super) fn compiled<'s>(
         &mut self,
         source: &[u8],
@@ -291,14 +294,14 @@ impl Vm {
         if len > limits::WORK_LEN_MAX {
             return Ok((self.table_in_time(keys)?, self.table_in_time(args)?));
         }
-        // These take no time to speak of.
+        // Short arguments take negligible time, so the clock need not be checked.
         let table = |texts: &[Arg<'_>]| {
             self.lua.create_sequence_from(texts.iter().map(|it| values::text(it)))
         };
         limits::making_values(&self.lua, len, || Ok((table(keys)?, table(args)?)))
     }
 
-    /// Returns a table of texts, unless the script's time ends first.
+    /// Returns a table of strings. Fails if the script runs out of time first.
     fn table_in_time(&self, texts: &[Arg<'_>]) -> mlua::Result<Table> {
         let table = self.lua.create_table_with_capacity(texts.len(), 0)?;
         for (index, text) in texts.iter().enumerate() {
@@ -320,8 +323,8 @@ impl Vm {
         })
     }
 
-    /// Returns the error reply of the script or function of this `name`, which has failed.
-    /// `written_len` bytes of replies precede it.
+    /// Returns the error reply for the failed script or function with this `name`. `written_len`
+    /// bytes of replies precede the error.
     fn failure(
         &self,
         cause: Value,
@@ -343,17 +346,20 @@ impl Vm {
         Ok(Stop { text, is_undone: false })
     }
 
-    /// Returns the state as it was before a script was interrupted, except for what that has left.
+    /// Repairs the state after a script was interrupted. The data that the script left behind
+    /// remains.
     pub(super) fn recovered(self: Box<Self>) -> Option<Box<Self>> {
         limits::start(&self.lua).and_then(|()| self.recover.call::<()>(())).ok()?;
         Some(self)
     }
 
-    /// Removes what a script has left. Returns the state, unless it stays larger than it should.
+    /// Removes what a script has left behind. Returns the state, unless it is still too large to
+    /// keep.
     pub(super) fn tidied(self: Box<Self>) -> Option<Box<Self>> {
         self.protocol.reset();
         self.json_settings.reset();
-        // The next script may be another user's. What this one left by `rawset` must not run there.
+        // The next script may be another user's. Code that this script planted with `rawset` must
+        // not run there.
         self.shared.iter().filter(|table| !table.is_empty()).try_for_each(Table::clear).ok()?;
         let len_max = IDLE_LEN_MAX + IDLE_LEN_PER_BYTE * self.sources_len;
         // Up to half of the heap is garbage that waits for the next collection.
@@ -382,7 +388,7 @@ fn syntax_error(text: Option<LuaString>, origin: Origin) -> Stop {
     }
 }
 
-/// Returns the line that the text of an error begins with.
+/// Returns the line number that an error's text begins with.
 fn line_of(text: &[u8], origin: Origin) -> Option<usize> {
     let rest = text.strip_prefix(origin.name().as_bytes())?.strip_prefix(b":")?;
     resp::parse_integer(rest.get(..memchr::memchr(b':', rest)?)?)?.try_into().ok()

@@ -1,15 +1,16 @@
-//! The words of a command that a script gives. `packed_call.c` has packed the first ones.
+//! The words of a command that a script calls. `packed_call.c` packs the first words into one
+//! string.
 
 use mlua::{BorrowedBytes, MultiValue, Value};
 use resp::Arg;
 
 use crate::base::digits;
 
-/// The arguments of `redis.call` and its like.
+/// The arguments of `redis.call` and related functions.
 pub(super) struct Words<'w> {
-    /// The first words, each behind its length.
+    /// The first words, each prefixed with its length.
     packed: &'w [u8],
-    /// The other arguments, or `None` for one that is neither a text nor a number.
+    /// The other arguments. `None` stands for one that is neither a string nor a number.
     rest: Vec<Option<Word>>,
 }
 
@@ -43,12 +44,12 @@ impl<'w> Words<'w> {
         Self { packed, rest: rest.iter().map(Word::of).collect() }
     }
 
-    /// Returns about the bytes of all words.
+    /// Returns the approximate total length of the words.
     pub(super) fn len(&self) -> usize {
         self.packed.len() + self.rest.iter().flatten().map(|word| word.bytes().len()).sum::<usize>()
     }
 
-    /// Returns the words in the empty list `args`, if all are texts or numbers.
+    /// Fills the empty vector `args` with the words; `None` unless all are strings or numbers.
     pub(super) fn to_args<'a>(&'a self, mut args: Vec<Arg<'a>>) -> Option<Vec<Arg<'a>>> {
         let mut packed = self.packed;
         while let Some((len, rest)) = packed.split_first_chunk() {
@@ -63,7 +64,7 @@ impl<'w> Words<'w> {
     }
 }
 
-/// Returns an empty list with the memory of `args`, for the words of another command.
+/// Returns an empty vector that reuses the allocation of `args`, for the words of another command.
 pub(super) fn recycle(mut args: Vec<Arg<'_>>) -> Vec<Arg<'static>> {
     args.clear();
     args.into_iter().map(|_| unreachable!("there is none")).collect()

@@ -1,4 +1,4 @@
-//! The addresses that clients are told.
+//! The server addresses that are reported to clients.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -15,11 +15,12 @@ pub struct HostPort {
 /// Where clients reach one server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SentinelAddresses {
-    /// Its port for Redis clients, for Sentinels that know no names.
+    /// The IP address of the server's port for Redis clients, for Sentinels that do not support
+    /// host names.
     pub ip_address: SocketAddr,
-    /// Where they send commands.
+    /// Where clients send commands.
     pub server: HostPort,
-    /// Where they ask it as a Sentinel.
+    /// Where clients query the server as a Sentinel.
     pub sentinel: HostPort,
 }
 
@@ -29,7 +30,8 @@ impl HostPort {
         Some(Self { host: host.to_owned(), port: port.parse().ok()? })
     }
 
-    /// Returns whether it stands for all addresses of a machine.
+    /// Returns whether the host is the wildcard address, which stands for all addresses of a
+    /// machine.
     pub(crate) fn is_unspecified(&self) -> bool {
         self.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
     }
@@ -42,7 +44,7 @@ impl From<SocketAddr> for HostPort {
 }
 
 impl fmt::Display for HostPort {
-    /// Redis puts no brackets around an address of IPv6.
+    /// Like Redis, puts no brackets around an IPv6 address.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.host, self.port)
     }

@@ -1,26 +1,27 @@
-//! Chooses a server for an application's Sentinel clients (R125). It has no I/O.
+//! Chooses a server for an application's Sentinel clients (R125), without I/O.
 //!
-//! Servers name an application by its *home*: its stored database 0.
+//! Servers identify an application by its *home*, which is its stored database 0.
 
 use eviction::Databases;
 
 use super::master::{Candidate, choose, choose_with_room};
 
-/// What a server says about applications in its answer to a look-up, each as a set of homes.
+/// What a server reports about applications in its answer to a look-up. Each field is a set of
+/// homes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Homes {
-    /// The pinned databases whose primary the server is.
+    /// The pinned databases for which the server is the primary.
     pub(crate) led: Databases,
-    /// The applications that have nearly their share of the server's connections.
+    /// The applications that have nearly used up their quota of the server's connections.
     pub(crate) crowded: Databases,
     pub(crate) interest: Interest,
 }
 
-/// Who has asked for another name than its own. Some clients reconnect at any announcement, so
-/// nobody else hears of those names.
+/// Records which clients have asked for a name other than their own. Some clients reconnect at any
+/// announcement, so only these receive the announcements for such names.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Interest {
-    /// The applications for whose names a plain connection has asked.
+    /// The applications whose names a client without an application has asked for.
     pub(crate) of_plain: Databases,
     /// The applications that have asked for a `--sentinel-name`.
     pub(crate) in_common_names: Databases,
@@ -34,13 +35,13 @@ impl Interest {
 }
 
 impl Homes {
-    /// Returns the bits of the four sets.
+    /// Encodes the four sets as bit masks.
     pub(crate) fn to_text(self) -> String {
         let Self { led, crowded, interest: Interest { of_plain, in_common_names } } = self;
         format!("{} {} {} {}", led.0, crowded.0, of_plain.0, in_common_names.0)
     }
 
-    /// Reads those words. A missing word is an empty set.
+    /// Parses the words that `to_text` writes. A missing word is an empty set.
     pub(crate) fn parse<'t>(mut words: impl Iterator<Item = &'t str>) -> Self {
         let mut next = || Databases(words.next().and_then(|word| word.parse().ok()).unwrap_or(0));
         Self {

@@ -1,10 +1,11 @@
-//! Chooses a server for Sentinel clients. It has no I/O.
+//! Chooses a server for Sentinel clients, without I/O.
 //!
 //! A new *master* is the server that has been ready for the longest, among those that answer (R72).
-//! Each server states that time itself, so all who hear the same servers name the same one. A server
-//! that starts or recovers is the youngest, and takes no clients from the master.
+//! Each server reports that time itself, so servers that get the same answers name the same master.
+//! A server that starts or recovers is the youngest, and takes no clients from the master.
 //!
-//! A server stays ready through a lapse of the failure timeout and 2 s, but not into its stop.
+//! A server still counts as ready during an interruption of up to the failure timeout plus 2 s, but
+//! not once it begins to stop.
 
 use std::time::{Duration, Instant};
 
@@ -12,18 +13,19 @@ use super::address::{HostPort, SentinelAddresses};
 use super::application_master::Homes;
 use super::choices::Choice;
 
-/// What a server says about itself.
+/// A server's report about itself, in answer to a look-up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Candidate {
-    /// The `run_id` of its `INFO`.
+    /// The `run_id` of the server's `INFO`.
     pub(crate) run_id: u128,
     pub(crate) addresses: SentinelAddresses,
-    /// In milliseconds since 1970-01-01 UTC; `None` if it is not ready.
+    /// When the server became ready, in milliseconds since 1970-01-01 UTC; `None` if it is not
+    /// ready.
     pub(crate) ready_since_ms: Option<u64>,
-    /// Whether it takes more clients.
+    /// Whether the server can accept more clients.
     pub(crate) has_room: bool,
     pub(crate) homes: Homes,
-    /// The masters that it names, and has heard in its last look-up.
+    /// The masters that the server names, and has confirmed in its last look-up.
     pub(crate) choices: Vec<Choice>,
 }
 
@@ -64,15 +66,15 @@ pub(crate) fn choose<'c>(candidates: impl Iterator<Item = &'c Candidate>) -> Opt
     ready.min_by_key(|it| (it.ready_since_ms, it.run_id))
 }
 
-/// Returns the server that has been ready for the longest among those with room, or among all.
+/// Returns the server that has been ready for the longest, preferring servers with free capacity.
 pub(crate) fn choose_with_room(candidates: &[Candidate]) -> Option<&Candidate> {
     choose(candidates.iter().filter(|it| it.has_room)).or_else(|| choose(candidates.iter()))
 }
 
-/// Since when this server is ready.
+/// Tracks since when this server has been ready.
 ///
-/// When another server fails, this one lacks its leases until the failover. So it stays ready for
-/// `lapse_max` after the last check that has passed. One that hangs makes no checks.
+/// When another server fails, this server lacks its leases until the failover. So it stays ready
+/// for `lapse_max` after its last successful check. A server that hangs makes no checks.
 #[derive(Debug)]
 pub(crate) struct Readiness {
     lapse_max: Duration,
@@ -91,7 +93,7 @@ impl Readiness {
         Self { lapse_max, state: State::Starting }
     }
 
-    /// Notes a check that has passed. `now_ms` is the time of day.
+    /// Records a successful check. `now_ms` is the wall-clock time.
     pub(crate) fn note_ready(&mut self, now: Instant, now_ms: u64) {
         if self.state != State::Stopping {
             let since_ms = self.since_ms(now).unwrap_or(now_ms);

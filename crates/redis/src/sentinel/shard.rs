@@ -1,4 +1,4 @@
-//! The one shard that cluster clients are shown (R163). It has no I/O.
+//! The single shard that cluster clients are shown (R163). This file does no I/O.
 
 use std::iter;
 
@@ -8,15 +8,15 @@ use super::master::{Candidate, choose};
 #[derive(Debug)]
 pub(crate) struct Shard {
     pub(crate) master: Candidate,
-    /// The other servers that have answered, by their addresses.
+    /// The other servers that have answered, sorted by address.
     pub(crate) replicas: Vec<Candidate>,
 }
 
 impl Shard {
     /// Returns the shard of the servers that have answered a look-up, or `None` if none has.
     ///
-    /// `named` is Sentinel's master. Without one, another server stands in: no server is ready
-    /// while one slot is lost, and clients must still reach the keys of the other slots.
+    /// `named` is Sentinel's master. If there is none, another server stands in: no server is ready
+    /// while one slot is lost, but clients must still reach the keys of the other slots.
     pub(crate) fn of(named: Option<&Candidate>, answers: &[Candidate]) -> Option<Self> {
         let master = named
             .or_else(|| choose(answers.iter()))

@@ -1,7 +1,8 @@
-//! Commands about all keys: `SCAN`, `KEYS`, `DBSIZE`, `RANDOMKEY`, `FLUSHALL`. They speak for the whole cluster.
+//! Commands about all keys: `SCAN`, `KEYS`, `DBSIZE`, `RANDOMKEY`, `FLUSHALL`. They cover the whole
+//! cluster.
 //!
-//! A key that has a value during a whole scan is returned, whatever is written meanwhile, and while servers join and leave. Keys that
-//! the user may not read are left out.
+//! A scan returns every key that exists throughout the scan, regardless of concurrent writes, and
+//! even while servers join and leave. Keys that the user may not read are left out.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -39,27 +40,29 @@ pub(super) static COMMANDS: &[Command] = &[
     command("scan", -2, &[ReadOnly], (0, 0, 0), Session(scan), Group::Generic.since("2.8.0"), "Returns the keys in parts").with_all(&[Flag::AllKeys, Flag::NeedsRead]).query(|view, call, keyspace, out| view.scan(call, keyspace, out)),
 ];
 
-/// A flush deletes up to this many keys of database 0 one by one, and clears the slots for more.
+/// A flush of database 0 deletes up to this many keys one by one. With more keys, it clears the
+/// slots instead.
 const DELETED_COUNT_MAX: usize = 50_000;
 
-/// The same for other databases, whose keys cost more. A clearing of each slot takes about as long.
+/// The corresponding limit for other databases, whose keys cost more to delete. Clearing every slot
+/// takes about as long.
 const DELETED_ELSEWHERE_COUNT_MAX: usize = 10_000;
 
-/// On a server with little memory to spare, a page takes this part of what a request may.
+/// On a server with little spare memory, a page may take `1 / PAGE_PART` of a request's limit.
 const PAGE_PART: usize = 4;
 const PAGE_COUNT_MIN: usize = 16;
 
-/// What a listed key takes in memory besides its bytes.
+/// The memory overhead of a listed key.
 const KEY_HEAD_LEN: usize = 32;
 
-/// What a key takes while its page is fetched, unless it is long.
+/// The memory that a key of ordinary length takes while its page is fetched.
 const USUAL_KEY_LEN: usize = 128;
 
 /// A key that is kept is in memory twice: in the list, and in the reply.
 const KEPT_FACTOR: usize = 2;
 
-/// Gives the pages of a database's keys to `take`, like [`walk`], and reserves their memory first.
-/// `take` returns the bytes of all keys that it has kept.
+/// Passes the pages of a database's keys to `take`, like [`walk`], and reserves their memory first.
+/// `take` returns the total size of the keys that it has kept so far.
 fn walk_within_memory(
     cx: &mut Context<'_>,
     mut search: KeySearch<'_>,
@@ -83,14 +86,15 @@ fn walk_within_memory(
     cx.reserve(KEPT_FACTOR * kept_len)
 }
 
-/// Moves the keys that match a pattern to `found`, and returns their bytes in memory.
+/// Moves the keys that match a pattern to `found`, and returns their size in memory.
 fn keep_matching(keys: Vec<Vec<u8>>, pattern: Option<&[u8]>, found: &mut Vec<Vec<u8>>) -> usize {
     let old_count = found.len();
     found.extend(keys.into_iter().filter(|key| pattern.is_none_or(|it| glob::matches(it, key))));
     found.iter().skip(old_count).map(|key| KEY_HEAD_LEN + key.len()).sum()
 }
 
-/// Returns `count`, or fewer if the server lacks the memory to fetch so many of the longest keys.
+/// Returns `count`, or less if the server lacks the memory to fetch that many keys of maximum
+/// length.
 fn affordable_count(count: usize, cx: CallContext) -> usize {
     let key_len_max = cx.key_len_max.saturating_add(KEY_HEAD_LEN);
     count.min((request_len_max() / PAGE_PART / key_len_max).max(PAGE_COUNT_MIN))
@@ -135,7 +139,7 @@ fn keys(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     let search = KeySearch { database: call.cx.database, cursor: 0, count, needle };
     walk_within_memory(cx, search, |page| {
         found_len += keep_matching(page.keys, Some(call.arg(1)), &mut found);
-        // The keys of a command that is refused are dropped.
+        // The command is going to be refused, so its keys need no reservation.
         if found_len > len_max { ControlFlow::Break(0) } else { ControlFlow::Continue(found_len) }
     })?;
     if found_len > len_max {
@@ -153,8 +157,8 @@ fn randomkey(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Out
     Ok(())
 }
 
-/// Returns a sampled key of a pinned database, or a key of the first slot with keys from a random
-/// one on.
+/// Returns a random key. A pinned database is sampled. Otherwise the key comes from the first
+/// non-empty slot, starting at a random slot.
 fn random_key(cx: &mut Inquiry<'_>, of: CallContext) -> Outcome<Option<Vec<u8>>> {
     cx.check_database(of.database)?;
     if let Some(key) = cx.servers.sample_key(of.database)?.filter(|key| cx.may_read(key)) {
@@ -198,7 +202,8 @@ fn flush(call: &Call<'_>, databases: Databases, cx: &mut Context<'_>) -> Outcome
     delete_all_keys(databases, call.cx, cx)
 }
 
-/// Deletes all keys of some databases, slot by slot: what others write meanwhile may stay.
+/// Deletes all keys of `databases`, slot by slot. Keys that other clients write meanwhile may
+/// survive.
 pub(crate) fn delete_all_keys(
     databases: Databases,
     call_cx: CallContext,
@@ -207,15 +212,17 @@ pub(crate) fn delete_all_keys(
     delete_or_clear(databases, usize::MAX, call_cx, cx)
 }
 
-/// Does the same, and clears the slots of any database with over `deleted_count_max` keys. That
-/// frees their memory at once, while a deleted key keeps its memory until a merge.
+/// Deletes all keys of `databases`, by clearing the slots of any database with over
+/// `deleted_count_max` keys. Clearing frees the keys' memory at once, while a deleted key keeps its
+/// memory until a merge.
 pub(crate) fn delete_or_clear(
     databases: Databases,
     deleted_count_max: usize,
     call_cx: CallContext,
     cx: &mut Context<'_>,
 ) -> Outcome<()> {
-    // As in Redis, the indexes go too. They go first, so that they need not follow the deletes.
+    // As in Redis, the indexes are dropped too. Drop them first, so that they need not process the
+    // deletes.
     indexes::changes::drop_all(databases.0, call_cx, cx)?;
     cx.invalidate_all(databases);
     let shared = Arc::clone(&cx.session.shared);
@@ -235,7 +242,8 @@ pub(crate) fn delete_or_clear(
     flushed.map_err(|failure| after_deletes(failure, has_deleted))
 }
 
-/// Logs who deletes all keys. It comes first, because a flush that fails may have deleted some.
+/// Logs who deletes all keys. Call this before the flush, because a flush that fails may have
+/// deleted some keys.
 fn log_flush(call: &Call<'_>, cx: &Context<'_>) {
     let what = if call.command.is(Flag::AllDatabases) {
         "FLUSHALL".to_owned()
@@ -245,7 +253,7 @@ fn log_flush(call: &Call<'_>, cx: &Context<'_>) {
     cx.session.login.log(access::Act::new(what).deleting());
 }
 
-/// Writes one record to each slot, which ends all its keys of one database.
+/// Writes one record to each slot, which deletes all of the slot's keys in one database.
 fn clear_slots(cleared: CallContext, cx: &mut Context<'_>) -> Vec<Vec<u8>> {
     let slot_count = cx.servers().status().slot_count();
     let positions = (0..SLOT_COUNT).step_by(usize::from(SLOT_COUNT / slot_count));
@@ -264,14 +272,15 @@ fn delete_keys(cleared: CallContext, cx: &mut Context<'_>, has_deleted: &mut boo
     let mut search = KeySearch { database: cleared.database, cursor: 0, count, needle: b"" };
     while search.cursor < CURSOR_END {
         let page = cx.servers().keys_from(search)?;
-        // Only keys of the database's former form are skipped, and no `DEL` can name those (R106).
+        // The only keys that are skipped date from the database's former placement, and no `DEL`
+        // can name those (R106).
         if page.skipped_count > 0 {
             return check_replies(&clear_slots(cleared, cx), has_deleted);
         }
         search.cursor = if page.next == 0 { CURSOR_END } else { page.next };
         let parts =
             by_slot(&page.keys, cleared, cx.servers()).flat_map(|keys| keys.chunks(KEY_COUNT_MAX));
-        // A key that is stored may be longer than this server lets clients write.
+        // A stored key may be longer than this server lets clients write.
         let unlimited = CallContext { key_len_max: usize::MAX, ..cleared };
         let deletes = parts
             .map(|keys| {
@@ -286,18 +295,18 @@ fn delete_keys(cleared: CallContext, cx: &mut Context<'_>, has_deleted: &mut boo
     Ok(())
 }
 
-/// Returns the first error among the replies to deletes, and notes whether any was done.
+/// Returns the first error among the replies to deletes, and records whether any delete succeeded.
 pub(super) fn check_replies(replies: &[Vec<u8>], has_deleted: &mut bool) -> Outcome<()> {
     *has_deleted |= replies.iter().any(|reply| !reply.starts_with(b"-"));
     let errors = replies.iter().filter_map(|reply| reply.strip_prefix(b"-"));
-    // A delete whose count was lost in a failover is done all the same.
+    // A delete whose count was lost in a failover has still been executed.
     match errors.map(<[u8]>::trim_ascii).find(|error| *error != RESULT_GONE.as_bytes()) {
         Some(error) => Err(String::from_utf8_lossy(error).into_owned().into()),
         None => Ok(()),
     }
 }
 
-/// Cuts the keys of a page, which come slot by slot, into those of each slot.
+/// Groups the keys of a page by slot. The keys already arrive in slot order.
 fn by_slot<'k>(
     mut keys: &'k [Vec<u8>],
     cx: CallContext,
@@ -314,7 +323,8 @@ pub(crate) fn is_flush_mode(mode: &[u8]) -> bool {
     mode.eq_ignore_ascii_case(b"sync") || mode.eq_ignore_ascii_case(b"async")
 }
 
-/// Returns the error of a command that deletes keys in parts. It must not read as if nothing was done.
+/// Returns the error of a command that deletes keys in parts. After a partial delete, the error
+/// must not suggest that nothing was done.
 pub fn after_deletes(failure: Failure, has_deleted: bool) -> Failure {
     if has_deleted {
         format!("ERR only some of the keys were deleted: {}", failure.0).into()

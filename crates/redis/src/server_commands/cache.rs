@@ -1,5 +1,5 @@
-//! `CACHE`, which only Ringcask has: the rules and the durability of single databases, pauses, and
-//! hot keys.
+//! `CACHE`, an extension to Redis: sets the eviction rule and the durability of single databases,
+//! pauses eviction, and lists hot keys.
 
 use access::Need;
 use applications::{Durability, Settings};
@@ -29,7 +29,8 @@ pub(crate) static COMMANDS: &[Command] = &[
     command("cache|status", 2, &[Admin, NoScript], (0, 0, 0), Session(status), ORIGIN, "Returns all limits and policies, with the bytes that count for each").with_all(&[Flag::Confined, Flag::Inspects]),
 ];
 
-/// The longest pause. A program that needs more repeats the command, so its death ends the pause.
+/// The longest pause. A program that needs more repeats the command, so the pause ends if the
+/// program dies.
 const PAUSE_MAX_MS: u64 = 60_000;
 
 /// `CACHE SET database limit policy`.
@@ -44,7 +45,8 @@ fn set(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
     Ok(())
 }
 
-/// Gives a database its own rule or the cluster's, unless an application has adopted it.
+/// Sets a database's own rule, or resets it to the cluster's rule. Fails if an application has
+/// adopted the database.
 fn change_rule(database: u8, rule: Option<Rule>, cx: &mut Context<'_>) -> Outcome<()> {
     let change = |settings: &mut Settings, _: &dyn Servers| {
         if let Some((name, _)) = settings.application_of(database) {
@@ -86,8 +88,8 @@ fn set_durability(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -
     Ok(())
 }
 
-/// `CACHE PAUSE milliseconds [database …]`. It writes nothing while their policies evict nothing. The
-/// servers then keep the pause in memory, for a policy that is set meanwhile.
+/// `CACHE PAUSE milliseconds [database …]`. Stores nothing while the databases' policies evict
+/// nothing. The servers then keep the pause in memory, in case a policy is set meanwhile.
 fn pause(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let time_ms = u64::try_from(call.integer(1)?).ok().filter(|ms| *ms <= PAUSE_MAX_MS);
     let time_ms = time_ms.ok_or_else(|| format!("ERR a pause has 0 to {PAUSE_MAX_MS} ms"))?;
@@ -103,7 +105,8 @@ fn pause(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
     Ok(())
 }
 
-/// Returns the stored databases that a `CACHE PAUSE` names, or else all plain ones.
+/// Returns the stored databases that a `CACHE PAUSE` names, or all shared databases if it names
+/// none.
 fn databases_to_pause(call: &Call<'_>, cx: &Context<'_>) -> Outcome<Databases> {
     let mut named = Databases::default();
     for index in 2..2 + call.args_from(2).len() {
@@ -149,8 +152,8 @@ fn status(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcom
     Ok(())
 }
 
-/// Returns the pools that a client may know, each with its database unless it is the cluster's. For
-/// an application, its own pool is the cluster's.
+/// Returns the pools that a client may see, each with its database, or `None` for the cluster's
+/// pool. An application sees its own pool as the cluster's.
 fn status_rows(settings: &Settings, call: &Call<'_>, cx: &Context<'_>) -> Vec<(Option<u8>, Pool)> {
     if let Some(home) = call.cx.numbering.home() {
         return vec![(None, settings.pool_of(home))];
@@ -162,7 +165,8 @@ fn status_rows(settings: &Settings, call: &Call<'_>, cx: &Context<'_>) -> Vec<(O
     own_rows.chain(shared.first().map(|database| (None, settings.pool_of(*database)))).collect()
 }
 
-/// `CACHE HOTKEYS`: the server, the database, the key and its share, for each that the user may read.
+/// `CACHE HOTKEYS`: the server, the database, the key and its percentage of requests, for each hot
+/// key that the user may read.
 fn hot_keys(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let all = cx.servers().caches().hot_keys();
     let inquiry = cx.inquiry();

@@ -1,6 +1,7 @@
-//! `CLIENT`: this connection's name and replies, and the other connections of all servers.
+//! `CLIENT`: sets this connection's name and reply mode, and lists or closes the connections of all
+//! servers.
 //!
-//! A client sees and ends only the connections within its [`Reach`].
+//! A client can see and close only the connections within its [`Reach`].
 
 use std::collections::BTreeSet;
 
@@ -116,7 +117,7 @@ fn is_on(call: &Call<'_>) -> Outcome<bool> {
     }
 }
 
-/// `CLIENT NO-EVICT`. It is about the eviction of clients, and none is evicted.
+/// `CLIENT NO-EVICT`. It has no effect, because Ringcask never evicts clients.
 fn no_evict(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let is_on = is_on(call)?;
     cx.session.registration.change(|info| info.is_no_evict = is_on);
@@ -153,7 +154,7 @@ fn info(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()>
     Ok(())
 }
 
-/// Keeps the clients of a type.
+/// Retains the clients of a type.
 fn retain_type(clients: &mut Vec<ClientInfo>, kind: &[u8]) -> Outcome<()> {
     match kind.to_ascii_lowercase().as_slice() {
         b"normal" => clients.retain(|it| !it.is_subscribed()),
@@ -182,7 +183,7 @@ fn unblock(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
     Ok(())
 }
 
-/// Ends the wait of one of this server's clients. Returns whether there was one.
+/// Ends the wait of one of this server's clients. Returns whether that client was blocked.
 pub(crate) fn unblock_here(shared: &Shared, reach: &Reach, args: &[Arg<'_>]) -> Outcome<bool> {
     let (id, options) = args.split_first().ok_or(Failure::SYNTAX)?;
     let end = match options {
@@ -226,11 +227,11 @@ pub(crate) fn list_here(shared: &Shared, reach: &Reach, args: &[Arg<'_>]) -> Out
     Ok(lines_of(&found, reach, shared))
 }
 
-/// The clients of this server that `CLIENT KILL` means.
+/// The clients of this server that a `CLIENT KILL` selects.
 struct Selection {
     found: Vec<ClientInfo>,
     skips_own: bool,
-    /// Whether it names an id or an address, which may be those of another server.
+    /// Whether the command names an id or an address, which may belong to another server's client.
     has_target: bool,
 }
 
@@ -300,7 +301,8 @@ fn kill(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     Ok(())
 }
 
-/// Executes the `CLIENT KILL` of another server's client. Returns how many it has disconnected.
+/// Executes a `CLIENT KILL` from another server's client. Returns the number of clients
+/// disconnected.
 pub(crate) fn kill_for_peer(shared: &Shared, reach: &Reach, args: &[Arg<'_>]) -> Outcome<usize> {
     let found = select(shared, reach, args)?.found;
     for info in &found {

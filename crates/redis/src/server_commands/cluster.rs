@@ -1,13 +1,13 @@
-//! `CLUSTER`: what Redis's cluster clients want to know.
+//! `CLUSTER`: the commands that Redis's cluster clients use to discover the servers.
 //!
-//! Cluster clients send `SCAN`, `FUNCTION LOAD` and their like to each master, and join the replies.
-//! Here each server answers for the whole cluster. So they are shown one shard (R163): Sentinel's
-//! master has all of Redis's 16,384 hash slots, and the other servers are its replicas. Any server
-//! takes any command, and no reply ever sends a client elsewhere.
+//! Cluster clients send `SCAN`, `FUNCTION LOAD` and similar commands to each master, and combine
+//! the replies. In Ringcask each server answers for the whole cluster. So cluster clients are shown
+//! a single shard (R163): Sentinel's master has all of Redis's 16,384 hash slots, and the other
+//! servers are its replicas. Any server accepts any command, and no reply ever redirects a client.
 //!
 //! Limits: all writes of an application's cluster clients enter at one server. A client that asks
-//! replicas for `PUBSUB` without `READONLY` looks like a plain one, and gets the whole count from
-//! each, unless it is GLIDE.
+//! replicas for `PUBSUB` without `READONLY` looks like a non-cluster client, and gets the whole
+//! count from each replica, unless it is GLIDE.
 
 use std::ops::ControlFlow;
 
@@ -48,10 +48,11 @@ pub(super) static COMMANDS: &[Command] = &[
 const HASH_SLOT_COUNT: usize = 16_384;
 
 /// The replication offset that every server shows. No server lags, because each read is fresh, so
-/// all show the same one. It is not zero, which tells Lettuce that a replica has no data yet.
+/// all show the same offset. It must not be zero, which would tell Lettuce that a replica has no
+/// data yet.
 pub(super) const REPLICATION_OFFSET: i64 = 1;
 
-/// How the library names of Valkey GLIDE begin, in all its languages.
+/// The prefix of Valkey GLIDE's library names, in all its languages.
 const GLIDE_PREFIX: &[u8] = b"Glide";
 
 /// The name of the second connection that GLIDE's cluster client opens to each server.
@@ -59,7 +60,7 @@ const GLIDE_MANAGEMENT_NAME: &[u8] = b"glide_management_connection";
 
 /// A server as cluster clients see it.
 struct Node {
-    /// The `run_id` of its `INFO`, in 40 hexadecimal digits.
+    /// The `run_id` of the server's `INFO`, in 40 hexadecimal digits.
     id: String,
     address: HostPort,
     /// `None` for the master itself.
@@ -82,15 +83,16 @@ fn look_up_nodes(cx: &Context<'_>) -> Outcome<Vec<Node>> {
     Ok(shard.servers().map(node).collect())
 }
 
-/// Returns whether this is a cluster client's connection to a replica. Plain clients use the same
-/// servers, so `READONLY` must tell them apart. Some clients send that to the master too.
+/// Returns whether this is a cluster client's connection to a replica. Non-cluster clients use the
+/// same servers, so `READONLY` must tell them apart. Some clients send `READONLY` to the master
+/// too.
 pub(super) fn is_at_replica(cx: &Context<'_>) -> bool {
     (cx.session.is_readonly || is_glide_cluster_client(cx))
         && look_up_shard(cx).is_some_and(|shard| shard.master.run_id != own_id(cx))
 }
 
-/// Returns whether the connection is one of GLIDE's cluster client. That client adds up `PUBSUB`
-/// over all servers, but sends `READONLY` only if it reads from replicas.
+/// Returns whether the connection belongs to GLIDE's cluster client. That client sums `PUBSUB` over
+/// all servers, but sends `READONLY` only if it reads from replicas.
 fn is_glide_cluster_client(cx: &Context<'_>) -> bool {
     let own = &cx.session.registration.info;
     let [library, _] = &own.library;
@@ -145,7 +147,8 @@ fn nodes(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()
     Ok(())
 }
 
-/// `CLUSTER INFO`: as large a share of the hash slots has failed as of Ringcask's own slots.
+/// `CLUSTER INFO`. Reports the same fraction of hash slots as failed as is unavailable among
+/// Ringcask's own slots.
 fn info(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (unavailable_count, slot_count) = cx.status().unavailable_slots();
     let failed_count = (unavailable_count * HASH_SLOT_COUNT).div_ceil(slot_count.max(1));
@@ -179,7 +182,7 @@ fn keyslot(call: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcom
     Ok(())
 }
 
-/// `CLUSTER COUNTKEYSINSLOT`: looks at all keys, because a hash slot is no place here.
+/// `CLUSTER COUNTKEYSINSLOT`. Scans all keys, because Ringcask does not store keys by hash slot.
 fn countkeysinslot(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let slot = parse_integer(call.arg(1)).and_then(|slot| usize::try_from(slot).ok());
     let slot =
@@ -247,7 +250,8 @@ fn node_line(node: &Node, own_id: &str) -> String {
     }
 }
 
-/// Returns the hash slot of a key in Redis: the CRC-16 of the key, or of what stands in its first braces.
+/// Returns the hash slot of a key in Redis: the CRC-16 of the key, or of the tag in its first
+/// braces.
 #[must_use]
 pub fn hash_slot(key: &[u8]) -> u16 {
     let tag = key.iter().position(|byte| *byte == b'{').and_then(|begin| {

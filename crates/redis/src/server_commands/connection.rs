@@ -1,4 +1,5 @@
-//! Commands that begin and end a connection: `PING`, `HELLO`, `AUTH`, `SELECT` and their like.
+//! Commands that set up and end a connection: `PING`, `HELLO`, `AUTH`, `SELECT` and related
+//! commands.
 
 use access::{DEFAULT_USER, LoginError, application_password};
 use protocol::Credentials;
@@ -120,7 +121,7 @@ fn hello(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
     Ok(())
 }
 
-/// Logs in and sets the name as `HELLO` says.
+/// Applies the `AUTH` and `SETNAME` options of `HELLO`.
 fn take_hello_options(call: &Call<'_>, cx: &mut Context<'_>) -> Outcome<()> {
     let mut options = call.args_from(2);
     loop {
@@ -142,7 +143,8 @@ fn take_hello_options(call: &Call<'_>, cx: &mut Context<'_>) -> Outcome<()> {
     }
 }
 
-/// Notes the arguments that an error has kept `HELLO` from reading, in case they have a login.
+/// Inspects the arguments that `HELLO` did not parse because of an error, in case they contain a
+/// login.
 fn note_unread_login(args: &[Arg<'_>], cx: &mut Context<'_>) {
     let from_auth = args.iter().skip_while(|arg| !arg.eq_ignore_ascii_case(b"auth"));
     cx.session.note_failed_login(&from_auth.skip(1).map(|arg| &**arg).collect::<Vec<_>>());
@@ -168,7 +170,7 @@ fn auth(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     Ok(())
 }
 
-/// Logs in to an application, or as a user of the file.
+/// Logs in to an application, or as a user from the users file.
 fn log_in(cx: &mut Context<'_>, user: &[u8], password: &[u8]) -> Outcome<()> {
     let credentials = Credentials::new(String::from_utf8_lossy(user), password);
     let outcome = if cx.session.login.is_for_application(&credentials) {
@@ -181,7 +183,8 @@ fn log_in(cx: &mut Context<'_>, user: &[u8], password: &[u8]) -> Outcome<()> {
     outcome
 }
 
-/// Logs in as a user. Without users, everybody is the user `default`, with any password.
+/// Logs in as a user. If no users are configured, every client is the user `default`, with any
+/// password.
 fn log_in_as_user(
     Context { session, connection }: &mut Context<'_>,
     credentials: &Credentials,

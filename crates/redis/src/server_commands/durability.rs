@@ -1,5 +1,5 @@
-//! Makes databases of plain clients relaxed or synced (R137). An application's entry has its own
-//! setting.
+//! Makes shared databases relaxed (asynchronous fsync) or synced (R137). An application has its own
+//! setting in its entry.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use crate::cache::stored;
 use crate::connection::session::Context;
 use crate::host::Servers;
 
-/// Changes the set of relaxed databases, and waits until the servers go by that.
+/// Changes the set of relaxed databases, and waits until the servers have applied the change.
 pub(super) fn change(cx: &mut Context<'_>, change: impl Fn(&mut BTreeSet<u8>)) -> Outcome<()> {
     let mut needed = Needed::All;
     let change_settings = |settings: &mut Settings, _: &dyn Servers| {
@@ -20,8 +20,9 @@ pub(super) fn change(cx: &mut Context<'_>, change: impl Fn(&mut BTreeSet<u8>)) -
         for added in settings.relaxed.difference(&old) {
             check_plain(*added, settings)?;
         }
-        // A server that misses a change which only relaxes databases breaks no promise. One that
-        // changes nothing may repeat a change that was not confirmed.
+        // A server that misses a change that only relaxes databases breaks no promise. A call that
+        // changes nothing still waits for all servers, because it may repeat a change that was not
+        // confirmed.
         let is_only_relaxing = settings.relaxed.is_superset(&old) && settings.relaxed != old;
         needed = if is_only_relaxing { Needed::Serving } else { Needed::All };
         Ok(())

@@ -1,4 +1,4 @@
-//! Makes a request of the commands that `MULTI` has queued.
+//! Builds a request from the commands that `MULTI` has queued.
 //!
 //! Commands about the connection or the server, such as `SELECT`, have effects that no abort could
 //! undo. So they are *deferred*: a placeholder stands for each in the request's reply, and they are
@@ -23,20 +23,22 @@ use crate::run_state::request::{Multi, MultiStep};
 use crate::script::cache::{KnownScript, NO_SCRIPT, ScriptCache};
 use crate::script::sha1_hex;
 
-/// A transaction that is being put together.
+/// A transaction that is being assembled.
 #[derive(Default)]
 pub(super) struct Execution {
     transaction: Multi<'static>,
     deferred: Vec<Call<'static>>,
-    /// It is random, so no other reply contains it.
+    /// The placeholder for the replies of deferred commands. It is random, so no other reply
+    /// contains it.
     placeholder: Option<Vec<u8>>,
-    /// The scripts that its commands so far give to the server, by their hashes.
+    /// The scripts that the commands so far load into the server, by their hashes.
     new_scripts: BTreeMap<Vec<u8>, Arc<KnownScript>>,
-    /// Whether these commands make the server forget all others.
+    /// Whether the commands so far flush all other scripts.
     has_flushed_scripts: bool,
-    /// Bytes that the sources of scripts may still have: a short request can name a long script.
+    /// The remaining budget for the sources of scripts, in bytes. A short request can name a long
+    /// script.
     free_len: usize,
-    /// Bytes of the replies that are known already.
+    /// The total length of the replies that are already known.
     answered_len: usize,
 }
 
@@ -46,7 +48,7 @@ impl Execution {
         Self { transaction, free_len, ..Self::default() }
     }
 
-    /// Takes the queued commands. They get the context `present`, but keep their databases.
+    /// Adds the queued commands. They get the context `present`, but keep their databases.
     pub(super) fn add_all(
         &mut self,
         calls: Vec<Call<'static>>,
@@ -57,7 +59,7 @@ impl Execution {
             call.cx = CallContext { database: call.cx.database, ..present };
             self.step_of(call, cx)
         };
-        // The steps take the memory of the calls.
+        // The steps reuse the allocation of `calls`.
         self.transaction.steps = calls.into_iter().map(step_of).collect();
     }
 
@@ -105,7 +107,7 @@ impl Execution {
         self.new_scripts.insert(script.sha.clone().into_bytes(), script);
     }
 
-    /// Gives a call its script or its library. No command of a transaction changes a library.
+    /// Attaches a call's script or library. No command in a transaction can change a library.
     fn attach(&mut self, call: &mut Call<'_>, cx: &mut Context<'_>) -> Outcome<()> {
         if !call.command.is(Flag::Function) {
             return self.attach_script(call, cx.session.scripts());
@@ -114,7 +116,7 @@ impl Execution {
         self.count_source(call)
     }
 
-    /// Gives a call its script, as if the deferred commands before it had been executed.
+    /// Attaches a call's script, as if the deferred commands before the call had been executed.
     fn attach_script(&mut self, call: &mut Call<'_>, cache: &ScriptCache) -> Outcome<()> {
         if !call.command.is(Flag::Hashed) {
             cache.attach(call)?;
@@ -137,8 +139,9 @@ impl Execution {
         Ok(())
     }
 
-    /// Leaves the request for the server to execute and answer. With deferred commands it
-    /// does both itself, because the connection's next command depends on them.
+    /// Hands the request to the server to execute and answer. If there are deferred commands,
+    /// executes and answers the request here, because the connection's next command depends on
+    /// them.
     pub(super) fn begin(
         self,
         exec: Call<'static>,
@@ -177,7 +180,8 @@ impl Execution {
         out.raw(reply.get(start..).unwrap_or_default());
         if listens {
             pubsub::change(cx, |own| own.release(std::mem::take(out.buffer())));
-            // The reply has bypassed the connection's limits, so wait for the reader of a large one.
+            // The reply has bypassed the connection's limits, so if it is large, wait for the
+            // client to read it.
             cx.connection.settle();
         }
         Ok(())

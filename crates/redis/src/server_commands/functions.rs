@@ -24,8 +24,9 @@ use crate::script::owner::Owner;
 use crate::server_commands::all_keys::is_flush_mode;
 use crate::server_commands::scripting::kill;
 
-/// A library runs with the permissions of each caller, so only one who may write all keys changes
-/// it. A transaction could not call what it has loaded.
+/// The flags of the commands that change libraries. A library runs with the permissions of each
+/// caller, so only a user who may write all keys may change it. These commands are refused in
+/// `MULTI`, because a transaction could not call what it has loaded.
 const CHANGES: &[Flag] = &[Flag::NoMulti, Flag::NeedsFullWrite, Flag::Confined];
 
 #[rustfmt::skip]
@@ -42,7 +43,7 @@ pub(crate) static COMMANDS: &[Command] = &[
     command("function|stats", 2, &[NoScript, AllowBusy], (0, 0, 0), Session(stats), ORIGIN, "Counts libraries and functions"),
 ];
 
-/// What becomes of the libraries that are there when others come.
+/// What happens to existing libraries when new ones are added.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Existing {
     Kept,
@@ -132,7 +133,7 @@ fn sources_len(catalog: &Catalog) -> usize {
 
 fn dump(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let catalog = cx.session.read_catalog(cx.connection)?;
-    // The sources are in the payload, and in the reply.
+    // The sources are in memory twice: in the payload, and in the reply.
     cx.reserve(2 * sources_len(&catalog))?;
     out.bulk(rdb::write_libraries(catalog.libraries().map(|it| &*it.script.source)));
     Ok(())
@@ -192,7 +193,8 @@ fn describe(Function { name, description, flags }: &Function, out: &mut Writer<'
     flags.iter().for_each(|flag| out.simple(flag));
 }
 
-/// `FUNCTION STATS`. A running function keeps no command waiting, so none is shown.
+/// `FUNCTION STATS`. No running function is ever shown, because a running function does not block
+/// other commands.
 fn stats(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let catalog = cx.session.read_catalog(cx.connection)?;
     out.map(2);

@@ -1,5 +1,6 @@
-//! The commands about a connection, a server or the whole cluster, by family. Each file has its
-//! rows, and a function for each. Most run on their connection's thread, and get its session.
+//! The commands about a connection, a server or the whole cluster, grouped by family. Each file
+//! defines its rows of the command table, and a handler for each row. Most handlers run on their
+//! connection's thread, and get its session.
 //!
 //! **Owns** the arguments, replies and error texts of these commands.
 //!

@@ -1,8 +1,8 @@
-//! `PUBLISH`, `SUBSCRIBE`, `PUBSUB` and their like. Channels belong to no slot. The databases
-//! share them, except for those that have their own (R104).
+//! `PUBLISH`, `SUBSCRIBE`, `PUBSUB` and related commands. Channels belong to no slot. All databases
+//! share the channels, except for databases that have their own (R104).
 //!
-//! `PUBSUB` counts the whole cluster. Cluster clients add up the replies of all nodes, so a replica
-//! tells them of no subscriber (R163).
+//! `PUBSUB` counts the whole cluster. Cluster clients sum the replies of all nodes, so a replica
+//! reports no subscribers to them (R163).
 
 use std::iter;
 
@@ -49,20 +49,21 @@ pub(super) static COMMANDS: &[Command] = &[
     command("unsubscribe", -1, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| unsubscribe(call, cx, Channel)), Group::PubSub.since("2.0.0"), "Stops listening to channels").with_all(LISTENS),
 ];
 
-/// Most subscriptions of one kind that a connection can have.
+/// Maximum number of subscriptions of one kind per connection.
 const SUBSCRIPTION_COUNT_MAX: usize = 1 << 20;
 
-/// Confirmations that are queued at once. With usual names they have a few kilobytes.
+/// The number of confirmations that are queued at once. With typical names they take a few
+/// kilobytes.
 const CONFIRMATION_COUNT_MAX: usize = 64;
 
 impl Call<'_> {
-    /// Returns whether it subscribes or unsubscribes.
+    /// Returns whether the call subscribes or unsubscribes.
     pub(super) fn changes_subscriptions(&self) -> bool {
         self.command.is(Flag::ForSubscribers) && self.command.is(PubSub)
     }
 }
 
-/// `PUBLISH` in a transaction or a script. The message leaves after the commit.
+/// `PUBLISH` in a transaction or a script. The message is sent after the commit.
 fn publish(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let Some(message) = call.as_message() else { unreachable!("its row has the kind") };
     call.cx.check_channel(message.channel)?;
@@ -96,8 +97,8 @@ pub(super) fn change<T>(cx: &mut Context<'_>, change: impl FnOnce(&mut Subscript
     outcome
 }
 
-/// Changes the subscription of each name. Between chunks of names it waits for a slow reader, so
-/// that the confirmations of a long command need little memory.
+/// Changes the subscription of each name. Waits for a slow reader between chunks of names, so that
+/// the confirmations of a long command need little memory.
 fn change_each(
     cx: &mut Context<'_>,
     names: &[impl AsRef<[u8]>],
@@ -135,7 +136,7 @@ fn subscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()> {
         );
     }
     if names.iter().any(|name| hears_of_changes(kind, name)) {
-        // Changes are announced from the present master on.
+        // Look up the current master now, so that later changes are announced.
         cx.servers().exchange().look_up_masters(&[]);
     }
     let budget = cx.session.client_budget();
@@ -203,7 +204,7 @@ fn client_numsub(
     numsub(call, &cx.inquiry(), out, kind)
 }
 
-/// `PUBSUB CHANNELS [pattern]`. It leaves out the channels that the user may not read.
+/// `PUBSUB CHANNELS [pattern]`. Omits the channels that the user may not read.
 fn channels(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>, kind: Kind) -> Outcome<()> {
     let pattern = match call.args_from(1) {
         [] => &b"*"[..],

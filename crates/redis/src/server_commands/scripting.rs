@@ -29,7 +29,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("script|load", 3, &[NoScript, Stale], (0, 0, 0), Session(load), Group::Scripting.since("2.6.0"), "Gives the server a Lua script").with_all(&[Flag::NeedsRead, Flag::LoadsScript]),
 ];
 
-/// Keeps a script until `SCRIPT FLUSH`, and returns its hash.
+/// `SCRIPT LOAD`: stores a script until `SCRIPT FLUSH`, and returns its hash.
 fn load(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let source = call.arg(1);
     check(source, &call.cx)?;
@@ -40,7 +40,8 @@ fn load(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
         }
         return Err(scripts.no_space());
     };
-    // Clients may use it at another server. One that lacks it asks for the source.
+    // Clients may use the script at another server. A server that lacks it asks the client for the
+    // source.
     cx.servers().spread_script(source, cx.session.application().map(|it| it.name.as_str()));
     out.bulk(sha);
     Ok(())
@@ -64,7 +65,8 @@ fn flush(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
     Ok(())
 }
 
-/// `SCRIPT KILL`. The operator cannot know at which server a script runs, so it goes to all.
+/// `SCRIPT KILL`. The operator cannot know at which server a script runs, so the command goes to
+/// all servers.
 pub(crate) fn kill(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let reach = cx.session.reach();
     let own_count = reach.kill_long_runs();

@@ -1,11 +1,13 @@
-//! Keeps each name's master until that server fails or stops, and makes all servers name the same one
-//! (R72, R125). It is a state machine without I/O: `step` takes a look-up, and returns announcements.
+//! Keeps each name's master until that server fails or stops, and makes all servers name the same
+//! master (R72, R125). This is a state machine without I/O: `step` takes the result of a look-up,
+//! and returns announcements.
 //!
-//! go-redis asks for the master whenever its pool grows. At another answer it closes its connections,
-//! also those with commands under way. So the answer must not move between healthy servers.
+//! go-redis asks for the master whenever its pool grows. If the answer has changed, it closes its
+//! connections, even those with commands in flight. So the answer must not move between healthy
+//! servers.
 //!
-//! Nothing is stored. Each server tells its *choices* in its answer to a look-up. A server that has
-//! restarted thus learns them from the others, and at the least from the master itself.
+//! Nothing is persisted. Each server reports its *choices* in its answer to a look-up. A server
+//! that has restarted thus learns them from the others, at least from the master itself.
 //!
 //! | a look-up finds | the server then names |
 //! |---|---|
@@ -13,14 +15,15 @@
 //! | choices whose masters are still ready | the newest of these |
 //! | no such choice, and a client that needs one | a new master, in the next *generation* |
 //!
-//! A server that hears no majority may be the one that is cut off. Its new choice has generation 0, so
-//! it takes no clients from the others' master when it is back.
+//! A server that cannot reach a majority may be the one that is partitioned. Its new choice has
+//! generation 0, so it takes no clients from the others' master when the partition heals.
 //!
-//! Each server looks up twice a second once the cluster has had a Sentinel client.
+//! Once the cluster has had a Sentinel client, each server makes a look-up twice a second.
 //!
 //! Limits: a choice that is made before a failover has ended costs writes one more hop until that
-//! master stops. A choice is forgotten if its server dies within half a second, before another has
-//! looked up. A server that hears a majority and loses only the master takes that for a failure.
+//! master stops. A choice is forgotten if its server dies within half a second, before another
+//! server has made a look-up. A server that reaches a majority, and loses contact only with the
+//! master, treats the master as failed.
 //!
 //! **Owns** this server's choices, and the answers to its last look-up.
 //!
@@ -37,25 +40,27 @@ use super::address::HostPort;
 use super::application_master::choose_for;
 use super::master::{Candidate, choose};
 
-/// The key of all `--sentinel-name`s, which have one master. No application has this name.
+/// The key of all `--sentinel-name`s, which share one master. No application has this name.
 const COMMON_KEY: &str = "*";
 
-/// A name for which clients can ask.
+/// A master name that clients can ask for.
 #[derive(Clone, Debug)]
 pub(crate) struct MasterName {
     pub(crate) text: String,
-    /// The stored database 0 of its application; `None` for a `--sentinel-name`.
+    /// The stored database 0 of the name's application; `None` for a `--sentinel-name`.
     pub(crate) home: Option<u8>,
 }
 
 impl MasterName {
-    /// Returns what the names with the same master have in common.
+    /// Returns the key under which the name's master is kept. Names that share a master have the
+    /// same key.
     pub(crate) fn key(&self) -> &str {
         if self.home.is_some() { &self.text } else { COMMON_KEY }
     }
 }
 
-/// A server for as long as it stays ready. After a failure or a restart it has another tenure.
+/// Identifies a server for one uninterrupted period of readiness. After a failure or a restart the
+/// server has a new tenure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Tenure {
     ready_since_ms: u64,
@@ -96,19 +101,20 @@ impl Choice {
         Some(Self { key, generation, master: Tenure { ready_since_ms, run_id } })
     }
 
-    /// The highest rank wins. Of two choices that were made at once, that is the older server.
+    /// Returns the choice's rank; the highest wins. Of two choices in the same generation, the one
+    /// with the older server ranks higher.
     fn rank(&self) -> (u64, Reverse<Tenure>) {
         (self.generation, Reverse(self.master))
     }
 }
 
-/// A look-up that has ended.
+/// The result of a look-up.
 #[derive(Debug)]
 pub(crate) struct LookUp<'a> {
     pub(crate) begun_at: Instant,
-    /// The servers that have answered, with this one.
+    /// The servers that have answered, including this one.
     pub(crate) answers: &'a [Candidate],
-    /// The servers that have not left, running or not.
+    /// The number of servers that have not left, running or not.
     pub(crate) server_count: usize,
     /// All names that exist.
     pub(crate) names: &'a [MasterName],
@@ -126,12 +132,13 @@ pub(crate) struct Switch {
     pub(crate) new: HostPort,
 }
 
-/// The choice that this server has taken last for a name.
+/// This server's latest choice for a name.
 #[derive(Debug)]
 struct Held {
     choice: Choice,
     address: HostPort,
-    /// Whether the last look-up has confirmed it. Only then is it named and told.
+    /// Whether the last look-up has confirmed the choice. Only then is it given to clients and
+    /// reported to other servers.
     is_confirmed: bool,
 }
 
@@ -139,13 +146,13 @@ struct Held {
 #[derive(Debug, Default)]
 pub(crate) struct Choices {
     held: BTreeMap<String, Held>,
-    /// The answers to the look-up that began last, and when that was.
+    /// The answers to the most recently started look-up, and its start time.
     answers: Vec<Candidate>,
     begun_at: Option<Instant>,
 }
 
 impl Choices {
-    /// Takes a look-up, and returns the masters that have changed.
+    /// Processes a look-up, and returns the masters that have changed.
     pub(crate) fn step(&mut self, look_up: &LookUp<'_>) -> Vec<Switch> {
         // Look-ups overlap, and a slow one must not bring back a master that has failed.
         if self.begun_at <= Some(look_up.begun_at) {
@@ -179,7 +186,7 @@ impl Choices {
         held.choice.master.find_in(&self.answers)
     }
 
-    /// Returns what this server tells the others.
+    /// Returns the choices that this server reports to the others.
     pub(crate) fn confirmed(&self) -> Vec<Choice> {
         self.held.values().filter(|it| it.is_confirmed).map(|it| it.choice.clone()).collect()
     }
@@ -194,7 +201,8 @@ impl Choices {
         let alive = known.clone().filter(|choice| choice.master.find_in(answers).is_some());
         let best = alive.max_by_key(|choice| choice.rank());
 
-        // The silence of a master that this server has never heard is no sign of its failure.
+        // If this server has never heard from a master, the master's silence is no sign that it has
+        // failed.
         let is_out_of_reach = |choice: &Choice| {
             answers.iter().all(|server| server.run_id != choice.master.run_id)
                 && own.is_none_or(|own| own.master != choice.master)
@@ -223,7 +231,7 @@ impl Choices {
         })
     }
 
-    /// Returns whether a client needs a master now. A later choice is better, because a pinned
+    /// Returns whether a client needs a master now. Choosing later is better, because a pinned
     /// database may have its next primary by then.
     fn is_needed(&self, key: &str, look_up: &LookUp<'_>) -> bool {
         let is_in_use = self.held.contains_key(key);

@@ -1,7 +1,8 @@
-//! `APP ADDRESSES`: where clients reach the servers, for the address that `kvclient app` prints.
+//! `APP ADDRESSES` reports where clients reach the servers, so that `kvclient app` can print an
+//! address.
 //!
-//! `SENTINEL` cannot tell that: with `--sentinel-port` the other ports refuse it, and a look-up
-//! makes servers announce changes of the master from then on.
+//! `SENTINEL` cannot be used for this: with `--sentinel-port` the other ports refuse it, and a
+//! look-up makes servers announce changes of the master from then on.
 
 use records::questions::ClientsQuestion;
 use resp::Writer;
@@ -13,15 +14,15 @@ use crate::sentinel::address::HostPort;
 use crate::shared::Shared;
 
 impl Shared {
-    /// Returns `<address for Redis clients> <address for Sentinel clients>`, once this server
-    /// takes clients.
+    /// Returns `<address for Redis clients> <address for Sentinel clients>`; `None` until this
+    /// server accepts clients.
     pub(crate) fn addresses_text(&self) -> Option<String> {
         let own = self.sentinel.own_addresses()?;
         Some(format!("{} {}", own.server, own.sentinel))
     }
 }
 
-/// `APP ADDRESSES`: both hosts and ports of this server, and then of each other that answers.
+/// `APP ADDRESSES`: both addresses of this server, and then of each other server that answers.
 pub(super) fn addresses(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let own = cx.session.shared.addresses_text().ok_or("TRYAGAIN the server is starting")?;
     let others = cx.servers().exchange().texts_of_peers(ClientsQuestion::Addresses, &[]);

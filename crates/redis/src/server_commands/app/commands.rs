@@ -1,9 +1,9 @@
-//! `APP`, which only Ringcask has: adds, changes and lists applications (R116, R126).
+//! `APP`, an extension to Redis: adds, changes and lists applications (R116, R126).
 //!
-//! `kvclient app` sends these commands. Options and descriptions are JSON. No password travels, and
-//! no reply has a digest. Each command may be repeated.
+//! `kvclient app` sends these commands. Options and descriptions are JSON. No password is sent, and
+//! no reply contains a digest. Each command is safe to repeat.
 //!
-//! `APP` needs `admin` without any `db=`. `MONITOR` and the slow log leave it out.
+//! `APP` requires the permission `admin` without any `db=`. `MONITOR` and the slow log omit it.
 
 use std::cell::OnceCell;
 use std::sync::Arc;
@@ -62,14 +62,14 @@ pub(super) fn refused(error: Error) -> Failure {
     format!("ERR {error}").into()
 }
 
-/// Returns the name of an application in argument 1.
+/// Parses the application name in argument 1.
 pub(crate) fn name_in<'c>(call: &'c Call<'_>) -> Outcome<&'c str> {
     let name = str::from_utf8(call.arg(1)).map_err(|_not_utf8| refused(Error::InvalidName))?;
     check_name(name).map_err(refused)?;
     Ok(name)
 }
 
-/// Returns the options in argument 2.
+/// Parses the options in argument 2.
 fn options_in(call: &Call<'_>) -> Outcome<Options> {
     let unreadable = |why| format!("ERR the options cannot be read: {:.200}", format!("{why}"));
     let mut options: Options = serde_json::from_slice(call.arg(2)).map_err(unreadable)?;
@@ -84,7 +84,7 @@ fn options_in(call: &Call<'_>) -> Outcome<Options> {
     Ok(options)
 }
 
-/// Returns the id in argument 2, which is the last, if there is one.
+/// Parses the optional id in argument 2, which must be the last argument.
 pub(super) fn id_in(call: &Call<'_>) -> Outcome<Option<u64>> {
     match call.args_from(2) {
         [] => Ok(None),
@@ -93,7 +93,7 @@ pub(super) fn id_in(call: &Call<'_>) -> Outcome<Option<u64>> {
     }
 }
 
-/// Changes the stored settings, and returns the new ones.
+/// Changes the stored settings, and returns the new settings.
 pub(super) fn change(
     cx: &mut Context<'_>,
     mut change: impl FnMut(&mut Settings, &mut Facts<'_>) -> Result<(), Error>,
@@ -104,14 +104,16 @@ pub(super) fn change(
         let plain_letters = letters::all().filter(|it| servers.caches().has_event_letter(*it));
         let event_letters: String = plain_letters.map(char::from).collect();
 
-        // A database that cannot be counted may have keys. Its error then is the true cause.
+        // A database whose keys cannot be counted may have keys. If so, the error from counting is
+        // the true cause of the failure.
         let mut uncounted = None;
         let is_empty = &mut |database| {
             uncounted.is_none()
                 && servers.key_count(database).inspect_err(|it| uncounted = Some(it.clone()))
                     == Ok(0)
         };
-        // Most changes need no indexes, and must work while those cannot be read.
+        // Read the indexes lazily: most changes do not need them, and must work while they cannot
+        // be read.
         let catalog = OnceCell::new();
         let has_indexes = &|database| {
             let catalog = catalog.get_or_init(|| shared.indexes.read(servers, call_cx));
@@ -142,7 +144,7 @@ fn describe(name: &str, settings: &Settings) -> Outcome<Description> {
     Ok(Description::of(name, entry, settings))
 }
 
-/// Writes the JSON of descriptions. Their numbers and names can always be written.
+/// Writes descriptions as JSON. They hold only numbers and names, so serializing cannot fail.
 pub(super) fn write_json(json: serde_json::Result<Vec<u8>>, out: &mut Writer<'_>) {
     out.bulk(json.unwrap_or_default());
 }
@@ -191,7 +193,7 @@ fn set(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
     );
     await_servers(settings.revision, Needed::Running, cx)?;
 
-    // No connection can write into the databases that were given up any more.
+    // By now, no connection can write to the databases that were given up.
     if options.database_count.is_some() && !reserved.is_empty() {
         settings = change(cx, |it, facts| changes::release_reserved(it, name, &reserved, facts))?;
         let kept_count = describe(name, &settings)?.databases.len();
@@ -209,7 +211,7 @@ fn set(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
     Ok(())
 }
 
-/// Changes an application's passwords, and replies when all servers go by that.
+/// Changes an application's passwords, and replies when all servers have applied the change.
 fn change_passwords(
     call: &Call<'_>,
     cx: &mut Context<'_>,
@@ -241,7 +243,7 @@ fn set_passwords(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) ->
     })
 }
 
-/// `APP READONLY name [digest]`. Without a digest it ends that password.
+/// `APP READONLY name [digest]`. Without a digest, removes the read-only password.
 fn set_read_only_password(
     call: &Call<'_>,
     cx: &mut Context<'_>,
@@ -267,7 +269,7 @@ fn drop_password(
     change_passwords(call, cx, out, |settings, name| changes::drop_password(settings, name, age))
 }
 
-/// `APP CONNECTIONS name`: a count for each password, the oldest first.
+/// `APP CONNECTIONS name`: the number of connections for each password, the oldest password first.
 fn connections(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let mut settings = cache::stored::read(cx.connection, call.cx)?;
     let entry = changes::entry_mut(&mut settings, name_in(call)?).map_err(refused)?;
@@ -280,7 +282,7 @@ fn connections(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> O
     Ok(())
 }
 
-/// `APP USE name [id]`. It goes by the stored settings, which this server may be about to read.
+/// `APP USE name [id]`. It uses the stored settings, which this server may not have read yet.
 fn use_application(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let name = name_in(call)?;
     let mut settings = cache::stored::read(cx.connection, call.cx)?;

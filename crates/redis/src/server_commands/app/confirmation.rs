@@ -1,4 +1,4 @@
-//! Waits until the servers go by a change of the applications, or of durability (R117).
+//! Waits until the servers have applied a change of the applications, or of durability (R117).
 
 use std::thread;
 use std::time::Duration;
@@ -9,12 +9,12 @@ use crate::base::failure::Outcome;
 use crate::cache::stored;
 use crate::connection::session::Context;
 
-/// How long a change waits. A connection that must end may be in a script. Few scripts take longer,
-/// and the operator then repeats the command.
+/// How long a change waits. A connection that must be closed may be running a script. Few scripts
+/// take longer than this, and the operator then repeats the command.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// The first pause before the servers are asked again, and the longest. Clients wait
-/// for the confirmations of a closing.
+/// The first and the longest pause before the servers are asked again. They are short, because
+/// clients wait while a closing is confirmed.
 const PAUSE_MIN: Duration = Duration::from_millis(2);
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
@@ -22,8 +22,8 @@ const PAUSE_MAX: Duration = Duration::from_millis(50);
 pub(super) const ADVICE: &str =
     "start them, or run `kvclient cluster leave` for each that will never come back";
 
-/// Waits until the needed servers confirm a revision of the settings, or names those that do not.
-/// The others are shut out until they have read it (R177).
+/// Waits until the needed servers confirm a revision of the settings. The error names those that do
+/// not. All other servers are fenced off until they have read the revision (R177).
 pub(crate) fn await_servers(revision: u64, needed: Needed, cx: &mut Context<'_>) -> Outcome<()> {
     let steps = needed.steps(cx.servers().tenancy().has_fences());
     let why = match confirm(revision, &steps, cx) {
@@ -36,7 +36,7 @@ pub(crate) fn await_servers(revision: u64, needed: Needed, cx: &mut Context<'_>)
     Err(format!("{UNCONFIRMED} the change is stored, but {why}").into())
 }
 
-/// Takes the steps that confirm a revision. Returns the addresses of the servers that do not
+/// Executes the steps that confirm a revision. Returns the addresses of the servers that do not
 /// confirm, if there are any.
 ///
 /// # Errors

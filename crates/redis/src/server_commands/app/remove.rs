@@ -1,4 +1,4 @@
-//! `APP REMOVE`: takes the steps of a [`Removal`] on the operator's connection (R126).
+//! `APP REMOVE`: executes the steps of a [`Removal`] on the operator's connection (R126).
 
 use std::thread;
 use std::time::Duration;
@@ -19,15 +19,16 @@ use crate::server_commands::all_keys::delete_or_clear;
 
 const TAKEN_OVER: &str = "ERR another APP REMOVE has taken over";
 
-/// The slots of a database with more keys are cleared, so that no tombstones keep their memory. A
-/// clearing is a lasting record in each slot, which takes about as much as so many tombstones.
+/// If a database has more keys than this, its slots are cleared instead, so that no tombstones keep
+/// using memory. A clearing leaves a permanent record in each slot, and these records take about as
+/// much memory as this many tombstones.
 const DELETED_COUNT_MAX: usize = 1000;
 
-/// How long a removal waits for full servers, which may be full of other data. They forget a
+/// How long a removal waits for full servers, which may be full of other data. Servers forget a
 /// tombstone within about 10 s.
 const SPACE_WAIT_MAX: Duration = Duration::from_secs(15);
 
-/// The pause between two looks at that. Servers measure their memory at least so often.
+/// The pause between two checks for full servers. Servers measure their memory at least this often.
 const SPACE_PAUSE: Duration = Duration::from_millis(250);
 
 /// `APP REMOVE name`.
@@ -52,7 +53,8 @@ pub(super) fn remove(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>
                 membership = Some(opened.ok_or(TAKEN_OVER)?);
             }
             RemovalStep::DeleteKeys(database) => {
-                // With a numbering, a delete that arrives late spares the next owner's keys.
+                // The numbering ensures that a delete that arrives late does not hit the next
+                // owner's keys.
                 let call_cx = CallContext {
                     pinned: cx.servers().pinned(),
                     numbering: Numbering::of_application(&[database]).unwrap_or_default(),
@@ -79,8 +81,8 @@ pub(super) fn remove(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>
     Ok(())
 }
 
-/// Waits while any server is full. Operators remove an application to make room for another, and
-/// the servers win back pages, and the space on their disks, only in the background.
+/// Waits while any server is full. Operators remove an application to free space for another, but
+/// the servers reclaim pages and disk space only in the background.
 fn await_space(cx: &mut Context<'_>) {
     let begun_at = cx.connection.now();
     while cx.servers().tenancy().knows_of_full_server()

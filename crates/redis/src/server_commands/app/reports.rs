@@ -1,7 +1,8 @@
-//! `APP STATS`, `SLOWLOG` and `LARGEST`: what applications do at all servers, as JSON (R124).
+//! `APP STATS`, `SLOWLOG` and `LARGEST`: reports on the applications' activity at all servers, as
+//! JSON (R124).
 //!
-//! These go by the applications as this server has last read them. So they need neither the ECS nor
-//! the slot of the stored settings, and work when much else does not.
+//! These commands use the applications as this server last read them. So they need neither the ECS
+//! nor the slot of the stored settings, and keep working during most outages.
 
 use applications::Error;
 use resp::Writer;
@@ -12,7 +13,7 @@ use crate::call::Call;
 use crate::connection::session::Context;
 use crate::host::Report;
 
-/// Returns the name in argument 1, if it is that of an application.
+/// Parses the name in argument 1, and checks that such an application exists.
 fn known_name_in<'c>(call: &'c Call<'_>, cx: &Context<'_>) -> Outcome<&'c str> {
     let name = name_in(call)?;
     let application = cx.session.shared.applications.by_name(name);

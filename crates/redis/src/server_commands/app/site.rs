@@ -11,8 +11,8 @@ use crate::cache::stored;
 use crate::call::Call;
 use crate::connection::session::Context;
 
-/// How often a closing begins, if other changes of the settings come between. No client can change
-/// them after the first try.
+/// Maximum number of tries to close the site, if other changes of the settings intervene. No client
+/// can change the settings after the first try.
 const TRY_COUNT_MAX: usize = 3;
 
 const LEVEL_TOO_LOW: &str =

@@ -1,7 +1,7 @@
 //! `APP BEGIN`, `CLOSE`, `SWAP`, `END` and `OPEN` (R157 to R162).
 //!
-//! A server takes all steps of a [`Closing`] by itself. So clients wait for no round trip of the
-//! operator's program, and its crash leaves no swap half done.
+//! A server executes all steps of a [`Closing`] by itself. So clients never wait for a round trip
+//! to the operator's program, and a crash of that program leaves no swap half done.
 
 use applications::work::{self, Progress};
 use applications::{Closing, ClosingChange, ClosingStep, Confirmation, Needed, Settings, Task};
@@ -19,7 +19,8 @@ pub(super) fn begin(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>)
     let name = name_in(call)?;
     let task: Task = serde_json::from_slice(call.arg(2)).or(Err("ERR the task cannot be read"))?;
 
-    // Every task has a closing. If that would fail, no key is copied first.
+    // Every task includes a closing. Check now that it can succeed, so that no keys are copied in
+    // vain.
     let revision = stored::read(cx.connection, call.cx)?.revision;
     let needed = Closing::needed(cx.servers().tenancy().has_fences());
     confirm_closing(revision, &[Confirmation::Await(needed)], cx)?;
@@ -74,14 +75,14 @@ fn write_progress(name: &str, settings: &Settings, out: &mut Writer<'_>) {
     write_json(serde_json::to_vec(&Progress::of(name, settings)), out);
 }
 
-/// Takes all steps of a closing, and returns the last settings. After a failure it takes back what
+/// Executes all steps of a closing, and returns the final settings. After a failure it undoes what
 /// it can.
 fn run(mut closing: Closing, cx: &mut Context<'_>) -> Outcome<Settings> {
     let steps = closing.steps(cx.servers().tenancy().has_fences()).into_iter();
     let mut steps = steps.map(|step| take_step(&mut closing, &step, cx));
     let outcome = steps.try_fold(Settings::default(), |_, settings| settings);
     if outcome.is_err() {
-        // If this fails too, the status names the closed application.
+        // If the undo fails too, the status reports the closed application.
         drop(change(cx, |settings, facts| closing.apply(ClosingChange::Undo, settings, facts)));
     }
     outcome
@@ -90,7 +91,7 @@ fn run(mut closing: Closing, cx: &mut Context<'_>) -> Outcome<Settings> {
 fn take_step(closing: &mut Closing, step: &ClosingStep, cx: &mut Context<'_>) -> Outcome<Settings> {
     let settings = change(cx, |settings, facts| closing.apply(step.change, settings, facts))?;
     match (step.change, &step.confirmations[..]) {
-        // The swap is done, whatever the servers say.
+        // The swap is done, whether or not the servers confirm it.
         (ClosingChange::Exchange, [Confirmation::Await(needed)]) => {
             await_servers(settings.revision, *needed, cx)?;
         }
@@ -99,7 +100,8 @@ fn take_step(closing: &mut Closing, step: &ClosingStep, cx: &mut Context<'_>) ->
     Ok(settings)
 }
 
-/// Has the servers confirm a revision, or names those that prevent the closing.
+/// Waits until the servers confirm a revision. The error names the servers that prevent the
+/// closing.
 fn confirm_closing(revision: u64, steps: &[Confirmation], cx: &mut Context<'_>) -> Outcome<()> {
     let Some(addresses) = confirm(revision, steps, cx)? else { return Ok(()) };
     Err(format!("ERR these servers have not confirmed the closing: {addresses}; {ADVICE}").into())

@@ -1,5 +1,5 @@
-//! `FT.AGGREGATE`, `FT.HYBRID` and `FT.CURSOR`. An aggregation is a search, whose hits then pass a pipeline at
-//! this server (R195).
+//! `FT.AGGREGATE`, `FT.HYBRID` and `FT.CURSOR`. An aggregation is a search whose hits then pass
+//! through a pipeline at this server (R195).
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -26,20 +26,20 @@ use crate::script::check_time;
 /// A row is in memory twice: in the table, and in the reply.
 const ROW_FACTOR: usize = 2;
 
-/// The time of a pipeline, which is that of a search at one primary.
+/// The time limit of a pipeline, which equals that of a search at one primary.
 const PIPELINE_MAX: Duration = Duration::from_secs(2);
 
 /// Parses the arguments of one of the commands.
 type Parse<'a> = fn(&'a [&'a [u8]], &Schema) -> search::Result<Aggregation<'a>>;
 
-/// A client's aggregation, for an index that exists.
+/// A client's parsed aggregation on an existing index.
 struct ParsedAggregation<'a> {
     definition: Arc<Definition>,
     aggregation: Aggregation<'a>,
 }
 
 impl<'a> ParsedAggregation<'a> {
-    /// Parses the `args` behind the index's name.
+    /// Parses the `args` after the index's name.
     fn new(
         call: &Call<'_>,
         args: &'a [&'a [u8]],
@@ -55,7 +55,7 @@ impl<'a> ParsedAggregation<'a> {
         Ok(Self { definition, aggregation })
     }
 
-    /// Returns the searches, unless the format level forbids an option.
+    /// Returns the aggregation's searches. Fails if the format level forbids an option.
     fn searches(&self, call: &Call<'_>, cx: &Inquiry<'_>) -> Outcome<Vec<ParsedSearch<'_>>> {
         check_level(self.aggregation.cursor.map(|_| "WITHCURSOR"), cx)?;
         let parse = |args| {
@@ -71,7 +71,8 @@ impl<'a> ParsedAggregation<'a> {
         self.run(answers.collect::<Outcome<_>>()?, |len| cx.reserve(len))
     }
 
-    /// Runs in a transaction or a script, whose own changes replace what the servers have (R88).
+    /// Runs the aggregation in a transaction or a script, whose uncommitted writes override the
+    /// servers' data (R88).
     fn run_in_request(
         &self,
         view: &mut RunView<'_>,
@@ -130,7 +131,7 @@ pub(super) fn aggregate(
     Ok(())
 }
 
-/// The same in a transaction or a script.
+/// `FT.AGGREGATE` in a transaction or a script.
 pub(super) fn aggregate_in_run(
     view: &mut RunView<'_>,
     call: &Call<'_>,
@@ -154,7 +155,7 @@ pub(super) fn hybrid(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>
     Ok(())
 }
 
-/// The same in a transaction or a script.
+/// `FT.HYBRID` in a transaction or a script.
 pub(super) fn hybrid_in_run(
     view: &mut RunView<'_>,
     call: &Call<'_>,
@@ -175,7 +176,8 @@ fn owner_of(definition: &Definition, cx: &Context<'_>) -> Owner {
     Owner { database: definition.database, index_ids: vec![definition.id], rights }
 }
 
-/// Returns what arguments 1 and 2 name, unless the index is gone.
+/// Returns the owner and the id of the cursor that arguments 1 and 2 name; `None` if the index is
+/// gone.
 fn cursor_of(call: &Call<'_>, cx: &Context<'_>) -> Outcome<Option<(Owner, CursorId)>> {
     check_level(Some("FT.CURSOR"), &cx.inquiry())?;
     let id = CursorId(call.integer(2)?);
@@ -214,7 +216,7 @@ pub(super) fn delete_cursor(
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
     if !cursor_of(call, cx)?.is_some_and(|(owner, id)| routing::delete(&owner, id, cx)) {
-        // Clients look for Redis's words, which have no `ERR`.
+        // Clients match on Redis's exact message, which has no `ERR` prefix.
         return Err("Cursor does not exist".into());
     }
     out.simple("OK");

@@ -1,9 +1,9 @@
 //! The commands that change the definition of an index: `FT.ALTER`, `FT.ALIASADD`, `FT.ALIASUPDATE`
 //! and `FT.ALIASDEL` (R174).
 //!
-//! A change is repeated if its reply is lost. So each command first checks what must not be so
-//! already, and its change then accepts its own effect. Libraries compare the errors with Redis's,
-//! which have no `ERR`.
+//! A change is retried if its reply is lost. So each command first checks for conflicts, and the
+//! change itself then tolerates finding its own effect. Client libraries compare the errors with
+//! Redis's, which have no `ERR` prefix.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -20,10 +20,12 @@ use crate::host::IndexQuestion;
 use crate::indexes::{Definition, changes, failure_of};
 use crate::waiters::clients::Alarm;
 
-/// `FT.ALTER` waits so long for its fields, which is less than the usual timeouts of clients.
+/// How long `FT.ALTER` waits for its fields to be indexed. This is less than the usual timeouts of
+/// clients.
 const BUILD_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// The pause between two looks at the index meanwhile. A server checks its memory every 10 ms.
+/// The pause between two checks of the index during that wait. A server checks its memory every 10
+/// ms.
 const BUILD_PAUSE: Duration = Duration::from_millis(25);
 
 const UNKNOWN_INDEX: &str = "Unknown index name";
@@ -35,7 +37,7 @@ fn conclude(act: Act, call: &Call<'_>, cx: &Context<'_>, out: &mut Writer<'_>) {
     out.simple("OK");
 }
 
-/// Returns a definition with the further arguments of `FT.ALTER`.
+/// Returns a definition extended by the arguments of `FT.ALTER`.
 fn extended(definition: &Definition, added: &[Vec<u8>]) -> Outcome<Definition> {
     definition.check()?;
     let args = [&definition.args, added].concat();
@@ -75,7 +77,7 @@ pub(super) fn alter(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>)
     Ok(())
 }
 
-/// Waits a while until the primaries have indexed the fields. Returns whether one of them has
+/// Waits briefly until the primaries have indexed the new fields. Returns `true` if one of them has
 /// unloaded the index instead.
 fn is_unloaded_soon(definition: &Definition, cx: &mut Context<'_>) -> bool {
     let begun_at = Instant::now();
@@ -84,7 +86,7 @@ fn is_unloaded_soon(definition: &Definition, cx: &mut Context<'_>) -> bool {
     while begun_at.elapsed() < BUILD_WAIT_MAX
         && let Ok(summary) = cx.servers().caches().indexes().summary(question)
     {
-        // A server checks its memory a moment after the build.
+        // A server checks its memory shortly after the build, so check once more.
         if summary.is_freed || (was_built && summary.unfinished_count == 0) {
             return summary.is_freed;
         }
@@ -94,8 +96,8 @@ fn is_unloaded_soon(definition: &Definition, cx: &mut Context<'_>) -> bool {
     false
 }
 
-/// Replaces an index by one with the `old` fields, which would otherwise stay unloaded for good. That
-/// has another id, because the revision of an id never falls.
+/// Reverts an index to its `old` fields, since it would otherwise stay unloaded forever. The
+/// reverted index gets a new id, because the revision of an id never decreases.
 fn take_back(
     old: &Definition,
     new: &Definition,
@@ -118,15 +120,15 @@ fn take_back(
     })
 }
 
-/// What a command does with an alias that another index has.
+/// What a command does with an alias that belongs to another index.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Taken {
     Refuse,
     Move,
 }
 
-/// Gives the index in argument 2 the alias in argument 1. One write takes it from any other index,
-/// so each search finds one of the two.
+/// Gives the alias in argument 1 to the index in argument 2. The same write removes the alias from
+/// any other index, so every search finds one of the two indexes.
 fn set_alias(call: &Call<'_>, cx: &mut Context<'_>, taken: Taken) -> Outcome<()> {
     let alias = call.arg(1);
     changes::change(call.cx.database, call.cx, cx, |definitions| {

@@ -1,4 +1,4 @@
-//! `FT.SEARCH`, and its reply in both protocols.
+//! `FT.SEARCH`, and its reply in RESP2 and RESP3.
 
 use collections::Keys as _;
 use resp::{Protocol, Writer};
@@ -37,7 +37,8 @@ pub(super) fn search(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>
     Ok(())
 }
 
-/// The same in a transaction or a script, whose own changes replace what the servers have (R88).
+/// `FT.SEARCH` in a transaction or a script, whose uncommitted writes override the servers' data
+/// (R88).
 pub(super) fn search_in_run(
     view: &mut RunView<'_>,
     call: &Call<'_>,
