@@ -23,16 +23,16 @@ use crate::tracking;
 use crate::waiters::clients::BlockedClients;
 use crate::waiters::queues::End;
 
-/// How a server presents itself to clients.
+/// Configures how a server presents itself to clients.
 #[derive(Debug, Default)]
 pub struct Appearance {
-    /// Whether it calls itself a Redis Cluster.
+    /// Whether the server reports itself as a Redis Cluster.
     pub is_cluster_mode: bool,
     /// The names under which Sentinel clients find the master.
     pub sentinel_names: Vec<String>,
-    /// Whether it has a port that is only a Sentinel. Its other ports then are none.
+    /// Whether the server has a Sentinel-only port. If so, its other ports do not act as Sentinels.
     pub has_sentinel_port: bool,
-    /// Its clients get the ids above this one.
+    /// The server's clients get ids above this number.
     pub client_id_base: i64,
 }
 
@@ -56,18 +56,18 @@ pub struct Shared {
     pub(crate) blocked: BlockedClients,
     pub(crate) client_budget: Arc<ClientBudget>,
     pub(crate) flush_turn: MemoryTurn,
-    /// What the last round of eviction has found.
+    /// The result of the last eviction round.
     pub cache: EvictionStats,
     pub(crate) functions: KnownCatalog,
     /// The definitions of indexes, as this server has last read them.
     pub indexes: KnownIndexes,
-    /// The cursors of aggregations that began at this server.
+    /// The cursors of aggregations that were opened at this server.
     pub cursors: Cursors,
     pub(crate) tracking: Arc<tracking::registry::Registry>,
 }
 
 impl Shared {
-    /// Keeps a script that a client has loaded at another server, if there is space.
+    /// Stores a script that a client has loaded at another server, if there is space.
     pub fn load_script(&self, source: &[u8]) {
         self.scripts.add(source);
     }
@@ -82,7 +82,7 @@ impl Shared {
         }
     }
 
-    /// Closes a connection, also if its client is blocked.
+    /// Closes a connection, even if its client is blocked.
     pub(crate) fn disconnect(&self, id: i64) {
         self.clients.kill(id);
         self.blocked.end(id, End::Closed);
@@ -101,15 +101,16 @@ impl Shared {
         Self { appearance, ..Self::default() }
     }
 
-    /// Keeps a script that an application's client has loaded at another server, if there is space.
+    /// Stores a script that an application's client has loaded at another server, if there is
+    /// space.
     pub fn load_script_of(&self, application: &str, source: &[u8]) {
         if let Some(application) = self.applications.by_name(application) {
             application.scripts.add(source);
         }
     }
 
-    /// Limits what connections hold between their commands to `clients_len` bytes, and the known
-    /// scripts to `scripts_len`.
+    /// Limits the memory that connections hold between their commands to `clients_len` bytes, and
+    /// the cached scripts to `scripts_len`.
     #[must_use]
     pub fn with_memory(self, clients_len: usize, scripts_len: usize) -> Self {
         let client_budget = Arc::new(ClientBudget::new(clients_len));
@@ -119,13 +120,14 @@ impl Shared {
         Self { client_budget, tracking, scripts, forwarded_sources, ..self }
     }
 
-    /// Tells the server how to find the room for connections.
+    /// Sets the source from which the server learns each port's capacity for connections.
     #[must_use]
     pub fn with_ports(self, ports: impl Ports + 'static) -> Self {
         Self { ports: Some(Box::new(ports)), ..self }
     }
 
-    /// Returns the room at the port of this number, or at the one to which Sentinel sends clients.
+    /// Returns the capacity of the port with this number, or for `None`, of the port to which
+    /// Sentinel sends clients.
     #[must_use]
     pub fn connection_room(&self, port: Option<u16>) -> ConnectionRoom {
         let unlimited = ConnectionRoom { count_max: usize::MAX, free_count: usize::MAX };

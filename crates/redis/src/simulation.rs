@@ -9,18 +9,20 @@ use crate::shared::Shared;
 
 pub use crate::script::skip_turns;
 
-/// Seeds the numbers of this thread's scripts, which would otherwise depend on its earlier runs.
+/// Seeds the random numbers of this thread's scripts, which would otherwise depend on the thread's
+/// earlier runs.
 pub fn seed_scripts(seed: u64) {
     crate::script::seed_random(seed);
 }
 
-/// Returns `cx` for the client with this number.
+/// Returns a copy of `cx` for the client with this id.
 #[must_use]
 pub fn with_client(cx: CallContext, client_id: i64) -> CallContext {
     CallContext { client_id, ..cx }
 }
 
-/// Returns the request of one command, or of a `MULTI` of several. Each has its own database.
+/// Returns the request for one command, or for a `MULTI` of several. Each command has its own
+/// database.
 ///
 /// # Errors
 /// A command is unknown, or has the wrong number of arguments.

@@ -1,7 +1,7 @@
-//! The keys in which servers keep what holds for the whole cluster.
+//! The system keys, in which servers store cluster-wide state.
 //!
 //! They are strings in [`SYSTEM_DATABASE`], which no client can select. So they are replicated,
-//! moved, repaired and backed up like any other record, and no flush or listing meets them.
+//! moved, repaired and backed up like any other record, but no flush or listing touches them.
 //!
 //! | key | value |
 //! |---|---|
@@ -26,7 +26,7 @@ use crate::host::{Connection, Retries};
 use crate::run_state::keyspace::Keyspace;
 use crate::run_state::request::Request;
 
-/// The key of the settings of eviction.
+/// The key of the eviction settings.
 pub const EVICTION_KEY: &[u8] = record_names::SETTINGS_KEY;
 pub(crate) const LIBRARIES_KEY: &[u8] = b"f";
 const LIBRARIES_VERSION_KEY: &[u8] = b"v";
@@ -36,12 +36,13 @@ const LIBRARIES_VERSION_KEY: &[u8] = b"v";
 pub struct LibraryKeys {
     /// The key of the libraries.
     pub libraries: Vec<u8>,
-    /// The key of the text that changes with them.
+    /// The key of the version, a text that changes with the libraries.
     pub version: Vec<u8>,
 }
 
 impl LibraryKeys {
-    /// Returns the keys under the name that an application's entry has for them, or those of the plain clients.
+    /// Returns the keys for an application, given the name under which its entry stores the
+    /// libraries. `None` returns the keys for the clients without an application.
     #[must_use]
     pub fn of(application: Option<&str>) -> Self {
         let suffix = application.map_or(String::new(), |name| format!(":{name}"));
@@ -52,17 +53,18 @@ impl LibraryKeys {
     }
 }
 
-/// A change gives up after so many others have come between its read and its write.
+/// A change gives up after this many conflicts with other changes.
 const TRY_COUNT_MAX: usize = 100;
 
-/// `peek key` is a `GET` that counts as no hit and no use. Only servers can send it.
+/// `peek key` is a `GET` that counts neither as a hit nor as a use. Only servers can send it.
 pub(crate) static PEEK: Command =
     command("peek", 2, &[ReadOnly], (1, 1, 1), One(peek), Origin::INTERNAL, "")
         .with_all(&[Flag::AnyType, Flag::NoTouch]);
 
-/// `exchange <old value> key value …` sets the keys if the first has the old value, which is empty
-/// for none. An empty new value deletes its key. It works on a full disk, because the change may be the one that frees it. Only
-/// libraries cannot grow there.
+/// `exchange <old value> key value …` is a compare-and-set: it sets the keys if the first key still
+/// has the old value. An empty old value means that the key is missing, and an empty new value
+/// deletes its key. It works on a full disk, because the change may be the one that frees the disk.
+/// Only libraries cannot grow on a full disk.
 pub(crate) static EXCHANGE: Command =
     command("exchange", -4, &[Write], (2, -1, 2), Keys(exchange), Origin::INTERNAL, "");
 
@@ -113,13 +115,15 @@ fn own_context(database: u8, cx: CallContext) -> CallContext {
 }
 
 impl<'a> Request<'a> {
-    /// Returns a server's own read of a key. [`peeked_value`] parses the reply.
+    /// Returns a request with which a server reads a key for itself. [`peeked_value`] parses the
+    /// reply.
     #[must_use]
     pub fn peek(database: u8, key: &'a [u8], cx: CallContext) -> Self {
         Self::of(Call::of(&PEEK, [key], own_context(database, cx)))
     }
 
-    /// Returns a server's own change of the settings, which is made only if they are still `old`.
+    /// Returns a request with which a server replaces the settings, provided that they still equal
+    /// `old`.
     #[must_use]
     pub fn exchange_settings(old: &'a [u8], new: &'a [u8], cx: CallContext) -> Self {
         Self::of(Call::of(&EXCHANGE, [old, EVICTION_KEY, new], own_context(SYSTEM_DATABASE, cx)))
@@ -142,7 +146,7 @@ pub fn peeked_value(reply: &[u8]) -> Outcome<Option<Vec<u8>>> {
     Ok(if let Reply::Bulk(value) = parse(reply)? { Some(value.to_vec()) } else { None })
 }
 
-/// Returns the present value of a system key. It does not wait for the connection's other requests.
+/// Returns the current value of a system key, without waiting for the connection's other requests.
 pub(crate) fn read(
     connection: &mut dyn Connection,
     cx: CallContext,
@@ -152,7 +156,7 @@ pub(crate) fn read(
     peeked_value(&connection.servers().read(vec![peek]).concat())
 }
 
-/// Sets system keys, unless the first one no longer has the `old` value. Returns whether it has.
+/// Sets system keys if the first key still has the `old` value. Returns whether they were set.
 pub(crate) fn write_if(
     connection: &mut dyn Connection,
     cx: CallContext,

@@ -1,6 +1,6 @@
-//! Finds commands by name, and numbers them. `entry/families.rs` fills the table.
+//! The command table, which finds commands by name and numbers them. `entry/families.rs` fills it.
 //!
-//! Arity, flags and positions of keys are those of Redis. A subcommand has a row of its own:
+//! Arity, flags and key positions match Redis. A subcommand has a row of its own, such as
 //! `object|encoding`.
 
 use std::sync::OnceLock;
@@ -11,17 +11,17 @@ use resp::{Protocol, Writer};
 
 use crate::command::Command;
 
-/// Most rows of a table. A server has counters for so many.
+/// Maximum number of rows in a table. A server allocates counters for this many.
 pub(crate) const ROW_COUNT_MAX: usize = 512;
 
-/// No command has a longer name, with that of its subcommand.
+/// Maximum length of a command's name, including its subcommand.
 const NAME_LEN_MAX: usize = 32;
 
-/// The commands that clients can give.
+/// The commands that clients can send.
 pub(crate) struct Table {
     rows: Vec<&'static Command>,
     positions: HashMap<&'static [u8], usize>,
-    /// The positions by the addresses of the rows, which are quicker to find than names.
+    /// Maps the address of a row to its position. Addresses are faster to look up than names.
     row_positions: HashMap<usize, usize>,
     /// The reply to `COMMAND`. Some libraries ask for it with each new connection.
     pub(crate) info_reply: KeptReply,
@@ -29,7 +29,7 @@ pub(crate) struct Table {
     pub(crate) docs_reply: KeptReply,
 }
 
-/// A long reply that never changes, and so is made once for each protocol.
+/// A long reply that never changes, and so is built only once for each protocol.
 #[derive(Default)]
 pub(crate) struct KeptReply {
     resp2: OnceLock<Vec<u8>>,
@@ -37,7 +37,7 @@ pub(crate) struct KeptReply {
 }
 
 impl KeptReply {
-    /// Writes the reply, which `make` writes the first time.
+    /// Writes the reply. The first call builds it with `make`.
     pub(crate) fn write(&self, out: &mut Writer<'_>, make: impl FnOnce(&mut Writer<'_>)) {
         let protocol = out.protocol();
         let kept = if protocol == Protocol::Resp2 { &self.resp2 } else { &self.resp3 };
@@ -71,7 +71,7 @@ impl Table {
         &self.rows
     }
 
-    /// Returns the position of the command with this name, in letters of any case.
+    /// Returns the position of the command with this name, ignoring case.
     fn position(&self, name: &[u8]) -> Option<usize> {
         let mut lowercase = [0; NAME_LEN_MAX];
         let lowercase = lowercase.get_mut(..name.len())?;
@@ -81,19 +81,19 @@ impl Table {
         self.positions.get(&*lowercase).copied()
     }
 
-    /// Returns the position in [`all`](Self::all) of a row, or of the command whose form for one key
-    /// it is.
+    /// Returns the position of a row in [`all`](Self::all). The single-key variant of a command
+    /// gets that command's position.
     pub(crate) fn position_of(&self, row: &Command) -> Option<usize> {
         let known = self.row_positions.get(&ptr::from_ref(row).addr()).copied();
         known.or_else(|| self.position(row.name.as_bytes()))
     }
 
-    /// Returns the command of this name, in letters of any case. A subcommand stands behind a bar.
+    /// Returns the command with this name, ignoring case. A subcommand follows after `|`.
     pub(crate) fn find(&self, name: &[u8]) -> Option<&'static Command> {
         self.rows.get(self.position(name)?).copied()
     }
 
-    /// Returns the subcommands of the command whose name in small letters is `name`.
+    /// Returns the subcommands of the command with the lowercase `name`.
     pub(crate) fn subcommands(&self, name: &[u8]) -> &[&'static Command] {
         // The rows are ordered by name, and `}` follows `|`.
         let position_before = |last: &u8| {
@@ -103,7 +103,7 @@ impl Table {
         self.rows.get(position_before(&b'|')..position_before(&b'}')).unwrap_or_default()
     }
 
-    /// Returns whether commands of this name, in letters of any case, have subcommands.
+    /// Returns whether the command with this name has subcommands, ignoring case.
     pub(crate) fn has_subcommands(&self, name: &[u8]) -> bool {
         name.len() <= NAME_LEN_MAX && !self.subcommands(&name.to_ascii_lowercase()).is_empty()
     }

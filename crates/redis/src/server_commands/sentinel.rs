@@ -1,8 +1,8 @@
-//! `SENTINEL` and `ROLE`: what Sentinel clients ask to find a server.
+//! `SENTINEL` and `ROLE`: the commands that Sentinel clients use to find a server.
 //!
-//! Every server is a Sentinel and a master. None is listed as a replica, because clients check that
-//! a replica calls itself one. With `--sentinel-port`, only that port is a Sentinel, and nothing else.
-//! An application's connection sees no other application's name (R125).
+//! Every server is both a Sentinel and a master. None is listed as a replica, because clients check
+//! that a replica reports itself as one. With `--sentinel-port`, only that port acts as a Sentinel,
+//! and it serves no data. An application's connection sees no other application's name (R125).
 //!
 //! Any other connection sees all names, because redis-py finds its master in `SENTINEL MASTERS`,
 //! often without a password.
@@ -36,7 +36,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("sentinel|slaves", 3, &[NoScript, Loading, Stale], (0, 0, 0), Session(replicas), Group::Server.since("2.8.4"), "Returns an empty list"),
 ];
 
-/// The commands of the port that is only a Sentinel.
+/// The commands of the Sentinel-only port.
 pub(crate) const SENTINEL_COMMANDS: [&str; 14] = [
     "auth",
     "client",
@@ -54,7 +54,8 @@ pub(crate) const SENTINEL_COMMANDS: [&str; 14] = [
     "unsubscribe",
 ];
 
-/// Refuses the subcommands that concern other connections, because that port may have no login.
+/// Refuses the `CLIENT` subcommands that concern other connections, because the Sentinel-only port
+/// may require no login.
 pub(crate) fn check_at_sentinel(command: &Command) -> Outcome<()> {
     match command.name.strip_prefix("client|") {
         None | Some("getname" | "id" | "setinfo" | "setname" | "tracking") => Ok(()),
@@ -87,7 +88,8 @@ fn names(cx: &Context<'_>) -> Vec<MasterName> {
     cx.session.shared.master_names(cx.session.cx.numbering.home())
 }
 
-/// Returns the name in argument 1, if it is one of those. The client then hears of its changes.
+/// Returns the name in argument 1, if the client can ask for it. The client then receives the
+/// announcements for that name.
 fn known_name(call: &Call<'_>, cx: &Context<'_>) -> Option<MasterName> {
     let name = names(cx).into_iter().find(|name| name.text.as_bytes() == call.arg(1));
     if let Some(name) = &name {
@@ -108,7 +110,7 @@ fn look_up_all(cx: &Context<'_>) -> Vec<(String, Candidate)> {
     names.into_iter().filter_map(with_master).collect()
 }
 
-/// A null reply makes clients ask the next Sentinel.
+/// `SENTINEL GET-MASTER-ADDR-BY-NAME`. A null reply makes clients ask the next Sentinel.
 fn master_address(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     match known_name(call, cx).and_then(|name| look_up(&name, cx)) {
         Some(master) => {
@@ -139,7 +141,7 @@ fn masters(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     Ok(())
 }
 
-/// `SENTINEL CKQUORUM`. Any one Sentinel that reaches a ready server can name it.
+/// `SENTINEL CKQUORUM`. The quorum is one: any Sentinel that reaches a ready server can name it.
 fn ckquorum(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let name = known_name(call, cx).ok_or(UNKNOWN_NAME)?;
     let found = cx.servers().exchange().look_up_masters(slice::from_ref(&name));
@@ -159,7 +161,7 @@ fn myid(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()>
     Ok(())
 }
 
-/// `INFO` at the port that is only a Sentinel. It tells nothing of the data.
+/// `INFO` at the Sentinel-only port. It reveals nothing about the data.
 pub(super) fn info(cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let facts = cx.status().facts();
     let mut lines = vec![
@@ -221,7 +223,8 @@ fn master_fields(name: &str, master: &Candidate, cx: &Context<'_>) -> Fields {
     fields.extend([
         ("role-reported", "master".to_owned()),
         ("num-slaves", "0".to_owned()),
-        // Clients may demand a minimum, so servers that are down count too, as in Redis.
+        // Clients may demand a minimum number of Sentinels, so servers that are down count too, as
+        // in Redis.
         ("num-other-sentinels", cx.status().peer_count().to_string()),
         ("quorum", "1".to_owned()),
     ]);

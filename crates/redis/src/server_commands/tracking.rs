@@ -22,12 +22,12 @@ pub(crate) static COMMANDS: &[Command] = &[
     command("client|trackinginfo", 2, &[NoScript, Loading, Stale], (0, 0, 0), Session(trackinginfo), Group::Connection.since("6.2.0"), "Describes the connection's tracking"),
 ];
 
-/// Checks that invalidations can reach a connection. It must be one of the same application, whose
-/// stored database 0 is `home`, or a plain one for a plain client.
+/// Checks that invalidations can be redirected to a connection. The target must belong to the same
+/// application, whose stored database 0 is `home`, or to no application if `home` is `None`.
 fn check_target(id: i64, home: Option<u8>, shared: &Shared) -> Outcome<()> {
     let target = shared.clients.get(id).filter(|target| target.numbering.home() == home);
     let target = target.ok_or("ERR The client ID you want redirect to does not exist")?;
-    // One in RESP2 gets none until it subscribes, as in Redis.
+    // As in Redis, a RESP2 target is accepted, and gets no invalidations until it subscribes.
     if target.protocol_number == 3 && subscriber_of(id, shared).is_none() {
         return Err(
             "ERR the client to redirect to must first subscribe to __redis__:invalidate".into()
@@ -41,7 +41,8 @@ fn tracking(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outc
     let session = &mut *cx.session;
     let given = Given::parse(call.args_from(2))?;
     if session.is_sentinel {
-        // It has no keys, so there is nothing to tell. Some clients ask all the same.
+        // The Sentinel-only port has no keys, so there is nothing to track. Some clients ask
+        // anyway.
         out.simple("OK");
         return Ok(());
     }

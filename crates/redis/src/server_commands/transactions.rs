@@ -26,7 +26,8 @@ pub(super) static COMMANDS: &[Command] = &[
     command("watch", -2, &[NoScript, Loading, Stale, Fast, AllowBusy], (1, -1, 1), Session(watch), Group::Transactions.since("2.2.0"), "Lets the next transaction fail if a key changes").with_all(&[Flag::Unqueued, Flag::Watches]).key_use(|_, _| KeyUse::Read),
 ];
 
-/// Most bytes of a transaction's scripts. Those that it names by their hashes count with their sources.
+/// Maximum total size of a transaction's scripts. A script that is named by its hash counts with
+/// its source.
 const SOURCES_LEN_MAX: usize = 128 << 20;
 
 fn multi(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {

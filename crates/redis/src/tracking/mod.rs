@@ -1,4 +1,4 @@
-//! `CLIENT TRACKING`: tells clients when the keys in their own caches change (R95).
+//! `CLIENT TRACKING`: notifies clients when keys in their client-side caches change (R95).
 //!
 //! ```text
 //! a client reads a key ─▶ Registry ◀─ the feed: a key has changed at any server
@@ -13,13 +13,14 @@
 //! | `registry` | who tracks which keys and prefixes at this server |
 //! | `tracker` | sends one client's invalidations, behind the replies that they outdate |
 //!
-//! `CLIENT TRACKING ON` is answered when all primaries announce changed keys. A primary adds that
-//! event to a change that has run under an older setting, so a new setting disconnects no cache.
+//! `CLIENT TRACKING ON` is answered once all primaries announce changed keys. If a change has run
+//! under an older setting, its primary adds the missing event, so a new setting disconnects no
+//! cache.
 //!
 //! **Owns** the tracked keys and prefixes.
 //!
-//! **May call** `base/`, `connection/` and `applications/` for clients, `pubsub/` for the way to
-//! them, and `events/` and `run_state/` for the keys that have changed. It reaches the server
+//! **May call** `base/`, `connection/` and `applications/` for clients, `pubsub/` to send them
+//! messages, and `events/` and `run_state/` for the keys that have changed. It reaches the server
 //! through `host/`.
 
 pub(crate) mod options;

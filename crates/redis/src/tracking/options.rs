@@ -6,17 +6,17 @@ use resp::{Arg, parse_integer};
 
 use crate::base::failure::{Failure, Outcome};
 
-/// Which keys a client hears of.
+/// The keys for which a client receives invalidations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Mode {
-    /// Those that it has read.
+    /// The keys that the client has read.
     #[default]
     AllReads,
-    /// Those that it has read right after `CLIENT CACHING YES`.
+    /// The keys that the client has read right after `CLIENT CACHING YES`.
     OptIn,
-    /// Those that it has read, unless right after `CLIENT CACHING NO`.
+    /// The keys that the client has read, except right after `CLIENT CACHING NO`.
     OptOut,
-    /// All with one of its prefixes.
+    /// All keys with one of the client's prefixes.
     Broadcast,
 }
 
@@ -24,14 +24,14 @@ pub(crate) enum Mode {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Options {
     pub(crate) mode: Mode,
-    /// Whether it hears nothing of its own writes.
+    /// Whether the client gets no invalidations for its own writes.
     pub(crate) is_noloop: bool,
-    /// The connection that gets its invalidations.
+    /// The connection to which the client's invalidations are redirected.
     pub(crate) redirect: Option<i64>,
     pub(crate) prefixes: BTreeSet<Vec<u8>>,
 }
 
-/// The words of a command, before they are checked against each other.
+/// The options as a command gives them, before they are checked against each other.
 #[derive(Debug, Default)]
 pub(crate) struct Given {
     is_broadcast: bool,
@@ -68,7 +68,7 @@ impl Given {
         Ok(given)
     }
 
-    /// Returns the options of a client that has had the `old` ones, if any. Prefixes add up.
+    /// Combines these options with the client's `old` options, if any. Prefixes accumulate.
     pub(crate) fn after(self, old: Option<&Options>) -> Outcome<Options> {
         let mode = self.mode(old.map(|old| old.mode))?;
         let mut prefixes = old.map(|old| old.prefixes.clone()).unwrap_or_default();

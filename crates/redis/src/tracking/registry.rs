@@ -1,8 +1,9 @@
-//! Who tracks which keys and prefixes at this server.
+//! The registry of the keys and prefixes that this server's clients track.
 //!
-//! A key is tracked until its first invalidation. The feed tells of a change some milliseconds after
-//! the writer's reply, so it may name a write that a reader has seen already. The registry keeps the
-//! version from before the read, and leaves out an invalidation while the key still has that.
+//! A key is tracked until its first invalidation. The feed reports a change some milliseconds after
+//! the writer's reply, so it may report a write that a reader has already seen. The registry
+//! therefore keeps the key's version from before the read, and skips the invalidation while the key
+//! still has that version.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,23 +21,25 @@ use crate::events::KeyEvent;
 use crate::run_state::request::Request;
 use crate::shared::Shared;
 
-/// Most memory of tracked keys: about Redis's million. Beyond it the oldest are invalidated.
+/// Maximum memory of tracked keys, which is enough for about Redis's limit of a million keys.
+/// Beyond it, the oldest keys are invalidated.
 const LEN_MAX: usize = 160 << 20;
 
-/// About the memory of a tracked key besides its name, and of each of its clients.
+/// The approximate memory overhead of a tracked key, and of each of its clients.
 const KEY_HEAD_LEN: usize = 128;
 const CLIENT_LEN: usize = size_of::<i64>();
 
-/// Returns the version of the key of a name, if this server knows it without asking another.
+/// Returns the version of the key with a given name, if this server knows it without asking
+/// another.
 pub type VersionOf<'a> = &'a dyn Fn(&[u8]) -> Option<u64>;
 
 /// The tracked keys and prefixes of a server.
 #[derive(Debug)]
 pub(crate) struct Registry {
     table: Mutex<Table>,
-    /// Whether the table has a client. Writes look at nothing else without one.
+    /// Whether the table has any client. If not, writes check nothing else.
     has_clients: AtomicBool,
-    /// Whether it has had one since somebody last asked.
+    /// Whether the table has had a client since the last call of `take_tracking_use`.
     was_used: AtomicBool,
     len_max: usize,
 }
@@ -44,7 +47,8 @@ pub(crate) struct Registry {
 #[derive(Debug)]
 struct Table {
     clients: BTreeMap<i64, Arc<Tracker>>,
-    /// By [name](record_names). A client that has gone stays here until the key changes.
+    /// The tracked keys, by [name](record_names). A disconnected client stays listed until the key
+    /// changes.
     keys: LruCache<Vec<u8>, Tracked>,
     keys_len: usize,
     item_count: usize,
@@ -55,11 +59,11 @@ struct Table {
 struct Tracked {
     /// The version that the key had before all of these clients read it, if that is known.
     version: Option<u64>,
-    /// In rising order.
+    /// The ids of the tracking clients, in ascending order.
     ids: Vec<i64>,
 }
 
-/// How much is tracked.
+/// The numbers of tracking clients, and of what they track.
 pub(crate) struct Size {
     pub(crate) client_count: usize,
     pub(crate) key_count: usize,
@@ -76,7 +80,7 @@ impl Due {
         self.0.entry(id).or_insert_with(|| (Arc::clone(tracker), Vec::new())).1.push(invalidation);
     }
 
-    /// Sends them. Those of the client with the number in `own` go behind its next reply.
+    /// Sends the invalidations. Those for the client in `own` are placed after its next reply.
     fn send(self, shared: &Shared, mut own: Option<(i64, &mut Vec<u8>)>) {
         for (id, (tracker, invalidations)) in self.0 {
             for invalidation in invalidations {
@@ -118,14 +122,15 @@ impl Table {
         self.item_count = 0;
     }
 
-    /// Returns whether any client may have another value of a key than the present one.
+    /// Returns whether any client may have cached a value of the key other than the current one.
     fn is_outdated(&self, name: &[u8], version_of: VersionOf<'_>) -> bool {
         let Some(tracked) = self.keys.peek(name) else { return false };
         tracked.version.is_none() || tracked.version != version_of(name)
     }
 
-    /// Invalidates a key that may have changed. A client may have read it, and found nothing, while
-    /// its database had the other form (R106).
+    /// Invalidates a key that may have changed. Also invalidates the key's name under the other
+    /// placement, because a client may have read it, and found nothing, while its database had that
+    /// placement (R106).
     fn note_change(
         &mut self,
         name: &[u8],
@@ -141,8 +146,8 @@ impl Table {
         }
     }
 
-    /// Ends the tracking of a key. A `writer` with `NOLOOP` hears nothing, and goes on tracking it:
-    /// it may have read the key again since its write.
+    /// Invalidates a key and ends its tracking. A `writer` with `NOLOOP` gets no invalidation and
+    /// keeps tracking the key, because it may have read the key again since its write.
     fn invalidate(&mut self, name: &[u8], writer: Option<i64>, due: &mut Due) {
         let (Some(tracked), Some((_, key))) = (self.take(name), record_names::key_in(name)) else {
             return;
@@ -157,10 +162,10 @@ impl Table {
         }
     }
 
-    /// Has the clients of some databases empty their caches. The tracked keys stay while other
+    /// Tells the clients of `databases` to empty their caches. The tracked keys stay while other
     /// clients need them.
     fn invalidate_all(&mut self, databases: Databases, applications: &Known, due: &mut Due) {
-        // An idle client may not know of a database that its application has just got.
+        // An idle client may not know of a database that its application has just gained.
         let homes = databases.iter().filter_map(|database| applications.home_of(database));
         let databases = Databases(homes.fold(databases.0, |bits, home| bits | 1 << home));
         let mut spared_count = 0;
@@ -176,7 +181,7 @@ impl Table {
         }
     }
 
-    /// Adds a changed key to the lists of the clients that have a prefix of it.
+    /// Adds a changed key to the lists of the clients that track one of its prefixes.
     fn broadcast(
         &self,
         name: &[u8],
@@ -198,7 +203,8 @@ impl Table {
 }
 
 impl Registry {
-    /// Returns an empty registry whose keys take their usual memory, or `len` bytes if that is less.
+    /// Returns an empty registry whose keys may take the default amount of memory, or `len` bytes
+    /// if that is less.
     pub(crate) fn within(len: usize) -> Self {
         let table = Table {
             clients: BTreeMap::new(),
@@ -224,7 +230,7 @@ impl Registry {
         self.has_clients.load(Ordering::SeqCst)
     }
 
-    /// Adds a client, or more prefixes of one.
+    /// Adds a client, or adds more prefixes to an existing client.
     pub(super) fn add(&self, id: i64, tracker: &Arc<Tracker>, prefixes: &BTreeSet<Vec<u8>>) {
         let mut table = self.lock();
         table.clients.insert(id, Arc::clone(tracker));
@@ -253,7 +259,8 @@ impl Registry {
     pub(super) fn track(&self, id: i64, name: &[u8], version_of: VersionOf<'_>, shared: &Shared) {
         let mut due = Due::default();
         let mut table = self.lock();
-        // An older version stays, so that the clients who have read it still hear of the change.
+        // Keep an older version, so that the clients that have read it are still notified of the
+        // change.
         let mut tracked = table
             .take(name)
             .unwrap_or_else(|| Tracked { version: version_of(name), ids: Vec::new() });
@@ -271,7 +278,7 @@ impl Registry {
         due.send(shared, None);
     }
 
-    /// Has the clients of some databases empty their caches.
+    /// Tells the clients of `databases` to empty their caches.
     pub(crate) fn invalidate_all(&self, databases: Databases, shared: &Shared) {
         let mut due = Due::default();
         let applications = shared.applications.known();
@@ -291,7 +298,7 @@ impl Registry {
 }
 
 impl Shared {
-    /// Takes the feed's events of changed keys.
+    /// Sends the invalidations for the feed's events of changed keys.
     pub fn invalidate(
         &self,
         events: &mut dyn Iterator<Item = KeyEvent<'_>>,
@@ -331,8 +338,9 @@ impl Shared {
         self.tracking.has_clients()
     }
 
-    /// Invalidates the keys that a client of this server has written, before it gets its reply. So
-    /// it reads its own writes from any of its caches. Returns what must follow that reply.
+    /// Invalidates the keys that a client of this server has written, before the client gets its
+    /// reply. So the client reads its own writes from any of its caches. Returns the bytes that
+    /// must follow that reply.
     #[must_use]
     pub fn invalidate_written(&self, request: &Request<'_>, version_of: VersionOf<'_>) -> Vec<u8> {
         let writer = request.call.cx.client_id;
@@ -354,9 +362,9 @@ impl Shared {
         self.disconnect_trackers(Databases::ALL);
     }
 
-    /// Does the same for the clients that can select a stored database (R164).
+    /// Disconnects the clients that track keys and can select this stored database (R164).
     pub fn disconnect_tracking_clients_of(&self, database: u8) {
-        // An idle client's login may lack a database that its application has just got.
+        // An idle client's login may lack a database that its application has just gained.
         let known = self.applications.known();
         let home = known.of_database(database).map_or(database, |it| it.entry().home());
         self.disconnect_trackers([database, home].into_iter().collect());

@@ -16,16 +16,16 @@ use crate::host::Connection;
 use crate::pubsub::subscriptions::subscription_len;
 use crate::run_state::request::Request;
 
-/// The tracking of one connection. It ends with this value.
+/// The tracking state of one connection. Dropping it ends the tracking.
 #[derive(Debug)]
 pub(crate) struct Tracking {
     registry: Arc<Registry>,
     id: i64,
     pub(crate) tracker: Arc<Tracker>,
     pub(crate) options: Options,
-    /// Whether `CLIENT CACHING` holds for the next command, or for the open transaction.
+    /// Whether `CLIENT CACHING` applies to the next command, or to the open transaction.
     pub(crate) is_caching_given: bool,
-    /// Whether invalidations are held for the replies to reads.
+    /// Whether invalidations are held back until the replies to reads have been sent.
     is_holding: bool,
     /// The memory of the prefixes.
     claim: Claim,
@@ -66,7 +66,8 @@ impl Session {
         let len = options.prefixes.iter().map(|prefix| subscription_len(prefix)).sum();
         tracking.claim.replace(tracking.claim.len(), len, &budget)?;
         tracking.tracker.set_client(client);
-        // The client comes first, so that it is disconnected if another server ends the feed now.
+        // Register the client first, so that it is disconnected if another server ends the feed
+        // now.
         tracking.registry.add(id, &tracking.tracker, &options.prefixes);
         self.cx.is_noloop = options.is_noloop;
         tracking.options = options;
@@ -80,14 +81,14 @@ impl Session {
         self.registration.change(|info| info.is_tracking = false);
     }
 
-    /// Gives the tracker the connection's new protocol or user.
+    /// Updates the tracker with the connection's new protocol or user.
     pub(crate) fn follow_tracking(&self) {
         if let Some(tracking) = &self.tracking {
             tracking.tracker.set_client(self.tracked_client(&tracking.options));
         }
     }
 
-    /// Tracks the keys that a request is about to read. For a script these are the declared ones.
+    /// Tracks the keys that a request is about to read. For a script these are the declared keys.
     pub(crate) fn track_reads(&mut self, request: &Request<'_>, connection: &dyn Connection) {
         let Some(tracking) = &mut self.tracking else { return };
         let is_tracked = match tracking.options.mode {
@@ -129,8 +130,8 @@ impl Session {
         self.tracking.as_ref().is_some_and(|tracking| tracking.is_holding)
     }
 
-    /// Sends the invalidations that have waited for replies. All replies so far must be ahead of
-    /// the messages of an outlet.
+    /// Sends the invalidations that were held back for replies. All replies so far must already be
+    /// queued ahead of the outlet's messages.
     pub fn release_invalidations(&mut self) {
         if let Some(tracking) = &mut self.tracking {
             tracking.is_holding = false;
@@ -138,7 +139,8 @@ impl Session {
         }
     }
 
-    /// Answers the requests so far, and sends their invalidations. A command does so before it waits.
+    /// Answers the requests so far, and sends their invalidations. A command calls this before it
+    /// blocks.
     pub(crate) fn settle_invalidations(&mut self, connection: &mut dyn Connection) {
         if self.holds_invalidations() {
             connection.settle();
@@ -149,8 +151,9 @@ impl Session {
 }
 
 impl Context<'_> {
-    /// Has this server's clients of some databases empty their caches, because a flush begins. The feed tells of the
-    /// keys that they read meanwhile, and tells the clients of other servers.
+    /// Tells this server's clients of `databases` to empty their caches, because a flush begins.
+    /// The feed invalidates the keys that they read meanwhile, and notifies the clients of other
+    /// servers.
     pub(crate) fn invalidate_all(&self, databases: Databases) {
         let shared = &self.session.shared;
         shared.tracking.invalidate_all(databases, shared);

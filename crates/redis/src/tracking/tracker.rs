@@ -1,7 +1,8 @@
 //! Sends the invalidations of one client.
 //!
 //! A key is tracked from before its read. Its invalidation must follow the read's reply, or the
-//! client would cache the old value for good. So invalidations are *held* while reads are unanswered.
+//! client would cache the old value forever. So invalidations are *held* while reads are
+//! unanswered.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -12,10 +13,11 @@ use resp::{Protocol, Writer};
 use crate::pubsub::subscriptions::{Kind, Outlet, Subscriber};
 use crate::shared::Shared;
 
-/// The channel on which a connection gets the invalidations of others.
+/// The channel on which a connection receives redirected invalidations.
 pub(crate) const CHANNEL: &[u8] = b"__redis__:invalidate";
 
-/// A client with more held bytes is disconnected, as one with so many unsent ones is.
+/// A client with more held bytes than this is disconnected, like a client with as many unsent
+/// bytes.
 const HELD_LEN_MAX: usize = 32 << 20;
 
 /// The keys that a client must forget; `None` for all.
@@ -28,7 +30,7 @@ pub(crate) struct Tracker {
     state: Mutex<State>,
 }
 
-/// What a tracker must know of its connection.
+/// What a tracker needs to know about its connection.
 #[derive(Clone, Debug)]
 pub(super) struct Client {
     pub(super) protocol: Protocol,
@@ -40,7 +42,7 @@ pub(super) struct Client {
 #[derive(Debug)]
 struct State {
     client: Client,
-    /// `None` while no tracked read is unanswered.
+    /// The held invalidations; `None` while no tracked read is unanswered.
     held: Option<Vec<Invalidation>>,
     held_len: usize,
     is_redirect_broken: bool,
@@ -91,8 +93,8 @@ impl Tracker {
         self.state().is_redirect_broken
     }
 
-    /// Returns whether the client's user may know of a key now. `home` is the stored database 0 of
-    /// the application that has the key's database.
+    /// Returns whether the client's user may currently learn of a key. `home` is the stored
+    /// database 0 of the application that owns the key's database.
     pub(super) fn may_hear_of(&self, database: u8, home: Option<u8>, key: &[u8]) -> bool {
         let login = &mut self.state().client.login;
         login.refresh();
@@ -141,8 +143,9 @@ impl Tracker {
         }
     }
 
-    /// Does the same on the client's own thread, while that writes a reply. It appends the message
-    /// to `out`, which follows that reply, unless it must go another way.
+    /// Like `invalidate`, but on the client's own thread while it writes a reply. Appends the
+    /// message to `out`, which follows that reply, unless the message is held, redirected or not in
+    /// RESP3.
     pub(super) fn invalidate_behind_reply(
         &self,
         invalidation: Invalidation,
@@ -183,7 +186,7 @@ impl Tracker {
         }
     }
 
-    /// Sends what is queued.
+    /// Sends the queued invalidations.
     pub(super) fn flush(&self, shared: &Shared) {
         let redirect = self.state().client.redirect;
         if let Some(subscriber) = redirect.and_then(|target| subscriber_of(target, shared)) {
@@ -193,7 +196,8 @@ impl Tracker {
         }
     }
 
-    /// Disconnects the client, and the connection that it redirects to. It then empties its cache.
+    /// Disconnects the client, and the connection that it redirects to. The client then empties its
+    /// cache.
     pub(super) fn disconnect(&self, shared: &Shared) {
         self.outlet.close();
         let redirect = self.state().client.redirect;
@@ -203,7 +207,7 @@ impl Tracker {
     }
 }
 
-/// Returns the connection with this number, if it has subscribed to invalidations.
+/// Returns the connection with this id, if it has subscribed to invalidations.
 pub(crate) fn subscriber_of(id: i64, shared: &Shared) -> Option<Arc<Subscriber>> {
     shared.subscriptions.read().get(Kind::Channel).get(CHANNEL)?.get(id).cloned()
 }

@@ -16,12 +16,12 @@ pub(crate) struct BlockedState {
     pub(crate) waiters: Waiters,
     pub(crate) alarms: BTreeMap<i64, Arc<Alarm>>,
     pub(crate) is_stopping: bool,
-    /// The clients whose connections are being ended for their application (R157).
+    /// The clients whose connections are being closed because of their application (R157).
     pub(crate) ending: BTreeSet<i64>,
 }
 
 impl BlockedState {
-    /// Returns whether a client may take no further element, and must be disconnected instead.
+    /// Returns whether a client must be disconnected instead of taking another element.
     pub(crate) fn must_end(&self, client: i64) -> bool {
         self.is_stopping || self.ending.contains(&client)
     }
@@ -44,7 +44,7 @@ impl Alarm {
         self.bell.notify_one();
     }
 
-    /// Waits until it has rung, at most for `limit`. Returns whether it has.
+    /// Waits until the alarm rings, at most for `limit`. Returns whether it has rung.
     pub fn wait(&self, limit: Duration) -> bool {
         let mut has_rung = self.has_rung();
         if !*has_rung && !limit.is_zero() {
@@ -71,12 +71,12 @@ impl BlockedClients {
         alarms.len()
     }
 
-    /// Says that the key of this name may have something.
+    /// Handles a hint that the key with this name may have an element.
     pub(crate) fn hint(&self, name: &[u8]) {
         self.wake(|state| state.waiters.hint(name));
     }
 
-    /// Ends a client's wait, after the try that may be under way. Returns whether it waits.
+    /// Ends a client's wait, after any try in progress. Returns whether the client was waiting.
     pub(crate) fn end(&self, client: i64, end: End) -> bool {
         self.wake(|state| Vec::from_iter(state.waiters.end(client, end).then_some(client))) > 0
     }

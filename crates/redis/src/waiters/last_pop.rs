@@ -1,15 +1,16 @@
 //! Decides whether a stopping server must still wait for a worker (R58).
 //!
-//! Celery records a popped job on another connection, and drops the job if that connection is closed
-//! under its request. A worker that blocks again, or disconnects, has dealt with its last job.
+//! Celery records a popped job on another connection, and drops the job if that connection is
+//! closed during the request. A worker that blocks again, or disconnects, has dealt with its last
+//! job.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Time that a worker has to record a job. A stop cannot wait until the job is done.
+/// How long a worker has to record a job. A stopping server cannot wait until the job is done.
 const RECORD_TIME_MAX: Duration = Duration::from_secs(3);
 
-/// When a connection's last blocking command got an element. Its clones share that time.
+/// When a connection's last blocking command got an element. All clones share the same time.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LastPop(Arc<Mutex<Option<Instant>>>);
 

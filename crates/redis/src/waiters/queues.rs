@@ -1,7 +1,9 @@
-//! Decides which blocked client is woken, and when it tries which keys (R57). It has no I/O.
+//! Decides which blocked client is woken, and when it tries which keys (R57). This file does no
+//! I/O.
 //!
-//! The clients that want the same of one name form a queue, the oldest first. A client has a *turn*
-//! from a hint or a poll until a later try shows that the name has nothing.
+//! The clients that wait for the same thing under one key name form a queue, the oldest first. A
+//! client gets a *turn* from a hint or a poll, and keeps it until a later try shows that the key
+//! has nothing.
 //!
 //! | event | who must try the name |
 //! |---|---|
@@ -19,10 +21,12 @@ use std::time::{Duration, Instant};
 
 use foldhash::HashMap;
 
-/// How long a lost hint delays a client at most, and how long one that has gone is counted.
+/// The poll interval. It bounds how long a lost hint delays a client, and how long a disconnected
+/// client is still counted.
 const POLL_EVERY: Duration = Duration::from_secs(1);
 
-/// After so many polls a client also tries where it is not the first, since that one may be stuck.
+/// After this many polls a client also tries the queues in which it is not first, since the first
+/// client may be stuck.
 const POLL_ALL_EVERY: u64 = 10;
 
 /// What a client waits for.
@@ -30,9 +34,9 @@ const POLL_ALL_EVERY: u64 = 10;
 pub(crate) enum Wanted {
     List,
     SortedSet,
-    /// Reading takes nothing away from the others.
+    /// A plain read of a stream, which takes nothing away from other readers.
     Stream,
-    /// The entries of a stream that this consumer group has not been given.
+    /// The entries of a stream that have not been delivered to this consumer group.
     Group(Arc<[u8]>),
 }
 
@@ -40,9 +44,9 @@ pub(crate) enum Wanted {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Leaving {
     Unserved,
-    /// It has a reply, and does not know what is left.
+    /// The client has a reply, and does not know how many elements are left.
     Served,
-    /// It has popped from the name at `index`, which then had `rest_count` elements.
+    /// The client has popped from the name at `index`, which then had `rest_count` elements.
     Popped {
         index: usize,
         rest_count: usize,
@@ -62,9 +66,9 @@ pub(crate) enum End {
 /// What a client does next.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum WaitStep {
-    /// It tries the names at these positions.
+    /// Try the names at these positions.
     Try(BTreeSet<usize>),
-    /// It sleeps until it is woken, at most so long.
+    /// Sleep until woken, at most for this long.
     Sleep(Duration),
     End(End),
 }
@@ -72,12 +76,13 @@ pub(crate) enum WaitStep {
 #[derive(Debug)]
 struct Waiter {
     wanted: Wanted,
-    /// It rises in the order in which clients begin to wait.
+    /// Increases in the order in which clients begin to wait.
     ticket: u64,
     names: Vec<Vec<u8>>,
-    /// The positions of the names that it must try.
+    /// The positions of the names that the client must try.
     due: BTreeSet<usize>,
-    /// Those that it is trying, each with its queue's `served_count` when the try began.
+    /// The positions that the client is trying, each with its queue's `served_count` when the try
+    /// began.
     trying: BTreeMap<usize, usize>,
     poll_at: Instant,
     poll_count: u64,
@@ -91,22 +96,22 @@ struct Waiter {
 struct WaiterEntry {
     ticket: u64,
     client: i64,
-    /// The position of the queue's name among the client's.
+    /// The position of the queue's name among the client's names.
     index: usize,
 }
 
 #[derive(Debug)]
 struct Queue {
     wanted: Wanted,
-    /// In the order of their tickets.
+    /// The waiting clients, in the order of their tickets.
     entries: VecDeque<WaiterEntry>,
-    /// How many clients were served in their turn: ever, and since a try has last found nothing.
+    /// How many clients were served in their turn: in total, and since a try last found nothing.
     served_count: usize,
     streak_count: usize,
 }
 
 impl Queue {
-    /// Notes that a client has left. Returns how many of the others must try.
+    /// Records that a client has left. Returns how many of the remaining clients must try.
     fn note_leaving(&mut self, waiter: &Waiter, index: usize, leaving: Leaving) -> usize {
         let due_count = usize::from(waiter.due.contains(&index));
         let Some(served_before) = waiter.trying.get(&index) else { return due_count };
@@ -116,7 +121,7 @@ impl Queue {
             Leaving::Popped { rest_count: 0, .. } if mutant!("a hint dropped by the last pop") => 0,
             // A hint during the try may be for a later push.
             Leaving::Popped { rest_count: 0, .. } => due_count,
-            // Those that were served during its try may have popped after it.
+            // Clients that were served during this client's try may have popped after it.
             Leaving::Popped { rest_count, .. } => {
                 rest_count.saturating_sub(self.served_count - served_before).max(1)
             }
@@ -127,13 +132,13 @@ impl Queue {
         count
     }
 
-    /// Gives the first `count` clients a turn. Returns those to wake.
+    /// Gives the first `count` clients a turn. Returns the clients to wake.
     fn give_turns(&self, count: usize, clients: &mut BTreeMap<i64, Waiter>) -> Vec<i64> {
         let mut woken = Vec::new();
         for (position, entry) in self.entries.iter().take(count).enumerate() {
             let Some(waiter) = clients.get_mut(&entry.client) else { continue };
-            // A try that is under way may have come too early. Where clients take from each other,
-            // it is enough that the first tries again.
+            // A try in progress may have come too early. If the clients compete for elements, it is
+            // enough that the first one tries again.
             let may_skip = position > 0 && self.wanted != Wanted::Stream;
             if may_skip && waiter.trying.contains_key(&entry.index) {
                 continue;
@@ -146,7 +151,7 @@ impl Queue {
     }
 }
 
-/// The queues of each name. None is empty.
+/// The queues of each name. No queue is empty.
 #[derive(Debug, Default)]
 struct Queues(HashMap<Vec<u8>, Vec<Queue>>);
 
@@ -188,7 +193,7 @@ impl Queues {
     }
 }
 
-/// The clients that wait at one server, by the numbers of their connections.
+/// The clients that wait at one server, by connection id.
 #[derive(Debug, Default)]
 pub(crate) struct Waiters {
     clients: BTreeMap<i64, Waiter>,
@@ -197,7 +202,8 @@ pub(crate) struct Waiters {
 }
 
 impl Waiters {
-    /// Adds a client. It then tries all of its names once, before its first [`step`](Self::step).
+    /// Adds a client. The client then tries all of its names once, before its first
+    /// [`step`](Self::step).
     pub(crate) fn add(
         &mut self,
         client: i64,
@@ -225,7 +231,7 @@ impl Waiters {
         self.clients.insert(client, waiter);
     }
 
-    /// Takes the hint that a name may have something. Returns the clients to wake.
+    /// Handles a hint that a name may have an element. Returns the clients to wake.
     pub(crate) fn hint(&mut self, name: &[u8]) -> Vec<i64> {
         let mut woken = Vec::new();
         for queue in self.queues.0.get(name).into_iter().flatten() {
@@ -282,7 +288,7 @@ impl Waiters {
         WaitStep::Try(std::mem::take(&mut waiter.due))
     }
 
-    /// Has a client's next step end its wait. Returns whether it waits.
+    /// Makes a client's next step end its wait. Returns whether the client is waiting.
     pub(crate) fn end(&mut self, client: i64, end: End) -> bool {
         self.clients.get_mut(&client).map(|waiter| waiter.end = Some(end)).is_some()
     }

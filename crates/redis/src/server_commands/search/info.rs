@@ -1,4 +1,5 @@
-//! `FT.INFO`. Libraries compare their own schema with this reply, so it has Redis's form.
+//! `FT.INFO`. Client libraries compare their own schema with this reply, so it follows Redis's
+//! format.
 
 use resp::{Protocol, Writer};
 use search::schema::{Field, KeyType, Kind};
@@ -58,7 +59,8 @@ fn write_pairs(pairs: &[(String, Value<'_>)], out: &mut Writer<'_>) {
 
 /// `FT.INFO index`.
 pub(super) fn info(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    // Libraries look for the words of Redis 8.0, or for those of Valkey and later versions of Redis.
+    // Client libraries look for the wording of Redis 8.0, or for that of Valkey and later versions
+    // of Redis.
     let definition = find(call, cx)?.ok_or("ERR Unknown index name: index not found")?;
     let rights = cx.limited_rights();
     let question = IndexQuestion { definition: &definition, rights, hidden_keys: &[] };

@@ -1,4 +1,4 @@
-//! The commands `FT.*`.
+//! The search commands, `FT.*`.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -41,7 +41,8 @@ use crate::run_state::request::Request;
 
 const ORIGIN: Origin = Group::Search.since("8.0.0");
 
-/// An index speaks for all keys of its database, as `SCAN` does.
+/// The flags of the commands that read an index. An index covers all keys of its database, as
+/// `SCAN` does.
 const READS: &[Flag] = &[AllKeys, NeedsRead];
 
 #[rustfmt::skip]
@@ -61,7 +62,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("ft.search", -3, &[ReadOnly], (0, 0, 0), Session(hits::search), ORIGIN, "Searches an index").with_all(READS).query(hits::search_in_run),
 ];
 
-/// The documents that `DD` finds and deletes at once.
+/// The number of documents that `DD` finds and deletes at once.
 const DELETED_COUNT: &str = "2000";
 
 /// Returns the index that argument 1 names, if the database has it.
@@ -70,13 +71,14 @@ fn find(call: &Call<'_>, cx: &Inquiry<'_>) -> Outcome<Option<Arc<Definition>>> {
     Ok(catalog.find(call.cx.database, call.arg(1)))
 }
 
-/// Returns the index that argument 1 names, for a search.
+/// Returns the index that argument 1 names. Fails with a search's error if there is no such index.
 fn existing(call: &Call<'_>, cx: &Inquiry<'_>) -> Outcome<Arc<Definition>> {
     let unknown = || format!("ERR No such index {:.128}", String::from_utf8_lossy(call.arg(1)));
     Ok(find(call, cx)?.ok_or_else(unknown)?)
 }
 
-/// Refuses an option that servers of 0.1.16 do not know, while these may be running (R48).
+/// Refuses an option that servers of version 0.1.16 do not know, while such servers may be running
+/// (R48).
 fn check_level(novelty: Option<&str>, cx: &Inquiry<'_>) -> Outcome<()> {
     if let Some(option) = novelty
         && !cx.caches().allows_new_searches()
@@ -96,13 +98,13 @@ fn writer_for<'o>(cx: &Context<'_>, out: &'o mut Writer<'_>) -> Writer<'o> {
     Writer::new(out.buffer(), protocol)
 }
 
-/// Returns the arguments behind the index's name.
+/// Returns the arguments after the index's name.
 fn args_of<'c>(call: &'c Call<'_>) -> Vec<&'c [u8]> {
     call.args_from(2).iter().map(|arg| &**arg).collect()
 }
 
-/// `FT._LIST [DEFINITIONS]`. With that option, which only Ringcask has, it returns the
-/// [definitions](SavedIndex) in place of the names, for `kvclient`.
+/// `FT._LIST [DEFINITIONS]`. The option is a Ringcask extension for `kvclient`, and returns the
+/// [definitions](SavedIndex) instead of the names.
 fn list(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let has_definitions = match call.args_from(1) {
         [] => false,
@@ -139,7 +141,7 @@ fn create(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcom
     changes::change(call.cx.database, call.cx, cx, |definitions| {
         match definitions.iter().find(|definition| definition.is_called(&new.name)) {
             None => definitions.push(Arc::clone(&new)),
-            // An earlier try has stored it, and its reply was lost.
+            // An earlier try has stored the index, and its reply was lost.
             Some(known) if known.id == new.id => {}
             Some(known) if known.name == new.name => return Err("Index already exists".into()),
             Some(_) => return Err("Index already exists: an alias has this name".into()),
@@ -159,14 +161,14 @@ fn drop_index(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Ou
         [_] if call.is(2, "dd") => true,
         _ => return Err("ERR FT.DROPINDEX has only the option DD".into()),
     };
-    // Libraries compare the whole text with Redis's, which has no `ERR`.
+    // Client libraries compare the whole text with Redis's, which has no `ERR` prefix.
     let definition = find(call, &cx.inquiry())?.ok_or("Unknown Index name")?;
-    // The line comes first, because a command that fails may have deleted some documents.
+    // Log first, because a command that fails may have deleted some documents.
     let act = Act::new("FT.DROPINDEX").quoting(&definition.name);
     let act = if has_documents { act.then("DD").deleting() } else { act };
     cx.session.login.log(act.then(format_args!("in database {}", call.cx.database)));
     let mut has_deleted = false;
-    // The definition goes last, so that a command that has failed can be repeated.
+    // Drop the definition last, so that a command that has failed can be repeated.
     let deleted = if has_documents {
         delete_documents(&definition, call, cx, &mut has_deleted)
     } else {
@@ -181,7 +183,7 @@ fn drop_index(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Ou
     Ok(())
 }
 
-/// Deletes the documents of an index. What others write meanwhile may stay.
+/// Deletes the documents of an index. Documents that other clients write meanwhile may survive.
 fn delete_documents(
     definition: &Arc<Definition>,
     call: &Call<'_>,
@@ -200,7 +202,7 @@ fn delete_documents(
     let mut left_count = u64::MAX;
     while left_count > 0 {
         let found = search.run_unclaimed(&cx.inquiry())?;
-        // The count falls in each round, so writers cannot keep the command running.
+        // The count decreases in each round, so writers cannot keep the command running forever.
         left_count = left_count.min(found.total).saturating_sub(found.hits.len() as u64);
         let deletes = found.hits.iter().map(|hit| {
             let mut request =

@@ -1,5 +1,5 @@
-//! The reading forms of `ACL`, and Redis's categories of commands. Users are in a file, so no
-//! command changes them.
+//! The read-only subcommands of `ACL`, and Redis's categories of commands. Users are defined in a
+//! file, so no command changes them.
 
 use std::collections::BTreeSet;
 
@@ -50,7 +50,8 @@ const CATEGORIES: [&str; 23] = [
     "search",
 ];
 
-/// The commands whose group does not tell their categories, with those that their flags do not tell.
+/// The commands whose categories do not follow from their group, each with the categories that do
+/// not follow from its flags.
 const EXCEPTIONS: [(&[&str], &[&str]); 7] = [
     (&["sort", "sort_ro"], &["set", "sortedset", "list", "dangerous"]),
     (&["keys", "restore", "flushall", "flushdb"], &["keyspace", "dangerous"]),
@@ -71,7 +72,7 @@ fn category_of(group: Group) -> &'static str {
 }
 
 impl Command {
-    /// Returns whether it belongs to a category, such as `read` or `string`.
+    /// Returns whether the command belongs to a category, such as `read` or `string`.
     pub(super) fn is_in(&self, category: &str) -> bool {
         let is_by_flag = match category {
             "read" => self.is(Flag::ReadOnly) && !self.is(Flag::Script),
@@ -93,7 +94,7 @@ impl Command {
         is_by_flag || is_by_name
     }
 
-    /// Returns its categories.
+    /// Returns the command's categories.
     pub(super) fn categories(&self) -> impl Iterator<Item = &'static str> {
         CATEGORIES.into_iter().filter(|category| self.is_in(category))
     }
@@ -122,7 +123,7 @@ fn whoami(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
     Ok(())
 }
 
-/// A user's permissions in Redis's words.
+/// A user's permissions, in Redis's ACL syntax.
 struct Rules {
     flags: Vec<&'static str>,
     commands: String,
@@ -130,7 +131,7 @@ struct Rules {
     channels: String,
 }
 
-/// Returns the pattern for what begins with a prefix.
+/// Returns the glob pattern that matches everything with this prefix.
 fn pattern(prefix: &[u8]) -> String {
     let shown = |byte: &u8| match byte {
         b'*' | b'?' | b'[' | b']' => format!("\\{}", char::from(*byte)),
@@ -184,7 +185,7 @@ fn list(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()>
     Ok(())
 }
 
-/// `ACL GETUSER name`. A user that the connection may not know does not exist for it.
+/// `ACL GETUSER name`. A user that the connection may not see is reported as nonexistent.
 fn getuser(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let users = cx.session.login.known_users();
     let Some(user) = users.iter().find(|user| user.name.as_bytes() == call.arg(1)) else {

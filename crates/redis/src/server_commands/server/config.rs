@@ -1,5 +1,5 @@
 //! `CONFIG GET` and `CONFIG SET`. Keyspace notifications, eviction and the databases with their own
-//! channels can be changed while a server runs, and hold for the whole cluster.
+//! channels can be changed while a server runs, and apply to the whole cluster.
 //!
 //! An application sees its own settings, and can change only its notifications (R122).
 
@@ -57,7 +57,7 @@ const FLAGS: [(&str, &str); 15] = [
     ("tls-key-file", "--tls-key"),
 ];
 
-/// Returns the settings of Redis that have a true value here.
+/// Returns the Redis settings that have a meaningful value in Ringcask.
 fn settings(call: &Call<'_>, cx: &Context<'_>) -> Vec<(&'static str, String)> {
     let facts = cx.status().facts();
     let own = cx.status().settings();
@@ -86,7 +86,7 @@ fn settings(call: &Call<'_>, cx: &Context<'_>) -> Vec<(&'static str, String)> {
     settings
 }
 
-/// Returns whether the client's `notify-keyspace-events` has a letter.
+/// Returns whether the client's `notify-keyspace-events` contains `letter`.
 fn has_event_letter(letter: u8, cx: &Context<'_>) -> bool {
     match cx.session.application() {
         Some(application) => application.entry().event_letters.as_bytes().contains(&letter),
@@ -94,19 +94,19 @@ fn has_event_letter(letter: u8, cx: &Context<'_>) -> bool {
     }
 }
 
-/// Returns the stored settings, or the last known ones. Clients ask when they connect, so one slot
-/// without a primary must not fail the command.
+/// Returns the stored settings, or the last known settings if they cannot be read. Clients ask when
+/// they connect, so one slot without a primary must not fail the command.
 fn stored_settings(call: &Call<'_>, cx: &mut Context<'_>) -> Settings {
     let stored = cache::stored::read(cx.connection, call.cx);
     stored.unwrap_or_else(|_| cx.session.shared.cache.status().settings)
 }
 
-/// Returns the rule that a client knows as `maxmemory` and its policy.
+/// Returns the rule that a client sees as `maxmemory` and `maxmemory-policy`.
 fn shown_rule(call: &Call<'_>, stored: &Settings) -> Rule {
     call.cx.numbering.home().map_or(stored.cluster, |home| stored.rule_of(home))
 }
 
-/// Returns the strongest of Redis's promises that a policy keeps.
+/// Returns the strongest `appendfsync` value whose guarantee the sync policy keeps.
 fn sync_name(policy: SyncPolicy, is_relaxed: bool) -> &'static str {
     match policy {
         SyncPolicy::Always if is_relaxed => "everysec",
@@ -135,7 +135,7 @@ fn get(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
         let lower = pattern.to_ascii_lowercase();
         for (name, value) in &settings {
             if name.as_bytes() == lower {
-                // Redis repeats a whole name as it was given.
+                // For an exact name, Redis echoes the client's spelling.
                 found.insert(pattern.to_vec(), value);
             } else if glob::matches(&lower, name.as_bytes()) {
                 found.insert(name.as_bytes().to_vec(), value);
@@ -167,7 +167,8 @@ fn given<T>(
 fn set(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (pairs, []) = call.args_from(1).as_chunks() else { return Err(Failure::SYNTAX) };
     let settings = settings(call, cx);
-    // Programs set what they need when they start, whatever it is already.
+    // Accept an unchangeable setting with its current value: programs set what they need at
+    // startup, without checking first.
     let is_taken = |name: &[u8], value: &[u8]| {
         let is_named = |known: &str| name.eq_ignore_ascii_case(known.as_bytes());
         [NOTIFICATIONS, LIMIT, POLICY, OWN_CHANNELS, RELAXED].into_iter().any(is_named)
@@ -186,7 +187,8 @@ fn set(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
     let relaxed = given(pairs, RELAXED, parse_databases)?;
     let changes = Changes { letters, len_max, policy, own_channels, relaxed };
 
-    // Only a client of all plain databases changes what holds for all of them.
+    // Only a client that may use all shared databases may change settings that apply to all of
+    // them.
     let is_limited = check_all_databases(&cx.session.login, call).is_err();
     if is_limited || cx.session.application().is_some() {
         changes.check_confined(call, cx)?;
@@ -206,7 +208,7 @@ fn set(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
     Ok(())
 }
 
-/// The values that a `CONFIG SET` gives.
+/// The new values in a `CONFIG SET`.
 struct Changes {
     letters: Option<Vec<u8>>,
     len_max: Option<u64>,
@@ -216,8 +218,9 @@ struct Changes {
 }
 
 impl Changes {
-    /// Checks that an application, or a user with `db=`, takes nothing from others. Libraries set
-    /// what they need when they start, so a value that changes nothing passes.
+    /// Checks that an application, or a user with `db=`, changes nothing that affects other
+    /// clients. Libraries set what they need at startup, so a value that changes nothing is
+    /// accepted.
     fn check_confined(&self, call: &Call<'_>, cx: &mut Context<'_>) -> Outcome<()> {
         let application = cx.session.application().map(|it| it.name.clone());
         let refusal = |setting: &str, flag: &str| match &application {
@@ -251,7 +254,8 @@ impl Changes {
             }
         }
 
-        // The plain clients share their letters, so such a user may only add some.
+        // The clients without an application share their letters, so a user with `db=` may only add
+        // letters.
         if let (Some(given), None) = (&self.letters, &application)
             && letters::all().any(|letter| has_event_letter(letter, cx) && !given.contains(&letter))
         {
@@ -273,7 +277,7 @@ fn show_databases(databases: &BTreeSet<u8>) -> String {
     databases.iter().map(u8::to_string).collect::<Vec<_>>().join(",")
 }
 
-/// Parses numbers of databases, which commas or spaces separate.
+/// Parses a list of database numbers, separated by commas or spaces.
 fn parse_databases(list: &[u8]) -> Result<BTreeSet<u8>, String> {
     let last = record_names::DATABASE_COUNT - 1;
     let parse = |word: &[u8]| {
@@ -284,10 +288,10 @@ fn parse_databases(list: &[u8]) -> Result<BTreeSet<u8>, String> {
     list.split(|byte| b", ".contains(byte)).filter(|word| !word.is_empty()).map(parse).collect()
 }
 
-/// Gives these databases their own channels, and lets all others share theirs (R104).
+/// Gives these databases their own channels, and lets all others share the common channels (R104).
 fn set_own_channels(databases: &BTreeSet<u8>, cx: &mut Context<'_>) -> Outcome<()> {
     cache::stored::change(cx, |settings| settings.own_channels.clone_from(databases))?;
-    // The rest of its pipeline goes by the change.
+    // Apply the change to the rest of the connection's pipeline.
     cx.session.follow_directory();
     cx.session.log_change(format_args!("the databases {databases:?} have their own channels"));
     Ok(())

@@ -1,4 +1,5 @@
-//! `INFO` and `MEMORY STATS`. They have only those fields of Redis that have a true value here.
+//! `INFO` and `MEMORY STATS`. They report only the fields of Redis that have a meaningful value in
+//! Ringcask.
 
 use std::fmt::{Display, Write};
 
@@ -29,7 +30,7 @@ struct Fields<'t>(&'t mut String);
 impl Fields<'_> {
     fn add(&mut self, name: &str, value: impl Display) {
         self.0.extend([name, ":"]);
-        // A string takes every write.
+        // Writing to a `String` cannot fail.
         write!(self.0, "{value}").unwrap_or_default();
         self.0.push_str("\r\n");
     }
@@ -40,14 +41,14 @@ impl Fields<'_> {
         }
     }
 
-    /// Adds a number of bytes, and a second field that has it in MiB.
+    /// Adds a number of bytes, and a second field with the same size in MiB.
     fn add_len(&mut self, name: &str, len: u64) {
         self.add(name, len);
         self.0.push_str(name);
         self.add("_human", format_args!("{:.2}M", len as f64 / 1_048_576.0));
     }
 
-    /// Adds fields that are 0, because Ringcask has nothing that they could count.
+    /// Adds fields that are always 0, because Ringcask has nothing that they could count.
     fn add_zeros(&mut self, names: &[&str]) {
         for name in names {
             self.0.extend([name, ":0\r\n"]);
@@ -74,7 +75,7 @@ const SECTIONS: [&str; 12] = [
 /// The section that is not among the default ones.
 const COMMANDSTATS: &str = "Commandstats";
 
-/// The default sections have fewer bytes.
+/// An upper bound on the length of the default sections.
 const USUAL_LEN: usize = 2048;
 
 pub(super) fn info(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> Outcome<()> {
@@ -122,8 +123,8 @@ pub(super) fn info(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> O
     Ok(())
 }
 
-/// Returns whose commands and errors a client sees: those of the databases that it may use. An
-/// administrator's counts also cover the applications (R189).
+/// Returns the databases whose commands and errors a client sees, which are those that it may use.
+/// An administrator's counts also cover the applications (R189).
 fn audience(call: &Call<'_>, cx: &Inquiry<'_>) -> Audience {
     let numbering = call.cx.numbering;
     let own =
@@ -151,7 +152,7 @@ fn write_keyspace(call: &Call<'_>, cx: &Inquiry<'_>, fields: &mut Fields<'_>) {
     }
 }
 
-/// Returns how much the functions and the scripts take that a call's client can use.
+/// Returns the sizes of the functions and the scripts that a call's client can use.
 fn code_sizes(call: &Call<'_>, shared: &Shared) -> (CatalogSize, CacheSize) {
     match call.cx.numbering.home().and_then(|home| shared.applications.of_database(home)) {
         Some(application) => (application.functions.size(), application.scripts.size()),
@@ -179,8 +180,8 @@ fn run_id(facts: &Facts) -> String {
     format!("{:040x}", facts.id ^ u128::from(facts.run_id))
 }
 
-/// Writes `used_memory` and `maxmemory`, whose ratio is what monitors show. With a limit of data
-/// they are about the pool of the connection's database, and otherwise about this process.
+/// Writes `used_memory` and `maxmemory`, whose ratio is what monitoring tools show. With a data
+/// limit they describe the pool of the connection's database, and otherwise this process.
 fn write_memory(call: &Call<'_>, cx: &Inquiry<'_>, fields: &mut Fields<'_>) {
     let memory = cx.status().memory();
     let status = cx.shared().cache.status();

@@ -1,4 +1,4 @@
-//! The replies to `COMMAND`: what clients and prompts want to know of each command.
+//! `COMMAND`, which describes each command to client libraries and interactive prompts.
 
 use resp::Writer;
 
@@ -65,7 +65,7 @@ fn getkeys(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
     Ok(())
 }
 
-/// Returns the names of all commands without their subcommands, in order.
+/// Returns the names of all commands without their subcommands, sorted.
 fn names(table: &'static Table) -> impl Iterator<Item = &'static str> {
     let mut last = "";
     table.all().iter().filter_map(move |command| {
@@ -117,11 +117,11 @@ fn write_command(table: &'static Table, name: &'static str, writer: &mut Writer<
     writer.set(flags.len());
     flags.iter().for_each(|flag| writer.simple(flag));
     [first, last, step].into_iter().for_each(|position| writer.integer(position));
-    // A command that has only subcommands has no flags, and so is slow.
+    // A command that consists only of subcommands has no flags, and so is in the category `slow`.
     let categories = command.map_or(vec!["slow"], |command| command.categories().collect());
     writer.set(categories.len());
     categories.iter().for_each(|category| writer.simple(&format!("@{category}")));
-    // Tips, and other descriptions of keys.
+    // Command tips and key specifications, which are both empty.
     writer.array(0);
     writer.array(0);
     let subcommands = table.subcommands(name.as_bytes());
@@ -162,7 +162,7 @@ fn write_help_of(table: &'static Table, name: &'static str, writer: &mut Writer<
     }
 }
 
-/// Writes the names of all commands, or of those that the filter takes.
+/// Writes the names of all commands, or of those that match the filter.
 fn list(call: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let table = call.cx.table;
     let words: Vec<_> = call.args_from(1).iter().map(|word| word.to_ascii_lowercase()).collect();
@@ -192,7 +192,7 @@ fn is_in(table: &'static Table, name: &str, category: &[u8]) -> bool {
         .is_some_and(|it| it.is_in(&category))
 }
 
-/// Writes what the subcommands of a group do.
+/// Writes the help for the subcommands of a group.
 fn help(call: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let table = call.cx.table;
     let group = first_part(call.command);

@@ -65,7 +65,7 @@ fn nothing(_: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
     Ok(())
 }
 
-/// `LATENCY RESET` counts the series that it has removed, and there are none.
+/// `LATENCY RESET`. The reply is the number of series removed, which is always 0.
 fn latency_reset(_: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     out.integer(0);
     Ok(())
@@ -75,14 +75,15 @@ fn number(value: impl TryInto<i64>) -> i64 {
     value.try_into().unwrap_or(i64::MAX)
 }
 
-/// `LASTSAVE`: every acknowledged write is on the disk, or will be within the interval of `--sync`.
+/// `LASTSAVE`. Replies with the current time, because every acknowledged write is on the disk, or
+/// will be within the interval of `--sync`.
 fn lastsave(call: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     out.integer(number(call.cx.now_ms / 1000));
     Ok(())
 }
 
-/// `BGREWRITEAOF` starts a compaction (R187). It is not confined, because it keeps the disks of all
-/// applications busy.
+/// `BGREWRITEAOF` starts a compaction (R187). Applications may not run it, because it keeps the
+/// disks of all applications busy.
 fn bgrewriteaof(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let compactions = cx.status().compactions();
     if compactions.is_running() {
@@ -100,7 +101,7 @@ fn info_of_port(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> 
     info(call, &cx.inquiry(), out)
 }
 
-/// `WAIT`: all copies have every acknowledged write already.
+/// `WAIT`. There is nothing to wait for, because all copies already have every acknowledged write.
 fn wait(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     call.integer(1)?;
     let timeout = parse_timeout(call.arg(2))?;
@@ -108,8 +109,8 @@ fn wait(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     Ok(())
 }
 
-/// `WAITAOF`: with `--sync always`, all copies have synced every acknowledged write already, unless
-/// its database is relaxed (R145).
+/// `WAITAOF`. With `--sync always`, all copies have already synced every acknowledged write, unless
+/// the write's database is relaxed (R145).
 fn waitaof(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let local_count = call.integer(1)?;
     if !(0..=1).contains(&local_count) {
@@ -132,7 +133,7 @@ fn waitaof(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
     Ok(())
 }
 
-/// Parses a time-out in milliseconds. Zero means none.
+/// Parses a timeout in milliseconds. Zero means no timeout.
 fn parse_timeout(text: &[u8]) -> Outcome<Option<Duration>> {
     match parse_integer(text) {
         None => Err("ERR timeout is not an integer or out of range".into()),
@@ -149,7 +150,7 @@ fn resetstat(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcom
     Ok(())
 }
 
-/// `MONITOR`. As in Redis, a second one gets no reply.
+/// `MONITOR`. As in Redis, a second `MONITOR` gets no reply.
 fn monitor(_: &Call<'_>, cx: &mut Context<'_>, _: &mut Writer<'_>) -> Outcome<()> {
     let session = &mut *cx.session;
     monitors::check_user(&session.login)?;

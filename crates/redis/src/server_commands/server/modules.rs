@@ -1,4 +1,5 @@
-//! The modules of Redis whose commands are built in. Libraries look for them before they use one.
+//! The modules of Redis whose commands are built in. Client libraries check for a module before
+//! they use it.
 
 use resp::Writer;
 
@@ -10,7 +11,7 @@ use crate::connection::session::Context;
 /// A module as Redis names it.
 struct Module {
     name: &'static str,
-    /// Two digits for each part: 80000 is 8.0.0.
+    /// The version, with two digits for each part: 80000 is 8.0.0.
     version: i64,
     group: Group,
 }
@@ -38,14 +39,14 @@ pub(crate) fn write_list(out: &mut Writer<'_>) {
     }
 }
 
-/// Returns the value of each line `module` in `INFO`.
+/// Returns the value of each `module` line in `INFO`.
 pub(super) fn info_lines() -> impl Iterator<Item = String> {
     MODULES.iter().map(|Module { name, version, .. }| {
         format!("name={name},ver={version},api=1,filters=0,usedby=[],using=[],options=[]")
     })
 }
 
-/// Returns the group of the commands that a module has.
+/// Returns the group of a module's commands.
 pub(super) fn group_of(name: &[u8]) -> Option<Group> {
     let module = MODULES.iter().find(|module| module.name.as_bytes().eq_ignore_ascii_case(name));
     module.map(|module| module.group)
