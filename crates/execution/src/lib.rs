@@ -1,4 +1,4 @@
-//! The path of a request in both protocols, from the bytes of a connection to its reply.
+//! Executes requests in both protocols, from the bytes that a connection reads to the reply.
 //!
 //! This crate is internal to `kvserver`. Its API is unstable: any release may change all of it.
 //!

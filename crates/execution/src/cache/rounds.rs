@@ -1,7 +1,7 @@
-//! The thread `evict`.
+//! The thread `evict`, which runs the eviction rounds.
 //!
-//! The thread runs eviction rounds while any limit or policy is set. It goes by the settings that
-//! the thread `settings` has last applied, and evicts only until their lease ends (R93).
+//! The thread runs rounds while any limit or policy is set. It uses the settings that the thread
+//! `settings` has last applied, and evicts only until their lease ends (R93).
 
 use std::io;
 use std::sync::Arc;
@@ -112,8 +112,8 @@ impl Rounds {
                 DORMANT_PAUSE
             }
             None => {
-                // Nothing is evicted under settings that may be stale, so no write must wait for
-                // eviction.
+                // Nothing is evicted under settings that may be stale, so writes should not wait
+                // for eviction.
                 let refused = self.node.refused_databases();
                 self.node.set_admissions(Admissions { refused, ..Admissions::default() });
                 ROUND_PAUSE

@@ -1,4 +1,4 @@
-//! What the connection of a Redis client keeps from one window to the next.
+//! The state that a Redis client's connection keeps from one window of requests to the next.
 
 use std::sync::Arc;
 

@@ -37,7 +37,7 @@ impl Connection for Window<'_, '_> {
             all.push(reply.to_vec());
             ControlFlow::Continue(())
         });
-        // The client is gone if any reply is missing.
+        // A reply is missing only if the client is gone.
         all.resize(count, error(CHANGING));
         all
     }

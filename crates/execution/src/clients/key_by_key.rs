@@ -12,7 +12,8 @@ use super::collector::collect;
 use super::connection::ClientConnection;
 use crate::wire::errors::error;
 
-/// Redis's code for a key of another type. The sentence after it may come from another server.
+/// Redis's error code for a key of the wrong type. Only the code is compared, because the text
+/// after it may come from another server.
 const WRONG_TYPE_CODE: &[u8] = b"-WRONGTYPE ";
 
 /// The reply to a command, merged from the replies for its keys.
@@ -35,7 +36,7 @@ struct Merged {
 impl Merged {
     /// Adds the reply for the next key. Breaks after an error.
     fn add(&mut self, part: &[u8], replies: &mut Replies) -> ControlFlow<()> {
-        // To `MGET` a collection is a missing value.
+        // `MGET` treats a collection as a missing value.
         let part = if part.starts_with(WRONG_TYPE_CODE) { &self.null } else { part };
         let is_long = part.len() >= LARGE_REPLY_LEN || self.held.len() >= replies.quota_len();
         match read_reply(part) {

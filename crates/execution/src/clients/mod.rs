@@ -12,7 +12,7 @@
 //! | `window` | collects requests, and executes them together |
 //! | `output` | sends their replies in order |
 //! | `no_op_writes` | decides which writes are first tried as reads |
-//! | `key_by_key` | executes `MGET` and its like in parts |
+//! | `key_by_key` | executes `MGET` and similar commands key by key |
 //! | `collector` | executes requests whose replies are parts of a command's work |
 //! | `host` | implements what commands need from their connection |
 //!

@@ -9,7 +9,7 @@
 /// commands.
 const COMMAND_COUNT: usize = 11;
 
-/// Most writes of a command that are skipped between two tries.
+/// Maximum number of a command's writes that are skipped between two tries.
 const PAUSE_MAX: u8 = 63;
 
 /// The backoff state of one command.
@@ -21,7 +21,7 @@ struct Backoff {
     left_count: u8,
 }
 
-/// How the last tries of a connection's commands have ended.
+/// The backoff state of each of a connection's commands.
 #[derive(Debug, Default)]
 pub(super) struct NoOpWrites([Backoff; COMMAND_COUNT]);
 
@@ -39,7 +39,7 @@ impl NoOpWrites {
         is_due
     }
 
-    /// Notes whether a write that was tried as a read was answered that way.
+    /// Records whether a write that was tried as a read was answered as one.
     pub(super) fn end(&mut self, shape: u64, is_answered: bool) {
         let backoff = self.backoff_of(shape);
         let pause = if is_answered { 0 } else { (2 * backoff.pause + 1).min(PAUSE_MAX) };

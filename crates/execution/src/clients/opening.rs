@@ -29,8 +29,8 @@ pub(super) enum Opening {
 }
 
 impl Opening {
-    /// Notes a command, and returns the error that refuses it, if the client is too old for the
-    /// store.
+    /// Tracks a command. If the client is too old for the store, returns the error that refuses the
+    /// command.
     pub(super) fn refusal(
         &mut self,
         args: &[Arg<'_>],

@@ -154,7 +154,7 @@ impl<'w> Output<'w> {
         if let Halt::Writes(refusal) = self.halt {
             return self.refuse_messages(due, refusal);
         }
-        // Subscribers must not hear of a write that may still be lost (R56).
+        // Subscribers must not learn of a write that may still be lost (R56).
         self.replies.wait_completed();
         if let Some(held) = &self.held {
             self.node.await_sync(held.position);
@@ -320,12 +320,13 @@ impl Client<Job<'_>> for Output<'_> {
             return;
         }
         self.halt.note(&job.route, &reply);
-        // The reply may leave at once. What the client sends after it is a new pipeline (R183).
+        // The reply may be sent at once. Whatever the client sends after it is a new pipeline
+        // (R183).
         self.was_input_over = self.halt != Halt::None && !self.replies.has_more_input();
         let has_written = !reply.is_reading() && !matches!(reply, Reply::Refused(_));
         let reply = final_reply(&job.request, &reply, may_repeat, self.replies);
         let unsynced = self.held.as_ref().map(|held| held.position);
-        // Subscribers must not hear of a write that may still be lost (R56).
+        // Subscribers must not learn of a write that may still be lost (R56).
         let mut has_messages = false;
         let await_sync = || {
             has_messages = true;

@@ -21,7 +21,7 @@ use crate::context::server_context::ServerContext;
 use crate::request::level::{can_serve_by, scan_order_of};
 use crate::wire::errors::error;
 
-/// Most arguments of a request.
+/// Maximum number of arguments of a request.
 const ARG_COUNT_MAX: usize = 1024 * 1024;
 
 /// Memory that an argument takes besides its bytes: its framing in the input, and two list entries.
@@ -34,21 +34,22 @@ const UNCLAIMED_ARG_COUNT_MAX: usize = 512;
 /// piece.
 const PIPELINE_PART_LEN: usize = 4096;
 
-/// Memory that a connection keeps for replies that need no keys. Most are a word.
+/// The buffer size that a connection keeps for replies that need no keys. Most such replies are one
+/// word.
 const KEPT_TEXT_LEN_MAX: usize = 256;
 
-/// Redis's clients know this word as a reason to try again.
+/// Redis clients treat `LOADING` as a reason to retry.
 const NO_MAP: &str =
     "LOADING the server has no map of its cluster yet; `kvclient cluster status` says why";
 
-/// What Redis clients can do on a port.
+/// The commands that a port offers to Redis clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Port {
-    /// Everything.
+    /// All commands.
     Data,
-    /// Only what a Sentinel does.
+    /// Only the commands of a Sentinel.
     Sentinel,
-    /// The same, without a login.
+    /// Only the commands of a Sentinel, without a login.
     OpenSentinel,
 }
 
@@ -144,7 +145,8 @@ impl RespSession {
                 window.push_text(&error(&why));
             } else if !args.is_empty() {
                 accept(session, args, &mut window, text);
-                // A command that has flushed the window may have taken long since.
+                // The command may have flushed the window and then taken long, so more input may
+                // have arrived.
                 window.connection.was_input_over = false;
             }
             if session.is_closing() || window.replies.is_dead() {
@@ -161,7 +163,7 @@ impl RespSession {
         next
     }
 
-    /// Returns the refusal of the connection in Redis's form.
+    /// Formats the refusal of a connection as a Redis error.
     #[must_use]
     pub fn refusal(refusal: Refusal) -> Vec<u8> {
         match refusal {
@@ -267,7 +269,7 @@ impl net::Session for RespSession {
             // A web page may have made a browser connect, and must learn nothing.
             replies.buffer().clear();
         }
-        // Asking the socket costs a system call, so it is left out after a short read.
+        // Checking the socket for more input costs a system call, so skip it after a short read.
         let may_go_on = input.len() >= PIPELINE_PART_LEN || connection.pipeline.has_failed();
         let was_input_over = std::mem::take(&mut connection.was_input_over);
         let has_more_commands =

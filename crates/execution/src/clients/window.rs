@@ -26,11 +26,12 @@ use crate::request::job::Job;
 /// Bytes of each buffer that is kept between windows.
 const KEPT_LEN_MAX: usize = 16 * 1024;
 
-/// Most argument lists that are kept for reuse, and the most arguments in each: 12 KiB in total.
+/// Maximum number of argument lists that are kept for reuse, and of arguments in each: 12 KiB in
+/// total.
 const SPARE_COUNT_MAX: usize = 32;
 const SPARE_ARG_COUNT_MAX: usize = 16;
 
-/// The memory of windows that have ended.
+/// A pool of the buffers of finished windows.
 static SPARE: Pool<WindowMemory> = Pool::empty();
 
 /// The buffers that a window borrows from the pool.
@@ -84,7 +85,7 @@ impl<'a, 'c> Window<'a, 'c> {
         }
     }
 
-    /// Returns memory for the arguments of a command.
+    /// Returns an empty vector for the arguments of a command, reusing an earlier one if possible.
     pub(super) fn take_args(&mut self) -> Vec<Arg<'a>> {
         self.spare_args.pop().unwrap_or_default()
     }
@@ -293,7 +294,7 @@ fn note_writes(databases: &DatabaseUse, jobs: &[Job<'_>]) {
     }
 }
 
-/// Keeps the memory of a list of arguments, unless it is long.
+/// Keeps a vector of arguments for reuse, unless it is large.
 fn keep_short(spare: &mut Vec<Vec<Arg<'static>>>, args: Vec<Arg<'_>>) {
     if args.capacity() <= SPARE_ARG_COUNT_MAX {
         spare.push(recycle(args));

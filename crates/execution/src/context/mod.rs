@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `server_context` | all of it, in one struct |
 //! | `facts` | what does not change while the server runs |
-//! | `history_watch` | the newest moment that a recorder has reported |
+//! | `history_watch` | the newest restore point that a recorder has reported |
 //! | `site_mark` | whether the site is closed, also after a restart |
 //! | `endpoints` | the handles that end a connection |
 //! | `idle_timeouts` | how long connections may be idle |

@@ -1,4 +1,4 @@
-//! What the thread `settings` shares with the other threads.
+//! The state that the thread `settings` shares with the other threads.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -28,7 +28,7 @@ impl SharedDelivery {
         self.wakeup.wake();
     }
 
-    /// Pauses the thread, until [`wake`](Self::wake) at the latest.
+    /// Pauses the thread for `pause`, or until [`wake`](Self::wake) is called.
     pub(crate) fn sleep(&self, pause: Duration) {
         self.wakeup.sleep(pause);
     }
@@ -38,7 +38,7 @@ impl SharedDelivery {
         self.applied.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Stores the result of a read. Returns whether more than the lease has changed.
+    /// Stores the result of a read. Returns whether anything other than the lease has changed.
     pub(crate) fn set_applied(&self, new: Option<AppliedSettings>) -> bool {
         let mut applied = self.applied.lock().unwrap_or_else(PoisonError::into_inner);
         let has_changed =

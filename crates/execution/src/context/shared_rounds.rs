@@ -1,4 +1,4 @@
-//! What the thread `evict` shares with the threads that answer other servers.
+//! The state that the thread `evict` shares with the threads that answer other servers.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

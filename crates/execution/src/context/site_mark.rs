@@ -1,7 +1,8 @@
 //! Remembers across a restart that the site is closed (R214).
 //!
-//! The mark is in the settings, but a restarted server may serve other slots before it can read
-//! them. So the server keeps the empty file `CLOSED` for as long as its last read had the mark.
+//! The mark of a closed site is stored in the settings, but a restarted server may serve other
+//! slots before it can read them. So the server keeps the empty file `CLOSED` for as long as its
+//! last read of the settings showed the mark.
 
 use std::fs::{self, File};
 use std::io;
@@ -29,7 +30,8 @@ struct MarkState {
 }
 
 impl SiteMark {
-    /// Reads what the server knew before its start, and lets `redis` keep clients out accordingly.
+    /// Restores the mark from before the server's start. If the site was closed, tells `redis` to
+    /// keep clients out.
     #[must_use]
     pub fn open(dir: &Path, redis: &redis::Shared) -> Self {
         let has_file = dir.join(FILE_NAME).exists();
@@ -44,7 +46,7 @@ impl SiteMark {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes the mark that the server has just read. Only one thread calls this.
+    /// Applies the mark that the server has just read. Only one thread calls this.
     pub(crate) fn follow(&self, site: Site, now_ms: u64) {
         let old = *self.lock();
         let is_closed = !site.is_open();

@@ -15,7 +15,7 @@ use node::Node;
 /// that this server has not read yet.
 const UNWANTED_MAX: Duration = Duration::from_secs(30);
 
-/// What a server remembers between two reads of the settings.
+/// The state that a server keeps between two reads of the settings.
 #[derive(Debug, Default)]
 pub(super) struct ApplicationEvents {
     /// The enabled classes that no application wants, and when that set last changed.

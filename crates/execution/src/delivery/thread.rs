@@ -1,8 +1,9 @@
-//! The thread `settings`.
+//! The thread `settings`, which delivers the cluster's settings to this server.
 //!
 //! The thread reads the settings at least twice a second, and immediately when another server wakes
 //! it. It applies them to the applications, and ends the connections that they revoke (R117). The
-//! thread `evict` gets them from here, so its slow rounds delay no closing.
+//! thread `evict` gets the settings from this thread, so slow eviction rounds never delay the
+//! closing of an application.
 
 use std::io;
 use std::sync::Arc;
@@ -134,8 +135,8 @@ impl SettingsReader {
 
     /// Applies the settings to the applications, the channels and the durability of writes.
     fn apply_applications(&mut self, settings: &Settings, begun_at: Time) {
-        // The mark, the events and the durability come first, because the server then confirms the
-        // settings.
+        // Apply the mark of a closed site, the events and the durability first, because the server
+        // then confirms the settings.
         self.context.site.follow(settings.site, wall_clock::now_ms());
         self.application_events.follow(settings, &self.node);
         self.node.set_relaxed_databases(settings.relaxed_databases());

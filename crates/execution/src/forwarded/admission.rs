@@ -5,14 +5,15 @@ use node::Attempt;
 use record_names::{SETTINGS_KEY, SYSTEM_DATABASE};
 use redis::{Request, Shared};
 
-/// What becomes of a forwarded request.
+/// The decision on a forwarded request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Admission {
     /// The request is executed.
     Admitted,
     /// The request gets the error [`OUTDATED`](redis::OUTDATED).
     Outdated,
-    /// The request gets the reply of an earlier try that was executed, or else the same error.
+    /// The request gets the reply of an earlier try that was executed, or otherwise the error
+    /// `OUTDATED`.
     Recalled,
     /// The sender must catch up, and then retry.
     Postponed,

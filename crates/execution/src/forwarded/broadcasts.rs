@@ -1,4 +1,4 @@
-//! Gives each broadcast [question](records::questions) to the code that answers it.
+//! Dispatches each broadcast [question](records::questions) to the code that answers it.
 
 use cluster::fence::Stamp;
 use node::{Broadcast, Node};
@@ -9,8 +9,8 @@ use crate::activity::gathering;
 use crate::context::server_context::ServerContext;
 use crate::{cache, delivery};
 
-/// Takes a broadcast, and returns the answer. `stamp` is the sender's, and `has_pass` is set unless
-/// the sender is behind the fence.
+/// Handles a broadcast, and returns the answer. `stamp` is the sender's, and `has_pass` is set
+/// unless the sender is behind the fence.
 pub(super) fn hear(
     context: &ServerContext,
     node: &Node,
@@ -45,7 +45,7 @@ pub(super) fn hear(
     reply
 }
 
-/// Returns the string that answers a question; `None` if its answer is no string, or `args` are
+/// Returns the string that answers a question; `None` if the answer is not a string, or `args` are
 /// malformed.
 fn answer(
     context: &ServerContext,
@@ -60,7 +60,8 @@ fn answer(
         Question::Node(NodeQuestion::Frame) => node.hear_frame(args.first()?),
         Question::Node(NodeQuestion::Setting) => node.hear_setting(args.first()?),
         Question::Node(NodeQuestion::Compact) => node.hear_compaction(args),
-        // The crate `redis` has answered the former, and the latter are never broadcast.
+        // The crate `redis` has already answered `Clients` questions, and `Primary` questions are
+        // never broadcast.
         Question::Clients(_) | Question::Primary(_) => None,
     }
 }

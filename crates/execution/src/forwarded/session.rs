@@ -1,4 +1,5 @@
-//! A link on which another server's forwarded requests arrive. They are executed here or not at all.
+//! Serves a link on which another server forwards its clients' requests. These requests are
+//! executed here or not at all: they are never forwarded again.
 //!
 //! `wire/` defines their format. A [`Broadcast`] arrives on such a link too.
 
@@ -23,7 +24,7 @@ use crate::servers::answers::{PeerAnswer, answer_question};
 use crate::wire::errors::error;
 use crate::wire::link_requests::Tag;
 
-/// Most arguments and bytes of a request: far more than those of the largest transaction.
+/// Maximum number of arguments and bytes of a request: far more than the largest transaction has.
 const ARG_COUNT_MAX: usize = 1 << 30;
 const REQUEST_LEN_MAX: usize = 1 << 30;
 
@@ -36,7 +37,8 @@ const OUTCOME_MAX: Duration = Duration::from_secs(2);
 const INPUT_CHECK_MIN: Duration = Duration::from_micros(500);
 const CHECK_MAX: Duration = Duration::from_millis(250);
 
-/// Most reads whose requests are in flight together. That bounds the memory of their replies.
+/// Maximum number of socket reads whose requests are in flight together. This bounds the memory of
+/// their replies.
 const IN_FLIGHT_COUNT_MAX: usize = 8;
 
 /// How long a link waits for outcomes.
@@ -77,7 +79,7 @@ impl<'a> Incoming<'a> {
     }
 }
 
-/// A link of another server.
+/// The session of a link from another server.
 #[derive(Debug)]
 pub struct ForwardedSession {
     context: Arc<ServerContext>,
@@ -141,8 +143,8 @@ impl ForwardedSession {
         self.passes.extend(pass);
     }
 
-    /// Returns what commands need to know of this server; `None` before the first map, which has the
-    /// format level (R48).
+    /// Returns the context for commands; `None` until the first map, which carries the format
+    /// level, has arrived (R48).
     fn call_context(&self) -> Option<CallContext> {
         if !can_serve_by(&self.node.map()) {
             return None;
@@ -152,7 +154,7 @@ impl ForwardedSession {
         Some(cx)
     }
 
-    /// Takes one request, and answers it at once if it needs no keys.
+    /// Accepts one request, and answers it at once if it needs no keys.
     fn accept<'a>(&mut self, mut args: Vec<Arg<'a>>, cx: Option<CallContext>) -> Incoming<'a> {
         if let Some(tag) = args.first().and_then(|first| Tag::read(first)) {
             args.remove(0);
@@ -216,7 +218,7 @@ impl ForwardedSession {
         Incoming::NotReady
     }
 
-    /// Gives the jobs to the node together.
+    /// Submits the jobs to the node together.
     fn execute(&mut self, arrivals: Vec<Incoming<'_>>) {
         let jobs = arrivals.iter().filter_map(Incoming::job);
         let tries: Vec<_> =
@@ -286,7 +288,7 @@ impl net::Session for ForwardedSession {
             self.answer(Until::AllAnswered, replies);
         }
         // Scripts and collections may wait for the locks of groups (R66). Plain writes wait only
-        // for a sync, which those behind them could not share anyway.
+        // for a sync, which later requests could not share anyway.
         let may_wait_for_locks = jobs().any(|(job, _)| job.route.may_run_long);
         let may_read_on = (may_wait_for_locks || !self.in_flight.is_empty())
             && self.in_flight.len() + 1 < IN_FLIGHT_COUNT_MAX

@@ -129,7 +129,7 @@ impl Backup {
             replies.limit_idle(Some(CUT_IDLE_MAX));
             return Ok("null".into());
         }
-        // The other steps depend on how far the backup has come.
+        // The other steps depend on the backup's state.
         match (step, &mut *self) {
             (b"end", _) => *self = Self::None,
             (b"saved", _) => {
