@@ -1,4 +1,4 @@
-//! `info`: the server's metrics as names and values.
+//! The reply to `info`: the server's metrics as names and values.
 //!
 //! Names end in their unit. Counts begin at the start of the server.
 

@@ -12,7 +12,7 @@
 //! | `compaction` | starts a compaction, and reports its progress |
 //! | `multi_key` | finds `txn` and `snapshot`, which the node executes |
 //! | `permissions` | what each request needs, and `auth` |
-//! | `visit` | keeps the requests for keys out of a closed site |
+//! | `visit` | refuses requests for keys at a closed site |
 //! | `unsettled_keys` | lets a connection see its own writes |
 //!
 //! **Owns** the connections of these clients, and the order and wording of their replies.

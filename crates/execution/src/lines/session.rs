@@ -120,7 +120,7 @@ pub struct LineSession {
     login: Login,
     /// The two addresses of the connection.
     peer: Peer,
-    /// The pinned databases, as of the present read of the socket.
+    /// The pinned databases, as of the current read of the socket.
     pinned: Pinned,
     scanner: Scanner,
     backup: Backup,
@@ -142,7 +142,8 @@ pub struct LineSession {
     /// Reusable allocations for the requests of the next socket read.
     spare_requests: ClientRequests<'static>,
     spare_reads: Reads<'static>,
-    /// Set from its first request for keys. It is the last field, so that it is dropped last.
+    /// The connection's permission to use keys, set by its first request for keys. This is the last
+    /// field, so that it is dropped last.
     visit: Option<LineVisit>,
 }
 
@@ -349,7 +350,7 @@ impl LineSession {
     }
 
     /// Returns whether the connection may use keys. If not, the site is closed, and the caller ends
-    /// the connection, so that the rest of a pipeline cannot run after an opening (R213).
+    /// the connection, so that the rest of a pipeline cannot run after the site reopens (R213).
     #[inline]
     fn may_visit(&mut self, replies: &Replies) -> bool {
         if self.visit.is_none() {
@@ -359,7 +360,7 @@ impl LineSession {
         self.visit.is_some()
     }
 
-    /// Answers a line that is no read or write of one key.
+    /// Answers a line that is not a read or write of one key.
     fn answer_rest(
         &mut self,
         line: &[u8],

@@ -1,4 +1,4 @@
-//! Keeps the requests for keys out of a closed site (R213).
+//! Refuses the line protocol's requests for keys at a closed site (R213).
 
 use std::fmt;
 use std::sync::Arc;
@@ -32,7 +32,8 @@ impl LineVisit {
 }
 
 impl Drop for LineVisit {
-    /// Another thread may still acknowledge a write after the session has ended.
+    /// Waits for the outstanding outcomes, because another thread may still acknowledge a write
+    /// after the session has ended.
     fn drop(&mut self) {
         (self.await_outcomes)();
     }

@@ -48,7 +48,7 @@ const REPLY_KEPT_MS: u64 = 120_000;
 /// The servers of the cluster, for a run on any thread.
 pub(crate) type SharedServers = Arc<dyn Servers + Send + Sync>;
 
-/// Tells any thread whether a client has gone.
+/// Lets any thread check whether a client has disconnected.
 #[derive(Clone)]
 pub struct EndWatch(pub Arc<dyn Fn() -> bool + Send + Sync>);
 
@@ -81,7 +81,7 @@ pub struct Job<'a> {
     servers: Option<SharedServers>,
     /// The classes of events that the request's runs announce.
     event_classes: Classes,
-    /// The databases that take no more data (R93).
+    /// The databases that accept no more data (R93).
     refused: Databases,
     /// The databases whose new pages are marked as cache data (R131).
     disposable: Databases,
@@ -111,7 +111,7 @@ impl fmt::Debug for Job<'_> {
     }
 }
 
-/// What limits a read of one record.
+/// The limits on a read of one record.
 #[derive(Clone, Copy)]
 pub(crate) struct RecordRead {
     /// A time after the request arrived.

@@ -1,4 +1,4 @@
-//! Derives from the cluster map what Redis commands need to know.
+//! Derives what Redis commands need to know from the cluster map.
 
 use cluster::{Level, Map};
 use node::{Node, wall_clock};

@@ -2,10 +2,10 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `way` | chooses a request's way |
-//! | `job` | runs the request in each way |
+//! | `way` | chooses a request's execution path |
+//! | `job` | runs the request on each execution path |
 //! | `run_time` | the time of a run |
-//! | `budget` | the thresholds of the ways |
+//! | `budget` | the thresholds of the execution paths |
 //! | `level` | what the format level allows |
 //! | `reads` | executes reads for the server's own use |
 //!

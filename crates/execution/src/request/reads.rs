@@ -1,4 +1,4 @@
-//! Executes reads for the server's own use, beside the requests of any connection.
+//! Executes reads for the server's own use, independently of any connection's requests.
 
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ impl<R> Client<R> for Collected {
     }
 }
 
-/// Returns the present value of a key, for this server's own use.
+/// Returns the current value of a key, for this server's own use.
 pub(crate) fn peek(
     context: &ServerContext,
     node: &Arc<Node>,
@@ -54,7 +54,8 @@ pub(crate) fn run_apart(
     connection_number: u64,
     reads: &mut [impl AnyWay],
 ) -> Vec<redis::Outcome<Vec<u8>>> {
-    // A new pipeline has its own time limit: the client's commands go on if a script cannot be spread.
+    // A new pipeline has its own time limit, so the client's commands continue even if a script
+    // cannot be sent to the other servers.
     run_in(Pipeline::new(node, connection_number), reads)
 }
 
