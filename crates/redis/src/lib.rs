@@ -17,23 +17,23 @@
 //! | floor | where | what it does |
 //! |---|---|---|
 //! | 7 | `simulation` | what the simulator needs |
-//! | 6 | `entry/` | takes the commands of clients and the requests of other servers |
+//! | 6 | `entry/` | receives the commands of clients and the requests of other servers |
 //! | | `copies/` | reads keys for a backup; the commands with which an import or a restore stores them |
 //! | 5 | `server_commands/` | the commands about a connection, a server or the cluster |
 //! | 4 | `requests/`, `blocking/` | run a request on records; let a client wait |
 //! | 3 | `commands/` | the commands on keys, by family |
 //! | 2 | `command`, `table`, `call` | what a row is; rows by name; a command with its arguments |
 //! | | `run_state/`, `eval/` | the keyspace of a run; scripts on it |
-//! | | `queries/` | `SCAN`, `INFO` and their like inside a script or a transaction |
-//! | | `connection/`, `shared` | the state of one connection, and of all |
+//! | | `queries/` | `SCAN`, `INFO` and similar commands inside a script or a transaction |
+//! | | `connection/`, `shared` | the state of one connection, and the state that all connections share |
 //! | | `host/` | what commands need from the server |
 //! | | `applications/`, `functions/` | logins of applications; libraries of functions |
 //! | | `indexes/` | the definitions of indexes; a search at its client's server |
 //! | | `cursors/` | the rows of aggregations that clients have yet to read |
-//! | | `cache/`, `tracking/` | limits of data and eviction; clients' own caches |
+//! | | `cache/`, `tracking/` | data limits and eviction; client-side caching |
 //! | | `events/` | keyspace notifications |
 //! | | `peers/` | messages, counts and clients of all servers |
-//! | | `system_keys` | the keys in which servers keep what holds for the whole cluster |
+//! | | `system_keys` | the keys in which servers store cluster-wide state |
 //! | 1 | `script/`, `pubsub/` | Lua; this server's subscriptions |
 //! | 0 | `waiters/`, `sentinel/` | decide which blocked client is woken, and which server is the master |
 //! | | `base/`, `counts/` | errors, flags, limits of memory; counters |

@@ -6,7 +6,7 @@
 //! | key | value |
 //! |---|---|
 //! | `e` | the settings of eviction, with the applications |
-//! | `f` | the plain clients' libraries of functions |
+//! | `f` | the function libraries of clients without an application |
 //! | `v` | a random text that changes with `f` |
 //! | `f:NAME`, `v:NAME` | the same for an application. Its entry has another name after a swap (R158) |
 //! | `i`, `{i}N` | the [definitions of indexes](crate::indexes), and their version |

@@ -6,13 +6,13 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `session` | finds the commands in one read of the socket, and makes requests of them |
+//! | `session` | finds the commands in one read of the socket, and turns them into requests |
 //! | `connection` | what a connection keeps between two reads |
 //! | `opening` | refuses a `kvclient` that is too old for the store |
 //! | `window` | collects requests, and executes them together |
 //! | `output` | sends their replies in order |
 //! | `no_op_writes` | decides which writes are first tried as reads |
-//! | `key_by_key` | executes `MGET` and similar commands key by key |
+//! | `key_by_key` | executes `MGET` and similar commands in parts |
 //! | `collector` | executes requests whose replies are parts of a command's work |
 //! | `host` | implements what commands need from their connection |
 //!

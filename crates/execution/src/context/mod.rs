@@ -2,7 +2,7 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `server_context` | all of it, in one struct |
+//! | `server_context` | combines the other parts in one struct |
 //! | `facts` | what does not change while the server runs |
 //! | `history_watch` | the newest restore point that a recorder has reported |
 //! | `site_mark` | whether the site is closed, also after a restart |

@@ -7,13 +7,13 @@
 //! | file | what it does |
 //! |---|---|
 //! | `directory` | the applications as this server has last read them, and their connections |
-//! | `local` | what this server keeps for one application |
+//! | `local` | this server's state for one application |
 //! | `login` | lets a connection enter and leave an application |
-//! | `waiting` | lets a connection wait for the opening of a closed application |
-//! | `visits` | keeps all clients away from the data of a closed site |
-//! | `endings` | ends the connections that have lost their application, or their site |
+//! | `waiting` | lets a connection wait until a closed application reopens |
+//! | `visits` | refuses all clients access to the data of a closed site |
+//! | `endings` | ends the connections whose application or site is no longer available |
 //! | `selection` | keeps a connection out of the databases that it has not asked for |
-//! | `shares` | holds an application to its shares of connections, disk and memory |
+//! | `shares` | enforces an application's quotas of connections, disk and memory |
 //!
 //! **Owns** this server's copy of the applications, and the record of each connection's
 //! application.

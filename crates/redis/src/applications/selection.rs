@@ -5,7 +5,7 @@
 //!
 //! | a `SELECT` | then |
 //! |---|---|
-//! | is refused | the connection has no database until another succeeds |
+//! | is refused | the connection has no database until another `SELECT` succeeds |
 //! | comes before the login | the login replays the `SELECT` |
 //! | is refused in `MULTI` | the transaction is aborted, and the connection keeps its database |
 //! | is refused in a script | nothing changes, because a script's `SELECT` ends with the script |

@@ -3,7 +3,7 @@
 //! | what | is limited by |
 //! |---|---|
 //! | a run: what it reads, changes and replies, and Lua's heap | [`request_len_max`] |
-//! | queued commands, watched keys, subscriptions, blocked commands and names of connections | one budget for all connections, of which an application has a share (R123) |
+//! | queued commands, watched keys, subscriptions, blocked commands and names of connections | one budget for all connections, within which each application has a quota (R123) |
 //! | a flush, and reading or changing the functions | a [`MemoryTurn`] |
 //!
 //! In addition, all three are limited to the memory that the rest of the server leaves free

@@ -2,9 +2,9 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `failure`, `refusals` | the errors that several commands reply with; those of a refused request |
+//! | `failure`, `refusals` | the errors that several commands reply with; the errors of a refused request |
 //! | `flag`, `key_indexes` | the flags of a command's row; the positions of its keys |
-//! | `memory_limits` | the memory of requests, and what connections hold |
+//! | `memory_limits` | limits the memory of requests and connections |
 //! | `change` | what a command does to a key |
 //! | `run_time` | the time of one run of a request |
 //! | `digits` | the text of numbers |

@@ -4,7 +4,7 @@
 //! | file | what it does |
 //! |---|---|
 //! | `stored` | reads and changes the cluster's settings |
-//! | `stats` | what the last round has found, for `INFO` |
+//! | `stats` | the results of the last round, for `INFO` |
 //!
 //! **Owns** the statistics of eviction.
 //!

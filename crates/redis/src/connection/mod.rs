@@ -3,8 +3,8 @@
 //! | file | what it does |
 //! |---|---|
 //! | `session` | a connection's state, and the commands that it answers itself |
-//! | `permissions` | what a command needs of its user |
-//! | `audit` | logs who has given a command that operators must be able to trace |
+//! | `permissions` | the permissions that a command requires |
+//! | `audit` | logs who sent a command that operators must be able to trace |
 //! | `queue` | the commands since `MULTI`, and the watched keys |
 //! | `reach` | whose connections a client may see and end |
 //! | `reply_memory` | claims the memory of the commands that a session answers |

@@ -5,7 +5,7 @@
 //! | who | sees, counts and resets the entries |
 //! |---|---|
 //! | an application | of its own connections |
-//! | a user with `db=` | of its own connections, and of plain clients in its databases |
+//! | a user with `db=` | of its own connections, and of clients without an application in its databases |
 //! | any other administrator | all |
 //!
 //! A full log drops the oldest entry of the owner with the most entries, so that a flood from one

@@ -5,7 +5,7 @@
 //! | `copy_reads` | reads a key for a backup |
 //! | `small` | encodes a collection that needs no further read |
 //! | `piece_body` | the bytes of a piece of a key |
-//! | `pieces` | the commands that store such a piece |
+//! | `pieces` | the commands that store a piece of a key |
 //!
 //! **Owns** the format in which keys are copied.
 //!

@@ -6,10 +6,10 @@
 //! | `database_counts` | requests and errors by stored database |
 //! | `command_counts` | the calls of each command |
 //! | `error_counts` | error replies by their first word |
-//! | `per_database` | keeps those two by stored database, and says who sees which |
+//! | `per_database` | keeps the command and error counts by stored database, and decides who sees which |
 //! | `error_kinds` | the code and the command of an error reply, and which errors are harmless |
 //! | `database_errors` | error replies by stored database, code and command |
-//! | `rate` | commands in a second |
+//! | `rate` | commands per second |
 //!
 //! **Owns** the process's counts of hits.
 //!

@@ -6,7 +6,7 @@
 //! | file | what it does |
 //! |---|---|
 //! | `kept` | this server's cursors |
-//! | `routing` | reads and deletes a cursor wherever it is |
+//! | `routing` | reads and deletes a cursor on whichever server holds it |
 //! | `rows` | writes rows in both protocols |
 //!
 //! **Owns** this server's cursors.

@@ -3,8 +3,8 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `receive` | checks a client's command, and answers it or makes a request of it |
-//! | `peer_requests` | answers what another server has sent to all |
+//! | `receive` | checks a client's command, and answers it or turns it into a request |
+//! | `peer_requests` | answers the requests that another server has broadcast |
 //! | `families` | puts the rows of all commands into one table |
 //!
 //! **Owns** the table of commands.

@@ -3,7 +3,7 @@
 //! | file | what it does |
 //! |---|---|
 //! | `run`, `shebang` | `EVAL` and `FCALL`; the flags in the first line of a script |
-//! | `calls` | executes the commands that a script gives |
+//! | `calls` | executes the commands that a script calls |
 //!
 //! **Owns** what a script may call, and the database that it has selected.
 //!

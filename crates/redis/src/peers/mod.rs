@@ -2,7 +2,7 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `exchange` | brings messages and hints to all servers |
+//! | `exchange` | delivers messages and hints to all servers |
 //! | `requests` | what servers ask each other, besides pub/sub |
 //! | `sentinel` | asks the servers which one Sentinel clients use, and announces a change |
 //! | `key_counts` | the other servers' counts for `INFO keyspace` |

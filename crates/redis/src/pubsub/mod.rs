@@ -2,9 +2,9 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `subscriptions` | who has subscribed at this server, and the delivery to them |
+//! | `subscriptions` | this server's subscribers, and the delivery of messages to them |
 //! | `space` | which databases' subscriptions a message reaches |
-//! | `envelope` | holds those of a request back until it is committed |
+//! | `envelope` | holds back a request's messages until the request is committed |
 //!
 //! **Owns** this server's subscriptions.
 //!

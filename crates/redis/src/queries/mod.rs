@@ -7,9 +7,9 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `inquiry` | the servers, as one user may ask them |
+//! | `inquiry` | queries the servers on behalf of one user |
 //! | `answers`, `listing` | the answers for one request; the keys of a scan |
-//! | `keys` | what `SCAN` and `KEYS` also do outside a request |
+//! | `keys` | the parts of `SCAN` and `KEYS` that are also used outside a request |
 //! | `own_index` | the documents of an index that a run has written |
 //! | `view` | one run's replies: the answers with its own changes on top |
 //!

@@ -14,14 +14,14 @@
 //!
 //! More marks may follow that number:
 //!
-//! | mark | what it has |
+//! | mark | what follows it |
 //! |---|---|
 //! | `,l` | the number of a client that tracks keys with `NOLOOP` |
 //! | `,t` | nothing. It stands for `CLIENT NO-TOUCH` |
 //! | `,p` | the bits of the pinned databases by which the sender has named and routed the request (R106) |
-//! | `,n` | the stored databases of an application's connection, with dots between them. Its scripts and commands translate their numbers by that (R121) |
-//! | `,r` | the revision of the settings that gave them, so that a request which arrives late is refused (R126) |
-//! | `,h` | nothing. A script or a library has its SHA-1 in the place of its source |
+//! | `,n` | the stored databases of an application's connection, with dots between them. The connection's scripts and commands use this list to translate database numbers (R121) |
+//! | `,r` | the revision of the settings that assigned those databases, so that a request which arrives late is refused (R126) |
+//! | `,h` | nothing. A script or a library is sent as its SHA-1 instead of its source |
 //!
 //! `FCALL` carries the source of its library as an extra, last argument. If a script may use
 //! undeclared keys (R107), the form ends in `+`, or in `=` and the permissions of the script's

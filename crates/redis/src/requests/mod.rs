@@ -2,10 +2,10 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `run` | runs a request on records, and gives them its changes |
-//! | `outlines` | the keys whose long strings it need not read |
+//! | `run` | runs a request on records, and applies its changes to them |
+//! | `outlines` | the keys whose long strings a request need not read |
 //! | `watch` | the versions that `WATCH` notes and `EXEC` compares |
-//! | `abort_on_error` | refuses a transaction of which a command has failed |
+//! | `abort_on_error` | refuses a transaction in which a command has failed |
 //! | `forwarded` | a request as servers send it to each other |
 //!
 //! **Owns** the order of a run's steps, and the form in which a request travels.

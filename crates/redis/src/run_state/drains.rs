@@ -4,8 +4,8 @@
 //! | a request | is a drain if |
 //! |---|---|
 //! | a command | Redis allows it at `maxmemory`, or it moves an element between lists |
-//! | a script | its first write is one. Setting a lock before that does not count |
-//! | a `MULTI` | all its commands and scripts that write are |
+//! | a script | its first write is a drain. Setting a lock before that write does not count |
+//! | a `MULTI` | all its commands and scripts that write are drains |
 //!
 //! A primary also accepts other requests if they do not grow the data. The primary determines that
 //! itself.

@@ -4,15 +4,15 @@
 //! | file | what it does |
 //! |---|---|
 //! | `request` | a command, a transaction or a script |
-//! | `dispatch` | executes one of its commands |
-//! | `run_records`, `read_cache` | the records that it reads |
+//! | `dispatch` | executes one command of a request |
+//! | `run_records`, `read_cache` | the records that a request reads |
 //! | `guard` | what a script may use |
 //! | `keyspace` | what commands see: the records, and the changes until they are written |
 //! | `changes` | the table of those changes, whose memory a thread reuses |
 //! | `strings` | runs a command on a string, in one record or in pages |
 //! | `page_changes` | drops needless changes of pages |
-//! | `memory` | the memory that it reserves |
-//! | `drains` | whether a full disk takes it |
+//! | `memory` | the memory that a request reserves |
+//! | `drains` | whether a request is accepted when the disk is full |
 //!
 //! **Owns** the changes of one run. The caller commits them.
 //!

@@ -2,8 +2,8 @@
 //!
 //! | pages | what is written |
 //! |---|---|
-//! | of a collection that the request has made and deleted | nothing |
-//! | many of a stored collection that is gone | nothing: its anchor stays, so the sweep finds them |
+//! | of a collection that the request has created and deleted | nothing |
+//! | many pages of a stored collection that was deleted | nothing: the collection's anchor stays, so the sweep finds the pages |
 //!
 //! Each change of a collection writes its head (R52). So changed pages are garbage unless a changed
 //! head refers to them.

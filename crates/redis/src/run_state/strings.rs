@@ -3,7 +3,7 @@
 //! | the command | on one record | on a single page | on chunks |
 //! |---|---|---|---|
 //! | has a function for [parts](OnParts) | its patches become one edit | as on one record | it reads and writes the chunks that it needs |
-//! | needs the whole value | gets it | gets it | gets a copy that is put together |
+//! | needs the whole value | gets the value | gets the value | gets a copy assembled from the chunks |
 //! | takes any type, like `EXPIRE` | gets the value, and may move it into a single page | gets the head | gets the head |
 //!
 //! Each command first runs on its key's record. If it returns [`Change::NeedsPages`], it has had no

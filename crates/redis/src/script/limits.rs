@@ -3,9 +3,9 @@
 //! Nothing can interrupt Lua from outside, so the script itself must reach a point that checks the
 //! clock:
 //!
-//! | where it spends its time | what looks at the clock |
+//! | where a script spends its time | what checks the clock |
 //! |---|---|
-//! | instructions | a hook. One instruction can take time in proportion to the heap (`a < b`, `a .. b`, `next`), so the larger the heap, the more often it runs |
+//! | instructions | a hook. One instruction can take time in proportion to the heap (`a < b`, `a .. b`, `next`), so the larger the heap, the more often the hook runs |
 //! | functions in C that allocate (`table.concat`, `string.upper`) | the end of each garbage collection, which comes at the latest when the heap has doubled |
 //! | functions in C that can run for long without allocating | they are replaced or wrapped: `prelude.lua`, `string_library` |
 //! | coroutines, which each have their own hook | every switch between two of them |

@@ -15,12 +15,12 @@
 //! |---|---|
 //! | `source`, `run` | a script with its arguments; running it |
 //! | `pool`, `vm`, `prelude.lua` | the Lua states and their stacks; one state; its globals |
-//! | `owner`, `turns`, `overruns` | whose script it is; which scripts run at the same time; how long they may hold others up |
-//! | `deadline`, `heap`, `limits`, `kill` | the time of scripts; their memory; how a script is held to its limits; `SCRIPT KILL` |
+//! | `owner`, `turns`, `overruns` | who owns a script; which scripts run at the same time; how long they may delay others |
+//! | `deadline`, `heap`, `limits`, `kill` | the time limit of scripts; their memory; how the limits are enforced; `SCRIPT KILL` |
 //! | `arguments`, `errors`, `values`, `tables`, `words` | what passes between Lua and Rust |
 //! | `string_library`, `pattern` | Lua's own functions, in versions that can be interrupted |
 //! | `cache` | the scripts that a server knows |
-//! | `undo.lua` | puts back what a call has changed in the variables of its library |
+//! | `undo.lua` | undoes a call's changes to the variables of its library |
 //! | the others | the libraries `redis`, `cjson`, `cmsgpack`, `bit` and `struct` |
 //!
 //! **Owns** the Lua states and the cache of scripts.

@@ -1,7 +1,7 @@
 //! Interruptible replacements for the functions of Lua's `string` and `math` libraries that can run
 //! for long without allocating.
 //!
-//! | function | why the original can |
+//! | function | why the original can run for a long time |
 //! |---|---|
 //! | `find`, `match`, `gmatch`, `gsub` | patterns backtrack, and a plain search takes quadratic time |
 //! | `rep` | it repeats an empty text two billion times |

@@ -4,11 +4,11 @@
 //! | file | what it does |
 //! |---|---|
 //! | `master` | chooses a server for Sentinel clients |
-//! | `application_master` | does the same for an application's name |
+//! | `application_master` | chooses a server for an application's name |
 //! | `choices` | keeps each choice until its server fails, and makes all servers agree on it |
-//! | `shard` | shows cluster clients that master, and the other servers as its replicas |
+//! | `shard` | presents the master to cluster clients, with the other servers as its replicas |
 //! | `address` | the addresses that clients are told |
-//! | `channels` | the channels to which they subscribe |
+//! | `channels` | the channels to which Sentinel clients subscribe |
 //!
 //! **Owns** the choice of a master.
 //!

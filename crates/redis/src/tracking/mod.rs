@@ -9,9 +9,9 @@
 //! | file | what it does |
 //! |---|---|
 //! | `options` | the arguments of `CLIENT TRACKING` |
-//! | `session` | notes the keys that a connection reads |
+//! | `session` | records the keys that a connection reads |
 //! | `registry` | who tracks which keys and prefixes at this server |
-//! | `tracker` | sends one client's invalidations, behind the replies that they outdate |
+//! | `tracker` | sends one client's invalidations, after the replies that they invalidate |
 //!
 //! `CLIENT TRACKING ON` is answered once all primaries announce changed keys. If a change has run
 //! under an older setting, its primary adds the missing event, so a new setting disconnects no

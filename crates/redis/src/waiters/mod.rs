@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `queues` | decides who is woken, and when it tries which keys |
 //! | `clients` | locks the queues, and wakes threads |
-//! | `last_pop` | holds up a stop until a worker has recorded its job |
+//! | `last_pop` | delays a shutdown until a worker has recorded its job |
 //!
 //! **Owns** the queues of this server's blocked clients.
 //!

@@ -8,12 +8,12 @@
 //! | event | who must try the name |
 //! |---|---|
 //! | a client begins to wait | that client |
-//! | a hint comes | the first of each queue; all plain readers of a stream |
-//! | a client has not polled for [`POLL_EVERY`] | that client, if a hint would be for it, and each tenth time in any case |
-//! | a client must try a name that it gives after this one | that client, if it is the first |
-//! | a client leaves with a turn | the first of the others |
-//! | its pop has left n elements | the first n, so that their pops share a commit |
-//! | it is the n-th in a row to be served, and nobody knows what is left | the first n, which doubles them with each commit |
+//! | a hint arrives | the first client of each queue; all plain readers of a stream |
+//! | a client has not polled for [`POLL_EVERY`] | that client, if a hint would wake it, and every tenth time in any case |
+//! | a client must try a name that it lists after this one | that client, if it is first in the queue |
+//! | a client leaves while it has a turn | the first of the remaining clients |
+//! | a client's pop has left n elements | the first n clients, so that their pops share a commit |
+//! | a client is the n-th in a row to be served, and the number of remaining elements is unknown | the first n clients, which doubles their number with each commit |
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

@@ -4,8 +4,8 @@
 //! |---|---|
 //! | `access` | reads and stores documents, and counts the work against the request's budget |
 //! | `reads` | the commands that change nothing |
-//! | `writes` | those that replace, add and remove values of any type |
-//! | `edits` | those that change numbers, booleans, strings and arrays |
+//! | `writes` | the commands that replace, add and remove values of any type |
+//! | `edits` | the commands that change numbers, booleans, strings and arrays |
 //! | `replies` | writes JSON values as Redis's types |
 //!
 //! A path with `$` gets a reply for each match, which is null for a value of another type. A legacy

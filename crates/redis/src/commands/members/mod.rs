@@ -4,9 +4,9 @@
 //! |---|---|
 //! | `mod` | counts, reads and removes members |
 //! | `score_text` | parses and writes scores |
-//! | `scan`, `random` | `HSCAN` and `HRANDFIELD`, and the same for the other types |
+//! | `scan`, `random` | `HSCAN` and `HRANDFIELD`, and their equivalents for the other types |
 //! | `algebra` | unions, intersections and differences |
-//! | `field_expiry` | `HEXPIRE`, `HTTL` and their like, which only hashes have |
+//! | `field_expiry` | `HEXPIRE`, `HTTL` and related commands, which exist only for hashes |
 //! | `timed_fields` | `HSETEX`, `HGETEX` and `HGETDEL` |
 //!
 //! **Owns** no state.

@@ -5,7 +5,7 @@
 //! | `entries` | adds, deletes and lists entries |
 //! | `references` | deletes entries with regard to the groups that refer to them |
 //! | `read` | `XREAD` and `XREADGROUP` |
-//! | `xgroup`, `pending`, `xinfo` | manages groups; acknowledges and claims entries; describes it all |
+//! | `xgroup`, `pending`, `xinfo` | manages groups; acknowledges and claims entries; describes streams and groups |
 //!
 //! **Owns** no state.
 //!

@@ -11,7 +11,7 @@
 //!
 //! | a look-up finds | the server then names |
 //! |---|---|
-//! | that another server hears a newer master, which this one has never heard | none, so clients ask the next Sentinel |
+//! | that another server hears from a newer master, which this server has never heard from | none, so clients ask the next Sentinel |
 //! | choices whose masters are still ready | the newest of these |
 //! | no such choice, and a client that needs one | a new master, in the next *generation* |
 //!

@@ -4,9 +4,9 @@
 //! |---|---|
 //! | `commands` | the rows, and the changes of the stored settings |
 //! | `remove`, `addresses`, `reports` | the longer subcommands |
-//! | `work` | closes, opens and swaps, and begins and ends the tasks that need that |
+//! | `work` | closes, opens and swaps applications, and begins and ends the tasks that require these steps |
 //! | `site` | closes and opens the whole site |
-//! | `confirmation` | waits until all servers go by a change |
+//! | `confirmation` | waits until all servers have applied a change |
 //!
 //! **Owns** the arguments and replies of `APP`.
 //!

@@ -2,7 +2,7 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `mod` | `WAIT`, `MONITOR` and their like, and the rows of `SLOWLOG` |
+//! | `mod` | `WAIT`, `MONITOR` and similar commands, and the rows of `SLOWLOG` |
 //! | `info`, `config` | the fields of `INFO`; the settings of `CONFIG` |
 //! | `introspection`, `acl` | what `COMMAND` says of each command; their categories |
 //! | `modules` | the modules of Redis that are built in |
