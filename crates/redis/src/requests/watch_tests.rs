@@ -1,4 +1,4 @@
-//! `WATCH` at chosen times, with and without a sweep before `EXEC`.
+//! Tests `WATCH` at chosen times, with and without a sweep before `EXEC`.
 
 use hashring::SlotId;
 use records::{Entry, Records as _};
@@ -53,7 +53,7 @@ fn commits(commands: &str, watch_ms: u64, exec_ms: u64, is_swept: bool) -> bool 
     present.unwrap_or_default().is_still(&version, exec_ms)
 }
 
-/// Returns whether `EXEC` fails exactly if something has expired since `WATCH`.
+/// Returns whether `EXEC` fails if and only if a key or field has expired since `WATCH`.
 fn goes_by_deadlines() -> bool {
     let fields: Vec<_> = (0..=FIELD_COUNT_MAX).map(|number| format!("f{number}")).collect();
     let many = format!(

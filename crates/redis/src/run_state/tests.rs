@@ -1,5 +1,5 @@
-//! Transactions and scripts on an overlay: how many bytes they read and copy, what is undone, and
-//! how much stack they need.
+//! Tests transactions and scripts on an overlay: how many bytes they read and copy, what is undone,
+//! and how much stack they need.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -26,10 +26,10 @@ use crate::table::Table;
 
 const VALUE_LEN: usize = 1 << 20;
 
-/// Rounds of [`EDITS`].
+/// How many times a test repeats [`EDITS`].
 const ROUND_COUNT: usize = 10;
 
-/// Commands that need little of a value, or change little of it.
+/// Commands that read or change only a small part of a value.
 const EDITS: [&str; 11] = [
     "append k tail",
     "setrange k 7 patch",
@@ -45,11 +45,13 @@ const EDITS: [&str; 11] = [
 ];
 
 thread_local! {
-    /// Where `probe` last saw the value, and the bytes of all the copies that it has seen.
+    /// The address at which `probe` last saw the value, and the total length of all copies that
+    /// `probe` has seen.
     static SEEN: Cell<(*const u8, usize)> = const { Cell::new((std::ptr::null(), 0)) };
 }
 
-/// A command that notices copies: one that is made while the original lives has another address.
+/// A command that detects copies of a value. A copy that is made while the original exists has a
+/// different address.
 static PROBE: Command =
     command("probe", 2, &[ReadOnly], (1, 1, 1), Run::One(probe), Origin::INTERNAL, "");
 
@@ -77,7 +79,7 @@ fn call_of<'a>(words: impl IntoIterator<Item = &'a str>) -> Call<'static> {
     Call { command: TABLE.find(&args[0]).unwrap(), args, cx, script: None }
 }
 
-/// Returns a script that gives these commands.
+/// Returns a script that calls these commands.
 fn script_of(commands: &[&str]) -> Call<'static> {
     let calls =
         commands.iter().map(|words| format!("redis.pcall('{}') ", words.replace(' ', "','")));
@@ -95,7 +97,7 @@ fn a_value_that_is_edited_many_times_is_not_copied_each_time() {
         ("script", vec![script_of(&all)]),
         ("transaction of scripts", vec![script_of(without_renames); ROUND_COUNT]),
     ];
-    // The value grows to the longest that stays one record.
+    // The value grows to the greatest length that stays in one record.
     let new_len = usize::from(PLAIN_LEN_MAX);
     let value = vec![b'v'; new_len - ROUND_COUNT * "tail".len()];
     for (form, calls) in forms {
@@ -106,7 +108,7 @@ fn a_value_that_is_edited_many_times_is_not_copied_each_time() {
         });
         assert_eq!(new.len(), new_len, "{form}");
         assert!(new.starts_with(b"vvvvvvvpatchv") && new.ends_with(b"tailtail"), "{form}");
-        // It is copied at the first edit, and may move when it grows.
+        // The value is copied at the first edit, and may move when it grows.
         assert!(SEEN.get().1 < 3 * value.len(), "{form}: {:?}", SEEN.get());
     }
 }
@@ -174,7 +176,7 @@ fn what_follows_a_savepoint_is_undone_without_a_trace_or_kept_whole() {
         let is_undone = random.bool();
         let run = |has_savepoint: bool| -> (BTreeMap<_, _>, _) {
             let mut replies = Vec::new();
-            // Some of the commands do not fit.
+            // Some of the commands exceed the limit on changes.
             let changes = Store::with_value(b"stored").on_keyspace(400, |overlay| {
                 before.iter().for_each(|call| execute(call, overlay, &mut replies));
                 if has_savepoint {
@@ -203,7 +205,8 @@ fn a_script_whose_reply_would_pass_the_limit_is_undone() {
         ("return {err = 'abcd'}", false),
         ("error('abcd', 0)", false),
     ] {
-        // The replies before it in a transaction. Pages of zeros take no memory.
+        // This buffer stands for the earlier replies of a transaction. Pages of zeros take no
+        // memory.
         let mut out = vec![0; REPLY_LEN_MAX + 100];
         out.truncate(REPLY_LEN_MAX - 3);
         let source = format!("redis.call('del', 'k') {end}");
@@ -218,7 +221,7 @@ fn a_script_whose_reply_would_pass_the_limit_is_undone() {
 
 fn reply_of(source: &str) -> String {
     let mut reply = Vec::new();
-    // The deepest scripts need about as long as the usual limit.
+    // The most deeply nested scripts run for about as long as the usual time limit.
     crate::script::with_time(Owner::PLAIN, Duration::from_secs(60), || {
         Store::default().on_keyspace(usize::MAX, |overlay| {
             execute(&call_of(["eval", source, "0"]), overlay, &mut reply);
@@ -250,7 +253,7 @@ fn the_deepest_recursion_of_every_kind_needs_none_of_the_threads_stack() {
     ];
     let overflows =
         overflows.map(|call| (format!("local function f() {call} end f()"), "stack overflow"));
-    // The innermost of 185 calls does this.
+    // The innermost of 185 nested calls evaluates each of the following expressions.
     let nested = "local t = {} for _ = 1, 999 do t = {t} end ";
     let innermost = [
         ("('a'):rep(1000):find(('a?'):rep(1000))", ":1\r\n"),
@@ -276,7 +279,8 @@ fn the_deepest_recursion_of_every_kind_needs_none_of_the_threads_stack() {
 
 #[test]
 fn a_collection_that_begins_on_a_full_stack_leaves_the_state_usable_for_other_threads() {
-    // A table grows without starting a collection, so one is due when `rep` begins.
+    // A table grows without starting a garbage collection, so a collection is due when `rep`
+    // begins.
     let source = "
         local t, rep = {}, string.rep
         local function grow() for n = 1, 2^14 do t[n] = n end return rep('x', 2) end
@@ -307,8 +311,9 @@ fn a_command_that_reaches_the_limit_of_changes_halfway_changes_nothing() {
 
 #[test]
 fn a_script_cannot_choose_number_keys_that_collide_in_a_large_table() {
-    // Lua's own hash adds the two halves of a number, and takes the rest modulo the size less one.
-    // So these keys share one chain in a table of 2,048, which `pairs` meets in or against their order.
+    // Lua's own hash function adds the two halves of a number, and takes the remainder modulo the
+    // table's size minus one. So these keys would share one chain in a table of 2,048, and `pairs`
+    // would visit them in their order or in reverse.
     let source = "local t, last, near = {}, 0, 0
         for i = 1, 1100 do t[2^52 + i * 2047] = i end
         for _, i in pairs(t) do
@@ -317,7 +322,7 @@ fn a_script_cannot_choose_number_keys_that_collide_in_a_large_table() {
         end
         return near";
     let near_count: usize = reply_of(source).trim_matches([':', '\r', '\n']).parse().unwrap();
-    // Lua's own hash gives 1,095, and a seed about 40.
+    // Lua's own hash function gives 1,095, and a seeded one gives about 40.
     assert!(near_count < 200, "{near_count}");
 }
 
@@ -358,7 +363,8 @@ fn a_collection_that_begins_on_a_full_list_of_calls_leaves_the_state_usable_for_
 
 #[test]
 fn a_scripts_command_gets_all_its_words_wherever_their_packing_ends() {
-    // The packed words have 2,048 bytes, with two for the length of each.
+    // The buffer for packed words holds 2,048 bytes, including two bytes for the length of each
+    // word.
     let source = "
         for len = 2020, 2050 do
             local words = {('w'):rep(len), 12, -7, '', 0.5, 2^62, 'last'}

@@ -1,5 +1,6 @@
-//! Unions, intersections, differences and payloads of collections with many pages, against Redis. The
-//! collections of the templates are too small for a result that is built a leaf at a time.
+//! Compares unions, intersections, differences and `DUMP` payloads of collections with many pages
+//! against Redis. The collections that the templates create are too small to test a result that is
+//! built one leaf at a time.
 
 use fastrand::Rng;
 
@@ -7,7 +8,7 @@ use super::compare::{Mode, Side as _, Step, compare_sequence};
 use super::local::Local;
 use super::remote::Reference;
 
-/// Around the most members of a compact set, and far beyond.
+/// Member counts around the limit of a compact set, and far beyond it.
 const COUNTS: [usize; 6] = [3, 128, 512, 513, 900, 2000];
 
 fn step(mode: Mode, line: &str) -> Step {

@@ -1,21 +1,21 @@
-//! Runs commands on two sides, and compares the replies. [`Mode`] and [`REFUSALS`] are the intended
-//! differences.
+//! Runs commands on two sides, Ringcask and Redis, and compares the replies. [`Mode`] and
+//! [`REFUSALS`] describe the intended differences.
 
 use std::collections::BTreeSet;
 
 use super::remote::Value;
 
-/// Errors that only Ringcask has, each with an argument of the commands that may get it. Redis is not
-/// given such a command.
+/// Errors that only Ringcask returns, each paired with an argument that marks the commands which
+/// may get the error. A command that is refused in this way is not sent to Redis.
 const REFUSALS: [(&str, &str); 3] = [
-    // Redis's `LSET` cuts its index to 32 bits, and so replaces the last element.
+    // Redis's `LSET` truncates its index to 32 bits, and so replaces the last element.
     ("9223372036854775807", "ERR index out of range"),
-    // A field's latest deadline is that of Redis, and Valkey has none.
+    // Ringcask limits a field's deadline as Redis does, but Valkey has no such limit.
     ("9223372036854775807", "ERR invalid expire time in 'h"),
     ("RANK", "ERR value is out of range, value must between -9223372036854775807"),
 ];
 
-/// The two sides read their clocks at most so many milliseconds apart.
+/// The maximum time between the two sides' readings of their clocks, in milliseconds.
 const CLOCK_GAP_MAX: u64 = 60_000;
 
 /// Ringcask or Redis, as one client sees it.
@@ -29,32 +29,35 @@ pub(crate) trait Side {
     }
 }
 
-/// How replies are compared. A template names its mode in small letters.
+/// How replies are compared. A template names its mode in lower case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
     Exact,
-    /// Exactly. The command is never spoilt.
+    /// Replies must be equal, and the command's arguments are never corrupted.
     Intact,
-    /// Exactly, in a transaction, since the command may block.
+    /// Replies must be equal. The command runs in a transaction, because it may block.
     Blocks,
-    /// The items may have any order.
+    /// The items may come in any order.
     Unordered,
-    /// Pairs of items may have any order.
+    /// Pairs of items may come in any order.
     Pairs,
-    /// Random members of the key in argument 1. They are distinct unless argument 2 is negative, and
-    /// have their values if there is an argument 3.
+    /// The reply holds random members of the key in argument 1. They are distinct unless argument 2
+    /// is negative, and come with their values if there is an argument 3.
     Picks,
-    /// Random members that leave the set in argument 1. Redis is made to remove the same ones.
+    /// The reply holds random members that are removed from the set in argument 1. The test removes
+    /// the same members from Redis.
     Pops,
     /// The cursor in argument 2 is followed to the end, and all results are compared in any order.
     Scans,
-    /// Times may differ a little. Streams have no radix tree.
+    /// Times may differ a little. Fields about a stream's radix tree are ignored, because
+    /// Ringcask's streams have none.
     Clock,
     /// Each item is a time, which may differ a little.
     Times,
-    /// A string's encoding does not depend on its history.
+    /// All encodings of a string count as equal, because in Ringcask a string's encoding does not
+    /// depend on its history.
     Encoding,
-    /// Only the type of the reply, and the number of its items.
+    /// Only the type of the reply and the number of its items are compared.
     Shape,
 }
 
@@ -70,7 +73,7 @@ impl Mode {
     }
 }
 
-/// A command.
+/// A command, with the mode in which its replies are compared.
 pub(crate) struct Step {
     pub(crate) mode: Mode,
     pub(crate) args: Vec<Vec<u8>>,
@@ -98,7 +101,7 @@ struct Sides<'s> {
     theirs: &'s mut dyn Side,
 }
 
-/// Returns the command that reads all of a key of this type.
+/// Returns the command that reads the whole value of a key of type `kind`.
 fn reading<'k>(kind: &[u8], key: &'k [u8]) -> (Mode, Vec<&'k [u8]>) {
     match kind {
         b"list" => (Mode::Exact, vec![b"LRANGE", key, b"0", b"-1"]),
@@ -133,7 +136,8 @@ impl Sides<'_> {
             return Ok(());
         }
         if args.iter().any(|arg| arg.starts_with(b"SORT")) {
-            // Redis sorts no numbers while `errno` is left from one like 1e400. This clears it.
+            // Redis fails to sort numbers while `errno` is still set from parsing a number like
+            // 1e400. This command clears `errno`.
             self.theirs.say(&[b"ZADD", b"none", b"XX", b"1", b"a"]);
         }
         let theirs = match mode {
@@ -145,7 +149,7 @@ impl Sides<'_> {
             == (theirs.kind, theirs.is_null, theirs.items.len());
         let is_same = match mode {
             _ if args[0] == b"HELLO" => ours.kind == theirs.kind,
-            // Valkey has taken the word "Redis" out of this error.
+            // Valkey has removed the word "Redis" from this error.
             _ if theirs.text == b"ERR Wrong number of args calling command from script" => {
                 ours.text == b"ERR Wrong number of args calling Redis command from script"
             }
@@ -189,11 +193,12 @@ impl Sides<'_> {
     }
 }
 
-/// Returns whether two replies differ as those of Redis 7.0 and 7.4 do, where the manual says so.
+/// Returns whether two replies differ only because Ringcask behaves like Redis 7.0 instead of 7.4,
+/// in a case that the manual documents.
 fn is_as_in_redis_70(args: &[&[u8]], ours: &Value, theirs: &Value) -> bool {
     let has = |word: &[u8]| args.iter().any(|arg| arg.eq_ignore_ascii_case(word));
     let is_small = theirs.text == b"listpack" && matches!(&*ours.text, b"quicklist" | b"hashtable");
-    // 7.4 reads the range before it looks at the key.
+    // Redis 7.4 parses the range before it looks at the key.
     let has_wrong_range = theirs.text.starts_with(b"ERR") && !ours.text.starts_with(b"ERR");
     has(b"ENCODING") && is_small || (has(b"BITCOUNT") || has(b"BITPOS")) && has_wrong_range
 }
@@ -206,7 +211,7 @@ fn run(side: &mut dyn Side, mode: Mode, args: &[&[u8]]) -> Value {
     }
 }
 
-/// Returns all that a scan finds, in order and each once.
+/// Follows a scan to its end, and returns all results, sorted and without duplicates.
 fn scan(side: &mut dyn Side, args: &[&[u8]]) -> Value {
     let (mut cursor, mut found) = (args[2].to_vec(), BTreeSet::new());
     let width = if args[0] == b"SSCAN" || args.contains(&&b"NOVALUES"[..]) { 1 } else { 2 };
@@ -227,7 +232,8 @@ fn sorted(items: &[Value], width: usize) -> Vec<&[Value]> {
     chunks
 }
 
-/// Shows a script's reply. Redis turns the number 2^63 into the lowest integer on some processors.
+/// Formats a script's reply for comparison. Redis turns the number 2^63 into the lowest integer on
+/// some processors.
 fn wrapped(reply: &Value) -> String {
     format!("{reply:?}").replace(":9223372036854775807", ":-9223372036854775808")
 }
@@ -236,7 +242,7 @@ fn is_string(encoding: &Value) -> bool {
     matches!(&encoding.text[..], b"int" | b"embstr" | b"raw")
 }
 
-/// Drops what `XINFO` says about features that came after Redis 7.4.
+/// Removes the fields of `XINFO` that describe features newer than Redis 7.4.
 fn without_fields_of_redis_8(reply: &Value) -> Value {
     let is_new = |name: &Value| {
         ["idmp-", "pids-", "iids-", "nacked-"].iter().any(|it| name.text.starts_with(it.as_bytes()))
@@ -245,7 +251,8 @@ fn without_fields_of_redis_8(reply: &Value) -> Value {
     Value { items: kept.flatten().map(without_fields_of_redis_8).collect(), ..reply.clone() }
 }
 
-/// Compares replies with times: a single number, one behind its name, or that of a pending entry.
+/// Compares replies whose times may differ a little. A time is a single number, a number after its
+/// field name, or the time of a pending entry.
 fn is_near(ours: &Value, theirs: &Value, is_time: bool) -> bool {
     let time = |it: &Value| resp::parse_integer(&it.text).filter(|n| it.kind == b':' && *n >= 0);
     if let (true, Some(ours), Some(theirs)) = (is_time, time(ours), time(theirs)) {

@@ -1,5 +1,5 @@
-//! Each command must have the keyspace events that it has in Redis 7.4, in each key's order.
-//! `docs/reference/pubsub.md` lists the intended differences.
+//! Checks that each command produces the same keyspace events as in Redis 7.4, in the same order
+//! for each key. `docs/reference/pubsub.md` lists the intended differences.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ const CLASSES: &[u8] = b"g$lshztn";
 /// The events on each channel.
 type Events = BTreeMap<String, Vec<String>>;
 
-/// Our events of some classes.
+/// Collects Ringcask's events of the selected classes.
 #[derive(Clone)]
 pub(crate) struct Heard {
     classes: Vec<u8>,
@@ -59,7 +59,7 @@ fn has_past_deadline(args: &[&[u8]]) -> bool {
     args.windows(2).any(|pair| matches!(pair, [b"EXAT" | b"PXAT", time] if time.len() < 10))
 }
 
-/// Returns whether an event must be on both sides.
+/// Returns whether an event must appear on both sides.
 fn is_compared(event: &str, command: &[u8], has_written: bool) -> bool {
     match event {
         // Redis also announces a trim that keeps all elements.
@@ -89,7 +89,7 @@ fn compare(steps: &[Step], classes: Vec<u8>, reference: &mut Reference) -> (Vec<
         let old_write_count = local.costs.write_count;
         let reply = local.say(&args);
         let mut ours = std::mem::take(&mut local.heard.as_mut().unwrap().events);
-        // The other test compares refusals, some of which are those of Redis 7.0.
+        // The test of replies compares errors, some of which follow Redis 7.0.
         if reply.kind == b'-' && (args[0] != b"EVAL" || local.costs.write_count == old_write_count)
         {
             assert!(ours.is_empty(), "{reply:?} has {ours:?}");
@@ -102,7 +102,7 @@ fn compare(steps: &[Step], classes: Vec<u8>, reference: &mut Reference) -> (Vec<
         let mut theirs = take_events(&mut subscriber);
         event_count += theirs.values().flatten().count();
         if *mode == Mode::Pops {
-            // Each side has drawn other members.
+            // The two sides have popped different random members.
             let left = local.say(&[b"SMEMBERS", args[1]]);
             let old = redis.say(&[b"SMEMBERS", args[1]]);
             redis.say(&[&[b"SADD", args[1]], &left.texts()[..]].concat());
@@ -138,7 +138,7 @@ fn random_commands_have_the_events_of_redis() {
     let mut event_count = 0;
     for templates in [Templates::load(), Templates::load_newer()] {
         for seed in super::seeds(SEED_COUNT) {
-            // Leaving classes out shows that each event has the right one.
+            // Omitting some classes shows that each event belongs to the right class.
             let mut random = fastrand::Rng::with_seed(seed);
             let classes = CLASSES.iter().copied().filter(|_| random.u8(..5) > 0).collect();
             let (differences, count) =

@@ -1,4 +1,4 @@
-//! Fields that expire while a test moves the clock.
+//! Tests hash fields that expire while the test advances the clock.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,8 @@ impl Local {
         texts
     }
 
-    /// Gives the hash `h` so many fields that expire at 100, and one that stays.
+    /// Fills the hash `h` with `count` fields that expire at time 100, and one field that never
+    /// expires.
     fn fill(&mut self, count: usize, value: &str) {
         let fields: Vec<_> = (0..count).map(|number| format!("f{number}")).collect();
         self.ask(&format!("HSET h {} {value} stays 1", fields.join(&format!(" {value} "))));
@@ -34,7 +35,7 @@ impl Local {
     }
 }
 
-/// The model knows no deadlines: the test deletes its fields when their time has come.
+/// The model has no deadlines: the test deletes the model's fields when they are due to expire.
 #[test]
 fn every_command_sees_an_expired_field_as_deleted_r73() {
     for (seed, field_count) in [(0, 2), (1, 5), (2, 20), (3, 40)] {
@@ -79,7 +80,7 @@ fn every_command_sees_an_expired_field_as_deleted_r73() {
                         format!("HSET h {field} 1")
                     }
                 }
-                // A long field ends the compact form.
+                // A long field name converts the hash from its compact encoding.
                 11 if step > 500 => format!("HSET h {} 1", "f".repeat(65)),
                 11..=14 => format!("HSETNX h {field} 7"),
                 _ => format!("HINCRBY h {field} 1"),
@@ -95,7 +96,8 @@ fn every_command_sees_an_expired_field_as_deleted_r73() {
 
 #[test]
 fn a_hash_vanishes_with_its_last_field_and_keeps_its_own_expiry_r73() {
-    // What is done at 10, when `a` has expired; then the key's own expiry, and that of its record.
+    // Each case lists the commands that run at time 10, when `a` has expired, then the expected
+    // expiry of the key, and the expected expiry of its record.
     for (lines, own, end_ms) in [
         ("HLEN h", ":-1", Some(20)),
         ("PEXPIREAT h 50 NX", ":50", Some(20)),
@@ -163,7 +165,7 @@ fn no_command_pays_for_all_expired_fields_r73() {
             "{line}: {costs:?}"
         );
     }
-    // A write removes four, and one for each deadline that it sets.
+    // A write removes four expired fields, plus one for each deadline that it sets.
     local.ask("HPEXPIRE h 5 FIELDS 1 stays");
     assert_eq!(local.remove_expired(95), ":4900\r\n");
     assert!(local.costs.write_count <= 40, "{:?}", local.costs);

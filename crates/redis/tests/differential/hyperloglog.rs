@@ -1,4 +1,4 @@
-//! HyperLogLogs that come from Redis, and damaged ones.
+//! Tests HyperLogLogs that are imported from Redis, and damaged HyperLogLogs.
 
 use super::compare::Side;
 use super::local::Local;
@@ -18,7 +18,7 @@ fn an_imported_value_counts_on_with_the_bytes_of_redis() {
     let mut local = Local::new(1024);
     let mut lens = Vec::new();
     let mut start = 0;
-    // Single steps cross the limit of the sparse encoding.
+    // Elements are added one at a time around the limit of the sparse encoding.
     for end in [0, 1, 100].into_iter().chain(1600..1750).chain([20_000, 100_000]) {
         assert_eq!(add(&mut local, start..end), add(redis, start..end), "{end}");
         let value = redis.say(&[b"GET", b"p"]).text;

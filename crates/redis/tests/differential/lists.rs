@@ -1,4 +1,4 @@
-//! The buffers at the ends of a list (R97).
+//! Tests the buffers at the ends of a list (R97).
 
 use bitcask::reserved::{BUFFERED_LIST, PREFIX};
 use fastrand::Rng;
@@ -20,7 +20,8 @@ fn element(rng: &mut Rng) -> String {
     format!("{}{}", rng.u8(..20), "x".repeat(len))
 }
 
-/// Returns a command for the lists `a` and `b`. Of 100, about `push_count` are pushes.
+/// Returns a random command for the lists `a` and `b`. About `push_count` of 100 commands are
+/// pushes.
 fn command(rng: &mut Rng, push_count: u8) -> String {
     let key = ["a", "a", "a", "b"][rng.usize(..4)];
     let other = ["a", "b"][rng.usize(..2)];
@@ -60,7 +61,7 @@ fn a_list_with_buffers_gives_the_replies_of_one_without_r97() {
         let mut plain = Local::new(1 << 20);
         let mut buffered_count = 0;
         for step in 0..2000 {
-            // The lists grow to some levels, and run empty again.
+            // The lists grow until their trees have several levels, and then run empty again.
             let line = command(rng, if step % 1000 < 400 { 80 } else { 25 });
             for line in [&line, "LLEN a", "LRANGE a 0 -1", "LRANGE b 0 -1"] {
                 assert_eq!(say(&mut buffered, line), say(&mut plain, line), "seed {seed}: {line}");

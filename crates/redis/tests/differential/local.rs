@@ -1,4 +1,5 @@
-//! The side in this process: requests run on a map, as they do on a server's records.
+//! The in-process side of the comparison. Requests run on a map in memory, as they would on a
+//! server's records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, UNIX_EPOCH};
@@ -19,7 +20,7 @@ use super::remote::Value;
 
 const LIMITS: protocol::Limits = protocol::Limits { key_len_max: 1024, value_len_max: 16 << 20 };
 
-/// Records, and a connection to them.
+/// A map of records, and the state of one connection to it.
 #[derive(Clone)]
 pub(crate) struct Local {
     pub(crate) records: BTreeMap<Vec<u8>, (Vec<u8>, Option<u64>)>,
@@ -28,19 +29,20 @@ pub(crate) struct Local {
     pub(crate) is_counting_waits: bool,
     /// Whether the test sets the time in `cx`.
     pub(crate) is_clock_stopped: bool,
-    /// Most memory that a request gets.
+    /// The maximum memory that a request may reserve.
     pub(crate) memory_len_max: usize,
-    /// What a run may spend before it is ended. With `None` no run is ended.
+    /// The resources that a run may use before it is aborted. With `None`, no run is aborted.
     pub(crate) allowance: Option<Allowance>,
-    /// What requests have announced, if notifications are on.
+    /// The keyspace events of the requests so far, if notifications are on.
     pub(crate) heard: Option<Heard>,
 }
 
-/// What requests have asked of the records.
+/// Counts the reads and writes that requests have made.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Costs {
     pub(crate) read_count: usize,
-    /// Reads of records that had not come with an earlier one, as they do if they are announced.
+    /// The number of reads whose record was not fetched with an earlier read. Records that are
+    /// announced for read-ahead are fetched together.
     pub(crate) wait_count: usize,
     pub(crate) write_count: usize,
     /// Bytes of the values that were read and written.
@@ -49,7 +51,8 @@ pub(crate) struct Costs {
     fetched: BTreeSet<Vec<u8>>,
 }
 
-/// Returns whether this crate has a command, and it needs keys. A subcommand stands behind a space.
+/// Returns whether this crate implements the command `name` and the command needs keys. A
+/// subcommand follows after a space.
 pub(crate) fn needs_keys(name: &str) -> bool {
     (0..10).any(|count| {
         let args = name.split(' ').chain(["1"].repeat(count)).map(|word| word.as_bytes().into());
@@ -84,8 +87,8 @@ impl Local {
         keys.filter_map(|name| Some((&name[..], self.current(name)?)))
     }
 
-    /// Checks that each head reaches all pages with its id once, counts them, and owns their anchor.
-    /// The pages of cuts are deleted first.
+    /// Checks that each head reaches every page with its id exactly once, stores the right page
+    /// count, and owns the pages' anchor. Pages that a trim has cut off are deleted first.
     pub(crate) fn check_pages(&mut self) -> Result<(), String> {
         self.sweep_cuts();
         let mut ids = self.records.keys().filter_map(|name| PagesId::in_name(name));
@@ -178,7 +181,8 @@ impl Local {
     }
 }
 
-/// Returns what a connection replies where [`Request::parse`] has the error for scripts.
+/// Returns the error that a connection gives for a wrong number of arguments. [`Request::parse`]
+/// returns the wording for scripts instead.
 fn wrong_arity(args: &[&[u8]]) -> String {
     let name = |count| String::from_utf8_lossy(&args[..count].join(&b' ')).to_lowercase();
     let name = if needs_keys(&name(1)) { name(1) } else { name(2).replace(' ', "|") };

@@ -1,29 +1,31 @@
-//! Random sequences of commands go to `redis-server` and to this crate, and must get the same replies.
+//! Sends random sequences of commands to `redis-server` and to this crate, and checks that the
+//! replies are the same.
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `templates`, `templates/*.txt` | draws commands; describes the format |
-//! | `templates/7.4/*.txt` | the commands that Redis has since 7.2 or 7.4 |
-//! | `templates/valkey9/*.txt`, `templates/redis8/*.txt` | those that are compared with Valkey 9, and with Redis 8 |
+//! | `templates`, `templates/*.txt` | generates random commands; describes the format of templates |
+//! | `templates/7.4/*.txt` | the commands that Redis added in 7.2 or 7.4 |
+//! | `templates/valkey9/*.txt`, `templates/redis8/*.txt` | the commands that are compared with Valkey 9, and with Redis 8 |
 //! | `compare` | runs a sequence on two sides; lists the intended differences |
 //! | `remote` | a side behind a socket; starts `redis-server` |
-//! | `local` | the side in this process, on a map; checks its pages |
+//! | `local` | the in-process side, which runs on a map; checks its pages |
 //! | `events` | compares keyspace notifications with those of Redis 7.4 |
 //! | `algebra` | compares results and payloads that have many pages |
-//! | `payloads` | gives wrong payloads to `RESTORE` on that side |
-//! | `sizes` | counts what large requests read, write and reserve on that side |
+//! | `payloads` | gives invalid payloads to `RESTORE` on the in-process side |
+//! | `sizes` | counts what large requests read, write and reserve on the in-process side |
 //! | `strings` | compares strings in tiny pages with Redis; counts the bytes of edits |
 //! | `field_expiry`, `hyperloglog` | what templates cannot show: passing time, imported values |
 //!
 //! | variable | meaning |
 //! |---|---|
-//! | `DIFFERENTIAL_SEEDS` | `500` for so many seeds, or `37..38` |
+//! | `DIFFERENTIAL_SEEDS` | a number of seeds such as `500`, or a range such as `37..38` |
 //! | `DIFFERENTIAL_FAMILY` | the file of templates that gives most commands, such as `lists` |
 //! | `DIFFERENTIAL_ADDRESS` | compares the Ringcask at this address, and **deletes all its keys** |
 //!
-//! A sequence has 500 commands. Each reply is compared, and then all keys. The main templates run
-//! against Redis 7.4 with 48 seeds, and those of the three folders against their servers with 12
-//! each. With other seeds a score may have other digits than in Redis.
+//! A sequence has 500 commands. Each reply is compared, and at the end all keys are compared. The
+//! main templates run against Redis 7.4 with 48 seeds. The templates of the three subfolders run
+//! against their servers with 12 seeds each. With other seeds, a score may be printed with
+//! different digits than in Redis.
 #![cfg(test)]
 
 mod algebra;
@@ -76,8 +78,8 @@ fn random_commands_get_the_replies_of_redis_in_a_pinned_and_in_a_spread_applicat
     }
 }
 
-/// Compares the server behind `remote`, or else this crate, with Redis 7.4 and what came later. The
-/// commands of `templates/*.txt` get `main_seed_count` seeds.
+/// Compares the server behind `remote`, or this crate if there is none, with Redis 7.4 and the
+/// newer reference servers. The commands of `templates/*.txt` get `main_seed_count` seeds.
 fn compare_references(remote: &mut Option<Resp>, main_seed_count: u64) {
     let mut compare = |reference: Option<Reference>, templates: Templates, seed_count: u64| {
         if let Some(reference) = reference {
@@ -141,7 +143,8 @@ fn each_command_that_needs_keys_has_a_template() {
     let has_template = |name: &str| templates.iter().any(|it| it.has(name));
     let all = reference.remote.say(&[b"COMMAND", b"LIST"]).items;
     let names = all.iter().map(|name| String::from_utf8_lossy(&name.text).replace('|', " "));
-    // A connection turns a hash or a function into its script before there is a request.
+    // A connection resolves a script's hash or a function's name to the script before it creates a
+    // request.
     let names = names.filter(|name| !name.starts_with("evalsha") && !name.starts_with("fcall"));
     let missing: Vec<_> = names.filter(|it| local::needs_keys(it) && !has_template(it)).collect();
     assert!(missing.is_empty(), "{missing:?} have no line in templates/*.txt");

@@ -1,4 +1,4 @@
-//! `RESTORE` refuses a wrong payload whole, whatever its checksum says.
+//! Checks that `RESTORE` refuses an invalid payload entirely, even if its checksum is correct.
 
 use crc::{CRC_64_REDIS, Crc};
 
@@ -7,7 +7,7 @@ use super::local::Local;
 
 static CRC: Crc<u64> = Crc::<u64>::new(&CRC_64_REDIS);
 
-/// Returns a body with a payload's version and checksum.
+/// Returns `body` with the version and checksum of a payload appended.
 fn sealed(body: &[u8]) -> Vec<u8> {
     let mut payload = [body, &[12, 0]].concat();
     payload.extend(CRC.checksum(&payload).to_le_bytes());
@@ -76,7 +76,7 @@ fn a_changed_payload_is_refused_or_gives_a_value_that_can_be_dumped() {
 
 #[test]
 fn a_large_set_is_restored_whole_and_refused_with_a_member_twice() {
-    // The members of the second set are more than those that wait to be sorted.
+    // The members of the second set exceed the buffer in which members wait to be sorted.
     for (count, len) in [(600_u32, 4_u32), (600, 30_000)] {
         for last in [count, 0, count - 1] {
             let mut body = [&[2, 0x80][..], &(count + 1).to_be_bytes()].concat();

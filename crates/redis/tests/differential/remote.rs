@@ -1,4 +1,5 @@
-//! A side behind a socket, its replies, and the `redis-server` of a test.
+//! The side of the comparison that is behind a socket: parses its replies, and starts a
+//! `redis-server` for a test.
 
 use std::fmt;
 use std::io::{BufRead, BufReader};
@@ -10,14 +11,14 @@ use harness::resp::Resp;
 
 use super::compare::Side;
 
-/// A reply. Unlike [`resp::Reply`], it keeps all that tells two replies apart.
+/// A reply. Unlike [`resp::Reply`], this type keeps every detail that distinguishes two replies.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Value {
-    /// Its first byte.
+    /// The reply's first byte, which gives its type.
     pub(crate) kind: u8,
     pub(crate) is_null: bool,
     pub(crate) text: Vec<u8>,
-    /// A map has its keys and values in turn.
+    /// The nested replies. In a map, keys and values alternate.
     pub(crate) items: Vec<Value>,
 }
 
@@ -43,7 +44,7 @@ impl Value {
         value
     }
 
-    /// Returns the texts of all its parts, in order.
+    /// Returns the texts of all parts of the reply, in order.
     pub(crate) fn texts(&self) -> Vec<&[u8]> {
         match self.kind {
             b'*' | b'~' | b'%' => self.items.iter().flat_map(Self::texts).collect(),
@@ -73,7 +74,7 @@ impl Side for Resp {
     }
 }
 
-/// A `redis-server`, which ends with it.
+/// A `redis-server` process, which is killed when this value is dropped.
 pub(crate) struct Reference {
     pub(crate) remote: Resp,
     pub(crate) address: SocketAddr,

@@ -1,4 +1,4 @@
-//! What large requests read, write and reserve, and their limits.
+//! Tests how much large requests read, write and reserve, and the limits on them.
 
 use record_names::Cut;
 use records::budget::Allowance;
@@ -10,10 +10,11 @@ use super::local::{Costs, Local};
 
 const MIB: usize = 1 << 20;
 
-/// An element of this length has a leaf of its own.
+/// An element of this length occupies a leaf of its own.
 const ELEMENT_LEN: usize = 600;
 
-/// Gives a command so many times. `#` becomes the number of the round, and `@` its element.
+/// A script that repeats a command. `#` is replaced by the number of the round, and `@` by that
+/// round's element.
 const LOOP: &str = "for i = 1, ARGV[1] do
     local words = {unpack(ARGV, 3)}
     for at, word in ipairs(words) do
@@ -22,7 +23,7 @@ const LOOP: &str = "for i = 1, ARGV[1] do
     redis.call(unpack(words))
 end";
 
-/// How a command is given.
+/// How a command is sent: alone, in a transaction or from a script.
 #[derive(Clone, Copy, Debug)]
 enum Form {
     Alone,
@@ -63,7 +64,7 @@ impl Local {
         String::from_utf8(reply).unwrap()
     }
 
-    /// Gives a command `count` times, and checks that it does not fail.
+    /// Executes a command `count` times, and checks that it does not fail.
     fn repeat(&mut self, form: Form, count: usize, line: &str) {
         self.costs = Costs::default();
         let commands = (1..=count).map(|round| words_of(line, round));
@@ -97,7 +98,7 @@ impl Local {
     }
 }
 
-/// Returns a collection of each type, with so many elements.
+/// Returns a store with one collection of each type, each with `count` elements.
 fn filled(count: usize) -> Local {
     let mut local = stream_of(count);
     for line in ["rpush l @", "hset h # @", "sadd s @", "zadd z # @"] {
@@ -116,7 +117,7 @@ fn stream_of(count: usize) -> Local {
     local
 }
 
-/// Commands for a whole collection.
+/// Commands that operate on a whole collection.
 const WHOLE: [&str; 22] = [
     "lrange l 0 -1",
     "lpos l none",
@@ -142,7 +143,7 @@ const WHOLE: [&str; 22] = [
     "xreadgroup group new c streams x >",
 ];
 
-/// Commands for one element.
+/// Commands that operate on one element.
 const SINGLE: [&str; 13] = [
     "lpop l",
     "rpoplpush l other",
@@ -184,7 +185,8 @@ fn a_command_for_ten_times_the_elements_has_at_most_fifteen_times_the_reads() {
 #[test]
 fn a_loop_over_ten_times_the_elements_has_at_most_fifteen_times_the_reads() {
     assert_linear(&SINGLE, filled, |count| count / 6);
-    // Many pending entries share a leaf, so it takes more of them to get as many leaves.
+    // Many pending entries share a leaf, so more entries are needed to get the same number of
+    // leaves.
     assert_linear(&["xack x g #"], |count| stream_of(8 * count), |count| count / 6);
 }
 
@@ -205,7 +207,8 @@ fn a_rename_within_a_slot_and_a_delete_write_a_few_records_whatever_the_size_r51
     for count in [120, 1200] {
         let mut local = filled(count);
         for key in ["l", "h", "s", "z", "x"] {
-            // In database 1 the tag decides the slot, which is that of the key in database 0.
+            // In database 1 the hash tag determines the slot, which is the same slot that the key
+            // has in database 0.
             for (line, write_count) in [
                 (format!("move {key} 1"), 3),
                 (format!("rename {key} {{{key}}}new"), 3),
@@ -221,7 +224,7 @@ fn a_rename_within_a_slot_and_a_delete_write_a_few_records_whatever_the_size_r51
     }
 }
 
-/// Returns a list of elements that have 1 MiB.
+/// Returns a store with a list of `count` elements of 1 MiB each.
 fn large_list(count: usize) -> Local {
     let mut local = Local::new(1024);
     let element = "e".repeat(MIB);
@@ -315,9 +318,9 @@ fn the_pages_of_a_collection_that_ends_with_its_request_are_not_written() {
 #[test]
 fn a_refused_script_goes_on_neither_after_a_garbage_collection_nor_in_another_coroutine() {
     let mut local = Local::new(1024);
-    // The script's second change ends its run.
+    // The script's second change aborts its run.
     local.allowance = Some(Allowance { changes_len: 0, ..Allowance::NOT_LONG });
-    // In some of so many runs, a collection ends while the refusal is being raised.
+    // With this many runs, a garbage collection sometimes ends while the error is being raised.
     for (call, run_count) in [
         ("pcall(redis.pcall, 'incr', i)", 5000),
         ("coroutine.resume(coroutine.create(function() redis.call('incr', i) end))", 1),

@@ -1,4 +1,4 @@
-//! Large strings in pages (R91).
+//! Tests large strings that are stored in pages (R91).
 
 use bitcask::reserved::PREFIX;
 use record_names::{PagedString, PagesId, SinglePage, is_page, is_paged_string};
@@ -9,7 +9,7 @@ use super::local::Local;
 use super::remote::Reference;
 use super::templates::Templates;
 
-/// Longest string that stays one record when it is edited.
+/// The length of the longest string that stays in one record when it is edited.
 const PLAIN_LEN_MAX: usize = 16_000;
 
 impl Local {
@@ -30,7 +30,8 @@ impl Local {
         self.reply_to(Request::read_forwarded(args, self.cx, &redis::Shared::default()).unwrap().0)
     }
 
-    /// Checks that code without commands reads each string in pages as `GET` does. Returns their number.
+    /// Checks that reading each paged string directly, without a command, gives the same value as
+    /// `GET`. Returns the number of paged strings.
     fn check_paged_strings(&mut self) -> usize {
         let mut count = 0;
         for (name, (head, _)) in self.records.clone() {

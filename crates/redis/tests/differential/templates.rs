@@ -1,8 +1,9 @@
-//! Draws commands from the files in `templates/`, one for each family.
+//! Generates random commands from the files in `templates/`. Each file covers one family of
+//! commands.
 //!
-//! A line is a rule, `name = words`, which all files can use, or a template, `[weight] [mode] WORDS`.
-//! The weight is 1 unless it is given. [`Mode`] says how replies are compared. Brackets and bars stand
-//! between spaces.
+//! A line is either a rule, `name = words`, which all files can use, or a template,
+//! `[weight] [mode] WORDS`. The weight defaults to 1. [`Mode`] says how replies are compared.
+//! Brackets and bars must be surrounded by spaces.
 //!
 //! | in a line | gives |
 //! |---|---|
@@ -15,7 +16,8 @@
 //! | `<step>`, `<past>` | the number of this command in its sequence; that of an earlier one |
 //! | `""`, `"\xff"`, `"("` | a word with quotes as for `redis-cli`, but without spaces |
 //!
-//! Some commands are then spoilt: an argument is replaced or added, or the last ones are cut off.
+//! Some commands are then corrupted: an argument is replaced or added, or the last arguments are
+//! cut off.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -27,27 +29,28 @@ use super::compare::{Mode, Step};
 
 const STEP_COUNT: usize = 500;
 
-/// None is a time to live that would end during a sequence.
+/// Arguments that corrupt a command. None of them is a time to live that would end during a
+/// sequence.
 const JUNK: [&str; 8] =
     ["", "x", "0", "-1", "1.5", "9223372036854775807", "-9223372036854775808", "nan"];
 
 const SCRIPTS: [&str; 2] =
     ["return redis.pcall(unpack(ARGV))", "redis.setresp(3) return redis.pcall(unpack(ARGV))"];
 
-/// Alternatives, each of which is a row of parts.
+/// Alternatives, each of which is a sequence of parts.
 type Choice = Vec<Vec<Part>>;
 
 #[derive(Clone)]
 enum Part {
     Word(String),
-    /// A choice that is drawn from so many to so many times.
+    /// A choice, with the minimum and the maximum number of times that it is drawn.
     Repeated(Choice, usize, usize),
 }
 
 #[derive(Clone)]
 struct Template {
     mode: Mode,
-    /// Its first words in capitals, which are never spoilt.
+    /// The template's first words in capitals, which name the command and are never corrupted.
     name: Vec<String>,
     choice: Choice,
 }
@@ -59,7 +62,7 @@ pub(crate) struct Templates {
     families: BTreeMap<String, Vec<Template>>,
 }
 
-/// Reads words up to the bracket that closes them.
+/// Parses words up to the closing bracket.
 fn parse<'t>(words: &mut impl Iterator<Item = &'t str>) -> Choice {
     let (mut choice, mut row) = (Vec::new(), Vec::new());
     while let Some(word) = words.next() {
@@ -83,7 +86,7 @@ impl Templates {
         Self::default().with_folder("templates")
     }
 
-    /// Returns the templates for Redis 7.4, which may use the rules of the others.
+    /// Returns the templates for Redis 7.4, which may use the rules of the main templates.
     pub(crate) fn load_newer() -> Self {
         Self { families: BTreeMap::new(), ..Self::load() }.with_folder("templates/7.4")
     }
@@ -130,13 +133,14 @@ impl Templates {
         self.families.entry(family.to_owned()).or_default().extend(copies);
     }
 
-    /// Returns whether a command has a template. A subcommand stands behind a space.
+    /// Returns whether a command has a template. A subcommand follows after a space.
     pub(crate) fn has(&self, name: &str) -> bool {
         let name: Vec<_> = name.split(' ').map(str::to_owned).collect();
         self.families.values().flatten().any(|template| template.name.starts_with(&name))
     }
 
-    /// Returns the commands of a seed. Most are of one family, so that its collections grow.
+    /// Returns the commands for a seed. Most belong to one family, so that the collections of that
+    /// family grow.
     pub(crate) fn sequence(&self, seed: u64, family: Option<&str>) -> Vec<Step> {
         let families: Vec<_> = self.families.values().collect();
         let in_turn = families[usize::try_from(seed).unwrap() % families.len()];
@@ -173,10 +177,11 @@ impl Draw<'_> {
         let index = self.random.usize(template.name.len()..=args.len());
         let junk = self.random.choice(JUNK).unwrap().into();
         match self.random.u8(..30) {
-            // Redis would try to reply with 2^63 elements, or be given a cursor that it never made.
+            // With a corrupted argument, Redis would try to reply with 2^63 elements, or would get
+            // a cursor that it never issued.
             _ if matches!(mode, Mode::Picks | Mode::Scans) => {}
             _ if mode == Mode::Intact => {}
-            // `SORT` would leave a set in its own order.
+            // With a corrupted pattern, `SORT` would leave a set in its internal order.
             _ if args[index - 1] == b"BY" => {}
             0 => args.truncate(index),
             1..=3 if index < args.len() => args[index] = junk,

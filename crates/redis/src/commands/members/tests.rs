@@ -1,4 +1,5 @@
-//! What a comparison with Redis cannot show: the stored bytes, the limits, and the pages that are read.
+//! Tests what a comparison with Redis cannot show: the stored bytes, the limits, and the pages that
+//! are read.
 
 use std::collections::BTreeSet;
 

@@ -17,11 +17,11 @@ struct Server {
 struct Site {
     servers: Vec<Server>,
     primary: usize,
-    /// The pairs of servers that do not hear each other.
+    /// The pairs of servers that cannot reach each other.
     cuts: Vec<[usize; 2]>,
     start: Instant,
     now_ms: u64,
-    /// The ports of each announcement so far.
+    /// The old and the new port of each announcement so far.
     announced: Vec<(u16, u16)>,
 }
 
@@ -60,7 +60,8 @@ impl Site {
         self.servers[index] = self.new_process();
     }
 
-    /// Returns the answers that a server gets, by way of their text.
+    /// Returns the answers that the server `asker` gets, after a round trip through their text
+    /// format.
     fn answers_at(&self, asker: usize) -> Vec<Candidate> {
         let is_cut = |to| self.cuts.contains(&[asker, to]) || self.cuts.contains(&[to, asker]);
         let heard =
@@ -102,7 +103,7 @@ impl Site {
         self.look_up(at, Client::Asks)
     }
 
-    /// Has each running server make the look-up that it makes twice a second.
+    /// Performs, on each running server, the look-up that a server makes twice a second.
     fn tick(&mut self) {
         for at in 0..self.servers.len() {
             if self.servers[at].is_running {
@@ -201,7 +202,7 @@ fn a_restarted_server_does_not_replace_a_master_that_it_cannot_reach_yet_r125() 
     site.cuts = vec![[0, 2]];
     assert_eq!([0, 1].map(|at| site.ask(at)), [None, Some(2)]);
 
-    // Once nobody hears the master, any server replaces it.
+    // Once no server can reach the master, any server can replace it.
     site.servers[2].is_running = false;
     site.tick();
     site.assert_all_name(1);
