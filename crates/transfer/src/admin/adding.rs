@@ -25,7 +25,7 @@ pub(crate) struct Added {
     /// The application's settings and address. They may contain a new password that is shown
     /// nowhere else.
     pub(crate) lines: Vec<String>,
-    /// Why the command must fail after it has printed the lines.
+    /// An error that the command must return after it has printed `lines`.
     pub(crate) failure: Option<Answer>,
 }
 
@@ -45,7 +45,8 @@ pub(crate) fn add(
     Ok(Added { description, lines: report.lines, failure: report.failure })
 }
 
-/// Adds an application, or finishes adding the `present` one. Returns its entry, and the report.
+/// Adds an application, or finishes adding the half-added one in `present`. Returns the
+/// application's description and the report to print.
 pub fn add_new(
     admin: &mut Admin<'_>,
     name: &str,

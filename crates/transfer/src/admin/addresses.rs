@@ -1,12 +1,12 @@
-//! Where an application's clients reach the servers.
+//! Chooses the addresses at which an application's clients should connect.
 //!
-//! A server knows its advertised host, and its ports for Redis and Sentinel clients. But it may
+//! A server reports its advertised host, and its ports for Redis and Sentinel clients. But it may
 //! know only an IP address, or listen on all addresses. The host that `kvclient` connected to is
-//! then the better choice, because the certificate was valid for it. The load balancer's address
-//! takes precedence over both.
+//! then the better choice, because the certificate was valid for that host. The load balancer's
+//! address takes precedence over both.
 //!
-//! A pinned application gets its primary's address, which saves each write a hop. Any server works,
-//! so the asked server's address is used if the ECS or the primary does not answer.
+//! A pinned application gets its primary's address, which saves each write a hop. Any server would
+//! work, so if the ECS or the primary does not answer, the address of the connected server is used.
 //!
 //! The scheme is `rediss` if `kvclient` has used TLS. If the certificate does not cover the host, a
 //! note says so, and `--tls-name`, if given, replaces the host.
@@ -30,8 +30,8 @@ const ONLY_LOCAL: &str = "the server listens on all addresses, so clients on oth
 const ONE_SERVER: &str =
     "this address is one server's; for failover, use Sentinel or --one-address";
 
-/// Timeout for the ECS and for the primary. It is longer than an election, but short enough for
-/// commands that also work without the ECS.
+/// Timeout for requests to the ECS and to the primary. It is longer than an election, but short
+/// enough for commands that also work without the ECS.
 const LOOK_UP_MAX: Duration = Duration::from_secs(2);
 
 /// The addresses for an application's clients.
@@ -42,7 +42,7 @@ pub struct Addresses {
     pub(super) server: String,
     /// The Sentinels of all servers that answer.
     pub(super) sentinels: Vec<String>,
-    /// What the operator must know before clients use the address.
+    /// Warnings that the operator should read before clients use the address.
     pub(super) notes: Vec<String>,
 }
 
@@ -63,7 +63,7 @@ impl Addresses {
         })
     }
 
-    /// Returns the addresses that lead to the connected server.
+    /// Returns the addresses at which clients reach the connected server.
     fn of_server(admin: &mut Admin<'_>) -> Result<Self, Answer> {
         let (own, sentinels) = admin.ask(&["ADDRESSES"], |reply| {
             let Reply::Array(rows) = reply else { return None };
@@ -118,15 +118,15 @@ impl Addresses {
         Ok(Self { has_tls: config.tls.is_some(), server: join(&host, port), sentinels, notes })
     }
 
-    /// Returns the address of an application.
+    /// Returns the Redis URL of an application.
     pub(super) fn url(&self, name: &str, password: &str) -> String {
         let scheme = if self.has_tls { "rediss" } else { "redis" };
         format!("{scheme}://{name}:{password}@{}", self.server)
     }
 }
 
-/// Connects to the primary of an application's database 0. Returns `None` if the primary is the
-/// server of `client`, is stopping, or cannot be found.
+/// Connects to the primary of an application's database 0. Returns `None` if `client` is already
+/// connected to that primary, or if the primary is stopping or cannot be found.
 fn other_primary(client: &mut Client, application: &Description) -> Option<Client> {
     let config = Config { timeout: LOOK_UP_MAX, ..client.config().clone() };
     let nodes = ecs_of(client).ok()?.nodes().join(",");
@@ -153,7 +153,7 @@ fn other_primary(client: &mut Client, application: &Description) -> Option<Clien
     Some(primary)
 }
 
-/// Returns the server's `--one-address`.
+/// Returns the load balancer's address, which the server was given as `--one-address`.
 fn one_address(client: &mut Client) -> Option<Endpoint> {
     server_info::figure(&client.info().ok()?, "one_address")
 }

@@ -15,19 +15,20 @@ pub struct CacheStatus {
     pub is_paused: bool,
     /// The keys evicted since the servers started.
     pub evicted_count: u64,
-    /// The groups of databases that share a rule.
+    /// The groups of databases that share a memory limit and an eviction policy.
     pub pools: Vec<Pool>,
 }
 
 /// One row of the reply to `CACHE STATUS`.
 pub struct Pool {
-    /// `None` for the cluster's rule.
+    /// The database, or `None` for the cluster-wide rule.
     pub database: Option<u8>,
-    /// The limit and the policy.
+    /// The memory limit and the eviction policy.
     pub rule: Rule,
-    /// The live bytes of one copy; `None` while the servers do not measure.
+    /// The live bytes of one copy of the pool's data, or `None` while the servers do not measure
+    /// it.
     pub len: Option<u64>,
-    /// The number of keys; `None` likewise.
+    /// The number of keys, or `None` while the servers do not measure it.
     pub key_count: Option<u64>,
 }
 
@@ -60,7 +61,7 @@ pub fn read_status(connection: &mut RedisConnection) -> io::Result<CacheStatus> 
     })
 }
 
-/// Returns the value of a setting of `CONFIG GET`.
+/// Reads one setting with `CONFIG GET`.
 pub fn read_setting(connection: &mut RedisConnection, name: &str) -> io::Result<String> {
     connection.call(&[b"CONFIG", b"GET", name.as_bytes()], |reply| match reply {
         Reply::Array(pair) => match &pair[..] {
@@ -71,7 +72,7 @@ pub fn read_setting(connection: &mut RedisConnection, name: &str) -> io::Result<
     })
 }
 
-/// Returns the settings of the shared databases, except which are pinned.
+/// Reads the settings of the shared databases. The result does not say which databases are pinned.
 pub fn read_plain_settings(connection: &mut RedisConnection) -> io::Result<PlainSettings> {
     let pools = read_status(connection)?.pools;
     let shared = pools.iter().find(|pool| pool.database.is_none());

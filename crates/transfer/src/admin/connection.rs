@@ -1,5 +1,5 @@
-//! Sends the `APP` command. All its subcommands are idempotent, so a request is resent after a lost
-//! connection or a failover.
+//! Sends the `APP` command, which administers applications. All its subcommands are idempotent, so
+//! a request is resent after a lost connection or a failover.
 //!
 //! An `UNCONFIRMED` error names the servers that have not confirmed a change. The change is stored
 //! anyway.
@@ -10,13 +10,14 @@
 //! * `SET name options`, `CLOSE name`, `OPEN name`, `REMOVE name`, `DROPOLD name` and
 //!   `DROPNEW name` are as in `kvclient app`.
 //! * `ADDPASSWORD name digest`, `SETPASSWORDS name [digest [digest]]` and `READONLY name [digest]`
-//!   store or end passwords. A digest is the password's BLAKE2s-256 in hexadecimal digits.
+//!   store or revoke passwords. A digest is the password's BLAKE2s-256 in hexadecimal digits.
 //! * `BEGIN name task`, `CLOSE name id`, `SWAP name id` and `END name id` are the steps of a swap,
-//!   a rewind, a change of form and a restore (R160).
+//!   a rewind, a change of placement and a restore (R160).
 //! * `SITE CLOSE` and `SITE OPEN` are as in `kvclient cluster close --no-wait` and `open`.
-//! * `CONNECTIONS name` counts each password's connections at all servers, the oldest first.
-//! * `USE name [id]` makes this connection the application's, until `RESET` or another login. With
-//!   the `id` from `LIST`, it fails after a closing or a swap.
+//! * `CONNECTIONS name` counts each password's connections at all servers, oldest password first.
+//! * `USE name [id]` makes this connection act as a client of the application, until `RESET` or
+//!   another login. With the `id` from `LIST`, it fails if the application was closed or swapped
+//!   since.
 //! * `ADDRESSES` returns each server's host and port for Redis clients and for Sentinel clients,
 //!   its own first.
 //!
@@ -39,8 +40,8 @@ use crate::connections::redis_connection::{
     RedisConnection, is_in_doubt, is_site_closed, is_transient,
 };
 
-/// How much longer than `--timeout` a reply may take. The server waits for the other servers'
-/// confirmations, and then names those that are missing.
+/// How much longer than `--timeout` a reply may take. The server first waits for the other servers
+/// to confirm a change, and then names those that have not.
 const CONFIRMATION_MAX: Duration = Duration::from_secs(30);
 
 /// The pause before a request is sent again.
@@ -52,15 +53,16 @@ pub struct Admin<'c> {
     /// The connection in the line protocol.
     pub client: &'c mut Client,
     connection: Option<RedisConnection>,
-    /// Whether a try of the last request may have been executed without a reply.
+    /// Whether an attempt of the last request got no reply, and so may have been executed.
     is_in_doubt: bool,
 }
 
-/// The failure of a change that is stored, or may be. `None` if all servers have confirmed it.
+/// The error for a change that is stored, or may be stored, but is not confirmed. `None` if all
+/// servers have confirmed the change.
 pub type Unconfirmed = Option<Answer>;
 
 impl<'c> Admin<'c> {
-    /// Returns an administrator that connects to the server of `client` at its first request.
+    /// Creates an `Admin` that connects to the server of `client` on its first request.
     pub fn new(client: &'c mut Client) -> Self {
         Self { client, connection: None, is_in_doubt: false }
     }
@@ -75,19 +77,20 @@ impl<'c> Admin<'c> {
         Ok(self.list()?.into_iter().find(|it| it.name == name))
     }
 
-    /// Returns an application that must exist.
+    /// Returns the application with this name, or an error if there is none.
     pub fn get(&mut self, name: &str) -> Result<Description, Answer> {
         let missing = || refused(format!("there is no application {name}; `app list` shows all"));
         self.find(name)?.ok_or_else(missing)
     }
 
-    /// Returns an application that must be neither half added nor half removed.
+    /// Returns the application with this name, or an error if it is missing, half added or half
+    /// removed.
     pub fn get_ready(&mut self, name: &str) -> Result<Description, Answer> {
         let found = self.get(name)?;
         unfinished(&found).map_or(Ok(found), |why| Err(refused(why)))
     }
 
-    /// Returns the counts of all applications.
+    /// Returns the statistics of all applications.
     pub fn stats(&mut self) -> Result<Gathered<ApplicationStatus>, Answer> {
         self.json(&["STATS"])
     }
@@ -101,7 +104,7 @@ impl<'c> Admin<'c> {
         parsed.map_err(|error| refused(format!("the server sent unexpected JSON: {error}")))
     }
 
-    /// Sends a subcommand that changes nothing.
+    /// Sends a read-only subcommand, and parses the reply with `take`.
     pub fn ask<T>(
         &mut self,
         words: &[&str],
@@ -113,7 +116,7 @@ impl<'c> Admin<'c> {
     /// Sends a subcommand that changes an application.
     ///
     /// # Errors
-    /// The change was certainly not made.
+    /// Fails only if the change was certainly not made.
     pub fn change(&mut self, words: &[&str]) -> Result<Unconfirmed, Answer> {
         let Err(error) = self.call(words, |_| Some(())) else { return Ok(None) };
         if let Some(why) = error.to_string().strip_prefix(UNCONFIRMED) {
@@ -130,7 +133,7 @@ impl<'c> Admin<'c> {
     /// Sends a step of a task, and returns the reply's JSON.
     ///
     /// # Errors
-    /// The step was not taken; or, with [`Status::Unknown`], it may have been.
+    /// The step was not executed. If the status is [`Status::Unknown`], it may have been.
     pub fn step<T: DeserializeOwned>(&mut self, words: &[&str]) -> Result<T, Answer> {
         self.json(words).map_err(|mut answer| {
             let text = answer.lines.concat();
@@ -150,12 +153,12 @@ impl<'c> Admin<'c> {
         began_at.elapsed() < self.client.config().timeout && !self.is_interrupted()
     }
 
-    /// Runs requests that clients are waiting for. The first Ctrl-C, before or during `work`, does
-    /// not stop them. A second one ends the program.
+    /// Runs `work`, whose requests clients are waiting for. The first Ctrl-C, before or during
+    /// `work`, does not stop the requests. A second Ctrl-C ends the program.
     pub fn despite_interrupt<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
         let interrupt = self.client.config().interrupt.clone();
         self.client.set_interrupt(None);
-        // The old connection still watches the interrupt.
+        // Drop the old connection, which would still react to the interrupt.
         self.connection = None;
         let outcome = work(self);
         self.client.set_interrupt(interrupt);
@@ -204,7 +207,8 @@ impl<'c> Admin<'c> {
     }
 
     fn open(&mut self) -> io::Result<RedisConnection> {
-        // The client finds a server that answers, and explains a refusal in its usual words.
+        // The ping makes the client find a server that answers, and yields the client's usual
+        // message if it is refused.
         self.client.ping().map_err(|error| io::Error::other(terminal::answer::explain(&error)))?;
         let config = self.client.config();
         let config = Config { timeout: config.timeout + CONFIRMATION_MAX, ..config.clone() };

@@ -1,4 +1,4 @@
-//! Finds a cluster's ECS, sends requests to it, and words its failures for the operator.
+//! Finds a cluster's ECS, sends requests to it, and turns failures into messages for the operator.
 
 use client::{Client, Coordinator, Error};
 use serde::de::DeserializeOwned;
@@ -18,7 +18,7 @@ pub fn is_cluster(client: &mut Client) -> Result<bool, Answer> {
     }
 }
 
-/// Returns the ECS that the server of `client` knows.
+/// Asks the server of `client` for its ECS, and returns a client for that ECS.
 pub fn ecs_of(client: &mut Client) -> Result<Coordinator, Answer> {
     let config = client.config().clone();
     let address = client.ecs().map_err(|error| match error {
@@ -32,7 +32,7 @@ pub fn ecs_of(client: &mut Client) -> Result<Coordinator, Answer> {
         }
         other => other.into(),
     })?;
-    // The server has named the leader that it followed last, which may be gone.
+    // `address` is the server's last known leader, which may be gone, so add the other nodes.
     let info = client.info().unwrap_or_default();
     let others = figure::<String>(&info, "ecs_nodes").and_then(|list| parse_list(&list).ok());
     Ok(Coordinator::new(format!("{address},{}", others.unwrap_or_default()), config))
@@ -88,7 +88,7 @@ pub fn read_reply(
     Err(Answer::failed(Status::Refused, format!("{} {}", coordinator.address(), printable(&why))))
 }
 
-/// Returns the answer for an ECS that cannot be reached, or has no leader.
+/// Returns the error message for an ECS that cannot be reached, or has no leader.
 pub fn unreachable_ecs(error: &Error) -> Answer {
     if is_turned_away(error) {
         return Answer::failed(Status::Refused, explain(error));

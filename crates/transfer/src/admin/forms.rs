@@ -1,9 +1,9 @@
 //! Reserves an application's databases, and asks the ECS to pin or spread them (R106). A database's
 //! placement, pinned or spread, is called its *form* in the code.
 //!
-//! An in-place change first counts the keys of all affected databases, and changes database 0 last
-//! (R126). Otherwise a refusal would leave half of them changed, and a repeated command would
-//! consider the work done.
+//! An in-place change of placement first counts the keys of all affected databases, and changes
+//! database 0 last (R126). Otherwise a refusal would leave only some of the databases changed, and
+//! a repeated command would consider the work done.
 
 use std::io;
 use std::time::Instant;
@@ -19,12 +19,13 @@ use super::connection::Admin;
 use super::ecs::{ask, ecs_of, is_cluster, request_json};
 use crate::connections::scope::Scope;
 
-/// A new cache with a limit up to this size is pinned, so that its multi-key writes wait for no
-/// disk. A larger cache may need the space of more servers.
+/// A new cache with a limit up to this size is pinned, so that its multi-key writes need not wait
+/// for a disk. A larger cache may need the space of more servers.
 const PINNED_CACHE_LEN_MAX: u64 = 2 << 30;
 
-/// Adds the default placement of a new cache to the options of `app add`, unless they choose one.
-/// Adopted databases keep their placement. `present` is the existing application of that name.
+/// Adds the default placement of a new cache to the options of `app add`, unless the options
+/// specify a placement. Adopted databases keep their placement. `present` is the existing
+/// application of that name.
 pub fn with_first_form(
     admin: &mut Admin<'_>,
     options: Options,
@@ -36,7 +37,8 @@ pub fn with_first_form(
     if !is_new || options.kind != Some(Kind::Cache) || has_form {
         return Ok(options);
     }
-    // An earlier try with a lower limit may have stored the other placement.
+    // Set the placement either way: an earlier attempt with a lower limit may have stored the other
+    // one.
     let is_pinned = (1..=PINNED_CACHE_LEN_MAX).contains(&len_max) && is_cluster(admin.client)?;
     Ok(Options { is_pinned: Some(is_pinned), ..options })
 }
@@ -84,14 +86,16 @@ pub fn prepare(
     Ok(())
 }
 
-/// Returns whether `options` ask to pin the application; `None` if they do not say. An unchanged
-/// kind implies no placement, so that a repeated `app apply` keeps a chosen one.
+/// Returns whether `options` ask to pin the application, or `None` if they do not say. An unchanged
+/// kind implies no placement, so that a repeated `app apply` keeps a placement that was chosen
+/// explicitly.
 pub fn wanted_form(present: Option<&Description>, options: &Options) -> Option<bool> {
     let is_new = |kind: &Kind| present.is_none_or(|present| present.kind != *kind);
     options.is_pinned.or(options.kind.filter(is_new).map(Kind::is_pinned))
 }
 
-/// Returns the new placement, if `options` change it and keys must be copied for that.
+/// Returns the new placement (`true` for pinned) if `options` change it and the change requires
+/// copying keys.
 pub fn form_of_copy(
     admin: &mut Admin<'_>,
     present: &Description,
@@ -111,8 +115,8 @@ pub fn form_of_copy(
     Ok(None)
 }
 
-/// Sets the placements of a sibling's databases. They match those of the `model` application, which
-/// is `None` if the task changes the placement.
+/// Gives a sibling's databases the same placements as those of the `model` application. `model` is
+/// `None` if the task changes the placement.
 pub(super) fn prepare_sibling(
     admin: &mut Admin<'_>,
     sibling: &Description,
@@ -133,8 +137,8 @@ pub(super) fn prepare_sibling(
     Ok(())
 }
 
-/// Gives an application's databases its placement, except the adopted ones. Each database that
-/// changes must be empty.
+/// Sets the application's placement on each of its databases, except the adopted ones. Each
+/// database that changes must be empty.
 pub(super) fn align(admin: &mut Admin<'_>, application: &Description) -> Result<(), Answer> {
     if !is_cluster(admin.client)? {
         return Ok(());
@@ -171,7 +175,7 @@ pub(crate) fn pin_all(admin: &mut Admin<'_>, databases: &[u8]) -> Result<(), Ans
 }
 
 /// Unpins those of `databases` that no application owns any more, so that the status lists no
-/// pinned database without an owner. Nothing depends on this: `add` sets each placement itself.
+/// pinned database without an owner. This is only cleanup: `add` sets each placement itself.
 pub(super) fn release(admin: &mut Admin<'_>, databases: &[u8]) -> Result<(), Answer> {
     let mut ecs = ecs_of(admin.client)?;
     let pinned = pinned_databases(&mut ecs)?;
@@ -185,7 +189,7 @@ pub(super) fn release(admin: &mut Admin<'_>, databases: &[u8]) -> Result<(), Ans
     Ok(())
 }
 
-/// Returns whether a change needs the ECS. All others work while it is down.
+/// Returns whether a change needs the ECS. All other changes work while the ECS is down.
 fn needs_forms(present: &Description, options: &Options) -> bool {
     present.stage == Stage::Adding
         || options.database_count.is_some_and(|it| usize::from(it) > present.databases.len())
@@ -196,8 +200,8 @@ fn needs_forms(present: &Description, options: &Options) -> bool {
 /// Returns those of an application's `databases` whose placement must change, each with the number
 /// that clients use for it.
 ///
-/// Adopted databases keep their placement as long as database 0 does. So database 0 comes last, and
-/// a repeated command still finds the others.
+/// Adopted databases change their placement only if database 0 does. So database 0 comes last,
+/// which lets a repeated command still find the adopted databases that are left.
 fn changing(databases: &[u8], pinned: &[u8], is_pinned: bool) -> Vec<(usize, u8)> {
     let differs = |database: &u8| pinned.contains(database) != is_pinned;
     let includes_adopted = databases.first().is_some_and(differs);
@@ -217,7 +221,7 @@ fn reserve(admin: &mut Admin<'_>, name: &str, options: &Options) -> Result<(), A
 
 /// Encodes options as the JSON that `APP` takes.
 pub fn to_json(options: &Options) -> String {
-    // Numbers and names can always be written as JSON.
+    // Serializing numbers and names cannot fail.
     serde_json::to_string(options).unwrap_or_default()
 }
 
@@ -226,7 +230,7 @@ fn pinned_databases(ecs: &mut Coordinator) -> Result<Vec<u8>, Answer> {
     Ok(status.pinned.iter().map(|it| it.database).collect())
 }
 
-/// Counts the keys of the database that the scope's clients call `number`.
+/// Counts the keys in database `number`, as the clients of `scope` number their databases.
 fn key_count(client: &mut Client, scope: &Scope, number: usize) -> io::Result<u64> {
     let mut connection = scope.beside(client)?;
     connection.select(number.try_into().unwrap_or(u32::MAX))?;
@@ -250,7 +254,7 @@ fn check_empty(
             "database {number} of {name} has just got keys; the same command copies them"
         )));
     }
-    // Any other database can be adopted only if it has keys.
+    // A database that is not a shared one can be adopted only if it has keys, so it needs no count.
     if database < DATABASE_COUNT && key_count(client, &Scope::PLAIN, database.into())? == 0 {
         return Ok(());
     }
@@ -260,7 +264,8 @@ fn check_empty(
     )))
 }
 
-/// Sends `pin` or `unpin`, and waits while another database changes or a server is not seen.
+/// Sends `pin` or `unpin`. Retries while another database's placement is changing or the ECS does
+/// not see a server.
 fn set_form(
     admin: &Admin<'_>,
     ecs: &mut Coordinator,

@@ -1,4 +1,4 @@
-//! An administrator's requests about applications, which `kvclient app` and restores share.
+//! Administers applications. Both `kvclient app` and restores use these requests.
 //!
 //! | file | what it does |
 //! |---|---|

@@ -5,7 +5,7 @@ use terminal::answer::{Answer, refused};
 
 use super::connection::{Admin, Unconfirmed};
 
-/// The passwords that an application is to get.
+/// The passwords to give to an application.
 #[derive(Debug)]
 pub enum Passwords {
     /// One additional password, generated now.
@@ -23,7 +23,7 @@ pub struct Stored {
 }
 
 impl Passwords {
-    /// Returns the passwords of a file, or a new one if there is no file.
+    /// Returns the passwords that were read from a file, or `New` if no file was given.
     pub fn of(given: Option<&[String]>) -> Self {
         let digests = |given: &[String]| given.iter().map(|it| digest(it.as_bytes())).collect();
         given.map(digests).map_or(Self::New, Self::Digests)

@@ -20,10 +20,10 @@ use terminal::show;
 use super::addresses::Addresses;
 use super::worker::Worker;
 
-/// Stands in an address for a password that the operator already knows.
+/// Replaces the password in a printed address when the operator already knows it.
 const PLACEHOLDER: &str = "PASSWORD";
 
-/// What a command prints.
+/// The output of a command.
 #[derive(Debug)]
 pub struct Report {
     /// The result as text.
@@ -32,7 +32,7 @@ pub struct Report {
     pub json: Value,
     /// Remarks for standard error.
     pub notes: Vec<String>,
-    /// Why the command fails, although it has a result.
+    /// An error that makes the command fail even though it has a result.
     pub failure: Option<Answer>,
     /// The task to end once the result is printed.
     pub worker: Option<Worker>,
@@ -59,7 +59,7 @@ impl Report {
         report
     }
 
-    /// Adds an application's address, with its password if that is new.
+    /// Adds an application's address to the report, including the password if it is new.
     pub fn add_address(&mut self, name: &str, at: &Addresses, password: Option<&str>) {
         if let Some(line) = self.lines.last_mut() {
             line.push_str(if password.is_some() {
@@ -77,7 +77,7 @@ impl Report {
     }
 }
 
-/// Returns what being relaxed means, as the end of a sentence.
+/// Explains relaxed durability, as the end of a sentence.
 fn meaning_of_relaxed(is_cluster: bool) -> String {
     if is_cluster {
         format!("waits for no disk, and {}", Durability::RISK)
@@ -156,18 +156,18 @@ pub fn fields(application: &Description) -> Value {
     })
 }
 
-/// Adds the fields of one object to another.
+/// Adds the fields of the JSON object `more` to `object`.
 pub fn extend(object: &mut Value, more: Value) {
     if let (Value::Object(object), Value::Object(more)) = (object, more) {
         object.extend(more);
     }
 }
 
-/// Returns a length in bytes, with one decimal where that matters: 21 MiB, 1.9 GiB, 2 GiB.
+/// Formats a length in bytes, with one decimal where that matters: 21 MiB, 1.9 GiB, 2 GiB.
 pub fn size(len: u64) -> String {
     let units = [("TiB", 40), ("GiB", 30), ("MiB", 20), ("KiB", 10)];
     let (unit, shift) = units.into_iter().find(|(_, shift)| len >> shift > 0).unwrap_or(("B", 0));
-    // Rounding down never shows a limit as reached before it is.
+    // Round down, so that a limit never appears to be reached before it is.
     match (u128::from(len) * 10) >> shift {
         tenths if tenths < 100 && tenths % 10 != 0 => {
             format!("{}.{} {unit}", tenths / 10, tenths % 10)
@@ -176,7 +176,7 @@ pub fn size(len: u64) -> String {
     }
 }
 
-/// Returns `a, b and c`.
+/// Joins `items` as in `a, b and c`.
 pub fn joined(items: &[String]) -> String {
     match items {
         [first @ .., last] if !first.is_empty() => format!("{} and {last}", first.join(", ")),

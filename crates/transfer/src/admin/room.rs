@@ -10,10 +10,12 @@ use super::connection::Admin;
 use super::report::size;
 use super::worker::Worker;
 
-/// How long to wait for the servers' forecast. They need one round, and 0.1.16 never sends one.
+/// How long to wait for the servers to forecast the copy's size. They need one round for that, and
+/// version 0.1.16 never sends a forecast.
 const FORECAST_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// Returns an application's quotas, each for the server where it has used the most.
+/// Returns an application's quotas. Each is reported for the server where the application has used
+/// the most of it.
 fn shares_of(admin: &mut Admin<'_>, name: &str) -> Result<Vec<ShareStatus>, Answer> {
     let status = admin.stats()?.items.into_iter().find(|it| it.name == name);
     Ok(status.map(|it| it.shares).unwrap_or_default())
@@ -23,8 +25,8 @@ fn is_forecast(share: &ShareStatus) -> bool {
     [MEMORY_FOR_COPY, DISK_FOR_COPY].contains(&share.of.as_str())
 }
 
-/// Checks that the copy for a change of placement will fit. `other_way` is advice that is empty or
-/// ends with "or ".
+/// Checks that the copy for a change of placement will fit. `other_way` is inserted into the error
+/// message as an alternative remedy; it is empty or ends with "or ".
 pub fn check_copy(admin: &mut Admin<'_>, worker: &Worker, other_way: &str) -> Result<(), Answer> {
     let sibling = &worker.target().name;
     let began_at = Instant::now();
@@ -48,7 +50,7 @@ pub fn check_copy(admin: &mut Admin<'_>, worker: &Worker, other_way: &str) -> Re
     )))
 }
 
-/// Describes the quota that a sibling has exceeded, and at which server, if there is one.
+/// If a sibling has exceeded a quota, returns a message that names the quota and the server.
 pub(crate) fn shortage(admin: &mut Admin<'_>, sibling: &str) -> Option<String> {
     let shares = shares_of(admin, sibling).ok()?;
     let ShareStatus { of, server, max, .. } = shares.iter().find(|it| it.used > it.max)?;

@@ -21,14 +21,15 @@ pub struct Worker {
     /// The progress that the server last reported.
     pub progress: Progress,
     steps: &'static [Step],
-    /// Whether the application and its partner had different numbers of databases at the beginning.
+    /// Whether the application and its partner had different numbers of databases when the task
+    /// began.
     is_uneven: bool,
 }
 
 impl Worker {
     /// Begins a task, or takes it over from an earlier command.
     pub fn begin(admin: &mut Admin<'_>, name: &str, task: &Task) -> Result<Self, Answer> {
-        // Numbers and names can always be written as JSON.
+        // Serializing numbers and names cannot fail.
         let json = serde_json::to_string(task).unwrap_or_default();
         let progress: Progress = admin.step(&["BEGIN", name, &json]).map_err(|answer| {
             if answer.status == Status::Unknown { with_advice(answer, name) } else { answer }
@@ -49,7 +50,8 @@ impl Worker {
         Self::begin(admin, name, task)?.swap(admin, fill)
     }
 
-    /// Executes all steps but the last of a task that has begun. `fill` stores the sibling's keys.
+    /// Executes all steps but the last of a task that has already begun. `fill` stores the
+    /// sibling's keys.
     pub fn swap(
         mut self,
         admin: &mut Admin<'_>,
@@ -85,8 +87,8 @@ impl Worker {
         self.progress.partner.as_ref().unwrap_or(&self.progress.application)
     }
 
-    /// Executes steps. Returns `true` when keys must be stored, and `false` when only the end is
-    /// left.
+    /// Executes the next steps. Returns `true` when the caller must store the keys, and `false`
+    /// when only the last step, `End`, is left.
     pub(crate) fn advance(&mut self, admin: &mut Admin<'_>) -> Result<bool, Answer> {
         let id = self.progress.work.id.to_string();
         while let Some(step) = self.steps.split_off_first() {
@@ -117,8 +119,8 @@ impl Worker {
         forms::prepare_sibling(admin, self.target(), keeps_forms.then_some(application))
     }
 
-    /// Gives the databases that an application kept through the swap the placement of its new ones
-    /// (R185).
+    /// After a swap, changes the placement of the databases that an application kept to match its
+    /// new databases (R185).
     pub fn align_forms(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
         if !self.is_uneven {
             return Ok(());
@@ -130,7 +132,8 @@ impl Worker {
         }
     }
 
-    /// Ends the task, which reopens what it has closed, and removes a temporary sibling.
+    /// Ends the task, which reopens the applications that the task closed, and removes a temporary
+    /// sibling.
     pub fn end(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
         let name = self.name();
         if let Some(failure) = admin.change(&["END", name, &self.progress.work.id.to_string()])? {
@@ -143,7 +146,7 @@ impl Worker {
     /// memory, the settings cannot be changed.
     fn end_unfinished(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
         if matches!(self.progress.work.task, Task::Rewind { .. } | Task::Reshape { .. }) {
-            // After a takeover or a swap the sibling has another id, and refuses this.
+            // After a takeover or a swap the sibling has another id, and refuses this flush.
             drop(self.flush_target(admin));
         }
         let began_at = Instant::now();
@@ -191,7 +194,7 @@ pub fn remove_leftovers(admin: &mut Admin<'_>, name: &str) -> Result<(), Answer>
     all.iter().try_for_each(|sibling| removal::remove_now(admin, sibling))
 }
 
-/// Returns a warning if the data of `giver` exceeds the limit of `taker`.
+/// Returns a warning if the data of the application `giver` exceeds the memory limit of `taker`.
 pub fn excess_for(
     client: &mut Client,
     taker: &Description,
@@ -211,7 +214,8 @@ pub fn excess_for(
     )))
 }
 
-/// Returns whether an earlier command has done this task's swap, so that only the end is left.
+/// Returns whether an earlier command has already executed this task's swap, so that only the `End`
+/// step is left.
 pub fn has_swapped(present: &Description, task: &Task) -> bool {
     let mut work = present.work.iter().map(|(_, work)| work);
     work.any(|work| work.task.is_same(task) && work.milestone == Milestone::Swapped)

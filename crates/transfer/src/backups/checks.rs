@@ -1,4 +1,4 @@
-//! Reads a backup to its end, and checks it: a pulled file, or a server's folder.
+//! Verifies a backup by reading it to its end. The backup is a pulled file, or a server's folder.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read};
@@ -34,7 +34,7 @@ pub fn open_input(path: &Path) -> io::Result<File> {
     File::open(path)
 }
 
-/// Reads a backup to its end, and returns what it holds as lines.
+/// Checks a backup file by reading it to its end, and returns a description of its contents.
 pub fn check_file(file: &File) -> io::Result<String> {
     check_stream(file, file.metadata()?.len())
 }

@@ -1,4 +1,5 @@
-//! Finds the backups in a local folder, and the stores that have written them (R194).
+//! Finds the backups in a local folder, and identifies the stores that wrote them (R194). A `Shelf`
+//! is the list of these files and their owners.
 
 use std::fs::{self, File};
 use std::io;
@@ -20,14 +21,15 @@ pub fn name_of(path: &Path) -> String {
     path.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }
 
-/// Returns a shelf with only the file at `path`, if there is one.
+/// Returns a shelf that lists only the file at `path`, if that file exists.
 pub(super) fn shelf_of_file(path: &Path) -> Shelf {
     let mut shelf = Shelf::default();
     add(&mut shelf, path, path);
     shelf
 }
 
-/// Returns a shelf with the files beside the `new` backup whose names begin with `prefix`.
+/// Returns a shelf that lists the files whose names begin with `prefix`, in the folder of the `new`
+/// backup.
 pub fn shelf_beside(new: &Path, prefix: &str) -> io::Result<Shelf> {
     let mut shelf = Shelf::default();
     for entry in fs::read_dir(folder_of(new))? {
@@ -44,7 +46,7 @@ pub fn is_packed(path: &Path) -> bool {
     path.is_file() && name_of(path).contains(&format!("{PLAIN_ENDING}."))
 }
 
-/// Returns a file's extension without digits, which may belong to a date.
+/// Returns a file's extension with its digits removed, because they may belong to a date.
 fn ending_of(path: &Path) -> String {
     path.extension()
         .unwrap_or_default()
@@ -52,14 +54,15 @@ fn ending_of(path: &Path) -> String {
         .replace(|it: char| it.is_ascii_digit(), "")
 }
 
-/// Adds a file to the shelf. The file counts as a backup if the `new` one would replace it, if its
-/// name has the usual ending, or if it starts with a backup's header and has the new one's
-/// extension. So a copy such as `job-1.backup.keep` is never deleted.
+/// Adds a file to the shelf. The file counts as a backup if the `new` backup would replace it, if
+/// its name has the usual extension, or if it starts with a backup's header and has the same
+/// extension as `new`. So a copy such as `job-1.backup.keep` is never deleted.
 fn add(shelf: &mut Shelf, path: &Path, new: &Path) {
     let Some(metadata) = fs::metadata(path).ok().filter(fs::Metadata::is_file) else { return };
     let file = Listed { name: name_of(path), len: metadata.len() };
     let opened = File::open(path);
-    // An unreadable file, such as another user's or a later version's, may belong to any store.
+    // An unreadable file, such as one of another user or from a later version, may belong to any
+    // store.
     let may_be_backup = opened.is_err() || is_backup(path) || (path == new && is_packed(path));
     match opened.and_then(BackupReader::open) {
         Ok(BackupReader { contents, .. }) => {

@@ -1,4 +1,5 @@
-//! Backups as files: pulls one from a cluster, finds one in a folder or at a remote, and checks it.
+//! Backup files: pulls a backup from a cluster, finds one in a folder or at a remote, and verifies
+//! it.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -6,7 +7,7 @@
 //! | `local_backups`, `remote_source` | find backups in a folder, and at a remote |
 //! | `checks` | reads a backup to its end |
 //!
-//! **Owns** a backup's file while it is written.
+//! **Owns** a backup's file while it is being written.
 //!
 //! **May call** `sources/` and `formats/`, `histories/` for the time, and `writer/` to count
 //! libraries.

@@ -1,8 +1,9 @@
 //! `backup --to`: pulls a backup over the network into one file, or to standard output.
 //!
-//! A backup is a consistent snapshot. Otherwise it fails and leaves no file (R154).
+//! A backup is a consistent snapshot. If no such snapshot can be taken, the command fails and
+//! leaves no file (R154).
 //!
-//! `backup --confirm` exits with 1 if no server has noted the backup.
+//! `backup --confirm` exits with 1 if no server has recorded the backup.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, IsTerminal as _, Write};
@@ -27,15 +28,15 @@ use crate::sources::cluster::pulled_copy::{Extent, PulledCopy, confirm_backup};
 use crate::sources::cluster::pulled_share::SERVER_LOST;
 use crate::sources::source::Source as _;
 
-/// How many bytes are collected for one write.
+/// The size of the write buffer, in bytes.
 const WRITE_LEN: usize = 256 * 1024;
 
-/// How often a backup restarts after a server has failed, and the pause in which other servers take
-/// over its slots.
+/// How many times a backup restarts after a server has failed. Before each restart it pauses for
+/// `RETRY_AFTER`, so that other servers can take over the failed server's slots.
 const RETRY_COUNT: usize = 2;
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
-/// How often the pause checks for a signal.
+/// How often `pause` checks for a signal.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// When the servers are told that a backup is saved.
@@ -43,7 +44,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 pub enum Confirming {
     /// As soon as the backup is written.
     AtOnce,
-    /// By another command, because the backup must first be stored elsewhere.
+    /// Later, by another command, because the backup must first be stored elsewhere.
     Later,
 }
 
@@ -82,7 +83,8 @@ pub fn run(
         return Ok(report(pull_to_pipe(client, extent, &output), "standard output", confirming));
     }
     let name = path.display().to_string();
-    // A pipe or a device may block for ever, and leaves nothing to clean up after a signal.
+    // Keep the default signal handling: a pipe or a device may block forever, and leaves nothing to
+    // clean up after a signal.
     if path.exists() && !path.is_file() {
         let output = File::options().write(true).open(path);
         return Ok(report(
@@ -102,14 +104,14 @@ pub fn run(
     })
 }
 
-/// A backup that is written.
+/// A backup that has been written completely.
 pub struct Pulled {
     copy: PulledCopy,
     len: u64,
 }
 
-/// Runs `attempt`, and retries it up to `RETRY_COUNT` times if its first error satisfies
-/// `is_passing`.
+/// Runs `attempt`, and retries it up to `RETRY_COUNT` times if `is_passing` classifies its first
+/// error as transient.
 pub fn with_retries<T>(
     client: &mut Client,
     is_passing: impl Fn(&io::Error) -> bool,
@@ -144,14 +146,14 @@ fn pause(interrupt: Option<&Interrupt>) -> bool {
     false
 }
 
-/// Pulls a backup to a file, which gets its name when it is complete and synced. It replaces
-/// another store's backup only if both ids are among `named_stores` (R194).
+/// Pulls a backup to a file, which is renamed to `path` when it is complete and synced. It replaces
+/// another store's backup only if the ids of both stores are in `named_stores` (R194).
 pub(crate) fn replace_file(
     copy: PulledCopy,
     path: &Path,
     named_stores: &[u128],
 ) -> io::Result<Pulled> {
-    // A symbolic link stays, and its target is replaced.
+    // If `path` is a symbolic link, keep the link and replace its target.
     let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let name = name_of(&path);
     let shelf = shelf_of_file(&path);
@@ -182,7 +184,7 @@ fn pull(copy: PulledCopy, mut output: &File) -> io::Result<Pulled> {
     Ok(pulled)
 }
 
-/// Writes the backup of the servers' copy.
+/// Reads `copy` from the servers, and writes it to `output` as a backup.
 pub fn write(mut copy: PulledCopy, output: &mut dyn Write) -> io::Result<Pulled> {
     let progress = progress::bar(progress::RECORDS, "pulling", Some(copy.key_count));
     let buffered = BufWriter::with_capacity(WRITE_LEN, output);
@@ -203,7 +205,7 @@ pub fn report(pulled: io::Result<Pulled>, name: &str, confirming: Confirming) ->
             return Status::Refused;
         }
     };
-    // A backup of one application must not silence the alert that the last full backup is old.
+    // A backup of one application must not silence the alert about an outdated full backup.
     if confirming == Confirming::AtOnce && !copy.contents.is_partial {
         copy.confirm();
     }

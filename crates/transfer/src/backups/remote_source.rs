@@ -1,4 +1,4 @@
-//! Finds what `restore` and `verify` read at a remote: a history, or a backup (R169).
+//! Finds the history or the backup that `restore` and `verify` read from a remote (R169).
 
 use std::fs::File;
 use std::io::{self, Read, Seek as _, Write as _};
@@ -11,10 +11,10 @@ use remote::{ENDING, Identities, Listed, Remote, RemoteFolder};
 
 use crate::histories::times::Now;
 
-/// The most names of backups in a message.
+/// The maximum number of backups that a message lists by name.
 const SHOWN_COUNT_MAX: usize = 5;
 
-/// What a remote's name leads to.
+/// What a remote path refers to.
 pub enum RemoteSource {
     /// A history.
     History(RemoteFolder),
@@ -29,7 +29,7 @@ pub struct RemoteBackup {
     pub(crate) name: String,
     /// Whether the user named only the folder, so that the newest backup was chosen.
     pub(crate) is_newest: bool,
-    /// Why the user may have meant an older backup.
+    /// A reason to suspect that the user meant an older backup.
     doubt: Option<String>,
 }
 
@@ -41,8 +41,9 @@ pub fn is_remote(path: &Path, identity: Option<&Path>) -> bool {
 }
 
 impl RemoteSource {
-    /// Opens the backup that `path` names. Of a folder it opens the history, or else the newest backup.
-    /// A backup of one application counts only if that `application` is wanted.
+    /// Opens the backup that `path` names. If `path` is a folder, opens the history in it, or else
+    /// the newest backup. A backup of a single application is considered only if it is the backup
+    /// of `application`.
     pub fn open(
         path: &Path,
         identity: Option<&Path>,
@@ -83,7 +84,7 @@ impl RemoteSource {
         if !backups.iter().all(is_unwanted) {
             backups.retain(|backup| !is_unwanted(backup));
         }
-        // Only timestamps as names show which backup is the newest.
+        // The newest backup can be identified only if all names are timestamps.
         match &backups[..] {
             [] => Err(io::Error::other("found no history and no backup there")),
             [newest, older @ ..] if backups.iter().all(|it| Series::Timed("").has(&it.name)) => {
@@ -109,8 +110,8 @@ impl RemoteSource {
     }
 }
 
-/// Returns why the backup whose name sorts last may not be the wanted one. After a loss, the daily
-/// job may have saved the new, empty store.
+/// Returns a reason why the backup whose name sorts last may not be the one that the user wants.
+/// For example, after a data loss the daily job may have backed up the new, empty store.
 fn doubt_about(newest: &Listed, older: &[&Listed], now: &str) -> Option<String> {
     let name = &newest.name;
     if let Some(larger) = older.iter().find(|old| old.len > newest.len.saturating_mul(2)) {

@@ -1,5 +1,5 @@
-//! Checks that one application has a true copy of another's keys, before it takes that one's place
-//! (R159). Both must be closed.
+//! Checks that a copy of an application holds the same keys as the original, before the copy
+//! replaces the original (R159). Both applications must be closed.
 
 use std::io;
 use std::time::Duration;
@@ -16,14 +16,15 @@ use crate::keys::skew::Skew;
 use crate::sources::redis_keys::RedisKeys;
 use crate::sources::source::Source as _;
 
-/// A key that expires so soon is not compared. The servers of its two copies have different clocks.
+/// A key that expires within this time is not compared, because the servers that hold the original
+/// and the copy have different clocks.
 const EXPIRY_MARGIN: Duration = Duration::from_secs(5);
 
-/// Compares each key of `original` that has not expired with its copy, in the databases that
+/// Compares each unexpired key of `original` with the same key of `copy`, in the databases that
 /// `copy` has.
 ///
 /// # Errors
-/// The first key that differs, or why the keys cannot be read.
+/// Names the first key that differs, or says why the keys cannot be read.
 pub fn check(client: &mut Client, original: &Scope, copy: &Scope) -> io::Result<()> {
     let skew = Skew::between(Clock::LOCAL, Clock::beside(client));
     let interrupt = client.config().interrupt.clone().unwrap_or_default();
@@ -57,6 +58,7 @@ pub fn check(client: &mut Client, original: &Scope, copy: &Scope) -> io::Result<
         }
     }
     bar.finish_and_clear();
-    // An unreadable copy is missing, which counts as a difference.
+    // Only unreadable originals are left to report: an unreadable copy counts as missing, and thus
+    // as a difference.
     originals.left_out().into_iter().next().map_or(Ok(()), |why| Err(io::Error::other(why)))
 }

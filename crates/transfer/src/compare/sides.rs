@@ -1,4 +1,4 @@
-//! Reads the same keys from a Redis and from Ringcask.
+//! Reads the same keys from a Redis and from Ringcask, and finds those that differ.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -23,28 +23,29 @@ struct Server<'a> {
     keys: RedisKeys,
 }
 
-/// The two stores, with a database of each.
+/// The two stores being compared, each with one database selected.
 pub struct Sides<'a> {
     /// One server, or the primaries of a Redis Cluster.
     servers: Vec<Server<'a>>,
     target: Target,
     source_database: u32,
-    /// Whether Ringcask has a checkpoint.
+    /// Whether Ringcask holds the checkpoint of a migration.
     is_followed: bool,
-    /// The keys that a server counts, and that its scan has not found.
+    /// Messages about keys that a server counts but that its scan did not find.
     unscanned: Vec<String>,
 }
 
-/// Ringcask's side.
+/// Ringcask's side of the comparison.
 struct Target {
     keys: RedisKeys,
     database: u32,
-    /// Whether its move has shifted the deadlines.
+    /// Whether an unfinished migration has shifted the keys' expiry times.
     has_shifted_deadlines: bool,
 }
 
 impl<'a> Sides<'a> {
-    /// Connects to the Redis and to Ringcask, and reads the checkpoint of a move, if there is one.
+    /// Connects to the Redis and to Ringcask, and reads the checkpoint of a migration, if there is
+    /// one.
     pub fn open(client: &mut Client, inventory: &'a Inventory) -> io::Result<Self> {
         let redis = &inventory.redis;
         let mut target = redis.scope().beside(client)?;
@@ -67,7 +68,8 @@ impl<'a> Sides<'a> {
         })
     }
 
-    /// Returns whether Ringcask's keys are those of an unfinished move, and do not expire yet.
+    /// Returns whether Ringcask's keys belong to an unfinished migration, and therefore do not
+    /// expire yet.
     pub fn has_shifted_deadlines(&self) -> bool {
         self.target.has_shifted_deadlines
     }
@@ -78,13 +80,13 @@ impl<'a> Sides<'a> {
         self.target.database = target.into();
     }
 
-    /// Returns whether the Redis's database can be selected.
+    /// Returns whether the chosen source database can be selected in the Redis.
     pub fn has_source_database(&self) -> bool {
         self.servers.iter().any(|server| server.has_database(self.source_database))
     }
 
-    /// Scans the Redis, and visits each key that differs with the way in which it does. `bar` counts
-    /// all keys.
+    /// Scans the Redis, and calls `visit` with each key that differs and a description of the
+    /// difference. `bar` counts all keys.
     pub fn visit_different_keys(
         &mut self,
         tolerance: Duration,
@@ -134,7 +136,7 @@ impl<'a> Sides<'a> {
             for server in self.servers.iter_mut().filter(|server| server.has_database(database)) {
                 keys = server.remove_own(database, keys)?;
             }
-            // It may have expired on both sides since the scan.
+            // Check again: a key may have expired on both sides since the scan.
             let counts = target.ask_each(self.target.database, b"EXISTS", &keys, integer)?;
             keys.iter()
                 .zip(counts)
@@ -149,7 +151,7 @@ impl<'a> Sides<'a> {
         let mut lines = [self.unscanned.clone(), self.target.keys.left_out()].concat();
         for server in &mut self.servers {
             lines.extend(server.keys.left_out());
-            // A replica may have lost its link meanwhile.
+            // A replica may have lost the link to its primary during the comparison.
             let info = server.keys.connection().info().ok();
             let infos = [Some(&server.inventory.info), info.as_ref()];
             let missed = infos.into_iter().flatten().find_map(|info| info.missed_writes());
@@ -164,7 +166,8 @@ impl Server<'_> {
         self.inventory.key_counts.contains_key(&database)
     }
 
-    /// Returns those of its keys that differ, and how.
+    /// Returns those of `keys` that differ between this server and `target`, each with a
+    /// description of the difference.
     fn differences(
         &mut self,
         database: u32,
@@ -174,7 +177,7 @@ impl Server<'_> {
     ) -> io::Result<BTreeMap<Vec<u8>, String>> {
         self.keys.demand(database, keys.iter().cloned())?;
         let sources = summarize(&mut self.keys)?;
-        // Ringcask refuses to read a key that it cannot have.
+        // Ringcask refuses to read a key that it cannot store, so filter those out first.
         let are_there =
             target.keys.connection().ask_each(target.database, b"EXISTS", &keys, |reply| {
                 integer(reply).or_else(|| is_invalid_key(reply).then_some(0))
@@ -192,7 +195,8 @@ impl Server<'_> {
         Ok(differences.collect())
     }
 
-    /// Returns the keys without those that it has, or hides from its user.
+    /// Returns `keys` without those that this server holds, or that it hides from the connected
+    /// user.
     fn remove_own(&mut self, database: u32, keys: Vec<Vec<u8>>) -> io::Result<Vec<Vec<u8>>> {
         let (own, mut others): (Vec<_>, Vec<_>) =
             keys.into_iter().partition(|key| self.inventory.has_slot_of(key));
