@@ -1,12 +1,12 @@
-//! What is compared of a key: its type, a digest of its elements, and its deadlines.
+//! Summarizes a key for comparison: its type, a digest of its elements, and its expiry times.
 //!
-//! The digest does not depend on the order in which a scan returns elements, nor on repetitions.
-//! For that, the hashes of one collection's elements are in memory, 24 bytes each.
+//! The digest does not depend on the order in which a scan returns elements, nor on duplicates. To
+//! achieve that, the hashes of one collection's elements are kept in memory, 24 bytes each.
 //!
-//! Redis does not replicate all of a stream's statistics. So the times and numbers of deliveries,
-//! a group's count of reads, and consumers without pending entries are left out.
+//! Redis does not replicate all of a stream's statistics. So the digest omits delivery times and
+//! counts, a consumer group's read count, and consumers without pending entries.
 //!
-//! The count that a HyperLogLog caches is left out too. A digest has 64 bits.
+//! The digest also omits the count that a HyperLogLog caches. It has 64 bits.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
@@ -20,7 +20,7 @@ use crate::keys::skew::Skew;
 use crate::moves::deadlines;
 use crate::sources::source::Source;
 
-/// How a key differs that the Redis lacks.
+/// The difference that is reported for a key that the Redis lacks.
 pub const ONLY_IN_TARGET: &str = "only in Ringcask";
 
 /// A key's summary.
@@ -29,9 +29,9 @@ pub(crate) struct Summary {
     type_name: &'static str,
     digest: u64,
     pub end: Option<End>,
-    /// Whether it is a stream with consumer groups, of which the digest covers only a part.
+    /// Whether the key is a stream with consumer groups, which the digest covers only in part.
     pub(crate) has_groups: bool,
-    /// The fields that expire, in the order of their hashes.
+    /// The hash and the expiry time of each field that expires, sorted by hash.
     field_ends: Vec<(u64, End)>,
 }
 
@@ -41,7 +41,7 @@ impl Summary {
         self.field_ends.iter().map(|(_, end)| end).chain(&self.end).any(|end| *end < time)
     }
 
-    /// Gives it the deadlines that the key gets when its move is finished.
+    /// Changes the expiry times to those that the key will have when its migration is finished.
     pub(crate) fn shift_back(&mut self, skew: Skew) {
         for End(at_ms) in self.field_ends.iter_mut().map(|(_, end)| end).chain(&mut self.end) {
             *at_ms = deadlines::shift_back(*at_ms, skew).unwrap_or(*at_ms);
@@ -49,7 +49,7 @@ impl Summary {
     }
 }
 
-/// Reads all keys of a source.
+/// Reads all keys of a source, and returns a summary of each.
 pub(crate) fn summarize(source: &mut dyn Source) -> io::Result<HashMap<Vec<u8>, Summary>> {
     let mut summaries = HashMap::new();
     let mut elements = Vec::new();
@@ -88,7 +88,7 @@ pub(crate) fn summarize(source: &mut dyn Source) -> io::Result<HashMap<Vec<u8>, 
     }
 }
 
-/// Returns the hash and the deadline of a row, unless it is left out.
+/// Returns the hash and the expiry time of a row, or `None` if the digest omits the row.
 fn element(part: Part, index: usize, row: &Row) -> Option<(u64, Option<End>)> {
     let mut hasher = DefaultHasher::new();
     let mut end = None;
@@ -105,7 +105,7 @@ fn element(part: Part, index: usize, row: &Row) -> Option<(u64, Option<End>)> {
             (field, value).hash(&mut hasher);
             end = rest.first().and_then(|at_ms| parse(at_ms)).map(End);
         }
-        // Versions write the same score with different digits. Adding 0 turns -0 into 0.
+        // Different versions format the same score with different digits. Adding 0 turns -0 into 0.
         (Part::SortedSet, [member, score]) => {
             (member, parse::<f64>(score).map(|score| (score + 0.0).to_bits())).hash(&mut hasher);
         }
@@ -117,7 +117,8 @@ fn element(part: Part, index: usize, row: &Row) -> Option<(u64, Option<End>)> {
     Some((hasher.finish(), end))
 }
 
-/// Returns a document with its members in order. Redis moves another one when it deletes a member.
+/// Returns a JSON document with its members sorted. Their order is not stable in Redis, where
+/// deleting one member moves another.
 fn sorted_text(text: &[u8]) -> Option<Vec<u8>> {
     let mut root = json::Value::parse(text, &mut json::Cost::default()).ok()?;
     root.sort_members();
@@ -128,7 +129,8 @@ fn parse<T: FromStr>(word: &[u8]) -> Option<T> {
     str::from_utf8(word).ok()?.parse().ok()
 }
 
-/// Says how a key of the Redis differs in Ringcask.
+/// Describes how a key in Ringcask differs from the same key in the Redis. Returns `None` if the
+/// two match.
 pub(crate) fn difference(
     source: &Summary,
     target: Option<&Summary>,

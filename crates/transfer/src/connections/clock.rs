@@ -1,4 +1,4 @@
-//! Reads the clock of a server.
+//! Measures how far a server's clock is from this machine's.
 
 use std::io;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -8,17 +8,17 @@ use resp::Reply;
 
 use super::redis_connection::{RedisConnection, unless_refused};
 
-/// A reading whose round trip took longer is repeated, because it is only as exact as that.
+/// A reading with a longer round trip is repeated, because the round trip limits its accuracy.
 const ROUND_TRIP_GOAL: Duration = Duration::from_millis(100);
 
-/// The most readings. A server that is slow three times is far away or busy.
+/// The maximum number of readings. A server that is slow three times is far away or busy.
 const READING_COUNT_MAX: usize = 3;
 
-/// A clock, as it differs from this machine's.
+/// A clock, expressed as its offset from this machine's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Clock {
     pub(crate) ahead_ms: i64,
-    /// By how much `ahead_ms` may be wrong.
+    /// The maximum error of `ahead_ms`.
     pub(crate) error_ms: u64,
 }
 
@@ -26,7 +26,7 @@ impl Clock {
     /// The clock of this machine.
     pub const LOCAL: Self = Self { ahead_ms: 0, error_ms: 0 };
 
-    /// Reads a server's clock. Returns `None` if neither `TIME` nor `INFO` tells it.
+    /// Reads a server's clock. Returns `None` if neither `TIME` nor `INFO` reports the time.
     pub fn of(connection: &mut RedisConnection) -> io::Result<Option<Self>> {
         let mut readings = Vec::new();
         while readings.len() < READING_COUNT_MAX {
@@ -44,7 +44,8 @@ impl Clock {
         Ok(readings.into_iter().min_by_key(|reading| reading.error_ms))
     }
 
-    /// Reads the clock of the client's server. If that does not tell, this machine's stands in.
+    /// Reads the clock of the client's server. Falls back to this machine's clock if the server
+    /// does not report the time.
     pub fn beside(client: &mut Client) -> Self {
         let read = RedisConnection::beside(client).and_then(|mut own| Self::of(&mut own));
         read.ok().flatten().unwrap_or(Self::LOCAL)
@@ -65,7 +66,7 @@ fn read_time_ms(connection: &mut RedisConnection) -> io::Result<Option<i64>> {
     if let Some(time_ms) = unless_refused(told)? {
         return Ok(Some(time_ms));
     }
-    // `+@read +info` does not allow `TIME`.
+    // Fall back to `INFO`: a user with the permissions `+@read +info` may not call `TIME`.
     let micros = unless_refused(connection.info())?.and_then(|it| it.number("server_time_usec"));
     Ok(micros.and_then(|micros| (micros / 1000).try_into().ok()))
 }

@@ -6,12 +6,13 @@ use resp::Reply;
 
 use super::redis_connection::{RedisConnection, knows};
 
-/// The command with which a server tells sizes.
+/// The command that is used to ask a server for the size of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Gauge {
-    /// `MEMORY USAGE`, which estimates a collection by five of its elements.
+    /// `MEMORY USAGE`, which estimates a collection's size from five of its elements.
     MemoryUsage,
-    /// `STRLEN`, where a provider has removed `MEMORY`. The sizes of collections stay unknown.
+    /// `STRLEN`, for hosting providers that have removed `MEMORY`. The sizes of collections stay
+    /// unknown.
     StringLength,
 }
 
@@ -21,7 +22,8 @@ impl Gauge {
         if is_known { Self::MemoryUsage } else { Self::StringLength }
     }
 
-    /// Returns the bytes of each key of the selected database, if known. A missing key has none.
+    /// Returns the size in bytes of each of `keys` in the selected database, if known. A missing
+    /// key has size 0.
     pub(crate) fn measure(
         self,
         connection: &mut RedisConnection,

@@ -1,5 +1,6 @@
-//! Connections in Redis's protocol, to a Redis or to a Ringcask server, and what they tell of it.
-//! `scope` says whose keys a connection to Ringcask reaches, and `routes` where a source's keys go.
+//! Connections that speak Redis's protocol to a Redis or to a Ringcask server, and queries about
+//! that server. `scope` defines whose keys a connection to Ringcask can reach, and `routes` maps a
+//! source's databases to the target's.
 //!
 //! **Owns** a socket, and the requests and replies on it.
 //!

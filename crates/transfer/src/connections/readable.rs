@@ -1,7 +1,7 @@
-//! What the user of a Ringcask server may read.
+//! Finds out which databases and keys the user of a Ringcask server may read.
 //!
-//! A scan leaves out what its user may not read, and nothing tells whether there is any. So a command
-//! that must have all keys asks for the user's permissions first.
+//! A scan silently omits the keys that its user may not read. So a command that needs all keys
+//! checks the user's permissions first.
 
 use std::io;
 
@@ -10,7 +10,7 @@ use client::Client;
 use super::redis_connection::{DENIED_DATABASE, RedisConnection, error_of};
 use super::scope::Scope;
 
-/// How the refusal for a missing permission begins.
+/// The prefix of the error for a missing permission.
 const DENIED: &str = "NOPERM";
 
 /// The part of a scope that a user may read.
@@ -18,15 +18,15 @@ const DENIED: &str = "NOPERM";
 pub struct Readable {
     /// The databases that the user may use.
     pub databases: Vec<u8>,
-    /// The other databases of the scope.
+    /// The databases of the scope that the user may not use.
     pub denied_databases: Vec<u8>,
     /// Whether the user may read every key that begins with the prefix.
     pub has_all_keys: bool,
 }
 
 impl Readable {
-    /// Asks which databases of `scope` the user may use, and whether it may read all keys that begin
-    /// with `prefix`. No key is read, so a slot that is not served delays nothing.
+    /// Asks which databases of `scope` the user may use, and whether the user may read all keys
+    /// that begin with `prefix`. No key is read, so an unavailable slot causes no delay.
     pub fn of(client: &mut Client, scope: &Scope, prefix: &[u8]) -> io::Result<Self> {
         let mut databases = Vec::new();
         let mut denied_databases = Vec::new();
@@ -45,7 +45,7 @@ impl Readable {
         Ok(Self { databases, denied_databases, has_all_keys })
     }
 
-    /// Returns whether nothing that was asked for is hidden from the user.
+    /// Returns whether the user may read all requested databases and keys.
     pub fn is_all(&self) -> bool {
         self.has_all_keys && self.denied_databases.is_empty()
     }
@@ -55,7 +55,7 @@ fn may_use(connection: &mut RedisConnection, database: u8) -> io::Result<bool> {
     let selected = connection.call(&[b"SELECT", database.to_string().as_bytes()], |_| Some(()));
     match selected {
         Ok(()) => Ok(true),
-        // A connection begins in database 0, so a user with `deny=select` still has that one.
+        // A connection begins in database 0, so a user with `deny=select` can still use database 0.
         Err(error) if error.to_string().starts_with(DENIED) => {
             Ok(database == 0 && !error.to_string().contains(DENIED_DATABASE))
         }
@@ -63,15 +63,15 @@ fn may_use(connection: &mut RedisConnection, database: u8) -> io::Result<bool> {
     }
 }
 
-/// Returns whether the user may read all keys that begin with `prefix`, in a database that it may
-/// select. Permissions name prefixes, so it asks for the key `prefix`.
+/// Returns whether the user may read all keys that begin with `prefix`, in a database that the user
+/// may select. Permissions are granted by prefix, so it is enough to test the key `prefix` itself.
 pub(crate) fn may_read(
     connection: &mut RedisConnection,
     database: u32,
     prefix: &[u8],
 ) -> io::Result<bool> {
     connection.select(database)?;
-    // The server checks a command when it queues it.
+    // The server checks permissions when it queues a command, so the command need not run.
     connection.add(&[b"MULTI"]);
     connection.add(&[b"TYPE", prefix]);
     connection.add(&[b"DISCARD"]);

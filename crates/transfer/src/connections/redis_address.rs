@@ -1,4 +1,5 @@
-//! The address of a Redis, `redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]`, and how to connect there.
+//! Parses the address of a Redis, `redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]`, and
+//! connects to that Redis.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,13 +14,13 @@ use super::redis_connection::RedisConnection;
 use super::redis_databases::DatabaseMap;
 use super::scope::Scope;
 
-/// The port of Redis.
+/// Redis's default port.
 const PORT: u16 = 6379;
 
-/// The variable with the password, the same as for `redis-cli`.
+/// The environment variable that holds the password. `redis-cli` uses the same one.
 const PASSWORD: &str = "REDISCLI_AUTH";
 
-/// Where Debian and Red Hat keep the authorities that the system trusts.
+/// The files in which Debian and Red Hat keep the system's trusted CA certificates.
 const AUTHORITIES: [&str; 2] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
 
@@ -60,19 +61,19 @@ impl RedisOptions {
     }
 }
 
-/// A Redis as the command line names it.
+/// A Redis, as specified on the command line.
 #[derive(Clone, Debug)]
 pub struct Redis {
     address: RedisAddress,
     options: RedisOptions,
     /// The databases that are read, with their numbers in Ringcask.
     pub databases: DatabaseMap,
-    /// How long it may take for a reply.
+    /// The timeout for each reply.
     pub timeout: Duration,
 }
 
 impl Redis {
-    /// Parses its address. An error never repeats a part of that.
+    /// Parses the address of a Redis. An error never quotes any part of the address.
     pub fn parse(path: &Path, options: &RedisOptions, timeout: Duration) -> Result<Self, String> {
         let address = RedisAddress::parse(path)
             .ok_or("this needs the address of a Redis: redis://HOST:PORT")??;
@@ -87,7 +88,7 @@ impl Redis {
         Ok(Self { address, options: options.clone(), databases, timeout })
     }
 
-    /// Returns another node of the same Redis Cluster. An empty host is this node's own.
+    /// Returns another node of the same Redis Cluster. An empty `host` means this node's host.
     pub fn at(&self, host: &str, port: u16) -> Self {
         let own_host = self.address.server.rsplit_once(':').map_or("", |(host, _)| host);
         let mut node = self.clone();
@@ -96,17 +97,17 @@ impl Redis {
         node
     }
 
-    /// Returns whose databases get its keys.
+    /// Returns the scope whose databases receive the keys of this Redis.
     pub fn scope(&self) -> &Scope {
         &self.databases.scope
     }
 
-    /// Returns whether the password is one with which Ringcask finds an application.
+    /// Returns whether the password has the format of a Ringcask application's password.
     pub(crate) fn has_password_of_application(&self) -> bool {
         self.address.password().is_some_and(|it| access::application_password::has_shape(&it))
     }
 
-    /// Returns its host and port.
+    /// Returns the host and port of this Redis.
     pub fn server(&self) -> &str {
         &self.address.server
     }
@@ -122,7 +123,8 @@ impl Redis {
 pub(crate) struct RedisAddress {
     server: String,
     has_tls: bool,
-    /// For a node that a Redis Cluster has announced: the host that the user has named.
+    /// The host that the user named. Set only if this address is of a node that a Redis Cluster
+    /// announced.
     named_host: Option<String>,
     user: String,
     password: Option<Vec<u8>>,
@@ -131,7 +133,8 @@ pub(crate) struct RedisAddress {
 }
 
 impl RedisAddress {
-    /// Parses `path`. Returns `None` if it is no address of a Redis. An error never repeats a part of it.
+    /// Parses `path`. Returns `None` if it is not a Redis address. An error never quotes any part
+    /// of `path`.
     pub(crate) fn parse(path: &Path) -> Option<Result<Self, String>> {
         let (scheme, rest) = path.to_str()?.split_once("://")?;
         let has_tls = scheme.eq_ignore_ascii_case("rediss");
@@ -205,12 +208,13 @@ impl RedisAddress {
     }
 }
 
-/// Returns whether `path` is meant as the address of a Redis, even if it is no valid one.
+/// Returns whether `path` is meant as a Redis address, even if it is not a valid one.
 pub fn is_address(path: &Path) -> bool {
     RedisAddress::parse(path).is_some()
 }
 
-/// Returns the name of a source for messages. An address loses whatever may be a password.
+/// Returns the name of a source for use in messages. Anything in an address that may be a password
+/// is removed.
 pub fn shown(path: &Path) -> String {
     let text = path.display().to_string();
     let Some((scheme, rest)) = text.split_once("://") else { return text };

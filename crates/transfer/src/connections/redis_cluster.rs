@@ -1,4 +1,4 @@
-//! Which nodes of a Redis Cluster have which hash slots.
+//! Discovers the shards of a Redis Cluster: which nodes serve which hash slots.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -23,8 +23,8 @@ pub(crate) struct Shard {
     pub(crate) hash_slots: Vec<RangeInclusive<u16>>,
 }
 
-/// Returns the shards of the source that `redis` is, or is a node of, in the order of their
-/// addresses. A single server is one shard, whose replicas are not known.
+/// Returns the source's shards, sorted by address. `redis` is a single server or any node of a
+/// Redis Cluster. A single server counts as one shard, whose replicas are not known.
 pub(crate) fn shards_of(redis: &Redis) -> io::Result<Vec<Shard>> {
     let mut connection = redis.connect()?;
     if unless_refused(connection.info())?.is_some_and(|info| info.is_redis_cluster()) {

@@ -16,7 +16,7 @@ use tls::Socket;
 
 use super::redis_info::Info;
 
-/// A part of the server's refusal of a database.
+/// A part of the error with which a server denies access to a database.
 pub const DENIED_DATABASE: &str = "no permissions to access database";
 
 /// How many bytes are read at once.
@@ -25,10 +25,11 @@ const READ_LEN: usize = 256 * 1024;
 /// How many keys a `SCAN` should return.
 const SCAN_COUNT: &[u8] = b"1000";
 
-/// The next cursor of a scan, or `None` at its end, and the keys of this step.
+/// One step of a scan: the next cursor (`None` at the end of the scan), and the keys found.
 pub(crate) type Scanned = (Option<Vec<u8>>, Vec<Vec<u8>>);
 
-/// How errors begin that may be over at the next try. The last leaves the outcome open.
+/// The prefixes of transient errors, after which a retry may succeed. After the last error in the
+/// list, the outcome of the request is unknown.
 const TRANSIENT: [&str; 9] = [
     "TRYAGAIN",
     "LOADING",
@@ -41,18 +42,18 @@ const TRANSIENT: [&str; 9] = [
     "ERR the command may or may not",
 ];
 
-/// A connection.
+/// A blocking connection that can pipeline requests.
 #[derive(Debug)]
 pub struct RedisConnection {
     stream: Socket,
     requests: Vec<u8>,
     replies: Vec<u8>,
-    /// How many bytes of `replies` have been read.
+    /// How many bytes of `replies` have been consumed.
     at: usize,
     database: u32,
     /// Whether the connection has logged in with an application's password.
     pub(crate) has_application_password: bool,
-    /// How many databases the application has that the connection has entered with `APP USE`.
+    /// The number of databases of the application that this connection entered with `APP USE`.
     pub(super) entered_count: Option<u8>,
 }
 
@@ -80,7 +81,8 @@ impl RedisConnection {
             let user = Some(user.as_bytes()).filter(|user| !user.is_empty());
             let words: Vec<&[u8]> =
                 [Some(&b"AUTH"[..]), user, Some(password)].into_iter().flatten().collect();
-            // The error of an unknown command repeats its arguments.
+            // An "unknown command" error echoes the arguments, so cut them off: they include the
+            // password.
             connection.call(&words, |_| Some(())).map_err(|error| {
                 let text = error.to_string();
                 io::Error::new(error.kind(), text.split(", with args").next().unwrap_or_default())
@@ -89,20 +91,21 @@ impl RedisConnection {
         Ok(connection)
     }
 
-    /// Sets how long a reply may take.
+    /// Sets the timeout for each reply.
     pub(crate) fn set_timeout(&self, timeout: Duration) -> io::Result<()> {
         self.stream.tcp().set_read_timeout(Some(timeout))?;
         self.stream.tcp().set_write_timeout(Some(timeout))
     }
 
-    /// Connects to the server of `client` a second time, with its TLS and user.
+    /// Opens a second connection to the server of `client`, with the client's TLS settings and
+    /// user.
     pub fn beside(client: &mut Client) -> io::Result<Self> {
-        // The client explains a refusal in its usual words.
+        // Ping first, so that a refusal is reported with the client's usual message.
         client.ping().map_err(|error| io::Error::other(terminal::advice::explain(&error)))?;
         Self::to(client.server().unwrap_or_default(), client.config())
     }
 
-    /// Connects to a Ringcask server with the TLS and the user of `config`.
+    /// Connects to a Ringcask server with the TLS settings and the user of `config`.
     pub fn to(server: &str, config: &Config) -> io::Result<Self> {
         let open =
             || Self::open(server, config.timeout, config.tls.as_ref(), config.login().as_ref());
@@ -110,7 +113,8 @@ impl RedisConnection {
             Err(why) if client::has_learnt_name(server, &why, config) => open()?,
             opened => opened?,
         };
-        // A store of a higher format level refuses this (R191).
+        // State this program's format level. A store with a higher level refuses the request
+        // (R191).
         let statement = Level::OWN.statement();
         connection.call(&[b"PING", statement.as_bytes()], |_| Some(())).map_err(|error| match error.kind() {
             io::ErrorKind::InvalidData => io::Error::other(format!(
@@ -121,7 +125,7 @@ impl RedisConnection {
         Ok(connection)
     }
 
-    /// Sends one request, and returns what `take` makes of a reply that is no error.
+    /// Sends one request, and parses the reply with `take`. An error reply is returned as an error.
     pub fn call<T>(
         &mut self,
         words: &[&[u8]],
@@ -135,7 +139,7 @@ impl RedisConnection {
         })?
     }
 
-    /// Returns the sources of the server's libraries of functions.
+    /// Returns the source code of the server's function libraries.
     pub fn libraries(&mut self) -> io::Result<Vec<Vec<u8>>> {
         let dumped = self.call(&[b"FUNCTION", b"DUMP"], |reply| match reply {
             Reply::Bulk(payload) => Some(rdb::read_libraries(payload, rdb::STRING_LEN_MAX)),
@@ -144,13 +148,14 @@ impl RedisConnection {
         Ok(dumped??)
     }
 
-    /// Returns the same by the names of the libraries.
+    /// Returns the source code of the server's function libraries, keyed by library name.
     pub(crate) fn libraries_by_name(&mut self) -> io::Result<BTreeMap<String, Vec<u8>>> {
         let sources = self.libraries()?.into_iter();
         Ok(sources.map(|source| (rdb::library_name(&source), source)).collect())
     }
 
-    /// Returns the value of a setting, unless the server lacks it or keeps it to itself.
+    /// Returns the value of a setting, or `None` if the server lacks the setting or refuses to show
+    /// it.
     pub(crate) fn setting(&mut self, name: &str) -> io::Result<Option<String>> {
         unless_refused(self.call(&[b"CONFIG", b"GET", name.as_bytes()], |reply| {
             let [_, value] = &names_in(reply)?[..] else { return None };
@@ -166,13 +171,14 @@ impl RedisConnection {
         indexes.collect::<Option<_>>().ok_or_else(|| refused(None))
     }
 
-    /// Does the same, but finds none in a database that the user may not select, or at a server
-    /// that is too old to have any.
+    /// Returns a database's indexes, like `indexes_of`. The list is empty if the user may not
+    /// select the database, or if the server is too old to have indexes.
     pub(crate) fn visible_indexes_of(&mut self, database: u8) -> io::Result<Vec<SavedIndex>> {
         if unless_refused(self.select(database.into()))?.is_none() {
             return Ok(Vec::new());
         }
-        // A connection begins in database 0, so only the listing finds that one denied.
+        // A connection begins in database 0 without a `SELECT`, so only the listing reveals that
+        // database 0 is denied.
         let is_denied = |error: &io::Error| error.to_string().contains(DENIED_DATABASE);
         match self.indexes_of(database) {
             Err(error) if is_denied(&error) || is_unknown_command(&error) => Ok(Vec::new()),
@@ -180,14 +186,14 @@ impl RedisConnection {
         }
     }
 
-    /// Returns the names of the selected database's indexes. `FT.INFO` does not tell all of a
-    /// definition.
+    /// Returns the names of the selected database's indexes. `FT.INFO` does not report an index's
+    /// complete definition.
     pub(crate) fn index_names(&mut self) -> io::Result<Vec<Vec<u8>>> {
         self.call(&[b"FT._LIST"], names_in)
     }
 
-    /// Sends a command for each key of a database, and returns what `take` makes of the replies,
-    /// which must be short. After an error the connection is of no use.
+    /// Sends `command` once for each of `keys` in a database, and parses the replies with `take`.
+    /// The replies must be short. After an error the connection is unusable.
     pub(crate) fn ask_each<T>(
         &mut self,
         database: u32,
@@ -227,8 +233,8 @@ impl RedisConnection {
         self.stream
     }
 
-    /// Selects a database. Sends nothing if it is the present one: an old Redis Cluster refuses even
-    /// `SELECT 0`. After a refusal the connection keeps its database.
+    /// Selects a database. Sends nothing if it is already selected, because an old Redis Cluster
+    /// refuses even `SELECT 0`. After a refusal the connection keeps its previous database.
     pub fn select(&mut self, database: u32) -> io::Result<()> {
         if database == self.database {
             return Ok(());
@@ -237,8 +243,9 @@ impl RedisConnection {
         if selected.is_ok() {
             self.database = database;
         } else if selected.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::Other) {
-            // Ringcask leaves some connections without a database until a `SELECT` succeeds. A
-            // server that refuses this one too has either no such rule, or no such database for us.
+            // After a failed `SELECT`, Ringcask leaves some connections without a database until
+            // another succeeds, so reselect the previous one. If that fails too, the server either
+            // has no such rule or does not let us use that database.
             drop(self.send_select(self.database));
         }
         selected
@@ -248,7 +255,7 @@ impl RedisConnection {
         self.call(&[b"SELECT", database.to_string().as_bytes()], |_| Some(()))
     }
 
-    /// Returns the number of keys in the present database.
+    /// Returns the number of keys in the selected database.
     pub fn key_count(&mut self) -> io::Result<u64> {
         self.call(&[b"DBSIZE"], |reply| match reply {
             Reply::Integer(count) => u64::try_from(*count).ok(),
@@ -256,8 +263,9 @@ impl RedisConnection {
         })
     }
 
-    /// Returns how many of the databases 0 to 15 are worth a `SELECT`. One that an application lacks
-    /// would count as its error, and the log would tell the operator to add that database.
+    /// Returns how many of the databases 0 to 15 are worth a `SELECT`. Selecting a database that an
+    /// application lacks would count as an error of the application, and the server's log would
+    /// tell the operator to add that database.
     pub(crate) fn database_count(&mut self) -> io::Result<u8> {
         if !self.has_application_password {
             return Ok(self.entered_count.unwrap_or(DATABASE_COUNT));
@@ -281,7 +289,7 @@ impl RedisConnection {
         Ok(counts)
     }
 
-    /// Makes one step of a scan for keys that match `pattern`.
+    /// Executes one step of a scan for keys that match `pattern`.
     pub fn scan(&mut self, cursor: &[u8], pattern: &[u8]) -> io::Result<Scanned> {
         self.call(&[b"SCAN", cursor, b"MATCH", pattern, b"COUNT", SCAN_COUNT], |reply| {
             let Reply::Array(parts) = reply else { return None };
@@ -294,20 +302,21 @@ impl RedisConnection {
         })
     }
 
-    /// Adds a request to those that [`send`](Self::send) sends. Returns how many bytes they have.
+    /// Queues a request for the next [`send`](Self::send). Returns the total length of the queued
+    /// requests.
     pub fn add(&mut self, words: &[&[u8]]) -> usize {
         write_request(&mut self.requests, words.iter().copied());
         self.requests.len()
     }
 
-    /// Sends the requests that have been added.
+    /// Sends the queued requests.
     pub fn send(&mut self) -> io::Result<()> {
         self.stream.write_all(&self.requests)?;
         self.requests.clear();
         Ok(())
     }
 
-    /// Waits for the next reply, and returns what `take` makes of it.
+    /// Waits for the next reply, and parses it with `take`.
     pub fn reply<T>(&mut self, take: impl FnOnce(&Reply<'_>) -> T) -> io::Result<T> {
         loop {
             let found = read_reply(self.replies.get(self.at..).unwrap_or_default());
@@ -348,7 +357,7 @@ pub fn prefix_pattern(prefix: &[u8]) -> Vec<u8> {
     prefix.iter().flat_map(|byte| [b'\\', *byte]).chain(*b"*").collect()
 }
 
-/// Returns a reply that is a number.
+/// Returns the value of an integer reply.
 pub(crate) fn integer(reply: &Reply<'_>) -> Option<i64> {
     if let Reply::Integer(number) = reply { Some(*number) } else { None }
 }
@@ -358,7 +367,8 @@ pub fn is_in_doubt(error: &io::Error) -> bool {
     error.kind() != io::ErrorKind::Other || error.to_string().contains("may or may not")
 }
 
-/// Returns whether another try may succeed: the connection failed, or the server cannot serve now.
+/// Returns whether a retry may succeed: the connection failed, or the server is temporarily unable
+/// to serve the request.
 pub fn is_transient(error: &io::Error) -> bool {
     match error.kind() {
         io::ErrorKind::Other => TRANSIENT.iter().any(|start| error.to_string().starts_with(start)),
@@ -366,13 +376,13 @@ pub fn is_transient(error: &io::Error) -> bool {
     }
 }
 
-/// Returns whether a server has refused a request because its site is closed (R213). It then ends
-/// the connection.
+/// Returns whether a server has refused a request because its site is closed (R213). The server
+/// then closes the connection.
 pub fn is_site_closed(error: &io::Error) -> bool {
     error.to_string().ends_with(redis::SITE_CLOSED)
 }
 
-/// Returns `None` for a request that the server will never execute, such as one that the user may not give.
+/// Turns a permanent refusal, such as a missing permission, into `Ok(None)`.
 pub fn unless_refused<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
     match outcome {
         Err(error) if error.kind() == io::ErrorKind::Other && !is_transient(&error) => Ok(None),
@@ -380,8 +390,8 @@ pub fn unless_refused<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
     }
 }
 
-/// Returns whether a server takes a request that reads a key. A node of a Redis Cluster redirects
-/// only a command that it knows.
+/// Returns whether a server supports the request in `words`, which reads a key. A redirection
+/// counts as support, because a Redis Cluster node redirects only commands that it knows.
 pub(crate) fn knows(connection: &mut RedisConnection, words: &[&[u8]]) -> bool {
     let is_redirection = |why: String| why.starts_with("MOVED ") || why.starts_with("ASK ");
     connection.call(words, |_| Some(())).err().is_none_or(|error| is_redirection(error.to_string()))
@@ -397,7 +407,7 @@ fn names_in(reply: &Reply<'_>) -> Option<Vec<Vec<u8>>> {
     items.iter().map(name_in).collect()
 }
 
-/// Returns whether a server lacks a command, or hides it.
+/// Returns whether `error` says that the server lacks a command, or hides it.
 pub(crate) fn is_unknown_command(error: &io::Error) -> bool {
     error.to_string().starts_with("ERR unknown command")
 }
@@ -409,7 +419,7 @@ fn info_in(reply: &Reply<'_>) -> Option<Info> {
     }
 }
 
-/// Returns the text of a reply that is an error.
+/// Returns the text of an error reply.
 pub(crate) fn error_of(reply: &Reply<'_>) -> Option<String> {
     match reply {
         Reply::Error(why) => Some(String::from_utf8_lossy(why).into_owned()),
@@ -417,7 +427,8 @@ pub(crate) fn error_of(reply: &Reply<'_>) -> Option<String> {
     }
 }
 
-/// Returns the error for such a text, or for an unexpected reply.
+/// Returns an error with the text of an error reply, or, for `None`, the error for an unexpected
+/// reply.
 pub fn refused(why: Option<String>) -> io::Error {
     io::Error::other(why.unwrap_or_else(|| "a reply that does not fit the request".to_owned()))
 }

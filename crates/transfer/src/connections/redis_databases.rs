@@ -1,4 +1,4 @@
-//! Which databases of a Redis are read, and which numbers they get in Ringcask.
+//! Selects which databases of a Redis are read, and maps their numbers to databases in Ringcask.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
@@ -9,12 +9,14 @@ use terminal::show;
 
 use super::scope::Scope;
 
-/// The chosen databases with their new numbers. Without a choice, all keep their numbers.
+/// Maps the chosen source databases to their new numbers. If none are chosen, all databases keep
+/// their numbers.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct DatabaseMap {
     chosen: BTreeMap<u32, u8>,
-    /// Whose databases the new numbers name. A checkpoint does not store it, so it is not compared.
+    /// The scope that the new numbers refer to. A checkpoint does not store the scope, so equality
+    /// ignores it.
     #[serde(skip)]
     pub(crate) scope: Scope,
 }
@@ -28,12 +30,14 @@ impl PartialEq for DatabaseMap {
 impl Eq for DatabaseMap {}
 
 impl DatabaseMap {
-    /// Returns the map for an address that ends with a database: that one becomes database 0.
+    /// Returns the map for an address that ends with a database number: that database becomes
+    /// database 0.
     pub(crate) fn only(source: u32) -> Self {
         Self { chosen: [(source, 0)].into(), scope: Scope::PLAIN }
     }
 
-    /// Returns the map that leads into the databases of `scope`, or names a chosen one that it lacks.
+    /// Returns this map with `scope` as its target. Fails if `scope` lacks one of the chosen target
+    /// databases.
     pub(crate) fn within(self, scope: &Scope) -> Result<Self, String> {
         match self.chosen.values().max().filter(|target| **target >= scope.database_count()) {
             Some(target) => Err(scope.lack_of((*target).into())),
@@ -46,8 +50,8 @@ impl DatabaseMap {
         !self.chosen.is_empty()
     }
 
-    /// Returns whether the whole source goes into an application, whose functions are then the
-    /// source's to replace. Otherwise several programs may share them.
+    /// Returns whether the whole source goes into an application. If so, the source's functions may
+    /// replace the application's. Otherwise several programs may share the target's functions.
     pub fn fills_application(&self) -> bool {
         self.scope.application().is_some() && !self.is_chosen()
     }
@@ -61,8 +65,9 @@ impl DatabaseMap {
         }
     }
 
-    /// Returns the databases of the Redis whose changes matter. Without a choice they include those
-    /// that an application lacks, so that a write there stops the move and is not lost.
+    /// Returns the databases of the Redis whose changes matter. If none are chosen, this includes
+    /// those that the application lacks, so that a write to one of them stops the migration instead
+    /// of being lost.
     pub(crate) fn watched(&self) -> Vec<u32> {
         if self.is_chosen() {
             self.chosen.keys().copied().collect()
@@ -71,7 +76,7 @@ impl DatabaseMap {
         }
     }
 
-    /// Returns the numbers in Ringcask.
+    /// Returns the numbers of the target databases in Ringcask.
     pub(crate) fn targets(&self) -> Vec<u8> {
         self.pairs().into_iter().map(|(_, target)| target).collect()
     }
@@ -82,25 +87,26 @@ impl DatabaseMap {
         chosen.map_or(target.into(), |(source, _)| *source)
     }
 
-    /// Returns whether this database of Ringcask gets keys.
+    /// Returns whether this database of Ringcask receives keys.
     pub(crate) fn has_target(&self, target: u8) -> bool {
         !self.is_chosen() || self.chosen.values().any(|number| *number == target)
     }
 
-    /// Returns the option that makes this choice, after a space, or nothing.
+    /// Returns the `--map-db` option for this map, with a leading space. Empty if no databases are
+    /// chosen.
     pub(crate) fn option(&self) -> String {
         let pairs: Vec<_> = self.chosen.iter().map(|(from, to)| format!("{from}:{to}")).collect();
         if self.is_chosen() { format!(" --map-db {}", pairs.join(",")) } else { String::new() }
     }
 
-    /// Names those of a source's databases, with their numbers of keys, that are not wanted.
+    /// Describes each source database that was not chosen, with its number of keys.
     pub(crate) fn unchosen(&self, key_counts: impl Iterator<Item = (u32, u64)>) -> Vec<String> {
         let others = key_counts.filter(|(number, _)| self.target_of(*number) == Ok(None));
         others.map(|(number, count)| keys_in(number, count)).collect()
     }
 
-    /// Returns a database's new number, or `None` if it is not wanted. It is an error if it is
-    /// wanted and has none.
+    /// Returns a source database's new number, or `None` if the database is not wanted. Fails if it
+    /// is wanted but the target has no such database.
     pub(crate) fn target_of(&self, source: u32) -> Result<Option<u8>, String> {
         if self.is_chosen() {
             return Ok(self.chosen.get(&source).copied());
@@ -131,7 +137,7 @@ impl FromStr for DatabaseMap {
     }
 }
 
-/// Names a number of keys in a database.
+/// Formats a key count for a message, as in `3 keys in database 0`.
 pub(crate) fn keys_in(database: u32, key_count: u64) -> String {
     format!("{} in database {database}", show::count(key_count, "key"))
 }

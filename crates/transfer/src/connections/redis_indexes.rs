@@ -1,4 +1,4 @@
-//! How messages and checkpoints name a search index, and whether it can be searched.
+//! Names a search index in messages and checkpoints, and checks whether the index can be searched.
 
 use std::{fmt, io};
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::redis_connection::RedisConnection;
 
-/// What is wrong with an index that [`is_unloaded`].
+/// The explanation to show for an index that [`is_unloaded`].
 pub(crate) const UNLOADED: &str = "it is defined, but does not fit into memory, so its searches get OOM; raise the servers' --max-memory";
 
 /// Identifies an index. It is shown as in `the index books of database 0`.
@@ -19,12 +19,12 @@ pub struct IndexName {
 }
 
 impl IndexName {
-    /// Returns the name of a definition.
+    /// Returns the name of the index that `index` defines.
     pub fn of(index: &SavedIndex) -> Self {
         Self { database: index.database, name: index.name.clone() }
     }
 
-    /// Says that the index is not copied, and what helps.
+    /// Returns a message that says that the index is not copied, and how to rebuild it.
     pub fn left_out(&self) -> String {
         format!("{self} is left out; FT.CREATE builds it from the keys")
     }

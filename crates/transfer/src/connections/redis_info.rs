@@ -1,4 +1,4 @@
-//! What a server's reply to `INFO` says.
+//! Interprets a server's reply to `INFO`.
 
 /// The reply to `INFO`.
 #[derive(Clone, Debug)]
@@ -10,7 +10,7 @@ impl Info {
         self.0.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
     }
 
-    /// Returns the value of the field `name`, if that is a whole number from 0.
+    /// Returns the value of the field `name`, if it is a non-negative integer.
     pub fn number(&self, name: &str) -> Option<u64> {
         self.field(name)?.parse().ok()
     }
@@ -27,7 +27,7 @@ impl Info {
         })
     }
 
-    /// Returns how many keys of a database never expire, or 0 if the server does not tell.
+    /// Returns how many keys of a database never expire, or 0 if the server does not report that.
     pub(crate) fn lasting_key_count(&self, database: u32) -> u64 {
         let count = |name: &str| {
             let mut pairs = self.field(&format!("db{database}"))?.split(',');
@@ -38,7 +38,8 @@ impl Info {
             .map_or(0, |(all, expiring)| all.saturating_sub(expiring))
     }
 
-    /// Returns what a replica lacks, if it does not get its primary's writes.
+    /// If the server is a replica that is cut off from its primary, describes the writes that it
+    /// lacks.
     pub fn missed_writes(&self) -> Option<&'static str> {
         let is_cut_off = self.is_replica() && self.field("master_link_status") != Some("up");
         is_cut_off.then_some(
@@ -46,7 +47,8 @@ impl Info {
         )
     }
 
-    /// Returns whether the server has the commands `FT.*`. Kvrocks has them without a module.
+    /// Returns whether the server supports the `FT.*` commands. Kvrocks supports them without a
+    /// module.
     pub(crate) fn has_search(&self) -> bool {
         self.is_kvrocks() || self.0.lines().any(|line| line.starts_with("module:name=search,"))
     }
@@ -55,7 +57,7 @@ impl Info {
         self.field("kvrocks_version").is_some()
     }
 
-    /// Returns whether it stands for a reply that the server has refused.
+    /// Returns whether this is the empty placeholder for an `INFO` that the server refused.
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -64,13 +66,14 @@ impl Info {
         self.field("ringcask_version").is_some()
     }
 
-    /// Returns whether the server is a node of a Redis Cluster. Ringcask may only look like one.
+    /// Returns whether the server is a node of a Redis Cluster. A Ringcask server that merely looks
+    /// like one does not count.
     pub(crate) fn is_redis_cluster(&self) -> bool {
         self.field("cluster_enabled") == Some("1") && !self.is_ringcask()
     }
 
-    /// Returns an id that changes when the server's data may be lost. Ringcask keeps its data over
-    /// a restart, and all servers of a cluster have the same. A Redis gets another
+    /// Returns an id that changes whenever the server may have lost its data. Ringcask keeps its
+    /// data across a restart, and all servers of a cluster share one id. A Redis gets a new
     /// `master_replid` when a full synchronization replaces its data.
     pub(crate) fn store_id(&self) -> Option<String> {
         if let Some(id) = self.ringcask_id() {
@@ -80,8 +83,9 @@ impl Info {
         self.field("run_id").map(|run| format!("{run}/{history}"))
     }
 
-    /// Returns the [`store_id`](Self::store_id) that this Redis had before it changed its role without a
-    /// full synchronization. Its present history then has all of the earlier one.
+    /// Returns the [`store_id`](Self::store_id) that this Redis had before it changed its role
+    /// without a full synchronization. In that case its current replication history includes all of
+    /// the earlier history.
     pub(crate) fn earlier_store_id(&self) -> Option<String> {
         Some(format!("{}/{}", self.field("run_id")?, self.earlier_history()?))
     }
@@ -91,9 +95,9 @@ impl Info {
         self.field("master_replid2").filter(|id| id.bytes().any(|digit| digit != b'0'))
     }
 
-    /// Returns whether this primary has the data of a recent reply, although its `master_replid` may
-    /// be new: its first replica changes that. Had it been a replica meanwhile, it would have an
-    /// earlier history, for an hour.
+    /// Returns whether this primary still has the data that it had at the recent reply `before`.
+    /// Its `master_replid` may be new, because the first replica to connect changes it. If it had
+    /// been a replica in between, it would report an earlier history, which it keeps for an hour.
     pub(crate) fn has_stayed_primary_since(&self, before: &Self) -> bool {
         let is_same_process = self.field("run_id") == before.field("run_id");
         is_same_process && !self.is_replica() && self.earlier_history().is_none()
@@ -104,8 +108,8 @@ impl Info {
         self.field("ringcask_id")
     }
 
-    /// Returns how many changes the server has counted since an earlier reply, unless a save has
-    /// reset the count, or it has none.
+    /// Returns how many changes the server has counted since the earlier reply `before`. Returns
+    /// `None` if a save has reset the counter, or if the server has no such counter.
     pub(crate) fn change_count_since(&self, before: &Self) -> Option<u64> {
         let is_same = |name: &str| before.field(name) == self.field(name);
         let saves = ["run_id", "rdb_last_save_time", "rdb_saves", "rdb_bgsave_in_progress"];
@@ -117,7 +121,8 @@ impl Info {
         if self.is_ringcask() { None } else { self.number("rdb_changes_since_last_save") }
     }
 
-    /// Returns whether a client has written since an earlier reply, if the two tell.
+    /// Returns whether a client has written since the earlier reply `before`, or `None` if the two
+    /// replies do not show that.
     pub fn has_changed_since(&self, before: &Self) -> Option<bool> {
         if let Some(count) = self.change_count_since(before) {
             return Some(count > 0);
@@ -125,7 +130,7 @@ impl Info {
         let count_before = before.change_count()?;
         let count_after = self.change_count()?;
         let is_same = |name: &str| before.field(name) == self.field(name);
-        // A save subtracts the changes before its start. Those that are left came later.
+        // A save subtracts the changes made before it started, so any remaining changes came later.
         let is_save_over =
             is_same("rdb_bgsave_in_progress") && self.number("rdb_bgsave_in_progress") == Some(0);
         let has_saved = is_save_over && !is_same("rdb_last_save_time");

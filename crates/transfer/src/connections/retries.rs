@@ -1,35 +1,37 @@
-//! Decides whether a request that has failed is tried again. It has no I/O.
+//! Decides whether a failed request is retried. This file does no I/O.
 
 use std::io;
 use std::time::Duration;
 
 use super::redis_connection::is_transient;
 
-/// The time between two tries.
+/// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// How long a request may still pause. The time of its tries does not count.
+/// A request's remaining budget for pauses between attempts. The attempts themselves do not count
+/// against it.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Retries(Duration);
 
 impl Retries {
-    /// It outlasts a failover.
+    /// Long enough to outlast a failover.
     pub(crate) const FOR_RINGCASK: Self = Self(Duration::from_secs(60));
 
-    /// It outlasts a restart, for which a Redis loads all its data.
+    /// Long enough to outlast a restart, in which a Redis loads all its data.
     pub(crate) const FOR_REDIS: Self = Self(Duration::from_secs(5 * 60));
 
-    /// Returns retries that pause for so long altogether.
+    /// Returns a budget that allows pauses of `time` in total.
     pub(crate) fn within(time: Duration) -> Self {
         Self(time)
     }
 
-    /// Returns the pause before the next try, or `None` if the request is given up.
+    /// Returns the pause before the next attempt, or `None` if `error` is permanent or the budget
+    /// is used up.
     pub(crate) fn pause_after(&mut self, error: &io::Error) -> Option<Duration> {
         self.pause().filter(|_| is_transient(error))
     }
 
-    /// Returns the pause before the next try, or `None` if the time is used up.
+    /// Returns the pause before the next attempt, or `None` if the budget is used up.
     pub(crate) fn pause(&mut self) -> Option<Duration> {
         self.0 = self.0.checked_sub(PAUSE)?;
         Some(PAUSE)

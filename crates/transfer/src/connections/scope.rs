@@ -1,8 +1,9 @@
-//! Whose keys a command moves: those of the plain databases, or those of one application (R127).
+//! A *scope* says whose keys a command transfers: those of the shared databases, or those of one
+//! application (R127).
 //!
-//! A connection for an application begins with `APP USE`, and then has the application's own numbers
-//! of databases. The line protocol always has the plain database 0, so it carries no key of an
-//! application.
+//! A connection for an application begins with `APP USE`, and then uses the application's own
+//! database numbers. The line protocol always uses the shared database 0, so it never carries an
+//! application's keys.
 
 use std::io;
 use std::sync::Arc;
@@ -14,15 +15,16 @@ use resp::Reply;
 
 use super::redis_connection::RedisConnection;
 
-/// The plain databases, or an application as it was when the command began.
+/// The shared databases, or an application as it was when the command began.
 #[derive(Clone, Debug, Default)]
 pub struct Scope(Option<Arc<Description>>);
 
 impl Scope {
-    /// Databases 0 to 15, as plain clients see them.
+    /// The shared databases 0 to 15, as clients without an application see them.
     pub const PLAIN: Self = Self(None);
 
-    /// Returns the scope of the application with this name, or without a name the plain one.
+    /// Returns the scope of the application with this name, or that of the shared databases if
+    /// `name` is `None`.
     ///
     /// # Errors
     /// Why the application cannot be used.
@@ -45,14 +47,15 @@ impl Scope {
         }
     }
 
-    /// Returns the scopes of all applications that are ready, or none if the server does not tell.
+    /// Returns the scopes of all applications that are ready. The list is empty if the server does
+    /// not list its applications.
     pub fn of_all_applications(client: &mut Client) -> Vec<Self> {
         let all = RedisConnection::beside(client).and_then(|mut own| applications(&mut own));
         let all = all.unwrap_or_default().into_iter();
         all.filter(|application| application.stage == Stage::Ready).map(Self::from).collect()
     }
 
-    /// Returns the application, or `None` for the plain databases.
+    /// Returns the application, or `None` for the shared databases.
     pub fn application(&self) -> Option<&Description> {
         self.0.as_deref()
     }
@@ -68,14 +71,14 @@ impl Scope {
         self.application().map_or(DATABASE_COUNT, count)
     }
 
-    /// Returns whether this is the sibling of a change of form, whose application is closed until
-    /// the copy has ended.
+    /// Returns whether this is the sibling in a change of placement, whose application stays closed
+    /// until the copy is complete.
     pub(crate) fn keeps_clients_waiting(&self) -> bool {
         let work = self.application().and_then(|application| application.work.as_ref());
         work.is_some_and(|(_, work)| matches!(work.task, Task::Reshape { .. }))
     }
 
-    /// Returns the number under which the servers store one of its databases.
+    /// Returns the number under which the servers store one of the scope's databases.
     pub fn stored(&self, database: u8) -> Option<u8> {
         match self.application() {
             Some(application) => application.databases.get(usize::from(database)).copied(),
@@ -83,7 +86,7 @@ impl Scope {
         }
     }
 
-    /// Says that it lacks a database, and what helps.
+    /// Returns a message that says that the scope lacks `database`, and what to do about it.
     pub fn lack_of(&self, database: u32) -> String {
         match self.name() {
             Some(name) if database < DATABASE_COUNT.into() => format!(
@@ -97,7 +100,7 @@ impl Scope {
         }
     }
 
-    /// Connects to the server of `client` a second time, within this scope.
+    /// Opens a second connection to the server of `client`, within this scope.
     pub fn beside(&self, client: &mut Client) -> io::Result<RedisConnection> {
         self.enter(RedisConnection::beside(client)?)
     }
@@ -107,7 +110,8 @@ impl Scope {
         self.enter(RedisConnection::to(server, config)?)
     }
 
-    /// With the entry's id, a command that connects again never goes on in other data (R158).
+    /// Sends `APP USE` if the scope is an application. The request includes the application's id,
+    /// so that a command that reconnects never continues on different data (R158).
     fn enter(&self, mut connection: RedisConnection) -> io::Result<RedisConnection> {
         if let Some(Description { name, id, .. }) = self.application() {
             let words = ["APP", "USE", name, &id.to_string()];
@@ -130,7 +134,8 @@ impl PartialEq for Scope {
     }
 }
 
-/// Returns all applications of a plain connection's server, in any stage.
+/// Returns all applications of the server, in any stage. `connection` must not be in an
+/// application's scope.
 pub fn applications(connection: &mut RedisConnection) -> io::Result<Vec<Description>> {
     connection.call(&[b"APP", b"LIST"], |reply| match reply {
         Reply::Bulk(json) => serde_json::from_slice(json).ok(),

@@ -1,4 +1,4 @@
-//! What a server's `info` tells the commands: its version and its limits.
+//! Reads a Ringcask server's version and limits from its `info`.
 
 use std::str::FromStr;
 
@@ -12,13 +12,13 @@ pub const CEILINGS: Limits = Limits {
     value_len_max: bitcask::Config::VALUE_LEN_CEILING,
 };
 
-/// The last release. Its servers are the oldest that this program works with.
+/// The last release, which is the oldest server version that this program works with.
 const OLDEST_VERSION: [u32; 3] = [0, 1, 16];
 
 /// Returns the `info` of the client's server.
 ///
 /// # Errors
-/// Why it cannot be had, or that the server is older than the last release.
+/// The request failed, or the server is older than the last release.
 pub fn fetch(client: &mut Client) -> Result<Vec<(String, String)>, String> {
     let info = client.info().map_err(|error| explain(&error))?;
     check_version(&info, client).map(|()| info)
@@ -36,12 +36,12 @@ fn check_version(info: &[(String, String)], client: &Client) -> Result<(), Strin
     ))
 }
 
-/// Returns a figure of a server's `info`.
+/// Returns the value of one field of a server's `info`.
 pub fn figure<T: FromStr>(info: &[(String, String)], name: &str) -> Option<T> {
     info.iter().find(|(found, _)| found == name)?.1.parse().ok()
 }
 
-/// Returns the store's format level, or the lowest one if the server does not tell it.
+/// Returns the store's format level, or the lowest level if the server does not report one.
 pub(crate) fn format_level(client: &mut Client) -> Level {
     let info = client.info().unwrap_or_default();
     figure(&info, "format_level").map(Level).unwrap_or_default()
@@ -51,7 +51,7 @@ fn numbers_in(version: &str) -> impl Iterator<Item = u32> {
     version.split(['.', '-']).map_while(|number| number.parse().ok())
 }
 
-/// Gives the client the limits of its server.
+/// Sets the client's key and value limits to those of its server.
 ///
 /// # Errors
 /// The server cannot be asked, or is older than the last release.
@@ -60,14 +60,15 @@ pub fn adopt_limits(client: &mut Client) -> Result<(), String> {
     check_version(&info, client)
 }
 
-/// Sets the client's limits, and returns the `info` that has them. It is empty for a user with
-/// `deny=info`, and the server then refuses what is too long.
+/// Sets the client's limits from the server's `info`, and returns that `info`. For a user with
+/// `deny=info` it is empty, and the server itself then refuses keys and values that are too long.
 fn ask_limits(client: &mut Client) -> Result<Vec<(String, String)>, Error> {
     let info = match client.info() {
         Err(Error::Complaint { .. }) => Vec::new(),
         info => info?,
     };
-    // The server itself refuses a key that is too long only for the line protocol.
+    // Use the Redis protocol's key limit. A key that is too long only for the line protocol is
+    // refused by the server itself.
     client.set_limits(Limits {
         key_len_max: figure(&info, "max_redis_key_bytes").unwrap_or(CEILINGS.key_len_max),
         value_len_max: figure(&info, "max_value_bytes").unwrap_or(CEILINGS.value_len_max),
@@ -75,7 +76,8 @@ fn ask_limits(client: &mut Client) -> Result<Vec<(String, String)>, Error> {
     Ok(info)
 }
 
-/// Asks for the limits only if a key or value is beyond the present limits, which saves a round trip for all others.
+/// Fetches the server's limits only if `key` or `value` exceeds the client's current limits. That
+/// saves a round trip for all other requests.
 pub fn fit(client: &mut Client, key: &[u8], value: &[u8]) -> Result<(), Error> {
     let Limits { key_len_max, value_len_max } = client.config().limits;
     let fits = key.len() <= key_len_max && value.len() <= value_len_max;

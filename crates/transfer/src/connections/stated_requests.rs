@@ -1,14 +1,14 @@
-//! Sends the line requests that state this program's format level, so that a newer store can refuse
-//! them (R191).
+//! Sends line protocol requests prefixed with this program's format level, so that a newer store
+//! can refuse them (R191).
 
 use client::{Coordinator, Error};
 use cluster::Level;
 
-/// Sends `request` behind the statement, and returns the answer.
+/// Sends `request` prefixed with the format level, and returns the answer.
 pub(crate) fn ask(link: &mut Coordinator, request: &str) -> Result<String, Error> {
     let answer = link.ask(&format!("{} {request}", Level::OWN.statement()))?;
     if is_unknown_request(&answer) {
-        // A server of 0.1.16 knows no statement, and has executed nothing.
+        // A 0.1.16 server does not know the prefix and has executed nothing, so resend without it.
         return link.ask(request);
     }
     Ok(answer)

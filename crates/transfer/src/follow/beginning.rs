@@ -1,5 +1,5 @@
-//! Starts the first copy, either into empty databases or, on request, after deleting an earlier
-//! copy (R86).
+//! Starts a migration's first copy, either into empty databases or, on request, after deleting an
+//! earlier copy (R86).
 
 use super::options::{Options, START_OVER};
 use super::report::say;

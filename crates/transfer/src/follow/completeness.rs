@@ -56,8 +56,8 @@ impl<'a> Completeness<'a> {
         Ok(())
     }
 
-    /// Copies the source's keyspace event setting to the target, or fails. The replica method calls
-    /// this.
+    /// Copies the source's keyspace event setting to the target, or fails. Used by a migration by
+    /// replication.
     pub(super) fn settle_events(&self, target: &mut Target) -> Result<(), Stop> {
         self.inventory.without.refuse(self.inventory.event_gap(&self.present).as_slice())?;
         target.retry(|connection| self.inventory.copy_events(&self.present, connection))

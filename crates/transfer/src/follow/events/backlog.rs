@@ -1,4 +1,4 @@
-//! Decides which keys are copied next. This file does no I/O.
+//! Decides which keys a migration by events copies next. This file does no I/O.
 //!
 //! A key is queued only once, however many events name it. After a copy, the key *rests* for a time
 //! that grows with its size. This rate limit keeps a busy queue of 100 MB from taking all of the
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 /// Rate limit for copying one key, in bytes per second.
 const LEN_PER_SECOND: f64 = 1_000_000.0;
 
-/// A shorter rest would end before the next round, and is not worth recording.
+/// The shortest rest that is recorded. A shorter one would end before the next round.
 const REST_MIN: Duration = Duration::from_millis(20);
 
 /// Minimum rest of a key that could not be copied. Each try may cost a whole round.

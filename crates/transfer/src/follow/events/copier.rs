@@ -17,7 +17,7 @@ use crate::sources::source::Source as _;
 use crate::writer::batches::Unit;
 use crate::writer::target::Target;
 
-/// Returns the checkpoint's state of a migration by events.
+/// Returns the part of the checkpoint that holds the state of a migration by events.
 pub(super) fn state_of(target: &Target) -> EventMove {
     let events = target.checkpoint.as_ref().and_then(|checkpoint| checkpoint.events.as_deref());
     events.cloned().unwrap_or_default()

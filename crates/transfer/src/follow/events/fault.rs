@@ -37,7 +37,7 @@ impl From<String> for Fault {
     }
 }
 
-/// Returns whether another try may succeed after this error of the source.
+/// Returns whether a retry may succeed after this error from the source.
 pub(super) fn is_passing(error: &io::Error) -> bool {
     is_transient(error) || PASSING.iter().any(|start| error.to_string().starts_with(start))
 }
