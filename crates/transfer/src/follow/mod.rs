@@ -35,7 +35,7 @@ use crate::writer::target::Target;
 use options::BY_EVENTS;
 use report::say;
 
-/// Ends the advice to add `--accept-risks`: a migration needs the flag on both commands.
+/// The end of the advice to add `--accept-risks`. A migration needs the flag on both commands.
 const TO_BOTH: &str = " to both --follow and --finish";
 
 /// Follows a source until the migration is finished.
@@ -68,8 +68,8 @@ fn follow_either_way(
 ) -> Result<(), Stop> {
     // A migration that has begun keeps its method.
     let stored = target.checkpoint.as_ref().filter(|_| !options.start_over);
-    // Only the replica method cannot resume from a partial finish, which changes expiry times
-    // irreversibly.
+    // Only a migration by replication cannot resume from a partial finish, which changes its expiry
+    // times irreversibly.
     if stored.is_some_and(|stored| stored.phase == Phase::Finishing && stored.events.is_none()) {
         return Err("this move is partly finished; run --finish again".into());
     }
@@ -90,7 +90,7 @@ fn follow_either_way(
     events::follow(&inventory.redis, target, options, &reason)
 }
 
-/// Returns whether the replica method has stopped at a key or command that it cannot skip.
+/// Returns whether a migration by replication has stopped at a key or command that it cannot skip.
 fn is_about_key(why: &str) -> bool {
     why.starts_with("cannot apply ") || why.starts_with("cannot copy ")
 }

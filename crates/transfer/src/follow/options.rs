@@ -1,4 +1,4 @@
-//! The user's options for a migration, and the advice texts that both methods share.
+//! The user's options for a migration, and the advice texts that both migration methods share.
 
 use crate::inventory::gaps::Without;
 

@@ -1,4 +1,4 @@
-//! Collects the keys that events name, with a thread for each primary.
+//! Collects the keys that the source's keyspace events name, with one thread for each primary.
 //!
 //! Redis disconnects a subscriber that does not read. So the threads read continuously, even while
 //! a round waits for the target.

@@ -1,4 +1,5 @@
-//! `import --finish` for a migration by events: makes both sides equal, or fails (R111).
+//! `import --finish` for a migration by events: makes the target equal to the source, or fails
+//! (R111).
 //!
 //! Events reveal only some of the changes. So this step compares every key, copies those that
 //! differ, and deletes those that the source lacks. Meanwhile `watch` checks that no client still
@@ -139,7 +140,7 @@ fn check_trust(
     target: &mut Target,
     options: &Options,
 ) -> Result<bool, Fault> {
-    // The follower may have updated the checkpoint since it was read.
+    // Read the checkpoint again: the follower may have updated it in the meantime.
     let newest = target.read_checkpoint()?;
     if newest
         .as_ref()

@@ -42,8 +42,8 @@ const SCANNED_COUNT: usize = 20_000;
 /// The pause between rounds after the scan, during which the events of a busy key coalesce.
 const ROUND_PAUSE: Duration = Duration::from_millis(20);
 
-/// Maximum number of stuck keys that a migration tolerates. More suggest a common cause, such as a
-/// missing permission.
+/// Maximum number of stuck (uncopyable) keys that a migration tolerates. A higher number suggests a
+/// common cause, such as a missing permission.
 const STUCK_COUNT_MAX: usize = 100;
 
 /// How often the source is inspected. This also keeps a provider from closing idle connections.
@@ -57,8 +57,8 @@ pub(super) struct Follower<'a> {
     feed: Feed,
     /// The running scan. `None` once a scan that started after the feed is complete.
     scan: Option<Scan>,
-    /// Whether the end of a scan must still be announced. The announcement waits until no key is
-    /// stuck.
+    /// Whether the end of a scan has yet to be announced to the user. The announcement waits until
+    /// no key is stuck.
     is_catching_up: bool,
     backlog: Backlog,
     /// A ledger for each primary that hides its event setting, by the primary's index.
@@ -250,8 +250,8 @@ impl<'a> Follower<'a> {
 
     fn end_scan(&mut self) {
         self.scan = None;
-        // A source in doubt may lack keys that the first scan had not reached, so the copy stays
-        // incomplete.
+        // A source that is in doubt (restarted or replaced) may lack keys that the first scan had
+        // not reached, so the copy stays incomplete.
         self.is_catching_up = !state_of(self.target).is_in_doubt;
         if !self.is_catching_up {
             say("scanned for new keys; waiting for --trust-source or --without-source");

@@ -18,7 +18,7 @@ pub(super) enum Silence {
     /// Nothing suggests such writes.
     #[default]
     Harmless,
-    /// The primary has announced no write of a value, but may have accepted some.
+    /// The primary has sent no event for a write of a value, but may have accepted such writes.
     Unexplained,
     /// The primary has counted more changes than its events explain.
     Lossy,
@@ -72,8 +72,8 @@ pub(super) struct Heard {
     /// event.
     channel: Option<Channel>,
     classes: BTreeSet<Class>,
-    /// The maximum number of changes that the bounded events explain. `unbounded_count` counts the
-    /// other events.
+    /// The maximum number of changes that the events with a known maximum can explain.
+    /// `unbounded_count` counts the other events.
     change_count_max: u64,
     unbounded_count: u64,
     /// The number of events that report writes of strings.
@@ -110,11 +110,12 @@ pub(super) struct Sighting {
 pub(super) struct Ledger {
     /// The baseline from which changes and events are compared.
     base: Option<Sighting>,
-    /// The changes between the baseline and the last sighting. Their events have had time to
-    /// arrive.
+    /// The number of changes between the baseline and the last sighting. Their events have had time
+    /// to arrive.
     change_count: u64,
     silence: Silence,
-    /// Whether no write of a value has been announced, and the last changes are still unexplained.
+    /// Whether no event for a write of a value has arrived, and the last changes are still
+    /// unexplained.
     is_waiting: bool,
     /// The number of event classes received by the last sighting.
     class_count: usize,

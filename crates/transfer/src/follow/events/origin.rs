@@ -1,4 +1,5 @@
-//! The primaries of a source: one server, or those of a Redis Cluster with their hash slots.
+//! Connects to the primaries of a migration's source, and scans their keys. The source is one
+//! server, or a Redis Cluster whose primaries each own some hash slots.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
 use std::io;

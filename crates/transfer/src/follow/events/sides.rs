@@ -1,4 +1,5 @@
-//! Checks that a source and a target are compatible.
+//! Checks that a migration by events can copy the source completely, and would not follow its own
+//! writes.
 
 use super::origin::Origin;
 use crate::connections::redis_address::Redis;
@@ -14,8 +15,7 @@ use crate::writer::target::Target;
 pub(super) enum Relation {
     /// Source and target are different stores.
     Separate,
-    /// Source and target are in one store, but belong to different owners, each with its own
-    /// functions.
+    /// Source and target are in one store, but in different scopes, each with its own functions.
     SameStore,
     /// Source and target are different databases of one application, or both are shared databases.
     /// They share all functions.
@@ -70,7 +70,7 @@ fn check_same_store(redis: &Redis, target: &Target) -> Result<Relation, Stop> {
             "database {database} would be both source and target, because both addresses are of the same Ringcask; --map-db names others, such as 0:1"
         ).into());
     }
-    // Only an administrator learns which application a password belongs to.
+    // Only an administrator can find out which application a password belongs to.
     let is_source_known = source.name().is_some() || !redis.has_password_of_application();
     Ok(if is_source_known && source == *redis.scope() {
         Relation::SameScope

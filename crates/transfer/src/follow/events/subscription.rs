@@ -24,7 +24,8 @@ const BY_EVENT: &str = "__keyevent@";
 /// The subscription pings the source after this much silence.
 const PING_EVERY: Duration = Duration::from_secs(1);
 
-/// The source counts as lost after this much silence. The replica method uses the same timeout.
+/// The source counts as lost after this much silence. A migration by replication uses the same
+/// timeout.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 /// The kind of channel on which an event arrived.
@@ -164,8 +165,8 @@ fn parse_event(channel: &[u8], payload: &[u8]) -> Option<Event> {
     } else {
         (payload, suffix, Channel::ByEvent)
     };
-    // With the class `m`, the follower's own read of a missing key would emit another event, in an
-    // endless loop.
+    // With the event class `m` enabled, the follower's own read of a missing key would emit another
+    // event, in an endless loop.
     if name == b"keymiss" {
         return None;
     }

@@ -29,8 +29,8 @@ pub(super) const IF_REPLACED: &str = "--finish --without-source keeps Ringcask's
 /// The warning for a source without ids.
 pub(super) const UNRECOGNIZABLE: &str = "warning: the source's INFO has no run_id, so a restart, or another server at its address, may go unnoticed, and its keys would replace Ringcask's. --finish deletes keys only with --trust-source";
 
-/// Tolerance, in keys, of the check whether the source has lost over half of its keys. Draining a
-/// queue deletes keys legitimately.
+/// Slack, in keys, in the check for a source that has lost over half of its keys. It allows for a
+/// queue that is drained, which deletes keys legitimately.
 const DRAINED_COUNT_MAX: u64 = 100;
 
 /// Refuses a login other than the one that the migration has used so far. Another login may see

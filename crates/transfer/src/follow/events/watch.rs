@@ -21,8 +21,8 @@ use super::subscription::{Event, Subscription};
 /// is still running, and exceeds the delay of Ringcask's events.
 const QUIET_TIME: Duration = Duration::from_millis(100);
 
-/// How long a thread pauses after it has read all events. The socket buffers can hold the events of
-/// so short a time.
+/// How long a thread pauses after it has read all events. The pause is short enough for the socket
+/// buffers to hold the events that arrive meanwhile.
 const READ_PAUSE: Duration = Duration::from_millis(10);
 
 /// What the events of one primary have shown.
@@ -41,7 +41,7 @@ struct Seen {
 impl Seen {
     fn note(&mut self, Event { key, name, .. }: Event) {
         match name.as_slice() {
-            // The target expires the key at the same time.
+            // An expiry is harmless: the target expires the key at the same time.
             b"expired" => {}
             b"hexpired" => drop(self.thinned.insert(key)),
             b"del" if self.thinned.contains(&key) => {}

@@ -1,4 +1,5 @@
-//! Translates the JSON writes that would have a different effect in Ringcask.
+//! Translates the replicated JSON writes that would have a different effect in Ringcask than at the
+//! source.
 //!
 //! | write | at the source | at the target |
 //! |---|---|---|
