@@ -1,7 +1,8 @@
-//! Says whose keys a backup has (R127).
+//! Describes a backup's contents: which databases it holds, and who owns each (R127).
 //!
-//! The keys in a backup have the numbers under which its servers stored them. Each such database is
-//! plain, or belongs to exactly one application. The keys of any other database are not restored.
+//! A backup identifies databases by the numbers under which its servers stored them. Each of its
+//! databases is either shared, or belongs to exactly one application. Keys in any other database
+//! are not restored.
 
 use std::fmt;
 
@@ -10,56 +11,58 @@ use eviction::Policy;
 use record_names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
 use serde::{Deserialize, Serialize};
 
-/// An application in a backup. A file has it as JSON, followed by its libraries.
+/// An application in a backup. The file stores it as JSON, followed by its libraries.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SavedApplication {
     /// The application's name.
     pub name: String,
     /// Whether the application is a queue, a store or a cache.
     pub kind: Kind,
-    /// The numbers that the keys of its databases 0, 1 and so on have in this backup.
+    /// The numbers under which this backup stores the application's databases 0, 1 and so on.
     pub databases: Vec<u8>,
-    /// Its limit of data, or 0 for none.
+    /// The application's data limit in bytes, or 0 for no limit.
     pub len_max: u64,
-    /// Which keys are evicted at the limit.
+    /// The eviction policy that applies at the limit.
     pub policy: Policy,
-    /// Whether the application's clients are told that they talk to a Redis Cluster.
+    /// Whether the application presents itself to its clients as a Redis Cluster.
     pub has_cluster_clients: bool,
     /// Whether the application's writes wait for the disk.
     #[serde(default)]
     pub durability: Durability,
     /// The application's `notify-keyspace-events`.
     pub event_letters: String,
-    /// The digests of its passwords, the oldest first.
+    /// The digests of the application's passwords, oldest first.
     pub digests: Vec<String>,
     /// The settings that version 0.1.15 does not know.
     #[serde(flatten)]
     pub later: LaterSettings,
-    /// The sources of its libraries of functions, and its [indexes](redis::indexes::SavedIndex).
+    /// The source code of the application's function libraries, and its
+    /// [indexes](redis::indexes::SavedIndex).
     #[serde(skip)]
     pub libraries: Vec<Vec<u8>>,
 }
 
-/// The settings of an application that only a file of version 4 can have.
+/// The settings of an application that need a backup file of at least version 4.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LaterSettings {
-    /// Whether the application is pinned, if its kind says otherwise.
+    /// Whether the application is pinned. Set only if that differs from the default of its kind.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pinning: Option<bool>,
-    /// The commands that its clients may not give.
+    /// The commands that the application's clients may not use.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub denied: Vec<String>,
-    /// The digest of its password that only reads.
+    /// The digest of the application's read-only password.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub read_only_digest: Option<String>,
-    /// Whether the application is to stay closed.
+    /// Whether the application should stay closed.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_closed: bool,
-    /// Whether a restore was still storing its keys.
+    /// Whether a restore was still storing the application's keys when the backup was taken.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_half_restored: bool,
-    /// The application beside which a command has made this one.
+    /// If this application is a sibling: the name of the application for which a command created
+    /// it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sibling_of: Option<String>,
 }
@@ -73,8 +76,9 @@ impl fmt::Debug for SavedApplication {
 }
 
 impl SavedApplication {
-    /// Adopted databases may have different policies. Their application then gets the one that
-    /// evicts least. Work under way is not saved, so what it has closed is open (R160).
+    /// Builds the saved form of an application. Its adopted databases may have different eviction
+    /// policies, in which case it gets the policy that evicts least. A running task is not saved,
+    /// so an application that the task has closed is saved as open (R160).
     fn of(name: &str, entry: &Application, settings: &Settings) -> Self {
         let Application {
             id: _,
@@ -126,20 +130,20 @@ impl SavedApplication {
 /// The owners of a backup's databases.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Contents {
-    /// The databases of plain clients.
+    /// The shared databases.
     pub plain: Vec<u8>,
-    /// Their settings, as far as the backup has them.
+    /// The settings of the shared databases, as far as the backup includes them.
     pub plain_settings: PlainSettings,
     /// The applications, each with its databases.
     pub applications: Vec<SavedApplication>,
-    /// Whether it is the backup of one application, and has nothing else.
+    /// Whether the backup holds a single application and nothing else.
     pub is_partial: bool,
-    /// The id of the store that has written it. Files before 0.1.17 have none (R194).
+    /// The id of the store that wrote the backup. Files from before 0.1.17 have none (R194).
     pub store: Option<u128>,
 }
 
 impl Default for Contents {
-    /// Returns those of a backup without applications.
+    /// Returns the contents of a backup without applications.
     fn default() -> Self {
         Self {
             plain: (0..DATABASE_COUNT).collect(),
@@ -152,13 +156,14 @@ impl Default for Contents {
 }
 
 impl Contents {
-    /// Returns the name of the application, if the backup is of that alone.
+    /// Returns the application's name, if this is the backup of a single application.
     pub fn only_application(&self) -> Option<&str> {
         self.applications.first().filter(|_| self.is_partial).map(|it| it.name.as_str())
     }
 
-    /// Returns those of a copy with these settings, still without libraries. A half-added application
-    /// has no keys yet, and those of a half-removed one or of a temporary sibling are about to go.
+    /// Returns the contents of a backup of a store with these `settings`, still without libraries.
+    /// Three kinds of application are omitted: a half-added one has no keys yet, and the keys of a
+    /// half-removed one or of a temporary sibling are about to be deleted.
     pub(crate) fn of(settings: &Settings) -> Self {
         let mut contents = Self { plain_settings: settings.plain(), ..Self::default() };
         for (name, entry) in &settings.applications {
@@ -172,7 +177,8 @@ impl Contents {
         contents
     }
 
-    /// Returns the part that belongs to one application, if there is one of this name.
+    /// Narrows the contents to the application `name`. Returns `None` if there is no such
+    /// application.
     pub(crate) fn only(mut self, name: &str) -> Option<Self> {
         self.applications.retain(|application| application.name == name);
         (!self.applications.is_empty()).then_some(Self {
@@ -183,7 +189,7 @@ impl Contents {
         })
     }
 
-    /// Returns whether it has settings that version 0.1.15 would leave out.
+    /// Returns whether the contents include settings that version 0.1.15 would omit.
     pub(crate) fn has_later_settings(&self) -> bool {
         self.plain_settings != PlainSettings::default()
             || self.applications.iter().any(|it| it.later != LaterSettings::default())
@@ -201,18 +207,18 @@ impl Contents {
         is_relaxed && evicts_any_key
     }
 
-    /// Returns all databases.
+    /// Returns the shared databases and those of all applications.
     fn databases(&self) -> impl Iterator<Item = u8> {
         self.plain.iter().chain(self.applications.iter().flat_map(|it| &it.databases)).copied()
     }
 
-    /// Returns a bit for each database.
+    /// Returns a bit mask of the backup's databases.
     pub(crate) fn mask(&self) -> u64 {
         self.databases().fold(0, |mask, it| mask | 1_u64.checked_shl(it.into()).unwrap_or(0))
     }
 
-    /// Returns whether servers can have written this: each database has one owner, and each name
-    /// is a proper one.
+    /// Returns whether these contents could have come from a server: each database has one owner,
+    /// and each application name is valid.
     pub(crate) fn is_valid(&self) -> bool {
         let is_proper = |it: &SavedApplication| {
             (1..=usize::from(DATABASE_COUNT)).contains(&it.databases.len())

@@ -1,10 +1,12 @@
-//! The file of a pulled backup. It is written and read in one pass, so it may be a pipe.
+//! The file format of a pulled backup. A file is written and read in a single pass, so it may be a
+//! pipe.
 //!
 //! ```text
 //! file:   "RINGCASK BACKUP\n"  head  application …  library …  index …  piece …  end      all six are frames
 //! ```
 //!
-//! [`history::frames`] has the bytes of a frame. A body is a sequence of MessagePack values:
+//! [`history::frames`] defines the layout of a frame. A frame's body is a sequence of MessagePack
+//! values:
 //!
 //! | frame | body |
 //! |---|---|
@@ -15,7 +17,8 @@
 //! | piece | see `redis::piece_body` |
 //! | end | empty |
 //!
-//! A file has the lowest version that can hold it: 5 with indexes, 4 with settings that version 3 lacks, 3 with applications, 2 with libraries, and otherwise 1.
+//! A file is written in the lowest format version that can hold its contents: 5 with indexes, 4
+//! with settings that version 3 lacks, 3 with applications, 2 with libraries, and otherwise 1.
 //!
 //! Version 4 has each index [in the place of a library's source](SavedIndex::to_source). A store at
 //! format level 9 still gets such files.
@@ -37,7 +40,7 @@ use crate::keys::entry::{End, Found, Place};
 use crate::keys::piece::{Part, Piece, Row};
 use crate::sources::source::Source;
 
-/// How the file begins.
+/// The first bytes of every backup file.
 const MAGIC: &[u8] = b"RINGCASK BACKUP\n";
 
 const VERSION: u64 = 1;
@@ -46,7 +49,8 @@ const VERSION_WITH_APPLICATIONS: u64 = 3;
 const VERSION_WITH_ALL_SETTINGS: u64 = 4;
 const VERSION_WITH_INDEXES: u64 = 5;
 
-/// How the bodies of a library and of an index begin. No part has these names.
+/// The tags that begin the body of a library frame and of an index frame. A piece's body begins
+/// with the name of its `Part`, which is never one of these.
 const LIBRARY: &[u8] = b"library";
 const INDEX: &[u8] = b"index";
 
@@ -58,8 +62,8 @@ pub struct BackupWriter<W> {
 }
 
 impl<W: Write> BackupWriter<W> {
-    /// Begins the backup of a store at this format `level`: writes its head, its applications, and
-    /// the plain clients' `libraries` and indexes.
+    /// Begins the backup of a store at this format `level`. Writes the head, the applications, and
+    /// the `libraries` and indexes of the shared databases.
     pub fn new(
         mut output: W,
         cut_at: End,
@@ -81,7 +85,8 @@ impl<W: Write> BackupWriter<W> {
         if version >= VERSION_WITH_ALL_SETTINGS {
             encode::write_bin(&mut body, &serde_json::to_vec(&contents.plain_settings)?)?;
         }
-        // Older readers pass over a text at the head's end, so the id needs no new version.
+        // Older readers ignore a string at the end of the head, so adding the id needs no new
+        // version.
         if let Some(store) = contents.store {
             encode::write_str(&mut body, &format!("{store:032x}"))?;
         }
@@ -102,7 +107,7 @@ impl<W: Write> BackupWriter<W> {
         Ok(writer)
     }
 
-    /// Writes a frame for each library and each index of the plain clients.
+    /// Writes a frame for each library and each index of the shared databases.
     fn write_plain(&mut self, libraries: &[Vec<u8>], version: u64) -> io::Result<()> {
         let (sources, indexes) = split_off_indexes(libraries, version);
         for source in sources {
@@ -127,24 +132,24 @@ impl<W: Write> BackupWriter<W> {
         Ok(self.len)
     }
 
-    /// Writes a frame around a body that is encoded already.
+    /// Writes a frame around an already encoded body.
     pub(crate) fn write_frame(&mut self, body: &[u8]) -> io::Result<()> {
         self.framer.frame(body, &mut self.output)?;
         self.len += body.len() as u64 + OVERHEAD_LEN;
         Ok(())
     }
 
-    /// Writes a piece. The pieces of a key follow each other.
+    /// Writes a piece. The pieces of one key must be written consecutively.
     pub(crate) fn write(&mut self, piece: Piece) -> io::Result<()> {
         self.write_frame(piece_body(piece).bytes())
     }
 }
 
-/// Returns the lowest version that can hold a backup.
+/// Returns the lowest format version that can hold this backup.
 fn version_for(contents: &Contents, libraries: &[Vec<u8>], level: Level) -> u64 {
     let mut sources = contents.applications.iter().flat_map(|it| &it.libraries).chain(libraries);
     let has_indexes = sources.any(|source| SavedIndex::in_source(source).is_some());
-    // From that level on, the programs that know only version 4 are refused by the store too (R191).
+    // From this format level on, the store itself refuses programs that know only version 4 (R191).
     if has_indexes && level.allows(Feature::StatedVersions) {
         VERSION_WITH_INDEXES
     } else if has_indexes || contents.has_later_settings() {
@@ -158,7 +163,8 @@ fn version_for(contents: &Contents, libraries: &[Vec<u8>], level: Level) -> u64 
     }
 }
 
-/// Returns what a file of this version has as sources, and what it has as indexes.
+/// Splits `libraries` into the entries that a file of this version stores as library sources, and
+/// those that it stores as indexes.
 fn split_off_indexes(libraries: &[Vec<u8>], version: u64) -> (Vec<&[u8]>, Vec<SavedIndex>) {
     let mut sources = Vec::new();
     let mut indexes = Vec::new();
@@ -202,17 +208,18 @@ pub(crate) fn piece_body(piece: Piece) -> PieceBody {
     body
 }
 
-/// Reads a backup. It returns nothing of a frame before it has checked it. Each key is a part.
+/// Reads a backup. Each frame is checked before any of its data is returned. For error messages,
+/// each key counts as one `Place::Part`.
 pub struct BackupReader<R> {
     frames: Frames<R>,
     libraries: Vec<Vec<u8>>,
-    /// The moment that the backup shows.
+    /// The time of the backup's snapshot.
     pub cut_at: End,
     /// The owners of the backup's databases.
     pub contents: Contents,
-    /// A bit for each database that may have keys.
+    /// A bit mask of the databases that may have keys.
     mask: u64,
-    /// The keys so far in each database.
+    /// The number of keys read so far in each database.
     pub key_counts: [u64; STORED_DATABASE_COUNT as usize],
     key_count: u64,
 }
@@ -269,7 +276,7 @@ impl<R: Read> BackupReader<R> {
         self.frames.next_body().map_err(unreadable)
     }
 
-    /// Checks the next frame as [`Source::next`] does. Returns `false` after the last.
+    /// Checks the next frame as [`Source::next`] does. Returns `false` after the last frame.
     pub fn check_next(&mut self) -> io::Result<bool> {
         Ok(self.read_next(Rows::Checked)? != Found::End)
     }
@@ -334,15 +341,15 @@ fn parse_application(mut body: &[u8]) -> Option<SavedApplication> {
     Some(application)
 }
 
-/// What becomes of the rows of a piece that is parsed.
+/// What the parser does with the rows of a piece.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rows {
     Copied,
-    /// They are only checked, which needs no memory.
+    /// The rows are only validated, which allocates no memory.
     Checked,
 }
 
-/// Returns the piece in a frame's body, unless that is malformed.
+/// Parses the piece in a frame's body. Returns `None` if the body is malformed.
 pub(crate) fn parse_piece(mut body: &[u8], rows: Rows) -> Option<Piece> {
     let body = &mut body;
     let name = take_bytes(body)?;
@@ -361,7 +368,8 @@ pub(crate) fn parse_piece(mut body: &[u8], rows: Rows) -> Option<Piece> {
             (0..word_count).try_for_each(|_| take_bytes(body).map(drop))?;
             continue;
         }
-        // Each word has at least one byte, so a wrong count cannot ask for much memory.
+        // Each word takes at least one byte, so this cap keeps a wrong count from allocating much
+        // memory.
         let mut row = Row::with_capacity(body.len().min(word_count as usize));
         for _ in 0..word_count {
             row.push(take_bytes(body)?.to_vec());
@@ -389,7 +397,7 @@ fn invalid(why: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
-/// Returns whether a plain file begins as a backup of any version does.
+/// Returns whether `path` is a regular file that begins like a backup of any version.
 pub fn is_backup(path: &Path) -> bool {
     let mut start = [0; MAGIC.len()];
     path.is_file()

@@ -1,4 +1,6 @@
-//! The file `cluster.json` of a cluster's backup: what is where. Without it, the labels that servers put into their copies say the same.
+//! The manifest of a cluster's backup, `cluster.json`. It lists each server's copy and the slots
+//! that the copy holds. If the file is missing, the same information is read from the labels that
+//! servers put into their copies.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -16,16 +18,17 @@ use crate::keys::entry::End;
 /// The name of the file.
 pub const NAME: &str = "cluster.json";
 
-/// The version of the file's form.
+/// The version of the file's format.
 const FORM: u32 = 1;
 
-/// Copies of one backup begin within this time, in milliseconds, even if clocks differ a little.
+/// The maximum time between the starts of one backup's copies, in milliseconds. It allows for
+/// clocks that differ a little.
 const SPREAD_MAX_MS: u64 = 10 * 60 * 1000;
 
-/// Numbers of slots.
+/// A set of slot numbers.
 pub type Slots = BTreeSet<u16>;
 
-/// A backup of a cluster.
+/// The manifest of a cluster's backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
     /// The version of the file's format.
@@ -45,18 +48,19 @@ pub struct ServerCopy {
     pub server: String,
     /// The folder on the server's machine.
     pub path: String,
-    /// Its name beside this file.
+    /// The name of the copy's folder, beside the manifest.
     pub name: String,
     /// The size of the copy, or 0 if that is unknown.
     pub bytes: u64,
-    /// How many keys the server had, of all its slots.
+    /// The number of keys that the server held, over all its slots.
     pub keys: u64,
-    /// The slots that are complete in it, as runs such as `0-1365`.
+    /// The slots that are complete in this copy, as ranges such as `0-1365`.
     pub slots: Vec<String>,
 }
 
 impl ServerCopy {
-    /// Returns the slots that are complete in it. What cannot be read counts as missing.
+    /// Returns the slots that are complete in this copy. A range that cannot be parsed counts as
+    /// missing.
     pub fn slots(&self) -> Slots {
         let run = |text: &String| {
             let (first, last) = text.split_once('-')?;
@@ -72,7 +76,7 @@ impl Manifest {
         Self { form: FORM, began_at, ended_at, copies }
     }
 
-    /// Writes it to `folder`, which is created if need be.
+    /// Writes the manifest to `folder`, which is created if necessary.
     pub fn write(&self, folder: &Path) -> io::Result<()> {
         fs::create_dir_all(folder)?;
         let text = serde_json::to_vec_pretty(self)?;
@@ -82,7 +86,8 @@ impl Manifest {
         part.finish()
     }
 
-    /// Returns that of `folder`: from its file, or else from the labels of the copies in it.
+    /// Returns the manifest of `folder`. Reads `cluster.json`, or, if that is missing, the labels
+    /// of the copies in the folder.
     pub fn find(folder: &Path) -> Result<Self, String> {
         let file = folder.join(NAME);
         match Self::read(folder) {
@@ -92,8 +97,9 @@ impl Manifest {
         }
     }
 
-    /// Checks that all copies in `folder` are of one moment, if any is (R154). Operators gather them
-    /// by hand, and another day's copy of a server has the same name.
+    /// If any copy in `folder` belongs to a snapshot, checks that all belong to the same snapshot
+    /// (R154). Operators gather the copies by hand, and a server's copy from another day has the
+    /// same name.
     fn check_moment(&self, folder: &Path) -> Result<(), String> {
         let paths = self.copies.iter().map(|copy| folder.join(&copy.name));
         let moment_of = |path: &Path| {
@@ -135,7 +141,7 @@ impl Manifest {
         let clusters: BTreeSet<_> = labelled.iter().map(|(_, label)| &label.cluster).collect();
         let has_strangers =
             clusters.len() > 1 || labelled.len() > 1 && clusters.iter().any(|id| id.is_empty());
-        // The copies of one moment all have its time.
+        // All copies of one snapshot carry exactly the snapshot's time.
         let has_moment = labelled.iter().any(|(_, label)| label.committed_at_moment.is_some());
         let spread_max_ms = if has_moment { 0 } else { SPREAD_MAX_MS };
         if has_strangers || last - first > spread_max_ms {
@@ -164,12 +170,14 @@ impl Manifest {
 pub fn label_of(copy: &Path) -> Option<BackupLabel> {
     let text = fs::read(copy.join(BackupLabel::NAME)).ok()?;
     let mut label: BackupLabel = serde_json::from_slice(&text).ok()?;
-    // A copy of a moment splits transactions only for a program that does not know its moment.
+    // A snapshot's copy splits transactions only if it is read by a program that does not know
+    // about snapshots.
     label.may_split_transactions &= label.committed_at_moment.is_none();
     Some(label)
 }
 
-/// Returns the names of the folders in `folder` that hold a store, in order. Hidden ones are left over from interrupted commands.
+/// Returns the sorted names of the subfolders of `folder` that hold a store. Hidden folders are
+/// skipped: they are left over from interrupted commands.
 pub fn copy_names(folder: &Path) -> io::Result<BTreeSet<String>> {
     let names =
         fs::read_dir(folder)?.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
@@ -181,7 +189,7 @@ pub fn is_store(folder: &Path) -> bool {
     folder.is_dir() && folder.join("MANIFEST").try_exists().unwrap_or(true)
 }
 
-/// Returns the slots that no copy has.
+/// Returns the slots that none of the copies holds.
 pub fn missing<'s>(copies: impl Iterator<Item = &'s Slots>) -> Slots {
     let mut left = all_slots();
     copies.for_each(|slots| left.retain(|slot| !slots.contains(slot)));
@@ -193,19 +201,19 @@ pub fn all_slots() -> Slots {
     (0..SLOT_COUNT).collect()
 }
 
-/// Returns whether these are all slots.
+/// Returns whether `slots` contains every slot.
 pub fn are_all(slots: &Slots) -> bool {
     slots.range(..SLOT_COUNT).count() == usize::from(SLOT_COUNT)
 }
 
-/// Returns the first and last of each run of slots.
+/// Formats each range of consecutive slots as `first-last`.
 pub fn runs(slots: &Slots) -> Vec<String> {
     let slots: Vec<u16> = slots.iter().copied().collect();
     let runs = slots.chunk_by(|a, b| a.checked_add(1) == Some(*b));
     runs.filter_map(|run| Some(format!("{}-{}", run.first()?, run.last()?))).collect()
 }
 
-/// Returns the slots that `server` holds, as primary or backup.
+/// Returns the slots that `server` holds, as primary or replica.
 pub fn held(ranges: &[Range], server: &str) -> Slots {
     let mut slots = Slots::new();
     for range in ranges.iter().filter(|range| range.server.to_string() == server) {

@@ -1,10 +1,11 @@
-//! `import --finish`: waits for the last changes, stops the follower, and shifts expiry times back.
+//! `import --finish` for a migration by replication: waits for the last changes, stops the
+//! follower, and shifts the stored expiry times back to their real values.
 //!
 //! Before 7.0, Redis replicates relative TTLs, so each key gains the time that its command waited
 //! in the backlog. Finishing therefore asks such a Redis for the remaining TTL of its keys.
 //!
-//! With `--without-source` it cannot ask, so each TTL stays too long by that wait. That option
-//! fails if the first copy was not complete.
+//! With `--without-source` the Redis cannot be asked, so each TTL stays too long by that wait. That
+//! option fails if the first copy was not complete.
 //!
 //! Finishing reads the expiry time of every key, and rewrites the keys that expire. If any hash
 //! field was given an expiry time, or a client used `RESTORE`, it also reads all hashes.
@@ -67,7 +68,7 @@ pub(in crate::follow) fn finish(
                 check_inventory(redis, target, options)?;
                 Some(watch)
             }
-            // All changes were applied before, so the Redis may be gone by now.
+            // An earlier `--finish` has applied all changes, so the Redis may be gone by now.
             _ => Watch::open(redis, stored).inspect_err(|_| complain(&NOT_WATCHED)).ok(),
         };
     }
@@ -104,14 +105,14 @@ fn end_first_copy(redis: &Redis, target: &mut Target) -> Result<(), Stop> {
 }
 
 /// Prepares a migration to continue by events, a method that stores real expiry times. First marks
-/// the copy as incomplete, so that the replica method cannot resume the migration.
+/// the copy as incomplete, so that the migration cannot resume by replication.
 pub(in crate::follow) fn abandon_stream(redis: &Redis, target: &mut Target) -> Result<(), Stop> {
     target.take_over(|checkpoint| checkpoint.phase = Phase::Copying)?;
     restore_deadlines(redis, target, None).map(drop)
 }
 
-/// Checks, after the last change, that the target holds everything in the source's inventory
-/// besides the keys.
+/// Checks, after the last change, that the target holds everything other than keys that the
+/// source's inventory lists.
 fn check_inventory(redis: &Redis, target: &mut Target, options: &Options) -> Result<(), Stop> {
     let inventory = Inventory::take(redis, &options.without).map_err(lost)?;
     inventory.print_notes("imported");

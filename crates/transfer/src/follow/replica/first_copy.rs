@@ -1,4 +1,5 @@
-//! Stores the snapshot with which a migration begins.
+//! Makes the first copy of a migration by replication: receives the Redis's snapshot, and stores
+//! its keys.
 //!
 //! Like all batches, those of the first copy are conditional on the checkpoint, so a killed
 //! process's batch cannot land in the next copy. An interrupted copy must start again, because its

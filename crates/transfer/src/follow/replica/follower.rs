@@ -54,7 +54,7 @@ fn apply(
     loop {
         let offset_before = target.offset();
         let collected = collect(inventory, stream, target);
-        // Apply the changes that arrived before a failure too.
+        // Even if collecting failed, apply the changes that arrived before the failure.
         target.flush()?;
         let is_drained = collected?;
         let offset = target.offset();
@@ -112,8 +112,8 @@ fn collect(inventory: &Inventory, stream: &mut Stream, target: &mut Target) -> R
             return Ok(false);
         }
         if !change.functions.is_empty() {
-            // Commit now, so that a restart replays only the last `FUNCTION` change. An earlier one
-            // could conflict with it.
+            // Commit now, so that a restart replays only the last `FUNCTION` change. Replaying an
+            // earlier change could conflict with the last one.
             target.flush()?;
             return Ok(false);
         }

@@ -1,4 +1,4 @@
-//! A replica's connection to a Redis.
+//! The connection on which this program acts as a replica of a Redis.
 //!
 //! ```text
 //!   PSYNC ? -1         ──▶  +FULLRESYNC id offset   a snapshot   commands …
@@ -250,7 +250,7 @@ fn handshake(redis: &Redis, id: &str, offset: &str) -> io::Result<Handshake> {
 }
 
 fn error_in(reply: &str) -> Option<io::Error> {
-    // Cut off the arguments that the error for an unknown command repeats.
+    // An "unknown command" error echoes the arguments, so cut them off.
     let why = reply.strip_prefix('-')?.split(", with args").next()?;
     Some(io::Error::other(why))
 }

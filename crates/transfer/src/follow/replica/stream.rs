@@ -1,4 +1,4 @@
-//! The changes of a Redis, without gaps or repetitions.
+//! Delivers the changes that a Redis replicates, without gaps or duplicates.
 //!
 //! A thread copies the changes from the link to the spool, sends acknowledgements, and reconnects
 //! when the link breaks. The thread resumes after the last byte received, so the Redis's backlog
