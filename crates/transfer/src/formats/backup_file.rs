@@ -20,8 +20,8 @@
 //! A file is written in the lowest format version that can hold its contents: 5 with indexes, 4
 //! with settings that version 3 lacks, 3 with applications, 2 with libraries, and otherwise 1.
 //!
-//! Version 4 has each index [in the place of a library's source](SavedIndex::to_source). A store at
-//! format level 9 still gets such files.
+//! Version 4 stores each index [in the place of a library's source](SavedIndex::to_source). Backups
+//! of a store at format level 9 are still written that way.
 
 use std::fs::File;
 use std::io::{self, Read, Write};

@@ -1,4 +1,5 @@
-//! How a key or a value is written in a cell of a table, and read back exactly.
+//! Encodes a key or a value as a table cell that is safe to open in a spreadsheet, and decodes it
+//! again exactly.
 //!
 //! | bytes | cell | the column `written_as` has |
 //! |---|---|---|
@@ -7,25 +8,31 @@
 //! | text with such a part behind a separator | `'` before each such part | `key:apostrophes`, `value:apostrophes` |
 //! | anything else | Base64, with `'` before a `+` at its beginning | `key:base64`, `value:base64`, and then the apostrophe |
 //!
-//! Text is UTF-8 without control characters other than line ends and tabs. A spreadsheet computes a cell that begins with `=`, `+`, `-`
-//! or `@`, and such a formula can read files and send them away. Quotation marks do not prevent this. So the cell must begin with
-//! something else, and the column `written_as` says so. An import then removes only what an export has added. Negative numbers stay as
-//! they are: they compute to themselves. A spreadsheet that expects another separator splits the cell and ignores its quotation marks, so each
-//! part counts.
+//! *Text* means UTF-8 without control characters other than line ends and tabs.
+//!
+//! A spreadsheet evaluates a cell that begins with `=`, `+`, `-` or `@`, and such a formula can
+//! read files and send them elsewhere. Quotation marks do not prevent this. So the export adds an
+//! apostrophe, and records that in the column `written_as`. An import then removes only what an
+//! export has added. Negative numbers stay as they are, because they evaluate to themselves.
+//!
+//! A spreadsheet that expects another separator splits the cell and ignores its quotation marks, so
+//! each part between separators is checked too.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-/// The name of the column.
+/// The name of the column that records how a row's cells are encoded.
 pub(crate) const WRITTEN_AS: &str = "written_as";
 
-/// The characters with which a formula begins in some spreadsheet. Some know the wide forms.
+/// The characters that begin a formula in at least one spreadsheet. Some accept the full-width
+/// forms.
 const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
 
-/// The characters at which some spreadsheet begins another cell.
+/// The characters that at least one spreadsheet treats as a cell separator.
 const SEPARATORS: [char; 5] = [',', ';', '\t', '\r', '\n'];
 
-/// Appends a cell for `bytes` to `cell`, and how it is written to `written_as`. `name` is `key` or `value`.
+/// Appends the encoded `bytes` to `cell`, and the encodings used to `written_as`. `name` is `key`
+/// or `value`.
 pub(crate) fn write(name: &str, bytes: &[u8], cell: &mut Vec<u8>, written_as: &mut String) {
     let mut note = |form: &str| {
         let space = if written_as.is_empty() { "" } else { " " };
@@ -53,20 +60,22 @@ pub(crate) fn write(name: &str, bytes: &[u8], cell: &mut Vec<u8>, written_as: &m
     cell.extend_from_slice(text.as_bytes());
 }
 
-/// Returns whether a spreadsheet may compute a cell. Some skip white space and quotation marks at its beginning.
+/// Returns whether a spreadsheet may evaluate `part` as a formula. Some spreadsheets skip leading
+/// white space and quotation marks.
 fn is_formula(part: &str) -> bool {
     let part = part.trim_start_matches(|letter: char| letter.is_whitespace() || letter == '"');
-    // The end of a list in JSON does not make a number dangerous.
+    // A negative number is still harmless if JSON's closing brackets follow it.
     part.starts_with(FORMULA_STARTS) && !is_negative_number(part.trim_end_matches([']', '}']))
 }
 
-/// Returns whether a part gets an apostrophe in the form `apostrophes`. One that has some already gets another, so that reading is exact.
+/// Returns whether the encoding `apostrophes` prefixes this part with an apostrophe. A formula that
+/// already begins with apostrophes gets one more, so that decoding is exact.
 fn is_guarded(part: &str) -> bool {
     let is_skipped = |letter: char| letter.is_whitespace() || matches!(letter, '"' | '\'');
     is_formula(part.trim_end_matches(SEPARATORS).trim_start_matches(is_skipped))
 }
 
-/// Returns the bytes of a cell.
+/// Decodes a cell into its original bytes.
 pub(crate) fn read(name: &str, cell: &[u8], written_as: &str) -> Result<Vec<u8>, String> {
     let forms = written_as.split_ascii_whitespace().rev();
     let mut own = forms.filter_map(|form| form.strip_prefix(name)?.strip_prefix(':'));
@@ -85,7 +94,7 @@ pub(crate) fn read(name: &str, cell: &[u8], written_as: &str) -> Result<Vec<u8>,
     })
 }
 
-/// Checks the content of the column `written_as`.
+/// Checks that a cell of the column `written_as` names only known encodings.
 pub(crate) fn check(written_as: &str) -> Result<(), String> {
     let is_known = |form: &str| {
         matches!(
@@ -101,17 +110,17 @@ pub(crate) fn check(written_as: &str) -> Result<(), String> {
     }
 }
 
-/// Returns the bytes for their Base64 form.
+/// Decodes Base64. `name` is used in the error message.
 pub(crate) fn from_base64(name: &str, text: &[u8]) -> Result<Vec<u8>, String> {
     STANDARD.decode(text).map_err(|error| format!("the {name} is not Base64: {error}"))
 }
 
-/// Returns the Base64 form of bytes.
+/// Encodes bytes as Base64.
 pub(crate) fn to_base64(bytes: &[u8]) -> String {
     STANDARD.encode(bytes)
 }
 
-/// Returns bytes as text, if every program that reads text will keep them.
+/// Returns `bytes` as text, if any program that reads text would preserve them.
 pub(crate) fn text(bytes: &[u8]) -> Option<&str> {
     let is_kept = |letter: char| !letter.is_control() || matches!(letter, '\n' | '\r' | '\t');
     std::str::from_utf8(bytes).ok().filter(|text| text.chars().all(is_kept))

@@ -1,4 +1,4 @@
-//! The formats of files, and which one a file has by its name.
+//! The supported file formats, and how a file's name selects one.
 
 use std::path::Path;
 
@@ -20,7 +20,8 @@ pub enum Format {
 }
 
 impl Format {
-    /// Returns the format that the name of a file stands for. Any other name, and `-`, stand for `put` lines.
+    /// Returns the format that a file's extension implies. Any other name, including `-`, means
+    /// `put` lines.
     pub fn of(path: &Path) -> Self {
         match extension_of(path).as_str() {
             "csv" => Self::Csv,
@@ -31,7 +32,7 @@ impl Format {
         }
     }
 
-    /// Returns whether the name of a file stands for a well-known format that is none of these.
+    /// Returns whether a file's extension implies a well-known format that is not supported.
     pub fn is_foreign(path: &Path) -> bool {
         let archives = ["gz", "tgz", "bz2", "xz", "zst", "lz4", "zip", "7z", "tar"];
         let documents = ["xls", "xlsx", "ods", "xml", "yaml", "yml", "parquet", "sql", "aof"];

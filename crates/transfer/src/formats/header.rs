@@ -16,23 +16,23 @@ use super::reading::Form;
 /// The delimiters that are recognised.
 pub(crate) const DELIMITERS: &[u8] = b",;\t|";
 
-/// The name of the column with the time at which a value ends.
+/// The name of the column that holds expiry times.
 pub(crate) const EXPIRES_AT: &str = "expires_at";
 
-/// The name of the column with versions. They can be written, but not stored.
+/// The name of the column that holds versions. Versions can be exported, but not imported.
 pub(crate) const VERSION: &str = "version";
 
 const SAME_COLUMN: &str = "the key and the value cannot be in the same column";
 
-/// How many rows are searched, and how many bytes.
+/// The search for the header covers at most this many rows, and at most `LEN_MAX` bytes.
 const ROW_COUNT_MAX: usize = 20;
 pub(crate) const LEN_MAX: usize = 256 * 1024;
 
-/// The header, and what follows from it.
+/// A table's layout, as derived from its header.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Header {
     pub(crate) delimiter: u8,
-    /// How many rows are above it; `None` if the table has no header.
+    /// The number of rows above the header, or `None` if the table has no header.
     pub(crate) rows_above: Option<usize>,
     /// How many columns there are.
     pub(crate) column_count: usize,
@@ -56,7 +56,8 @@ impl Header {
     }
 }
 
-/// Searches the beginning of a text. Returns `None` if it has no header. `is_all` says that no more text follows.
+/// Searches the beginning of a text for the header. Returns `None` if there is none. `is_all` means
+/// that `text` is the whole input.
 pub(crate) fn find(
     text: &[u8],
     is_all: bool,
@@ -117,14 +118,14 @@ fn numbered_expiry(form: &Form, column_count: usize) -> Result<Option<usize>, St
     }
 }
 
-/// Returns the whole rows at the beginning of a text.
+/// Returns the complete rows at the beginning of a text.
 fn first_rows(text: &[u8], is_all: bool, delimiter: u8, form: &Form) -> Vec<csv::ByteRecord> {
     let mut reader = ReaderBuilder::new();
     reader.delimiter(delimiter).quoting(!form.no_quotes).has_headers(false).flexible(true);
     let (mut rows, mut row, mut all) =
         (reader.from_reader(text), csv::ByteRecord::new(), Vec::new());
     while all.len() < ROW_COUNT_MAX && rows.read_byte_record(&mut row).is_ok_and(|is_row| is_row) {
-        // The last row may go on in text that has not been read.
+        // The last row may continue in text that has not been read yet.
         if is_all || rows.position().byte() < text.len() as u64 {
             all.push(row.clone());
         }
@@ -146,7 +147,7 @@ pub(crate) fn notes_of_unused<'n>(
     versions.into_iter().chain(others)
 }
 
-/// Returns why there is no header, for a text that begins like this.
+/// Returns the error message for a table without a header. `text` is the table's beginning.
 pub(crate) fn missing(text: &[u8], names: &Form) -> String {
     let line = text.split(|byte| matches!(byte, b'\r' | b'\n')).find(|line| !line.is_empty());
     let Some(line) = line else { return "the text is empty".to_owned() };
@@ -167,7 +168,7 @@ pub(crate) fn missing(text: &[u8], names: &Form) -> String {
     )
 }
 
-/// Reads a row as a header. Returns `None` if it is none.
+/// Parses a row as a header. Returns `None` if the row is not one.
 pub(crate) fn read<'c>(
     row: impl Iterator<Item = &'c [u8]>,
     form: &Form,

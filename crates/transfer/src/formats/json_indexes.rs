@@ -4,8 +4,9 @@
 //!   {"database":1,"index":"books","definition":["ON","JSON","SCHEMA","$.year","NUMERIC"]}
 //! ```
 //!
-//! The definition has the arguments of `FT.CREATE` behind the name. An index with aliases also has
-//! `"aliases":["shelf"]`. Such a line has no key, so no earlier version takes it for one.
+//! `definition` holds the arguments of `FT.CREATE` that follow the index's name. An index with
+//! aliases also has `"aliases":["shelf"]`. Such a line has no `key` field, so no earlier version
+//! mistakes it for a key.
 
 use redis::indexes::SavedIndex;
 use serde::Serialize;
@@ -15,12 +16,12 @@ use serde_json::value::RawValue;
 use super::json_pieces::{read_column, write_word};
 use crate::keys::piece::Column;
 
-/// The names of the fields beside the database.
+/// The names of the JSON fields other than `database`.
 pub(crate) const INDEX: &str = "index";
 pub(crate) const DEFINITION: &str = "definition";
 pub(crate) const ALIASES: &str = "aliases";
 
-/// An index as it is written.
+/// The serialized form of an index.
 #[derive(Serialize)]
 pub(crate) struct IndexLine {
     database: u8,
@@ -41,7 +42,8 @@ impl From<&SavedIndex> for IndexLine {
     }
 }
 
-/// Parses the array in a field. `items` says what it should have.
+/// Parses the array of words in a field. `items` describes the expected contents for the error
+/// message.
 fn read_words(json: &RawValue, field: &str, items: &str) -> Result<Vec<Vec<u8>>, String> {
     let words: Vec<&RawValue> = serde_json::from_str(json.get())
         .map_err(|_error| format!("{field} is no array of {items}"))?;
@@ -60,7 +62,7 @@ pub(crate) fn read(
     let aliases = aliases.map(|json| read_words(json, ALIASES, "names")).transpose()?;
     let aliases = aliases.into_iter().flatten().collect();
     let index = SavedIndex { database, name, aliases, args };
-    // The server must not refuse it after it has dropped the old index.
+    // Validate now: the server must not refuse the definition after it has dropped the old index.
     index.check().map_err(|why| format!("{DEFINITION}: {why}"))?;
     Ok(index)
 }

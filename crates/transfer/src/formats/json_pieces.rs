@@ -1,4 +1,4 @@
-//! The rows of a [piece](crate::keys::piece) as JSON.
+//! Converts the rows of a [piece](crate::keys::piece) to and from JSON.
 //!
 //! ```text
 //!   {"key":"jobs","list":["a",{"base64":"/w=="}],"more":true}
@@ -7,12 +7,12 @@
 //!   {"key":"ann","json":{"age":41}}
 //! ```
 //!
-//! The field with the rows has the name of their part. A row of one word, and the only row of a string
-//! or a last id, have no array around them. No such line has a `value`, so no earlier version takes it
-//! for a string of database 0.
+//! The field that holds the rows is named after their `Part`. A row with one word is not wrapped in
+//! an array, nor is the only row of a string or of a stream's last id. No such line has a `value`
+//! field, so no earlier version mistakes it for a string in database 0.
 //!
-//! A field of a hash may have its deadline as a third word. A hash or a sorted set is also read from
-//! an object, and an element that is no string stands for its JSON text.
+//! A hash field may have its expiry time as a third word. The reader also accepts a JSON object for
+//! a hash or a sorted set, and stores an element that is not a string as its JSON text.
 
 use std::fmt;
 
@@ -26,21 +26,21 @@ use terminal::show;
 use super::cells;
 use crate::keys::piece::{Column, Part, Row, parse_id};
 
-/// The names of the fields beside the key, the rows and the expiry.
+/// The names of the JSON fields other than the key, the rows and the expiry.
 pub(crate) const DATABASE: &str = "database";
 pub(crate) const PIECE: &str = "piece";
 pub(crate) const MORE: &str = "more";
 
-/// The name under which bytes that are no text are written.
+/// The field that holds bytes that are not text, in Base64.
 const BASE64: &str = "base64";
 
-/// How many bytes of a wrong word are shown.
+/// How much of an invalid word an error message shows.
 const SHOWN_LEN_MAX: usize = 40;
 
-/// The rows of a piece, as they are written.
+/// The serialized form of a piece's rows.
 pub(crate) enum Written {
     Rows(Value),
-    /// A `Value` would reorder its members.
+    /// A JSON document, kept as raw text because a `Value` would reorder its members.
     Document(Box<RawValue>),
 }
 
@@ -57,7 +57,7 @@ fn has_one_row(part: Part) -> bool {
     matches!(part, Part::String | Part::LastId)
 }
 
-/// Returns the name and kind of each word of a row, without end.
+/// Returns an endless iterator over the name and kind of each word of a row.
 fn columns(part: Part) -> impl Iterator<Item = (&'static str, Column)> {
     let further = match part {
         Part::Hash => ("deadline in ms since 1970", Column::Number),
@@ -66,7 +66,7 @@ fn columns(part: Part) -> impl Iterator<Item = (&'static str, Column)> {
     part.layout().1.iter().copied().chain(std::iter::repeat(further))
 }
 
-/// Returns rows as JSON. A document stands for itself.
+/// Returns rows as JSON. A JSON document is embedded unchanged.
 pub(crate) fn write(part: Part, rows: &[Row]) -> serde_json::Result<Written> {
     match (part, rows.first().and_then(|row| row.first())) {
         (Part::Document, Some(text)) => serde_json::from_slice(text).map(Written::Document),
@@ -91,18 +91,19 @@ pub(super) fn write_word(word: &[u8], kind: Column) -> Value {
     let Some(text) = cells::text(word) else { return json!({ BASE64: cells::to_base64(word) }) };
     let number = match kind {
         Column::Bytes | Column::Id => None,
-        // The shortest digits that give the same 64 bits. JSON has no number for `inf`.
+        // This writes the shortest digits that parse to the same `f64`. JSON has no number for
+        // `inf`.
         Column::Score => text.parse::<f64>().ok().filter(|it| it.is_finite()).map(Value::from),
         Column::Number | Column::OptionalNumber => Some(text.parse::<u64>().ok().into()),
     };
     number.unwrap_or_else(|| text.into())
 }
 
-/// Parses rows.
+/// Parses the rows of a piece from JSON.
 pub(crate) fn read(part: Part, json: &RawValue) -> Result<Vec<Row>, String> {
     let name = part.name();
     if part == Part::Document {
-        // The server must not refuse it after it has deleted the old value.
+        // Validate now: the server must not refuse the document after it has deleted the old value.
         let cost = &mut json::Cost::default();
         let text = json::Value::parse(json.get().as_bytes(), cost).and_then(|it| it.to_text(cost));
         return Ok(vec![vec![text.map_err(|why| format!("{name}: {why}"))?]]);
@@ -156,7 +157,7 @@ fn read_row(part: Part, json: &RawValue) -> Result<Row, String> {
     words.into_iter().zip(columns(part)).map(|(json, column)| read_column(json, column)).collect()
 }
 
-/// Parses one word of a row. An error has its name.
+/// Parses one word of a row. An error mentions the column's `name`.
 pub(super) fn read_column(
     json: &RawValue,
     (name, kind): (&str, Column),
@@ -173,7 +174,7 @@ pub(super) fn read_column(
 }
 
 fn read_word(json: &str, kind: Column) -> Option<Vec<u8>> {
-    // A number keeps its digits.
+    // A number is kept as text, with exactly its digits.
     let text: String = match (json.as_bytes().first()?, kind) {
         (b'"', _) => serde_json::from_str(json).ok()?,
         (b'-' | b'0'..=b'9', _) => json.to_owned(),

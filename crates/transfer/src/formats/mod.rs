@@ -1,4 +1,4 @@
-//! The formats of files, as far as both sources and sinks need them.
+//! The parts of the file formats that both sources and sinks need.
 //!
 //! | format | an entry | bytes that are no text |
 //! |---|---|---|
@@ -6,9 +6,9 @@
 //! | `csv`, `tsv` | a row below a header with the columns `key` and `value` | Base64; the column `written_as` says in which cells |
 //! | `jsonl` | `{"key":"…","value":"…"}` | Base64, under `key_base64` and `value_base64` |
 //!
-//! Only `jsonl`, `rdb` and the file of a backup can hold collections, and databases 1 to 15.
+//! Only `jsonl`, `rdb` and backup files can hold collections, and databases 1 to 15.
 //!
-//! **Owns** the file `cluster.json`, and a file that is not complete yet.
+//! **Owns** the file `cluster.json`, and any output file that is not complete yet.
 //!
 //! **May call** `connections/` for the options of a Redis, `keys/`, and `sources/` and `sinks/` for their traits.
 

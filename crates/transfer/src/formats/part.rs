@@ -1,7 +1,8 @@
-//! A file or folder that gets its name only when it is complete and synced.
+//! Writes a file or folder under a temporary name, and gives it its final name only when it is
+//! complete and synced.
 //!
-//! It is made as `.<name>.part-<process>` in the same folder, and then renamed. Until then an older file with that name stays
-//! unchanged.
+//! The temporary name is `.<name>.part-<process>`, in the same folder. Until the rename, an older
+//! file with the final name stays unchanged.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -9,7 +10,8 @@ use std::io;
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
-/// The temporary name of a file or folder, which is removed when this is dropped before [`finish`](Self::finish).
+/// A file or folder under its temporary name. It is removed if this value is dropped before
+/// [`finish`](Self::finish).
 #[derive(Debug)]
 pub struct Part {
     /// The temporary path, under which the file or folder is written.
@@ -18,7 +20,8 @@ pub struct Part {
 }
 
 impl Part {
-    /// Has `create` make a file or folder that will get the name `target`. Also returns what `create` returns.
+    /// Calls `create` with a temporary path, to create a file or folder that will be renamed to
+    /// `target`. Also returns the result of `create`.
     pub fn create<T>(
         target: &Path,
         create: impl FnOnce(&Path) -> io::Result<T>,
@@ -31,7 +34,8 @@ impl Part {
         Ok((Self { path, target: target.to_owned() }, created))
     }
 
-    /// Makes a file with the mode of the one that it will replace, or else with `mode`. It gets that one's owner and group if it may.
+    /// Creates a temporary file for `target`. If `target` exists, the new file gets its mode, and
+    /// its owner and group as far as permitted. Otherwise the new file gets `mode`.
     pub fn create_file(target: &Path, mode: u32) -> io::Result<(Self, File)> {
         let old = fs::metadata(target).ok();
         let mode = if old.is_some() { 0o600 } else { mode };
@@ -41,14 +45,15 @@ impl Part {
         if let Some(old) = old {
             let owned = fchown(&file, Some(old.uid()), Some(old.gid()));
             let has_group = owned.or_else(|_| fchown(&file, None, Some(old.gid()))).is_ok();
-            // Another group must not get the permissions of the old one.
+            // If the group could not be kept, the new group must not get the old group's
+            // permissions.
             let kept = if has_group { 0o7777 } else { 0o707 };
             file.set_permissions(std::os::unix::fs::PermissionsExt::from_mode(old.mode() & kept))?;
         }
         Ok((part, file))
     }
 
-    /// Gives it its final name, and syncs the folder that it is in.
+    /// Renames the file or folder to its final name, and syncs the parent folder.
     pub fn finish(self) -> io::Result<()> {
         fs::rename(&self.path, &self.target)?;
         let folder = self.target.parent().filter(|folder| !folder.as_os_str().is_empty());
@@ -58,7 +63,8 @@ impl Part {
 
 impl Drop for Part {
     fn drop(&mut self) {
-        // After renaming it no longer exists. Otherwise the first error is the one to report.
+        // Ignore errors. After the rename the path no longer exists, and otherwise an earlier error
+        // is the one to report.
         drop(fs::remove_file(&self.path).or_else(|_| fs::remove_dir_all(&self.path)));
     }
 }

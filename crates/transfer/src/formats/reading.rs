@@ -1,4 +1,4 @@
-//! How a source is to be read.
+//! The options that control how a source is read.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -48,8 +48,8 @@ pub struct Form {
 }
 
 impl Form {
-    /// Returns the name of the column or field with expiry times, if they are read. A file with names
-    /// of its own is no export, so its `expires_at` may mean anything.
+    /// Returns the name of the column or field with expiry times, if they are read. A file with
+    /// custom names for key and value is not an export, so its `expires_at` may mean anything.
     pub(crate) fn expiry_name(&self) -> Option<&str> {
         let is_usual = self.has_usual_names() && !self.ignore_expiry;
         self.expires_at.as_deref().or(is_usual.then_some(EXPIRES_AT))
@@ -59,7 +59,7 @@ impl Form {
         self.key.eq_ignore_ascii_case("key") && self.value.eq_ignore_ascii_case("value")
     }
 
-    /// Returns a note if one of the `unused` columns or fields looks like that of expiry times.
+    /// Returns a note if one of the `unused` columns or fields seems to hold expiry times.
     pub(crate) fn note_of_unread_expiry(&self, unused: &BTreeSet<String>) -> Option<String> {
         let name = unused.iter().find(|name| name.eq_ignore_ascii_case(EXPIRES_AT))?;
         (self.expiry_name().is_none() && !self.ignore_expiry).then(|| {
@@ -77,22 +77,22 @@ impl Form {
     }
 }
 
-/// All that the readers need.
+/// All settings that the readers of sources need.
 #[derive(Clone, Debug)]
 pub struct Reading {
     /// The options for a source that is a file.
     pub form: Form,
     /// The options for a source that is a Redis.
     pub redis: RedisOptions,
-    /// The first line that is imported.
+    /// The number of the first line to import.
     pub from_line: u64,
-    /// How long a Redis may take for an answer.
+    /// The timeout for each reply of a Redis.
     pub timeout: Duration,
-    /// The longest key and value.
+    /// The maximum lengths of keys and values.
     pub limits: Limits,
-    /// The target's clock, to which a running Redis's deadlines are translated.
+    /// The target's clock, to which the expiry times of a running Redis are converted.
     pub clock: Clock,
-    /// Ends the wait for input.
+    /// Cancels a wait for input.
     pub interrupt: Interrupt,
 }
 

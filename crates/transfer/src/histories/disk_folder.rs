@@ -1,5 +1,5 @@
-//! A history's folder on a disk. Only its owner may read it, because it has all data and the digests
-//! of passwords.
+//! Stores a history's files in a folder on a disk. Only the folder's owner may read it, because it
+//! holds all data and the digests of passwords.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -10,7 +10,8 @@ use std::path::{Path, PathBuf};
 
 use history::{Catalog, Draft, FileName, Folder, News};
 
-/// A draft is synced after so many bytes, so that the last sync of a base holds up no moment.
+/// A draft is synced whenever this many bytes are unsynced, so that the final sync of a base does
+/// not delay a restore point.
 const UNSYNCED_LEN_MAX: usize = 16 << 20;
 
 /// How many bytes are read at once.
@@ -20,13 +21,13 @@ const READ_LEN: usize = 128 << 10;
 #[derive(Debug)]
 pub struct DiskFolder {
     path: PathBuf,
-    /// The folder itself, if it is open for writing. It is locked.
+    /// The handle that holds the folder's lock. `None` if the folder is only read.
     locked: Option<File>,
-    /// The drafts, each with its bytes that are not synced.
+    /// The open drafts, each with its number of unsynced bytes.
     drafts: BTreeMap<Draft, (File, usize)>,
 }
 
-/// Returns whether `path` is a folder with a file of a history, or with a recorder's draft.
+/// Returns whether `path` is a folder that holds a history's file or a recorder's draft.
 pub fn is_history(path: &Path) -> bool {
     let is_own = |name: &str| {
         FileName::parse(name).is_some()
@@ -44,15 +45,16 @@ fn name_of(draft: Draft) -> &'static str {
 }
 
 impl DiskFolder {
-    /// Returns a folder that is only read. A recorder may write to it meanwhile.
+    /// Opens a folder read-only. A recorder may write to it at the same time.
     pub fn at(path: &Path) -> Self {
         Self { path: path.to_owned(), locked: None, drafts: BTreeMap::new() }
     }
 
-    /// Opens a folder for a recorder, and creates it if it is missing.
+    /// Opens and locks a folder for a recorder, and creates it if it is missing.
     ///
     /// # Errors
-    /// It cannot be written, another recorder has it, or it has other files and no history.
+    /// The folder is not writable, is locked by another recorder, or holds other files and no
+    /// history.
     pub fn lock(path: &Path) -> io::Result<Self> {
         if path.exists() && !path.is_dir() {
             return Err(io::Error::other("it is a file, and a history needs a folder"));
@@ -71,8 +73,9 @@ impl DiskFolder {
                 "it has other files, such as {other}; choose an empty or a new folder"
             )));
         }
-        // A full disk may get space again, so only missing permissions are a reason to give up.
-        // The drafts are left alone: on a network disk the lock may not keep another recorder out.
+        // Test that the folder is writable. A full disk may get free space again, so that is no
+        // reason to give up, unlike missing permissions. Leave the drafts alone: on a network disk
+        // the lock may not keep another recorder out.
         match tempfile::tempfile_in(path) {
             Err(error) if error.kind() != io::ErrorKind::StorageFull => Err(error),
             _ => Ok(folder),
@@ -81,7 +84,7 @@ impl DiskFolder {
 }
 
 impl Folder for DiskFolder {
-    /// Leaves out hidden files, and the folder that a file system has at its root.
+    /// Lists the files, except hidden ones and the file system's `lost+found`.
     fn list(&self) -> io::Result<Vec<(String, u64)>> {
         let mut files = Vec::new();
         for entry in fs::read_dir(&self.path)? {
@@ -92,7 +95,7 @@ impl Folder for DiskFolder {
             }
             match fs::metadata(entry.path()) {
                 Ok(metadata) => files.push((name, metadata.len())),
-                // The recorder has just deleted it.
+                // The recorder has just deleted this file.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => return Err(error),
             }
@@ -129,7 +132,8 @@ impl Folder for DiskFolder {
         let (file, _) = self.drafts.remove(&draft).ok_or(io::ErrorKind::NotFound)?;
         file.sync_all()?;
         fs::rename(self.path.join(name_of(draft)), self.path.join(name.to_string()))?;
-        // If the name may not last, the recorder writes the file again. The first error counts.
+        // If the rename may not be durable, delete the file, so that the recorder writes it again.
+        // Report the sync's error, not the delete's.
         self.locked.iter().try_for_each(File::sync_all).inspect_err(|_| drop(self.delete(name)))
     }
 
@@ -139,7 +143,7 @@ impl Folder for DiskFolder {
 
     fn discard(&mut self, draft: Draft) {
         self.drafts.remove(&draft);
-        // If it stays, the next append reports that.
+        // If the draft cannot be removed, the next append reports the error.
         drop(fs::remove_file(self.path.join(name_of(draft))));
     }
 

@@ -1,4 +1,5 @@
-//! Tells the servers that a recorder was stopped on purpose, so that its silence raises no alarm.
+//! Tells the servers that a recorder was stopped on purpose, so that they raise no alert about its
+//! silence.
 //!
 //! The request needs the recorder's permissions. It fails if a server does not answer; servers that
 //! have shut down cleanly are not asked. If the recorder is still running, or starts again, the
@@ -43,7 +44,8 @@ pub fn end_history(client: &mut Client) -> Vec<String> {
     at_once(&mut servers, tell).into_iter().flatten().collect()
 }
 
-/// Returns the servers' addresses. A recorder also reports to those that have no slots.
+/// Returns the addresses of all servers. That includes servers without slots, because a recorder
+/// reports to them too.
 fn all_servers(client: &mut Client) -> Result<BTreeSet<String>, String> {
     let info = client.info().map_err(|error| explain(&error))?;
     let server = client.server().unwrap_or_default().to_owned();

@@ -15,41 +15,41 @@ use std::io::{self, BufRead, BufReader, BufWriter, Seek as _, Write};
 use bitcask::reserved::{clearing_over, is_clearing};
 use cluster::{Lsn, Record, SlotId};
 
-/// The number of temporary files. It is half of the lowest usual limit of open files.
+/// The number of temporary files. It is half of the lowest common limit on open files.
 const PARTITION_COUNT: u64 = 128;
 
-/// Collects the names of records.
+/// Collects the names and versions of records, to find out which records are live.
 pub(super) struct Sieve {
     /// Values that expire by this time are not live.
     time_ms: u64,
     hasher: RandomState,
-    /// The temporary files, by the remainder of the hash. Each is created for its first name.
+    /// The temporary files, keyed by hash modulo `PARTITION_COUNT`. Each is created on first use.
     partitions: HashMap<u64, BufWriter<File>>,
     /// The highest lsn of each clearing.
     clearings: HashMap<Name, Lsn>,
     record_count: u64,
 }
 
-/// The name of a record in its slot.
+/// A record's slot and name.
 #[derive(PartialEq, Eq, Hash)]
 struct Name {
     slot: u16,
     key: Vec<u8>,
 }
 
-/// One record of a name.
+/// One of the records that share a name.
 struct Version {
     lsn: Lsn,
-    /// Its place among all records.
+    /// The record's position among all added records.
     index: u64,
     is_live: bool,
 }
 
-/// One bit for each record, in the order in which they were added.
+/// A bit set of the live records, indexed in the order in which the records were added.
 pub(super) struct LiveRecords(Vec<u64>);
 
 impl LiveRecords {
-    /// Returns whether the record at this place is live.
+    /// Returns whether the record at `index` is live.
     pub(super) fn has(&self, index: u64) -> bool {
         self.0.get(word_of(index)).is_some_and(|word| word & bit_of(index) != 0)
     }

@@ -1,16 +1,16 @@
-//! Runs the crate `history` on real sockets and files.
+//! Runs the state machines of the crate `history` (continuous backup) on real sockets and files.
 //!
 //! | where | what it does |
 //! |---|---|
-//! | `recording` | the recorder's host: its clock, and a thread for each request |
+//! | `recording` | runs the recorder, with a clock and a thread for each request |
 //! | `start` | decides whether a recorder has started, or is refused |
-//! | `ending` | tells the servers that the recorder was stopped for good |
+//! | `ending` | tells the servers that the recorder was stopped on purpose |
 //! | `disk_folder` | a history's folder on a disk |
-//! | `times` | times as people type and read them |
-//! | `live_records` | finds the records that are live at a moment, in little memory |
-//! | `moment_store` | builds a moment in temporary stores, some slots at a time (R136) |
+//! | `times` | parses and formats times for the user |
+//! | `live_records` | finds the records that are live at a restore point, using little memory |
+//! | `moment_store` | builds a restore point in temporary stores, some slots at a time (R136) |
 //! | `moment_source` | reads the keys of these stores, for a restore |
-//! | `proof` | reads all collections of a moment, and compares what two bases make of it |
+//! | `proof` | reads all collections of a restore point, and compares the results of building it from two bases |
 //! | `standby/` | keeps a data folder that follows a history, and promotes it |
 //!
 //! **Owns** the folder's lock, the recorder's connections, and the temporary stores.

@@ -1,4 +1,4 @@
-//! The keys of a history's moment, for a restore (R136).
+//! Reads the keys of a history's restore point, as the source of a restore (R136).
 
 use std::collections::VecDeque;
 use std::io;
@@ -15,21 +15,21 @@ use crate::keys::entry::{End, Found, Place};
 use crate::sources::cluster::backup_source::{BackupSource, Chosen};
 use crate::sources::source::Source;
 
-/// A part's number is its moment's time, followed by four digits for its slot. So a restore that
-/// is continued finds the same moment again, also if it was chosen as `10m`.
+/// A part's number is the restore point's time, followed by four digits for the slot. So a resumed
+/// restore finds the same restore point again, even if the user gave a relative time such as `10m`.
 const PARTS_OF_MOMENT: u64 = 10_000;
 
-/// Returns the time of the moment that has this part.
+/// Returns the time of the restore point that a part number belongs to.
 pub fn time_of_part(part: u64) -> u64 {
     part / PARTS_OF_MOMENT
 }
 
-/// Reads one temporary store after the other.
+/// Builds and reads the temporary stores of a restore point, one after the other.
 pub struct MomentSource {
     folder: Arc<dyn Folder + Send + Sync>,
     plan: Plan,
     interrupt: Interrupt,
-    /// The time on the target's clock, or 0 until that is told.
+    /// The time on the target's clock, or 0 until `set_target_time` is called.
     target_time: End,
     /// The passes that have not begun.
     passes: VecDeque<Vec<SlotId>>,
@@ -38,14 +38,14 @@ pub struct MomentSource {
     libraries: Vec<Vec<u8>>,
     first_part: u64,
     part: u64,
-    /// The keys of the earlier passes, and what could not be read in them.
+    /// The number of keys in the earlier passes. `left_out` lists what could not be read in them.
     position: u64,
     left_out: Vec<String>,
 }
 
 impl MomentSource {
-    /// Returns a source for all parts. A restore that is continued reads the earlier ones too,
-    /// because they may have the checkpoint of a move.
+    /// Returns a source for all parts. A resumed restore reads the earlier parts too, because they
+    /// may hold the checkpoint of a migration.
     pub fn new(
         folder: Arc<dyn Folder + Send + Sync>,
         plan: Plan,
@@ -83,7 +83,8 @@ impl Source for MomentSource {
                 self.current = None;
             }
             let Some(slots) = self.passes.pop_front() else { return Ok(Found::End) };
-            // The moment's own time may be wrong, and must not end a key that the target would keep.
+            // The restore point's own time may be wrong, and must not expire a key that the target
+            // would keep.
             let time_ms = self.plan.moment.time_ms().min(self.target_time.0);
             let built = build_live_at(time_ms, &*self.folder, &self.plan, &slots, &self.interrupt)?;
             let copy = Chosen { index: 0, folder: built.path().to_owned(), slots: all_slots() };

@@ -1,7 +1,8 @@
-//! Builds a moment in temporary stores, some slots at a time (R136).
+//! Builds a restore point in temporary stores, some slots at a time (R136).
 //!
-//! Each *pass* reads all files of the moment twice. It first finds the live records of its own
-//! slots, and then stores only those. So a store's memory follows the keys that the moment has.
+//! Each *pass* reads all files of the restore point twice. It first finds the live records of its
+//! own slots, and then stores only those. So a store's memory use depends only on the keys that
+//! exist at the restore point.
 
 use std::collections::BTreeMap;
 use std::fs::Permissions;
@@ -20,30 +21,31 @@ use super::live_records::Sieve;
 use crate::formats::backup_contents::Contents;
 use crate::sources::cluster::{saved_applications, stored};
 
-/// A pass gets no further slot when it has about so many bytes. That is its space on the disk, and
-/// limits the memory for its keys.
+/// No more slots are added to a pass once it has about this many bytes. This limits the pass's disk
+/// space, and the memory for its keys.
 const PASS_LEN: u64 = 1 << 30;
 
-/// What one reading of a moment's files finds.
+/// The result of one scan over a restore point's files.
 #[derive(Clone)]
 pub struct Survey {
     /// The slots of each pass, in order.
     pub(super) passes: Vec<Vec<SlotId>>,
-    /// How often a user's key gets a value in these files. The moment has no more keys.
+    /// The number of records in these files that set a user's key. This is an upper bound on the
+    /// restore point's keys.
     pub key_count_max: u64,
-    /// The applications at the moment.
+    /// The applications at the restore point.
     pub contents: Contents,
-    /// The sources of the plain clients' libraries of functions.
+    /// The source code of the shared databases' function libraries.
     pub(super) libraries: Vec<Vec<u8>>,
 }
 
 impl Survey {
-    /// Reads the files of a moment.
+    /// Scans the files of a restore point.
     pub fn of(folder: &dyn Folder, plan: &Plan) -> io::Result<Self> {
         Self::with_pass_len(folder, plan, PASS_LEN)
     }
 
-    /// Reads the files of a moment, and plans passes of about `pass_len` bytes.
+    /// Scans the files of a restore point, and plans passes of about `pass_len` bytes.
     pub fn with_pass_len(folder: &dyn Folder, plan: &Plan, pass_len: u64) -> io::Result<Self> {
         let mut lens: BTreeMap<SlotId, u64> = BTreeMap::new();
         let mut system: BTreeMap<Bytes, Record> = BTreeMap::new();
@@ -78,7 +80,7 @@ impl Survey {
     }
 }
 
-/// Divides slots with these bytes into passes.
+/// Divides slots into passes, given each slot's size in bytes.
 fn passes(lens: BTreeMap<SlotId, u64>, pass_len: u64) -> Vec<Vec<SlotId>> {
     let mut passes: Vec<Vec<SlotId>> = Vec::new();
     let mut len = 0;
@@ -95,7 +97,8 @@ fn passes(lens: BTreeMap<SlotId, u64>, pass_len: u64) -> Vec<Vec<SlotId>> {
     passes
 }
 
-/// Builds these slots of a moment, which are sorted, in a new folder below `TMPDIR`.
+/// Builds a store with these `slots` of a restore point, in a new folder under `TMPDIR`. `slots`
+/// must be sorted.
 pub(super) fn build(
     folder: &dyn Folder,
     plan: &Plan,
@@ -105,7 +108,7 @@ pub(super) fn build(
     build_live_at(plan.moment.time_ms(), folder, plan, slots, interrupt)
 }
 
-/// Builds slots like [`build`], with all values that expire after `time_ms`.
+/// Builds a store like [`build`], but keeps all values that expire after `time_ms`.
 pub(super) fn build_live_at(
     time_ms: u64,
     folder: &dyn Folder,
@@ -165,7 +168,7 @@ fn apply(store: &Store, slot: SlotId, records: &[Record]) -> bitcask::Result<()>
     Ok(())
 }
 
-/// Returns the write that stores a history's record as it is.
+/// Returns the write that stores a history's record unchanged.
 pub(super) fn write_of(slot: bitcask::SlotId, record: &Record) -> Write<'_> {
     let Record { lsn, key, value, expires_at_ms, .. } = record;
     let op = value.as_deref().map_or(Op::Delete, Op::Put);

@@ -1,4 +1,5 @@
-//! Proves that a history restores (R135): its collections can be read, and two bases agree.
+//! Verifies that a history can be restored (R135): its collections can be read, and two bases lead
+//! to the same data.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -14,18 +15,18 @@ use super::moment_store::{Survey, build};
 use crate::keys::piece::shown_key;
 use crate::sources::cluster::stored;
 
-/// The most differences that are named.
+/// The maximum number of differences that are listed by name.
 const NAMED_COUNT_MAX: usize = 10;
 
-/// What a moment has.
+/// The result of examining a restore point.
 pub struct Examined {
-    /// The keys in each database that had not expired at the moment.
+    /// The number of keys in each database that had not expired at the restore point.
     pub key_counts: [u64; STORED_DATABASE_COUNT as usize],
-    /// Why collections cannot be read.
+    /// A message for each collection that cannot be read.
     pub broken: Vec<String>,
 }
 
-/// Builds a moment, counts its keys, and reads all its collections.
+/// Builds a restore point, counts its keys, and reads all its collections.
 pub fn examine(
     folder: &dyn Folder,
     plan: &Plan,
@@ -48,16 +49,16 @@ pub fn examine(
     Ok(examined)
 }
 
-/// The records in which two ways to one moment differ.
+/// The records that differ between two builds of one restore point.
 #[derive(Debug, Default)]
 pub struct Differences {
     /// The number of records that differ.
     pub count: u64,
-    /// The first ones.
+    /// The names of the first records that differ.
     pub named: Vec<String>,
 }
 
-/// Builds one moment from two bases, and compares the live records.
+/// Builds one restore point from each of two bases, and compares the live records.
 pub fn compare(
     folder: &dyn Folder,
     mut plans: [Plan; 2],
@@ -88,13 +89,15 @@ impl Differences {
             visit_live(store, time_ms, |slot, record| {
                 let twin = other.record(slot, &record.key).map_err(io::Error::other)?;
                 let differs = match twin.filter(|twin| is_live(twin, time_ms)) {
-                    // That is counted once.
+                    // Both stores have this record, so count a difference only in the pass over the
+                    // old store.
                     Some(twin) => {
                         is_old
                             && (&twin.value, twin.expires_at_ms)
                                 != (&record.value, record.expires_at_ms)
                     }
-                    // Version 0.1.15 left no mark on the pages of a database that is left out.
+                    // Version 0.1.15 did not mark the pages of an omitted database, so ignore
+                    // unmatched pages if any database is omitted.
                     None => plan.left_out == 0 || !record_names::is_page(&record.key),
                 };
                 if differs {
@@ -121,7 +124,7 @@ fn is_live(record: &Record, time_ms: u64) -> bool {
     record.value.is_some() && record.expires_at_ms.is_none_or(|at_ms| at_ms > time_ms)
 }
 
-/// Shows `visit` the records of a store that have a value at `time_ms`.
+/// Calls `visit` with each record of a store that has a value at `time_ms`.
 fn visit_live(
     store: &Store,
     time_ms: u64,

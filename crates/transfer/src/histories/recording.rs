@@ -1,13 +1,14 @@
-//! Runs a [`Recorder`]: it steps the state machine, and sends each request on a thread of its own.
+//! Runs a [`Recorder`]: steps the state machine, and sends each of its requests on a separate
+//! thread.
 //!
 //! A request is the line `history <request>`, and its reply is `history_success <reply>` or
-//! `error <why>`. Both are binary, in Base64 (`cluster/history/messages.rs`). The moment of a
-//! backup needs `admin`. Other requests also need `read` for all keys, without `db=`. With
-//! `history end` a server stops watching the history. Each request states the client's format level
-//! (R191).
+//! `error <why>`. Requests and replies are binary, encoded in Base64
+//! (`cluster/history/messages.rs`). The request for a backup's snapshot needs the permission
+//! `admin`. Other requests also need `read` for all keys, without `db=`. `history end` makes a
+//! server stop monitoring the history. Each request states the client's format level (R191).
 //!
-//! A request with all 4,096 slots has about 100 KB. So a server whose limit of values is below
-//! 32 KiB may refuse it as too long.
+//! A request that covers all 4,096 slots is about 100 KB long. So a server whose value limit is
+//! below 32 KiB may refuse it as too long.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -26,22 +27,23 @@ use super::start::{Start, Verdict};
 use crate::connections::redis_connection::RedisConnection;
 use crate::connections::stated_requests;
 
-/// How often the host looks for a signal.
+/// How often the loop checks for a signal.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// How long a moment waits for the list of caches. Without it the last list holds.
+/// How long a restore point waits for the list of caches. After a timeout, the previous list stays
+/// in effect.
 const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Asks a server for the databases that a history leaves out, and returns a bit for each.
+/// Asks a server which databases a history omits, and returns them as a bit mask.
 pub type FindCaches = fn(&mut RedisConnection) -> io::Result<u64>;
 
-/// What a request's thread hands back.
+/// The result that a request's thread sends back.
 struct Answered {
     ticket: Ticket,
     reply: Result<Reply, String>,
-    /// Why asking again is of no use, unless an operator changes something.
+    /// The reason for a permanent refusal: a retry is useless unless an operator changes something.
     refusal: Option<String>,
-    /// After a moment: a bit for each database that is to be left out, if that is known.
+    /// After a reply with a restore point: the bit mask of the databases to omit, if it is known.
     left_out: Option<u64>,
     link: Coordinator,
 }
@@ -56,23 +58,25 @@ pub struct Recording {
     started_at: Instant,
     /// The idle connections to each server.
     links: BTreeMap<String, Vec<Coordinator>>,
-    /// The recorder has a few requests for each server at most, which limits this queue.
+    /// The queue of results. It is bounded because the recorder has only a few requests in flight
+    /// for each server.
     answers: (Sender<Answered>, Receiver<Answered>),
-    /// What has happened at a remote. Each of the recorder's files leads to one event at most.
+    /// The queue of events from a remote. Each of the recorder's files causes at most one event.
     remote_events: (Sender<Event>, Receiver<Event>),
-    /// `None` from the first moment on.
+    /// Tracks whether the recorder can start. `None` once it has its first restore point.
     start: Option<Start>,
 }
 
 impl Recording {
-    /// Prepares to go on with the history in `folder`, or to begin one.
+    /// Prepares to continue the history in `folder`, or to begin a new one.
     pub fn open(
         folder: DiskFolder,
         settings: history::Config,
         config: Config,
         find_caches: Option<FindCaches>,
     ) -> io::Result<Self> {
-        // A request ends by its own time-out first, with a better message.
+        // Make the recorder's timeout the longer one, so that a request fails first with its own,
+        // better message.
         let timeout = config.timeout + LIST_TIMEOUT * 2;
         let settings = history::Config { timeout, ..settings };
         Ok(Self {
@@ -88,19 +92,20 @@ impl Recording {
         })
     }
 
-    /// Returns a function by which any thread tells the recorder what has happened at a remote.
+    /// Returns a function with which any thread can report a remote's events to the recorder.
     pub fn remote_listener(&self) -> impl Fn(Event) + Send + 'static {
         let events = self.remote_events.0.clone();
-        // Nobody listens after a stop.
+        // The send fails only after the recording has stopped.
         move |event| drop(events.send(event))
     }
 
-    /// Records until the interrupt is raised, and shows `tell` what happens. It calls `report_ready`
-    /// once: when it has a moment, or has found that no server refuses it.
+    /// Records until the interrupt is raised, and passes each notice to `tell`. Calls
+    /// `report_ready` once: when the recorder has its first restore point, or has found that no
+    /// server refuses it.
     ///
     /// # Errors
-    /// Why the servers will never give this recorder its first moment. After that one, it goes on
-    /// through all failures.
+    /// The servers will never give this recorder its first restore point. Once it has one,
+    /// recording continues through all failures.
     pub fn run(
         mut self,
         report_ready: impl FnOnce() -> Result<(), String>,
@@ -169,7 +174,8 @@ impl Recording {
         self.answers.1.recv_timeout(pause).ok()
     }
 
-    /// Returns the next events. An answer that is there comes before a tick, which may end its request.
+    /// Returns the next events. An available answer takes precedence over a tick, which might time
+    /// out its request.
     fn events_of(&mut self, answered: Option<Answered>) -> Vec<Event> {
         let Some(Answered { ticket, reply, left_out, link, .. }) = answered else {
             let is_due = self.now() >= self.recorder.deadline();
@@ -196,10 +202,10 @@ impl Recording {
                 let connection = RedisConnection::to(&server, &config);
                 answered.left_out = connection.and_then(|mut it| find(&mut it)).ok();
             }
-            // Nobody listens after a stop.
+            // The send fails only after the recording has stopped.
             drop(answers.send(answered));
         };
-        // Without a thread the request ends by its time-out.
+        // If the thread cannot be spawned, the request simply times out.
         drop(thread::Builder::new().name("record".to_owned()).spawn(work));
     }
 }
@@ -211,7 +217,7 @@ fn ask(ticket: Ticket, mut link: Coordinator, request: &Request) -> Answered {
             None => (Err(explain_answer(link.address(), &answer)), answer.starts_with("error")),
         },
         Err(error) if is_turned_away(&error) => (Err(explain(&error)), true),
-        // The recorder tries again by itself, so advice for a single command would mislead.
+        // The recorder retries by itself, so the usual advice for a one-off command would mislead.
         Err(error) => (Err(error.to_string()), false),
     };
     let refusal = match &reply {
@@ -222,7 +228,7 @@ fn ask(ticket: Ticket, mut link: Coordinator, request: &Request) -> Answered {
     Answered { ticket, reply, refusal, left_out: None, link }
 }
 
-/// Explains an answer that is no reply to a recorder.
+/// Explains a server's answer that is not a valid reply to a recorder's request.
 pub(super) fn explain_answer(server: &str, answer: &str) -> String {
     if stated_requests::is_unknown_request(answer) {
         return format!(

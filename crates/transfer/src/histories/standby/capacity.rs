@@ -1,29 +1,32 @@
-//! Refuses data that does not fit into the machine, before it is written (R212).
+//! Checks, before a standby folder writes data, that the data fits into the machine (R212).
 //!
-//! A promoted folder is one server's, so all data must fit into one disk, and all keys into that
-//! server's memory. A step that ran out of space half-way would leave no moment to promote.
+//! A promoted folder belongs to a single server, so all data must fit on one disk, and all keys
+//! into that server's memory. A step that ran out of space halfway would leave no restore point to
+//! promote.
 
 use bitcask::Store;
 use cluster::memory_limit::{MemoryLimit, Reading};
 use history::follower::{Step, StepError};
 use indicatif::HumanBytes;
 
-/// The free bytes that a step leaves: the reserve of a server with default flags.
+/// The free space that a step must leave. It equals the reserve of a server with default flags.
 const RESERVE_LEN: u64 = 64 << 20;
 
-/// The free bytes below which no increment is fetched, so that those which wait can be applied.
+/// With less free space than this, no increment is fetched, so that those already fetched can still
+/// be applied.
 pub(super) const FETCH_RESERVE_LEN: u64 = 2 * RESERVE_LEN;
 
-/// A tiny record takes up to so many times as many bytes in a store as in an increment.
+/// A tiny record takes up to this many times more space in a store than in an increment.
 const GROWTH_MAX: u64 = 4;
 
-/// Checks that the disk can take a base of `len` bytes, and the store that is built from it.
+/// Checks that the disk has space for a base of `len` bytes, and for the store that is built from
+/// it.
 pub(super) fn check_base(len: u64, free_len: u64) -> Result<(), String> {
     check_disk(len.saturating_mul(2), free_len)
 }
 
-/// Checks that the disk can take the records of a step. A new store that proves too large is only
-/// deleted, so its check is less cautious.
+/// Checks that the disk has space for the records of a step. The check is less cautious for a new
+/// store, which can simply be deleted if it proves too large.
 pub(super) fn check_step(step: &Step, free_len: u64) -> Result<(), StepError> {
     let growth = if step.is_build() { 1 } else { GROWTH_MAX };
     check_disk(step.len.saturating_mul(growth), free_len).map_err(StepError::TooLarge)
@@ -38,7 +41,7 @@ fn check_disk(len: u64, free_len: u64) -> Result<(), String> {
     Err(format!("it needs {needed} of the folder's disk, and {} are free", HumanBytes(free_len)))
 }
 
-/// Checks that a server with `memory_len` bytes would not be full with the keys of `store` (R78).
+/// Checks that the keys of `store` would fit into a server with `memory_len` bytes of memory (R78).
 pub(super) fn check_keys(store: &Store, memory_len: u64) -> Result<(), StepError> {
     let keys_len_max = MemoryLimit::new(memory_len, 0).step(Reading::default()).keys_len_max;
     if store.keys_len().saturating_sub(store.tombstones_len()) <= keys_len_max {

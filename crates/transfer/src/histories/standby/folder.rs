@@ -25,10 +25,10 @@ const STATE_NAME: &str = "state";
 const STOP_NAME: &str = "stop";
 const STORE_PREFIX: &str = "store-";
 
-/// How often a promotion tries to get the lock from a follower.
+/// How often a promotion tries to take the lock from a follower.
 const LOCK_EVERY: Duration = Duration::from_millis(20);
 
-/// The name of the state's format. An unknown one does not parse.
+/// The name of the state file's format. A file with an unknown name fails to parse.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 enum Format {
     #[default]
@@ -36,22 +36,25 @@ enum Format {
     First,
 }
 
-/// What a standby folder remembers besides its files.
+/// The persistent state of a standby folder.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct State {
     format: Format,
-    /// Whether the last follower has run with a delay.
+    /// Whether the last follower ran with a delay.
     pub is_delayed: bool,
-    /// The store whose history is followed, from its first applied moment on.
+    /// The id of the store whose history is followed. Set when the first restore point is applied.
     pub store: Option<u128>,
-    /// How far the folder's Bitcask has that history, if it has a whole one.
+    /// How much of that history has been applied to the folder's Bitcask. `None` if there is no
+    /// complete Bitcask.
     pub applied: Option<Applied>,
-    /// The promotion that has begun. The Bitcask can follow no further then.
+    /// The promotion that has begun, if any. After that, the Bitcask can no longer follow the
+    /// history.
     pub promotion: Option<Promotion>,
 }
 
 impl State {
-    /// Reads the state of a data folder, if that is a standby folder. It needs no lock.
+    /// Reads the state of a data folder, or returns `None` if it is not a standby folder. No lock
+    /// is needed.
     ///
     /// # Errors
     /// The file cannot be read, or is damaged.
@@ -67,7 +70,7 @@ impl State {
         })
     }
 
-    /// Returns the time of the last moment of which the Bitcask may have records.
+    /// Returns the time of the latest restore point from which the Bitcask may hold records.
     pub fn reached_ms(&self) -> Option<u64> {
         self.applied.map(|it| it.begun.unwrap_or(it.progress.last).time_ms())
     }
@@ -77,7 +80,7 @@ impl State {
 #[derive(Debug)]
 pub struct StandbyFolder {
     dir: PathBuf,
-    /// The data folder itself, which holds the lock.
+    /// The handle of the data folder, which holds the lock.
     locked: File,
 }
 
@@ -85,7 +88,7 @@ impl StandbyFolder {
     /// Locks a standby folder, and creates it if `dir` is empty or missing.
     ///
     /// # Errors
-    /// The folder cannot be written, has other files, or another process has it.
+    /// The folder is not writable, holds other files, or is locked by another process.
     pub fn create(dir: &Path) -> io::Result<Self> {
         DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
         let folder = Self::try_lock(dir)?;
@@ -109,7 +112,7 @@ impl StandbyFolder {
         Ok(folder)
     }
 
-    /// Locks a folder. A follower that has it is asked to end.
+    /// Locks a folder. If a follower holds the lock, asks it to stop and waits.
     ///
     /// # Errors
     /// The folder cannot be written, or `interrupt` was raised.
@@ -174,7 +177,7 @@ impl StandbyFolder {
         self.standby().join(STOP_NAME).exists()
     }
 
-    /// Deletes all Bitcasks but the one that began with the base `kept`.
+    /// Deletes all Bitcasks except the one that began with the base `kept`.
     pub(super) fn remove_other_stores(&self, kept: Option<FileName>) -> io::Result<()> {
         for entry in fs::read_dir(self.standby())? {
             let entry = entry?;
@@ -191,7 +194,7 @@ impl StandbyFolder {
         replace_json(&self.standby(), STATE_NAME, state)
     }
 
-    /// Makes the names in the data folder durable.
+    /// Syncs the data folder, which makes its directory entries durable.
     pub(super) fn sync(&self) -> io::Result<()> {
         self.locked.sync_all()
     }
@@ -203,13 +206,13 @@ impl StandbyFolder {
     }
 }
 
-/// Replaces a file durably by one line of JSON.
+/// Durably replaces a file with one line of JSON.
 pub(super) fn replace_json(dir: &Path, name: &str, value: &impl Serialize) -> io::Result<()> {
     let line = serde_json::to_string(value)? + "\n";
     journal::replace_file(dir, name, line.as_bytes(), |sync| sync()).map_err(io::Error::other)
 }
 
-/// Deletes a folder with all that is in it, unless it is missing.
+/// Deletes a folder recursively, if it exists.
 pub(super) fn remove_if_there(path: &Path) -> io::Result<()> {
     match fs::remove_dir_all(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),

@@ -1,4 +1,4 @@
-//! Runs a [`Follower`]: gives it the time, and executes each of its jobs on a thread of its own.
+//! Runs a [`Follower`]: supplies its clocks, and executes each of its jobs on a separate thread.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, Scope};
@@ -18,15 +18,15 @@ use super::store::StandbyStore;
 use crate::histories::disk_folder::DiskFolder;
 use crate::histories::times::Now;
 
-/// How often the follower gets a tick, and a request to stop is looked for.
+/// How often the follower gets a tick, and the loop checks for a request to stop.
 const TICK_EVERY: Duration = Duration::from_millis(50);
 
-/// What a follower shows while it runs.
+/// What a running follower reports to its caller.
 #[derive(Clone, Debug)]
 pub enum Observation {
-    /// Something has happened.
+    /// An event to report to the user.
     Report(Report),
-    /// The folder's state, with the bytes of its store.
+    /// The follower's metrics, and the size of its store in bytes.
     Figures(Figures, u64),
 }
 
@@ -34,15 +34,17 @@ pub enum Observation {
 #[derive(Debug)]
 pub struct Following {
     origin: Origin,
-    /// Ends the jobs that still run at the end. The origin's calls must use it too.
+    /// Cancels the jobs that are still running when the follower ends. The origin's calls must use
+    /// it too.
     given_up: Interrupt,
     folder: Arc<StandbyFolder>,
-    /// Only the job of a step locks it for long.
+    /// Only a job that applies a step holds this lock for long.
     standby: Mutex<StandbyStore>,
 }
 
 impl Following {
-    /// Returns the host for a folder and a history, whose calls end when `given_up` is raised.
+    /// Prepares to follow `origin` into `standby`. The origin's calls must end when `given_up` is
+    /// raised.
     pub fn new(standby: StandbyStore, origin: Origin, given_up: Interrupt) -> Self {
         let folder = Arc::clone(&standby.folder);
         Self { origin, given_up, folder, standby: Mutex::new(standby) }
@@ -106,7 +108,7 @@ impl Following {
         Ok(Follower::new(goal, standby.state.store, standby.state.applied, fetched))
     }
 
-    /// Steps the follower. Returns its outcome, or `None` if it was stopped before that.
+    /// Steps the follower until it ends. Returns its outcome, or `None` if it was stopped first.
     fn serve<'s>(
         &'s self,
         scope: &'s Scope<'s, '_>,
@@ -138,7 +140,8 @@ impl Following {
         Ok(None)
     }
 
-    /// Returns whether a promotion waits for the folder. Of two promotions, the second only waits.
+    /// Returns whether this process must give up the folder to a waiting promotion. A promotion
+    /// never gives way: a second promotion just waits.
     fn is_taken_over(&self, follower: &Follower) -> bool {
         !follower.is_finishing() && self.folder.is_asked_to_stop()
     }
@@ -173,7 +176,7 @@ impl Following {
         }
     }
 
-    /// Deletes fetched files. One that stays is deleted after the next start.
+    /// Deletes fetched files. Any that cannot be deleted now are deleted after the next start.
     fn delete(&self, names: &[FileName]) {
         for name in names {
             drop(fs::remove_file(self.folder.files().join(name.to_string())));

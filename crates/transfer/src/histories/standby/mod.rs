@@ -1,8 +1,9 @@
-//! Keeps a data folder that follows a history, and promotes it (R205 to R209).
+//! Maintains a standby folder, which is a data folder that follows a history, and promotes it to a
+//! server's store (R205 to R209).
 //!
 //! | where | what it does |
 //! |---|---|
-//! | `following` | the host of `history::follower`: its clocks, and a thread for each job |
+//! | `following` | runs `history::follower`, with its clocks and a thread for each job |
 //! | `origin` | the history that is followed: a folder or a remote |
 //! | `folder` | the standby folder's lock, state and paths |
 //! | `store` | applies the follower's steps to a Bitcask |

@@ -1,4 +1,4 @@
-//! The history that a standby folder follows, and how its files get into that folder (R205).
+//! Reads the history that a standby folder follows, and fetches its files into that folder (R205).
 
 use std::fs::{self, File};
 use std::io;
@@ -12,17 +12,17 @@ use super::capacity;
 use super::folder::StandbyFolder;
 use crate::histories::disk_folder::DiskFolder;
 
-/// Where a history is.
+/// The location of a history.
 #[derive(Debug)]
 pub enum Origin {
-    /// In a folder of this machine.
+    /// In a folder on this machine.
     Folder(PathBuf),
     /// At a remote.
     Remote(FollowedRemote),
 }
 
 impl Origin {
-    /// Returns the history's news, if it has whole ones.
+    /// Returns the history's `News`, or `None` if that file is missing or incomplete.
     pub(super) fn news(&self) -> io::Result<Option<News>> {
         let news = match self {
             Self::Folder(path) => fs::read(path.join(News::NAME)).map(|bytes| News::parse(&bytes)),
@@ -44,7 +44,8 @@ impl Origin {
         }
     }
 
-    /// Copies files into the standby folder. Each gets its name there when it is checked and synced.
+    /// Copies files into the standby folder. Each file gets its final name only after it is checked
+    /// and synced.
     pub(super) fn fetch(&self, names: &[FileName], to: &StandbyFolder) -> Vec<(FileName, Fetched)> {
         let failure = match self.refusal(names, to) {
             Ok(Some(refusal)) => refusal,
@@ -57,7 +58,7 @@ impl Origin {
         names.iter().map(|name| (*name, failure.clone())).collect()
     }
 
-    /// Returns why the standby folder's disk cannot take these files, if it cannot.
+    /// Returns a refusal if the standby folder's disk lacks the space for these files.
     fn refusal(&self, names: &[FileName], to: &StandbyFolder) -> io::Result<Option<Fetched>> {
         let free_len = to.free_len()?;
         if let Some(base) = names.iter().find(|name| name.is_base()) {
@@ -95,7 +96,8 @@ impl Origin {
                     fs::rename(copy, to.files().join(name.to_string()))?;
                     Fetched::Arrived(checked)
                 }
-                // An older base must not stand in: it would lead to the same files.
+                // Do not report this as damage: falling back to an older base would lead to the
+                // same files.
                 Err(flaw @ Flaw::TooNew) => Fetched::Failed(format!("its newest file {flaw}")),
                 Err(flaw) => Fetched::Damaged(flaw.to_string()),
             };
@@ -106,7 +108,8 @@ impl Origin {
     }
 }
 
-/// Copies files from one folder to another. Returns what has become of each that is not there.
+/// Copies files from one folder to another. Returns the outcome for each file that could not be
+/// copied.
 fn copy(from: &Path, names: &[FileName], to: &Path) -> Vec<(FileName, Fetched)> {
     let failure = |name: &FileName| {
         let error = fs::copy(from.join(name.to_string()), to.join(name.to_string())).err()?;
