@@ -1,21 +1,22 @@
-//! Decides whether a recorder has started, or will never get its first moment.
+//! Decides whether a recorder has started, or will never get its first restore point.
 //!
-//! One refusal decides nothing: the next address may be of the right store, and a server may not
-//! have noticed yet that the recorder before has ended. So the tries are judged in rounds.
+//! A single refusal is not conclusive: the next address may belong to the right store, and a server
+//! may not have noticed yet that the previous recorder has ended. So attempts are evaluated in
+//! rounds.
 
-/// The fewest tries of a round. They take about a second.
+/// The minimum number of attempts in a round. This many take about a second.
 const TRY_COUNT_MIN: usize = 3;
 
-/// What a round of tries without a moment means.
+/// The conclusion from a round of attempts that yielded no restore point.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     /// The recorder waits for its servers, for as long as it takes.
     Wait,
-    /// It is refused for this reason, until an operator changes something.
+    /// The recorder is refused for this reason, until an operator changes something.
     GiveUp(String),
 }
 
-/// The tries of a recorder that has had no moment yet.
+/// Tracks the attempts of a recorder that has no restore point yet.
 #[derive(Debug)]
 pub(super) struct Start {
     try_count: usize,
@@ -28,7 +29,7 @@ impl Start {
         Self { try_count: 0, tries_per_round: server_count.max(TRY_COUNT_MIN), refusal: None }
     }
 
-    /// Counts a try that has given no moment, and returns the verdict at the end of a round.
+    /// Counts an attempt that yielded no restore point. Returns a verdict at the end of each round.
     pub(super) fn note_failure(&mut self, refusal: Option<String>) -> Option<Verdict> {
         self.try_count += 1;
         self.refusal = refusal.or(self.refusal.take());

@@ -1,11 +1,11 @@
-//! The time of `restore --at` as people type it, and times as they are shown.
+//! Parses the times that users give to `restore --at`, and formats times for display.
 //!
 //! | typed | meaning |
 //! |---|---|
-//! | `10m`, `1h30m`, `2d ago`, `now` | so long ago |
-//! | `14:02`, `14:02:50.5` | today; or yesterday, if today's is still to come and that was within 12 hours |
+//! | `10m`, `1h30m`, `2d ago`, `now` | that long ago |
+//! | `14:02`, `14:02:50.5` | today; or yesterday, if that time is still to come today and yesterday's was within the last 12 hours |
 //! | `2027-01-04 14:02:50`, `yesterday 14:02` | on that day |
-//! | any of the last two with `Z`, `UTC`, `+01:00` or `Europe/Berlin` | in that zone, and not in the local one |
+//! | either of the last two with `Z`, `UTC`, `+01:00` or `Europe/Berlin` | in that zone instead of the local one |
 //!
 //! A day without a time is refused, and so is a time that daylight saving has skipped or repeated.
 
@@ -16,13 +16,13 @@ use process::units::{Bare, parse_duration};
 
 use crate::connections::clock::Clock;
 
-/// A time of day without a date can be yesterday's only if that is so recent. Otherwise it is more
-/// likely a mistake, or meant in another zone.
+/// A time of day without a date is taken as yesterday's only if that is at most this long ago.
+/// Otherwise it is more likely a mistake, or meant in another zone.
 const YESTERDAY_AGE_MAX: SignedDuration = SignedDuration::from_hours(12);
 
 const EXPECTED: &str = "is no time; write 14:02, '2027-01-04 14:02:50', 2027-01-04T14:02:50Z, or 10m for ten minutes ago";
 
-/// The present time, and the zone in which times are typed and shown.
+/// The current time, and the time zone in which times are parsed and shown.
 #[derive(Clone, Debug)]
 pub struct Now {
     time: Timestamp,
@@ -31,26 +31,26 @@ pub struct Now {
 }
 
 impl Now {
-    /// Returns the machine's time and zone. A machine without a zone has UTC.
+    /// Returns this machine's time and zone. A machine without a zone uses UTC.
     pub fn local() -> Self {
         let is_named = std::env::var_os("TZ").is_some_and(|name| !name.is_empty());
         let zone = TimeZone::try_system().ok().filter(|zone| !zone.is_unknown());
         Self { time: Timestamp::now(), zone: zone.or((!is_named).then_some(TimeZone::UTC)) }
     }
 
-    /// Returns the present time by another clock, in the same zone.
+    /// Returns the current time according to another clock, in the same zone.
     #[must_use]
     pub fn by(self, clock: Clock) -> Self {
         let time = self.time.checked_add(SignedDuration::from_millis(clock.ahead_ms));
         Self { time: time.unwrap_or(self.time), ..self }
     }
 
-    /// Returns the present time in Unix milliseconds.
+    /// Returns the current time in Unix milliseconds.
     pub fn ms(&self) -> u64 {
         ms_of(self.time)
     }
 
-    /// Returns the present second in UTC as a part of a file's name: `20270104T030000Z`.
+    /// Formats the current second in UTC for use in a file name: `20270104T030000Z`.
     pub fn basic_utc(&self) -> String {
         self.time.strftime("%Y%m%dT%H%M%SZ").to_string()
     }
@@ -66,10 +66,10 @@ impl Now {
         format!("{:.3}", time.display_with_offset(offset))
     }
 
-    /// Returns a typed time in Unix milliseconds.
+    /// Parses a time that the user typed into Unix milliseconds.
     ///
     /// # Errors
-    /// Why the text means no time, or more than one.
+    /// The text is not a valid time, or is ambiguous.
     pub fn parse(&self, typed: &str) -> Result<u64, String> {
         let text = typed.trim();
         let parsed = if text.contains(':') { self.parse_clock(text) } else { self.parse_age(text) };
@@ -119,7 +119,8 @@ impl Now {
         Ok(time)
     }
 
-    /// Returns the one instant at which a zone's clocks show `civil`.
+    /// Returns the instant at which the clocks of `zone` show `civil`. Fails unless there is
+    /// exactly one.
     fn in_zone(&self, civil: DateTime, zone: &TimeZone) -> Result<Timestamp, String> {
         let at = |offset: Offset| offset.to_timestamp(civil).or(Err(EXPECTED));
         match zone.to_ambiguous_timestamp(civil).offset() {
@@ -140,7 +141,7 @@ fn ms_of(time: Timestamp) -> u64 {
     time.as_millisecond().try_into().unwrap_or(0)
 }
 
-/// Splits a text into its day, its time of day and its zone. The first and the last may be empty.
+/// Splits a text into its day, its time of day and its zone. The day and the zone may be empty.
 fn split(text: &str) -> Option<(&str, Time, &str)> {
     let (before, _) = text.split_once(':')?;
     let day = before.trim_end_matches(|c: char| c.is_ascii_digit());
@@ -151,13 +152,14 @@ fn split(text: &str) -> Option<(&str, Time, &str)> {
     Some((day.trim_end_matches(['T', 't', '_', ' ']), clock.parse().ok()?, zone.trim()))
 }
 
-/// Reads a zone. Short names such as CST mean different zones in different places.
+/// Parses a time zone. Abbreviations such as CST are refused, because they mean different zones in
+/// different places.
 fn parse_zone(text: &str) -> Option<TimeZone> {
     if ["z", "utc", "gmt"].contains(&text.to_ascii_lowercase().as_str()) {
         return Some(TimeZone::UTC);
     }
     if text.starts_with(['+', '-']) {
-        // What follows an offset only names it, as in `+0100 CET` and `+01:00[Europe/Berlin]`.
+        // Text after an offset is only a label, as in `+0100 CET` and `+01:00[Europe/Berlin]`.
         let (offset, name) = text.split_once([' ', '[']).unwrap_or((text, ""));
         let time: Timestamp = format!("1970-01-01T00:00:00{offset}").parse().ok()?;
         let offset = Offset::from_seconds((-time.as_second()).try_into().ok()?).ok()?;

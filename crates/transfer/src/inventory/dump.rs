@@ -1,4 +1,4 @@
-//! The inventory of a Redis dump, which its first reading takes.
+//! The inventory of a Redis dump file, which is taken in the first pass over the file.
 
 use std::io;
 
@@ -9,16 +9,16 @@ use super::gaps::{Gap, Kind, Without, library_clash};
 use crate::connections::redis_connection::unless_refused;
 use crate::connections::scope::Scope;
 
-/// What a dump has besides its keys.
+/// What a dump contains besides its keys.
 #[derive(Debug, Default)]
 pub struct DumpInventory {
-    /// The source code of its libraries of functions.
+    /// The source code of the dump's function libraries.
     pub(crate) libraries: Vec<Vec<u8>>,
     pub(crate) index_count: u64,
 }
 
 impl DumpInventory {
-    /// Returns the gap of the indexes, whose definitions only Redis can read.
+    /// Returns a gap for the dump's search indexes, whose definitions only Redis can read.
     pub fn index_gap(&self, without: &Without) -> Option<Gap> {
         if self.index_count == 0 || !without.wants(Kind::Indexes) {
             return None;
@@ -30,7 +30,7 @@ impl DumpInventory {
         Some(Gap { kind: Kind::Indexes, what })
     }
 
-    /// Returns the libraries that would replace another program's in `scope`.
+    /// Returns a gap for each library that would replace another program's library in `scope`.
     pub fn library_gaps(
         &self,
         client: &mut Client,
@@ -40,7 +40,8 @@ impl DumpInventory {
         if self.libraries.is_empty() || !without.wants(Kind::Functions) {
             return Ok(Vec::new());
         }
-        // A user who may not list the libraries gets the refusal when one is loaded.
+        // If the user may not list the libraries, skip the check. The refusal then comes when a
+        // library is loaded.
         let listed = scope.beside(client).and_then(|mut target| target.libraries_by_name());
         let present = unless_refused(listed)?.unwrap_or_default();
         let gap_of = |source: &Vec<u8>| {

@@ -1,8 +1,11 @@
-//! The setting `notify-keyspace-events`, on which programs depend that wait for expired keys.
+//! Compares and copies the setting `notify-keyspace-events`. Programs that wait for keys to expire
+//! depend on it. The setting's value is a string of letters, which select channels and classes of
+//! events.
 //!
-//! An application gets the source's letters besides its own. The plain clients share their setting,
-//! so the user changes that. A move by events needs all classes at its source, which then says
-//! nothing of what programs need: such a move copies no letters.
+//! If the target is an application, the source's letters are added to the application's own. The
+//! shared databases have one setting for all their clients, so the user must change that one. A
+//! migration by events needs all classes enabled at its source. The source's setting then says
+//! nothing about what programs need, so such a migration copies no letters.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -17,37 +20,39 @@ use crate::connections::redis_connection::RedisConnection;
 /// The name of the setting.
 pub(crate) const SETTING: &str = "notify-keyspace-events";
 
-/// The note for a source that hides it.
+/// The note to print if the source hides the setting.
 pub(super) const UNREAD: &str = "the source does not tell its notify-keyspace-events. If programs depend on keyspace events, switch them on in Ringcask";
 
-/// The classes of events for writes to the types of Redis itself.
+/// The event classes for writes to Redis's built-in types.
 const CLASSES: &str = "g$lshzxet";
 
-/// Returns whether a setting has the events of all writes, as a move by events needs.
+/// Returns whether a setting enables events for all writes, as a migration by events requires.
 pub(crate) fn has_all_classes(letters: &str) -> bool {
     letters.contains('A') || CLASSES.chars().all(|class| letters.contains(class))
 }
 
-/// Returns a setting, or nothing if it names no channel or no class, and so has no effect.
+/// Returns `letters`, or an empty string if they have no effect because they name no channel or no
+/// class.
 pub(super) fn effective(letters: String) -> String {
     let is_channel = |letter| matches!(letter, 'E' | 'K');
     let has_effect = letters.contains(is_channel) && !letters.chars().all(is_channel);
     if has_effect { letters } else { String::new() }
 }
 
-/// Returns the letters of a setting, without the abbreviation `A`.
+/// Returns the letters of a setting, with the abbreviation `A` expanded.
 fn expand(letters: &str) -> BTreeSet<char> {
     letters.replace('A', &format!("{CLASSES}d")).chars().collect()
 }
 
 impl Inventory {
-    /// Returns the letters of all servers.
+    /// Returns the union of all source servers' letters.
     pub(super) fn event_letters(&self) -> String {
         let all = self.servers.iter().flat_map(|server| server.event_letters.chars());
         all.collect::<BTreeSet<char>>().into_iter().collect()
     }
 
-    /// Returns the setting that the target needs, unless it has all of the source's letters.
+    /// Returns the setting that the target needs, or `None` if it already has all of the source's
+    /// letters.
     fn needed_letters(&self, present: &Present) -> Option<String> {
         let letters = self.event_letters();
         let own = present.event_letters.as_deref().unwrap_or_default();
@@ -58,8 +63,8 @@ impl Inventory {
         Some(own.chars().chain(added).collect())
     }
 
-    /// Returns the gap of a target that lacks some of the source's letters. A target that hides its
-    /// setting gets a note.
+    /// Returns a gap if the target lacks some of the source's letters. If the target hides its
+    /// setting, prints a note instead.
     pub(crate) fn missing_events(&self, present: &Present) -> Option<Gap> {
         let needed = self.needed_letters(present)?;
         let letters = self.event_letters();
@@ -73,7 +78,7 @@ impl Inventory {
         Some(Gap { kind: Kind::Events, what })
     }
 
-    /// Returns the gap that [`copy_events`](Self::copy_events) leaves.
+    /// Returns the gap that would remain after [`copy_events`](Self::copy_events).
     pub fn event_gap(&self, present: &Present) -> Option<Gap> {
         if self.redis.scope().application().is_some() {
             return None;
@@ -81,8 +86,8 @@ impl Inventory {
         self.missing_events(present)
     }
 
-    /// Returns the gap that `compare` reports. A source with all classes may have them only for a
-    /// move by events, so it gets a note.
+    /// Returns the gap that `compare` reports. A source with all classes may have enabled them only
+    /// for a migration by events, so in that case this prints a note instead.
     pub fn event_difference(&self, present: &Present) -> Option<Gap> {
         if has_all_classes(&self.event_letters()) {
             self.note_uncopied_events(present);
@@ -91,7 +96,8 @@ impl Inventory {
         self.missing_events(present)
     }
 
-    /// Says that the target lacks letters which the source may have only for a move by events.
+    /// Prints a note if the target lacks letters that the source may have enabled only for a
+    /// migration by events.
     pub(crate) fn note_uncopied_events(&self, present: &Present) {
         if self.needed_letters(present).is_some() {
             complain(&format!(
@@ -106,7 +112,7 @@ impl Inventory {
         self.redis.scope().application().is_some() && self.needed_letters(present).is_some()
     }
 
-    /// Adds the source's letters to those of the target, if that is an application.
+    /// Adds the source's letters to the target's setting, if the target is an application.
     pub fn copy_events(&self, present: &Present, target: &mut RedisConnection) -> io::Result<()> {
         let Some(name) = self.redis.scope().name() else { return Ok(()) };
         let Some(needed) = self.needed_letters(present) else { return Ok(()) };

@@ -1,4 +1,5 @@
-//! The kinds of things that can stay behind, and how the user names them.
+//! A *gap* is something in the source that the target would lack. This file defines the kinds of
+//! gaps, and the option `--without` with which the user accepts them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,11 +35,11 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// The kinds that an import or a comparison can do without.
+    /// The kinds that `--without` accepts for an import or a comparison.
     pub const OF_IMPORTS: &[Self] =
         &[Self::Applications, Self::Hidden, Self::Functions, Self::Indexes, Self::Events];
 
-    /// The kinds that an export can do without.
+    /// The kinds that `--without` accepts for an export.
     pub const OF_EXPORTS: &[Self] = &[
         Self::Applications,
         Self::Functions,
@@ -51,41 +52,42 @@ impl Kind {
     ];
 }
 
-/// Something that the source has or may hide, and that the target would lack.
+/// Something that the source has, or may be hiding, and that the target would lack.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Gap {
-    /// Its kind.
+    /// The kind of thing that would be missing.
     pub kind: Kind,
-    /// What it is, and what makes it arrive.
+    /// A message that says what would be missing, and how to fix that.
     pub what: String,
 }
 
 impl Gap {
-    /// Returns the gap of something that the user may not read, so that it may or may not exist.
+    /// Returns a gap for something that the user may not read, and that therefore may or may not
+    /// exist.
     pub fn hidden(what: &str) -> Self {
         Self { kind: Kind::Hidden, what: format!("{what}, which this user may not read") }
     }
 
-    /// Returns the gap of the library that has this source.
+    /// Returns a gap for the library with this source code.
     pub fn library(source: &[u8]) -> Self {
         let what = format!("the function library {}", rdb::library_name(source));
         Self { kind: Kind::Functions, what }
     }
 
-    /// Returns the gap of an index.
+    /// Returns a gap for an index.
     pub fn index(index: &SavedIndex) -> Self {
         Self { kind: Kind::Indexes, what: IndexName::of(index).to_string() }
     }
 
-    /// Adds the cause, or what helps.
+    /// Appends a cause or a remedy to the message.
     #[must_use]
     pub fn because(self, why: &str) -> Self {
         Self { what: format!("{}: {why}", self.what), ..self }
     }
 }
 
-/// Returns why a library must not be stored among the `present` ones: other code has its name, and
-/// may be another program's (R86).
+/// Returns an error message if one of the `present` libraries has the same name as `source` but
+/// different code. That library may belong to another program, and must not be replaced (R86).
 pub(crate) fn library_clash(present: &BTreeMap<String, Vec<u8>>, source: &[u8]) -> Option<String> {
     let name = rdb::library_name(source);
     present.get(&name).filter(|other| *other != source)?;
@@ -94,7 +96,7 @@ pub(crate) fn library_clash(present: &BTreeMap<String, Vec<u8>>, source: &[u8]) 
     ))
 }
 
-/// Returns why an index must not be created among the `present` ones of its database.
+/// Returns an error message if `index` conflicts with one of the `present` indexes of its database.
 pub(crate) fn index_clash(present: &[SavedIndex], index: &SavedIndex) -> Option<String> {
     for other in present.iter().filter(|other| other.name != index.name) {
         let Some(name) = index.names().find(|name| other.is_called(name)) else {
@@ -106,7 +108,8 @@ pub(crate) fn index_clash(present: &[SavedIndex], index: &SavedIndex) -> Option<
             "in Ringcask the name {name} stands for another index, which may be another program's. If it is not, send {command} {name} to Ringcask. Otherwise give each program an application"
         ));
     }
-    // An interrupted copy leaves an index that lacks some of its aliases.
+    // Missing aliases are no conflict, because an interrupted copy leaves an index that lacks some
+    // of them.
     let namesake = present.iter().find(|other| other.name == index.name)?;
     if namesake.args == index.args {
         let alias = namesake.aliases.difference(&index.aliases).next()?.escape_ascii();
@@ -120,8 +123,8 @@ pub(crate) fn index_clash(present: &[SavedIndex], index: &SavedIndex) -> Option<
     ))
 }
 
-/// Returns the option that does without the `asked` kinds and those of `gaps`, unless the user can
-/// name none of the latter.
+/// Returns the `--without` option that covers the `asked` kinds and the kinds of `gaps`. Returns
+/// `None` if `--without` accepts none of the kinds of `gaps`.
 pub fn option_without(asked: &[Kind], gaps: &[Gap]) -> Option<String> {
     let mut kinds: BTreeSet<Kind> = gaps.iter().map(|gap| gap.kind).collect();
     kinds.retain(|kind| kind.to_possible_value().is_some());
@@ -134,7 +137,7 @@ pub fn option_without(asked: &[Kind], gaps: &[Gap]) -> Option<String> {
     Some(format!("--without {}", names.join(",")))
 }
 
-/// Returns the parser of a `--without` that takes these kinds.
+/// Returns a parser for a `--without` option that accepts these kinds.
 pub fn parser_of(kinds: &[Kind]) -> impl TypedValueParser<Value = Kind> + use<> {
     let values = kinds.iter().filter_map(Kind::to_possible_value);
     PossibleValuesParser::new(values).try_map(|name| Kind::from_str(&name, false))
@@ -154,15 +157,16 @@ impl Without {
         !self.kinds.contains(&kind)
     }
 
-    /// Returns the option that does without these gaps too, unless it would add nothing.
+    /// Returns the `--without` option that would also accept these gaps, or `None` if it can accept
+    /// none of them.
     pub fn option_for(&self, gaps: &[Gap]) -> Option<String> {
         option_without(&self.kinds, gaps)
     }
 
-    /// Prints the gaps.
+    /// Prints the gaps, and fails if there are any.
     ///
     /// # Errors
-    /// The last line of the refusal, if there is any gap.
+    /// The last line of the refusal message.
     pub fn refuse(&self, gaps: &[Gap]) -> Result<(), String> {
         if gaps.is_empty() {
             return Ok(());

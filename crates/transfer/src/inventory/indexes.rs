@@ -1,7 +1,7 @@
 //! Lists the search indexes of a source.
 //!
-//! Only a Ringcask tells their whole definitions, so only its indexes can be copied. Those of any
-//! other server are named, and the user creates them at the target.
+//! Only Ringcask reports complete index definitions, so only its indexes can be copied. The indexes
+//! of any other server are only listed by name, and the user must create them at the target.
 
 use std::io;
 
@@ -19,11 +19,11 @@ use crate::connections::redis_indexes::IndexName;
 /// The indexes of a source, with the numbers that their databases get in Ringcask.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SourceIndexes {
-    /// The indexes of a Ringcask.
+    /// The complete definitions, if the source is Ringcask.
     pub(crate) defined: Vec<SavedIndex>,
-    /// The indexes of any other server.
+    /// Only the names, if the source is any other server.
     pub(super) named: Vec<IndexName>,
-    /// The indexes that the server refuses to name, or whose database the target lacks.
+    /// Gaps for the indexes that the server refuses to list, or whose database the target lacks.
     pub(super) gaps: Vec<Gap>,
 }
 
@@ -52,7 +52,8 @@ impl SourceIndexes {
         self.gaps.push(Gap { kind: Kind::Indexes, what });
     }
 
-    /// Reads the indexes of a Ringcask. A database without keys may have some.
+    /// Reads the index definitions of a Ringcask source. Even a database without keys may have
+    /// indexes.
     fn read_definitions(
         &mut self,
         connection: &mut RedisConnection,
@@ -70,7 +71,7 @@ impl SourceIndexes {
         Ok(())
     }
 
-    /// Lists the indexes of these databases of another server.
+    /// Lists the index names in these databases of a source that is not Ringcask.
     fn read_names(
         &mut self,
         connection: &mut RedisConnection,
@@ -78,7 +79,7 @@ impl SourceIndexes {
         map: &DatabaseMap,
     ) -> io::Result<()> {
         let mut list = |number| connection.select(number).and_then(|()| connection.index_names());
-        // Redis has indexes only in database 0, and lists these in every database.
+        // Redis has indexes only in database 0, but lists them in every database.
         let first = list(0);
         let is_unknown = first.as_ref().is_err_and(is_unknown_command);
         let Some(repeated) = unless_refused(first)? else {
@@ -97,9 +98,10 @@ impl SourceIndexes {
     }
 }
 
-/// Describes the indexes of a server that refuses `FT._LIST`, unless it counts none. Every Redis 8
-/// has the module for search, and its `@read` lacks that command. `is_unknown` says that the server
-/// has no such command: a provider may hide it, and an old Kvrocks has no indexes.
+/// Describes the indexes of a server that refuses `FT._LIST`. Returns `None` if the server's count
+/// of indexes is 0. Every Redis 8 has the search module, but its category `@read` does not include
+/// `FT._LIST`. `is_unknown` means that the server does not know the command: a provider may hide
+/// it, and an old Kvrocks has no indexes.
 fn describe_unlisted(
     connection: &mut RedisConnection,
     is_unknown: bool,

@@ -1,4 +1,5 @@
-//! What a source has, and which of that would not arrive at the target (R113).
+//! Takes an inventory of a source, and finds the *gaps*: the things that would not arrive at the
+//! target (R113).
 //!
 //! ```text
 //!   each primary ──▶ server ──▶ Inventory ──┬──▶ rule ──▶ gaps ──▶ a refusal, unless --without
@@ -6,12 +7,13 @@
 //! ```
 //!
 //! `import`, `--follow`, `--finish` and `compare` all begin here, and read only the servers and
-//! databases that the inventory lists. `events` has the one setting that programs depend on.
-//! `dump` finds the gaps of a Redis dump, and `own` those of an export.
+//! databases that the inventory lists. `events` handles `notify-keyspace-events`, the one setting
+//! that programs depend on. `dump` finds the gaps of a Redis dump, and `own` those of an export.
 //!
-//! **Owns** the lists of both sides. Only `events` changes anything, at the target.
+//! **Owns** the inventories of source and target. Only `events` changes anything, and only at the
+//! target.
 //!
-//! **May call** `connections/`, and `moves/` to find the unfinished ones.
+//! **May call** `connections/`, and `moves/` to find unfinished migrations.
 
 pub mod dump;
 pub mod events;
@@ -33,19 +35,20 @@ use crate::connections::redis_info::Info;
 use gaps::Without;
 use server::ServerInventory;
 
-/// What a source has, at all its primaries.
+/// The contents of a source, over all its primaries.
 #[derive(Clone, Debug)]
 pub struct Inventory {
     /// The source as the user has named it.
     pub redis: Redis,
-    /// What the user does not want. The lists of the servers lack that.
+    /// The kinds of things that the user does not want. The servers' inventories omit them.
     pub(crate) without: Without,
     /// One server, or the primaries of a Redis Cluster.
     pub(crate) servers: Vec<ServerInventory>,
 }
 
 impl Inventory {
-    /// Asks the source that `redis` is, or is a node of.
+    /// Takes the inventory of `redis`, or of the whole Redis Cluster if `redis` is one of its
+    /// nodes.
     pub fn take(redis: &Redis, without: &Without) -> io::Result<Self> {
         let mut servers = Vec::new();
         for shard in shards_of(redis)? {
@@ -55,7 +58,8 @@ impl Inventory {
         Ok(Self { redis: redis.clone(), without: without.clone(), servers })
     }
 
-    /// Returns the address of each server, with the `INFO` that it gave. A refused one is empty.
+    /// Returns each server's address and its reply to `INFO`. The reply is empty if the server
+    /// refused `INFO`.
     pub fn infos(&self) -> impl Iterator<Item = (&Redis, &Info)> {
         self.servers.iter().map(|server| (&server.redis, &server.info))
     }
@@ -65,12 +69,12 @@ impl Inventory {
         self.servers.iter().flat_map(|server| server.key_counts.values()).sum()
     }
 
-    /// Returns the source code of the libraries of functions.
+    /// Returns the source code of the function libraries.
     pub(crate) fn libraries(&self) -> BTreeSet<&[u8]> {
         self.servers.iter().flat_map(|server| &server.libraries).map(Vec::as_slice).collect()
     }
 
-    /// Prints what the user should know of the source. `verb` is what the command does with keys,
+    /// Prints notes about the source for the user. `verb` says what the command does with keys,
     /// such as `imported`.
     pub fn print_notes(&self, verb: &str) {
         let mut notes = BTreeSet::new();

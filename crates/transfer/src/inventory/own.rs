@@ -1,4 +1,5 @@
-//! The inventory of a Ringcask that is exported: what its file would lack (R153).
+//! Takes the inventory of Ringcask itself before an export, to find what the exported file would
+//! lack (R153).
 
 use std::io;
 
@@ -16,27 +17,28 @@ use crate::connections::scope::{self, Scope};
 /// What an export asks for, and what its format can hold.
 #[derive(Debug)]
 pub struct Selection<'a> {
-    /// The plain databases, or an application.
+    /// The shared databases, or an application.
     pub scope: &'a Scope,
-    /// Only the keys that begin with this are wanted.
+    /// Only keys with this prefix are wanted.
     pub prefix: &'a [u8],
     /// The kinds that the user wants.
     pub wanted: Vec<Kind>,
-    /// The kinds that the file has a place for.
+    /// The kinds that the file's format can hold.
     pub held: &'a [Kind],
 }
 
 /// What an export is known to lack before any key is read.
 #[derive(Debug, Default)]
 pub struct Foreseen {
-    /// What the store has or may hide, and the file would lack.
+    /// What the store has, or may be hiding, and the file would lack.
     pub gaps: Vec<Gap>,
-    /// What the store does not tell. One that has lost slots must still give the keys that it has.
+    /// What the store could not be asked about. This is not an error, because a store that has lost
+    /// slots must still export the keys that it has.
     pub unread: Vec<String>,
 }
 
 impl Selection<'_> {
-    /// Asks the store for what is wanted and would not arrive.
+    /// Asks the store which wanted things the file would lack.
     pub fn foresee(&self, client: &mut Client) -> Foreseen {
         let Self { scope, prefix, .. } = *self;
         let mut foreseen = Foreseen::default();
@@ -63,7 +65,7 @@ impl Selection<'_> {
         foreseen
     }
 
-    /// Returns what is wanted, and the user may not read.
+    /// Returns gaps for the wanted keys that the user may not read.
     fn hidden_keys(&self, readable: &Readable) -> Vec<Gap> {
         let mut hidden = Vec::new();
         if !readable.has_all_keys {
@@ -79,7 +81,7 @@ impl Selection<'_> {
     }
 }
 
-/// Returns the libraries of functions of a scope.
+/// Returns a gap for each function library of a scope.
 fn functions(client: &mut Client, scope: &Scope) -> io::Result<Vec<Gap>> {
     Ok(match unless_refused(scope.beside(client)?.libraries())? {
         Some(sources) => sources.iter().map(|source| Gap::library(source)).collect(),
@@ -87,7 +89,8 @@ fn functions(client: &mut Client, scope: &Scope) -> io::Result<Vec<Gap>> {
     })
 }
 
-/// Returns the setting of events, if the scope has any switched on and tells that.
+/// Returns a gap for the scope's keyspace event setting, if the server reports that events are
+/// enabled.
 fn event_letters(client: &mut Client, scope: &Scope) -> io::Result<Vec<Gap>> {
     let letters = scope.beside(client)?.setting(events::SETTING)?.map(events::effective);
     let letters = letters.filter(|letters| !letters.is_empty());
@@ -106,8 +109,8 @@ pub fn indexes_in(client: &mut Client, scope: &Scope) -> io::Result<Vec<SavedInd
     Ok(indexes)
 }
 
-/// Returns the applications with data that an export of the plain databases lacks. A prefix asks
-/// only for the keys of those that the user can list.
+/// Returns a gap for each application whose data an export of the shared databases would lack. With
+/// a `prefix`, only matching keys count, and only in the applications that the user can list.
 fn applications(client: &mut Client, prefix: &[u8]) -> io::Result<Vec<Gap>> {
     let listed = unless_refused(scope::applications(&mut RedisConnection::beside(client)?))?;
     if listed.is_none() && prefix.is_empty() {
@@ -123,7 +126,8 @@ fn applications(client: &mut Client, prefix: &[u8]) -> io::Result<Vec<Gap>> {
     Ok(gaps)
 }
 
-/// Returns whether an application has functions, or keys or indexes outside the plain databases that it has adopted.
+/// Returns whether an application has functions, or has keys or indexes outside the shared
+/// databases that it has adopted.
 fn has_own_data(client: &mut Client, scope: &Scope, prefix: &[u8]) -> io::Result<bool> {
     let Some(mut connection) = unless_refused(scope.beside(client))? else { return Ok(false) };
     let is_own = |database: &u8| scope.stored(*database) >= Some(DATABASE_COUNT);

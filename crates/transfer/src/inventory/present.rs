@@ -1,4 +1,4 @@
-//! What the target has already of the things in an inventory.
+//! Finds out which of the things in a source's inventory the target already has.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -10,23 +10,24 @@ use super::{Inventory, events};
 use crate::connections::redis_connection::{RedisConnection, unless_refused};
 use crate::connections::redis_indexes::{IndexName, is_unloaded};
 
-/// The target's side. It lacks what the target refuses to tell, so the default is a target that
-/// tells nothing.
+/// The target's counterpart to an inventory. Anything that the target refuses to report is missing,
+/// so the default value describes a target that reports nothing.
 #[derive(Debug, Default)]
 pub struct Present {
-    /// Whether the source is a Ringcask, and the same store.
+    /// Whether source and target are the same Ringcask store.
     pub(super) is_same_store: bool,
     /// The source code of each library, by its name.
     pub(super) libraries: Option<BTreeMap<String, Vec<u8>>>,
-    /// The indexes of the databases in which the source has any.
+    /// The target's indexes, for each database in which the source has indexes.
     pub(super) indexes: BTreeMap<u8, Vec<SavedIndex>>,
-    /// Those of them that do not fit into memory.
+    /// Those of `indexes` that are unloaded because they do not fit into memory.
     pub(super) unloaded: BTreeSet<IndexName>,
-    /// Its `notify-keyspace-events`.
+    /// The target's `notify-keyspace-events`.
     pub(super) event_letters: Option<String>,
 }
 
-/// The names of what an unfinished move has stored at the target, and so may replace.
+/// The libraries and indexes that an unfinished migration has stored at the target, and may
+/// therefore replace.
 #[derive(Debug, Default)]
 pub struct Brought {
     pub(crate) libraries: BTreeSet<String>,
@@ -34,7 +35,8 @@ pub struct Brought {
 }
 
 impl Present {
-    /// Asks the server of `client`, unless that does not speak Redis's protocol.
+    /// Queries the server of `client`. Returns the default if that server does not speak Redis's
+    /// protocol.
     pub fn beside(client: &mut Client, inventory: &Inventory) -> io::Result<Self> {
         match unless_refused(inventory.redis.scope().beside(client))? {
             Some(mut connection) => Self::read(&mut connection, inventory),
@@ -42,7 +44,7 @@ impl Present {
         }
     }
 
-    /// Asks the target for the kinds of things that the source has.
+    /// Queries the target, but only about the kinds of things that the source has.
     pub(crate) fn read(target: &mut RedisConnection, inventory: &Inventory) -> io::Result<Self> {
         let mut present = Self::default();
         if let Some(id) = inventory.servers.iter().find_map(|server| server.info.ringcask_id()) {

@@ -1,4 +1,5 @@
-//! Decides what would not arrive, and what has not arrived. It has no I/O.
+//! Compares a source's inventory with the target. Before a copy it finds what would not arrive, and
+//! afterwards what has not arrived. This file does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +22,7 @@ impl Inventory {
         gaps
     }
 
-    /// Returns the libraries and indexes that would replace another program's.
+    /// Returns gaps for the libraries and indexes that would replace those of another program.
     fn clashes(&self, present: &Present, brought: &Brought) -> Vec<Gap> {
         let mut gaps = Vec::new();
         for source in self.libraries() {
@@ -42,16 +43,16 @@ impl Inventory {
         gaps
     }
 
-    /// Returns what cannot be read from the source, or has no place in the target.
+    /// Returns gaps for what cannot be read from the source, or cannot be stored in the target.
     pub fn unreadable(&self, present: &Present) -> Vec<Gap> {
         let all = self.servers.iter().flat_map(|server| server.gaps.iter().cloned());
         let mut gaps: BTreeSet<Gap> = all.collect();
-        // Within one store, the applications are at the target already.
+        // If source and target are one store, the target already has the applications.
         gaps.retain(|gap| !present.is_same_store || gap.kind != Kind::Applications);
         gaps.into_iter().collect()
     }
 
-    /// Returns the libraries and indexes that the target lacks, or defines otherwise.
+    /// Returns the libraries and indexes that the target lacks, or defines differently.
     pub fn differences(&self, present: &Present) -> Vec<Gap> {
         let mut gaps = Vec::new();
         for source in self.libraries() {
@@ -73,7 +74,7 @@ impl Inventory {
         gaps
     }
 
-    /// Returns each index, with its definition if the source tells that.
+    /// Returns each index, with its definition if the source reports one.
     pub(crate) fn indexes(&self) -> BTreeMap<IndexName, Option<&SavedIndex>> {
         let mut all = BTreeMap::new();
         for indexes in self.servers.iter().map(|server| &server.indexes) {

@@ -21,31 +21,33 @@ use crate::connections::redis_info::Info;
 use crate::connections::scope;
 use crate::moves::unfinished::Unfinished;
 
-/// What one server has.
+/// The contents of one server.
 #[derive(Clone, Debug)]
 pub(crate) struct ServerInventory {
     pub(crate) redis: Redis,
     pub(crate) hash_slots: Vec<RangeInclusive<u16>>,
     /// Empty if the server refuses `INFO`.
     pub(crate) info: Info,
-    /// The keys in each database that is wanted and can be selected.
+    /// The number of keys in each database that is wanted and can be selected.
     pub(crate) key_counts: BTreeMap<u32, u64>,
-    /// The source code of its libraries of functions.
+    /// The source code of the server's function libraries.
     pub(crate) libraries: Vec<Vec<u8>>,
     pub(crate) indexes: SourceIndexes,
-    /// Its `notify-keyspace-events`, or nothing if it sends no events or does not tell.
+    /// The server's `notify-keyspace-events`. Empty if the server sends no events or hides the
+    /// setting.
     pub(super) event_letters: String,
-    /// What no target can get, because it cannot be read or has no place.
+    /// What cannot be copied, whatever the target holds, because it cannot be read or cannot be
+    /// stored.
     pub(crate) gaps: Vec<Gap>,
-    /// The keys of the databases that are not wanted, one line each.
+    /// One line for each database that is not wanted, with its number of keys.
     pub(crate) unchosen: Vec<String>,
     pub(super) notes: Vec<String>,
-    /// Whether the user does without the keys that the server hides.
+    /// Whether the user accepts that the server may hide keys (`--without hidden`).
     pub(crate) may_hide_keys: bool,
 }
 
 impl ServerInventory {
-    /// Asks the primary of a shard over `connection`.
+    /// Takes the inventory of a shard's primary over `connection`.
     pub(crate) fn take(
         shard: Shard,
         connection: &mut RedisConnection,
@@ -69,7 +71,7 @@ impl ServerInventory {
         if server.info.is_ringcask() {
             server.list_moves()?;
         }
-        // A user who has chosen databases wants no applications.
+        // A user who has chosen specific databases does not want the applications.
         let is_plain_ringcask = server.info.is_ringcask() && !connection.has_application_password;
         if is_plain_ringcask && !server.redis.databases.is_chosen() {
             server.list_applications(connection)?;
@@ -125,7 +127,7 @@ impl ServerInventory {
         }
         self.unchosen = map.unchosen(self.info.key_counts());
 
-        // `INFO` also has the databases above 15, and those that the user cannot select.
+        // `INFO` also lists the databases above 15, and those that the user cannot select.
         let mut all: BTreeMap<u32, u64> = self.info.key_counts().collect();
         all.extend(&counts);
         counts.retain(|number, _| map.target_of(*number).is_ok());
@@ -146,11 +148,12 @@ impl ServerInventory {
         Ok(())
     }
 
-    /// Returns the numbers of keys in the chosen databases, or else in those of 0 to 15 that can be
-    /// selected.
+    /// Returns the key count of each chosen database. If none are chosen, counts those of 0 to 15
+    /// that can be selected.
     fn count_keys(&mut self, connection: &mut RedisConnection) -> io::Result<BTreeMap<u32, u64>> {
         let is_chosen = self.redis.databases.is_chosen();
-        // Kvrocks accepts every `SELECT`, but stays in its one database unless it is set up for more.
+        // Kvrocks accepts every `SELECT`, but stays in its only database unless it is configured
+        // for more.
         let has_one_database = self.info.is_kvrocks()
             && connection.setting("redis-databases")?.is_none_or(|count| count == "0");
         let numbers = match (is_chosen, has_one_database) {
@@ -184,7 +187,8 @@ impl ServerInventory {
         Ok(counts)
     }
 
-    /// The databases that a move still fills have shifted deadlines, and may lack keys.
+    /// Adds a gap if an unfinished migration is still filling a database of the source. Such a
+    /// database has shifted expiry times, and may lack keys.
     fn list_moves(&mut self) -> io::Result<()> {
         let moves = Unfinished::at_source(self.redis.connect()?)?;
         let is_filled = |number: &u32| u8::try_from(*number).is_ok_and(|it| moves.fills(it));
@@ -214,7 +218,8 @@ impl ServerInventory {
     }
 
     fn list_libraries(&mut self, connection: &mut RedisConnection) -> io::Result<()> {
-        // A Ringcask server counts only the libraries that it has needed.
+        // A count of 0 proves nothing for Ringcask, which counts only the libraries that it has
+        // needed so far.
         let count = self.info.number("number_of_libraries");
         if count == Some(0) && !self.info.is_ringcask() {
             return Ok(());
@@ -232,20 +237,22 @@ impl ServerInventory {
         Ok(())
     }
 
-    /// Returns whether the key of this name belongs to this server.
+    /// Returns whether the key `name` is in one of this server's hash slots.
     pub(crate) fn has_slot_of(&self, name: &[u8]) -> bool {
         let hash_slot = redis::hash_slot(name);
         self.hash_slots.iter().any(|range| range.contains(&hash_slot))
     }
 
-    /// Returns whether a database is worth a scan. Kvrocks counts its keys only on request.
+    /// Returns whether a database is worth scanning. Kvrocks updates its key count only on request,
+    /// so its count proves nothing.
     pub(crate) fn may_have_keys(&self, database: u32) -> bool {
         let count = self.key_counts.get(&database);
         count.is_some_and(|count| *count > 0 || database == 0 || self.info.is_kvrocks())
     }
 
-    /// Says which keys are missing if a whole scan of the selected `database` has found fewer than
-    /// the server counts, both before and after it. Keys that expire may be counted for too long.
+    /// Checks a complete scan of the selected `database` against the server's key count. Returns a
+    /// message if the scan found fewer keys than the server counted both before and after the scan.
+    /// Keys with an expiry are not expected, because the server may count them for too long.
     pub(crate) fn check_scan(
         &self,
         connection: &mut RedisConnection,

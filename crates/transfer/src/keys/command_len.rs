@@ -1,16 +1,17 @@
-//! How long a command for a Ringcask server may be. It closes the connection after a longer one.
+//! Keeps commands within the length that a Ringcask server accepts. A server closes the connection
+//! after a longer command.
 
 use protocol::Limits;
 
 use redis::pieces::Row;
 
-/// The most bytes that the protocol adds to a word.
+/// The maximum number of bytes that the protocol's framing adds to a word.
 const FRAMING_LEN: usize = 16;
 
-/// The most words that a server reads for one command.
+/// The maximum number of words that a server reads for one command.
 const WORD_COUNT_MAX: usize = 1024 * 1024;
 
-/// Returns why a server would not read a command.
+/// Checks that a server would accept a command of this size.
 pub(crate) fn check(words: &[Vec<u8>], limits: Limits) -> Result<(), String> {
     let word_len_max = limits.value_len_max.max(limits.key_len_max);
     let len_max = limits.line_len_max();
@@ -31,18 +32,19 @@ pub(crate) fn check(words: &[Vec<u8>], limits: Limits) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns how long a command may get. A server takes none that is longer than a line, and half of
-/// that leaves room for the key.
+/// Returns the target length for a command. A server accepts no command that is longer than its
+/// line limit, and half of that limit leaves space for the key.
 pub(crate) fn command_len_goal(limits: Limits) -> usize {
     limits.line_len_max() / 2
 }
 
-/// Returns the most bytes that words take in a request.
+/// Returns an upper bound on the length of `words` in a request.
 pub(crate) fn encoded_len(words: &[impl AsRef<[u8]>]) -> usize {
     words.iter().map(|word| word.as_ref().len() + FRAMING_LEN).sum()
 }
 
-/// Splits rows into one or more chunks. Only a chunk of one row is longer than `len_max`.
+/// Splits rows into one or more chunks of at most `len_max` bytes. Only a chunk with a single row
+/// may be longer.
 pub(crate) fn split(rows: &[Row], len_max: usize) -> Vec<&[Row]> {
     let mut chunks = Vec::new();
     let mut start = 0;

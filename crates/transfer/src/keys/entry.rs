@@ -9,12 +9,12 @@ use super::piece::{Part, Piece, shown_key};
 use super::skew::Skew;
 use crate::connections::clock::Clock;
 
-/// A string of database 0.
+/// A key with a string value in database 0.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Entry {
     /// The key.
     pub key: Vec<u8>,
-    /// The string.
+    /// The string value.
     pub value: Vec<u8>,
     /// When the value expires, if it does.
     pub end: Option<End>,
@@ -22,57 +22,59 @@ pub struct Entry {
     pub version: Option<u64>,
 }
 
-/// When a value ends, in milliseconds since 1970-01-01 UTC.
+/// An expiry time, in milliseconds since 1970-01-01 UTC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct End(pub u64);
 
 impl End {
-    /// A deadline from here on, the year 3084, stands for "never".
+    /// An expiry time at or after this one, in the year 3084, means "never".
     pub(crate) const FAR: Self = Self(1 << 45);
 
-    /// Returns the end of a value that has `ttl` left, by this machine's clock.
+    /// Returns the expiry time of a value that has `ttl` left, by this machine's clock.
     pub fn after(ttl: Duration) -> Self {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Self(u64::try_from(now.saturating_add(ttl).as_millis()).unwrap_or(u64::MAX))
     }
 
-    /// Returns the time that a server's clock shows now.
+    /// Returns the current time on a server's clock.
     pub fn now_on(clock: Clock) -> Self {
         Skew::between(Clock::LOCAL, clock).apply(Self::after(Duration::ZERO))
     }
 
-    /// Returns it as the argument of `PEXPIREAT` or `PXAT`, which is positive and has 63 bits.
+    /// Formats the time as an argument of `PEXPIREAT` or `PXAT`, which must be positive and fit
+    /// into 63 bits.
     pub(crate) fn to_word(self) -> Vec<u8> {
         self.0.clamp(1, i64::MAX.unsigned_abs()).to_string().into_bytes()
     }
 
-    /// Returns how long the value has left at `now`, or `None` if it has ended.
+    /// Returns the value's remaining time to live at `now`, or `None` if it has expired.
     pub(crate) fn time_left(self, now: Self) -> Option<Duration> {
         self.0.checked_sub(now.0).filter(|ms| *ms > 0).map(Duration::from_millis)
     }
 }
 
 impl fmt::Display for End {
-    /// Writes the time in UTC. An end after the year 9999 is written as the last moment of it that can be.
+    /// Writes the time in UTC. A time after the year 9999 is written as the latest time that can be
+    /// represented.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ms = i64::try_from(self.0).unwrap_or(i64::MAX);
         write!(f, "{}", Timestamp::from_millisecond(ms).unwrap_or(Timestamp::MAX))
     }
 }
 
-/// Where an entry was found.
+/// The position in a source at which an entry was found.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// A line of a file, from 1.
+    /// A line of a file, counted from 1.
     Line(u64),
-    /// A key of another store, with the database that it gets.
+    /// A key of another store, with its database number in the target.
     Key(u8, Vec<u8>),
-    /// A part of a backup, from 1.
+    /// A part of a backup, counted from 1.
     Part(u64),
 }
 
 impl Place {
-    /// Returns its number, and the option that continues there.
+    /// Returns the line or part number, and the option that resumes at that position.
     pub fn number(&self) -> Option<(u64, &'static str)> {
         match self {
             Self::Line(number) => Some((*number, "--from-line")),
@@ -81,7 +83,7 @@ impl Place {
         }
     }
 
-    /// Returns whether it is before the one with `number`.
+    /// Returns whether this is a line or part with a lower number than `number`.
     pub fn is_before(&self, number: u64) -> bool {
         self.number().is_some_and(|(own, _)| own < number)
     }
@@ -97,20 +99,20 @@ impl fmt::Display for Place {
     }
 }
 
-/// What a source finds next.
+/// The next item that a source yields.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Found {
     /// An entry.
     Entry(Entry),
-    /// A piece of any other key.
+    /// A piece of a key that is not a string in database 0.
     Piece(Piece),
     /// Nothing to store: a blank line or a comment.
     Nothing,
-    /// Something that cannot be read as an entry, and why.
+    /// Input that cannot be read as an entry, with the reason.
     Bad(String),
-    /// The same, and what follows cannot be read either.
+    /// Like `Bad`, but the rest of the source cannot be read either.
     Hopeless(String),
-    /// The end.
+    /// The end of the source.
     End,
 }
 
@@ -124,7 +126,7 @@ impl Found {
         }
     }
 
-    /// Returns the same key in another database.
+    /// Returns the same entry or piece, assigned to another database.
     pub fn moved_to(self, database: u8) -> Self {
         match self {
             Self::Entry(entry) => Piece { database, ..entry.into() }.into(),

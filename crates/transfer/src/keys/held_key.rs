@@ -1,7 +1,8 @@
-//! Holds a key back until it is known to be whole and valid, and then gives it out in pieces.
+//! Buffers a key until it is known to be complete and valid, and then returns it in pieces.
 //!
-//! A key's first piece replaces its old value, so a flaw that is found later would leave a part of
-//! it. The rows of each part wait in a spool, and parts leave in their order, however they came.
+//! A key's first piece replaces the old value, so an error found in a later piece would leave a
+//! partial key behind. The rows of each `Part` wait in a spool. The parts are returned in their
+//! proper order, whatever order they arrived in.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write as _};
@@ -13,22 +14,22 @@ use super::entry::End;
 use super::piece::{LEN_GOAL, Part, Piece, ROW_COUNT_MAX, Row, check_lengths, len_of};
 use super::stream_rules::StreamRules;
 
-/// A key that is held back.
+/// A buffered key.
 pub(crate) struct HeldKey {
-    /// The next piece, without rows.
+    /// The template for the next piece, without rows.
     next: Piece,
     parts: BTreeMap<Part, Rows>,
     limits: Limits,
     stream: StreamRules,
     flaw: Option<String>,
-    /// The bytes of all rows that were given to it.
+    /// The total size of all rows added so far.
     len: usize,
 }
 
 /// The rows of one part.
 #[derive(Default)]
 struct Rows {
-    /// All pieces but the last. Each count and length stands before what it counts.
+    /// The rows of all pieces except the last. Each list and each word is prefixed with its length.
     spool: Spool,
     spooled_count: u64,
     last: Vec<Row>,
@@ -42,7 +43,8 @@ impl HeldKey {
         Self { next, parts: BTreeMap::new(), limits, stream: StreamRules::default(), flaw, len: 0 }
     }
 
-    /// Adds the rows of a piece. Its expiry, if it has one, becomes that of the key.
+    /// Adds the rows of a piece. If the piece has an expiry time, that becomes the key's expiry
+    /// time.
     pub(crate) fn add_piece(&mut self, piece: Piece) -> io::Result<()> {
         self.next.end = piece.end.or(self.next.end);
         // An empty stream has a piece without rows.
@@ -56,7 +58,7 @@ impl HeldKey {
             return Ok(());
         }
         let value_len = match part {
-            // An entry's fields and values are stored as one value.
+            // A stream entry's fields and values are stored as one value.
             Part::Stream => row.iter().skip(1).map(Vec::len).sum(),
             _ => row.iter().map(Vec::len).max().unwrap_or(0),
         };
@@ -65,12 +67,12 @@ impl HeldKey {
         self.parts.entry(part).or_default().push(row)
     }
 
-    /// Returns the key if a server would take all of it, or else the first reason against it.
+    /// Returns the key if a server would accept all of it, or else the first error found.
     pub(crate) fn checked(mut self) -> Result<Self, String> {
         self.flaw.take().map_or(Ok(self), Err)
     }
 
-    /// Removes and returns its next piece.
+    /// Removes and returns the key's next piece.
     pub(crate) fn pop(&mut self) -> io::Result<Option<Piece>> {
         let Some(mut first) = self.parts.first_entry() else { return Ok(None) };
         let part = *first.key();

@@ -1,8 +1,8 @@
-//! The form in which keys travel from any source to any sink.
+//! The common representation in which keys pass from any source to any sink.
 //!
-//! An [`entry`] is a string of database 0. All other keys travel as [`piece`]s.
+//! An [`entry`] is a string in database 0. All other keys are split into [`piece`]s.
 //!
-//! **Owns** a key that is being read or held back.
+//! **Owns** a key while it is being read or buffered.
 //!
 //! **May call** `connections/` to read replies and clocks.
 

@@ -1,7 +1,9 @@
-//! A *piece* of a key on its way in or out: some elements of a collection, or a string of a database
-//! other than 0. Strings of database 0 are [entries](crate::keys::entry::Entry).
+//! A *piece* is the unit in which a key is imported or exported: some elements of a collection, or
+//! a string in a database other than 0. Strings in database 0 are
+//! [entries](crate::keys::entry::Entry).
 //!
-//! A key's pieces follow each other. The first replaces the key, and the last gives it its expiry.
+//! The pieces of one key are consecutive. Storing the first piece replaces the old key, and storing
+//! the last sets the key's expiry.
 
 use std::collections::BTreeMap;
 
@@ -14,13 +16,14 @@ use terminal::show;
 use super::command_len::{command_len_goal, split};
 use super::entry::{End, Entry};
 
-/// The most rows of a piece. With [`LEN_GOAL`], one request stays far below a cluster's limits.
+/// The maximum number of rows in a piece. Together with [`LEN_GOAL`], it keeps a request far below
+/// a cluster's limits.
 pub(crate) const ROW_COUNT_MAX: usize = 1000;
 
-/// The most bytes of a piece that has several rows.
+/// The maximum size of a piece that has more than one row.
 pub(crate) const LEN_GOAL: usize = 1024 * 1024;
 
-/// A piece.
+/// Some or all of one key's contents.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Piece {
     /// The number of the key's database.
@@ -29,9 +32,9 @@ pub struct Piece {
     pub key: Vec<u8>,
     /// When the key expires, if it does.
     pub end: Option<End>,
-    /// Its place among the pieces of its key, from 1.
+    /// The piece's position among the pieces of its key, counted from 1.
     pub number: u64,
-    /// Whether no further piece of the key follows.
+    /// Whether this is the key's last piece.
     pub is_last: bool,
     /// What the rows are, such as the elements of a list or the groups of a stream.
     pub part: Part,
@@ -40,12 +43,13 @@ pub struct Piece {
 }
 
 impl Piece {
-    /// Returns the only piece of a key, still without rows.
+    /// Returns a piece without rows that is both the first and the last of its key.
     pub fn new(database: u8, key: Vec<u8>, end: Option<End>, part: Part) -> Self {
         Self { database, key, end, number: 1, is_last: true, part, rows: Vec::new() }
     }
 
-    /// Returns it as one or more pieces within [`ROW_COUNT_MAX`] and [`LEN_GOAL`], numbered from its own on.
+    /// Splits this piece into one or more pieces within [`ROW_COUNT_MAX`] and [`LEN_GOAL`]. Their
+    /// numbers start at this piece's number.
     pub fn split(mut self) -> Vec<Self> {
         let len: usize = self.rows.iter().map(len_of).sum();
         if self.rows.len() <= ROW_COUNT_MAX && len <= LEN_GOAL {
@@ -67,8 +71,8 @@ impl Piece {
         pieces
     }
 
-    /// Gives the commands that store its rows under `key` to `add`. The caller makes a transaction of
-    /// them, and sets the key's expiry.
+    /// Calls `add` with each command needed to store the piece's rows under `key`. The caller wraps
+    /// the commands in a transaction, and sets the key's expiry.
     pub fn commands(&self, key: &[u8], limits: Limits, add: &mut dyn FnMut(&[&[u8]])) {
         for (index, rows) in split(&self.rows, command_len_goal(limits)).into_iter().enumerate() {
             let is_first = self.number == 1 && index == 0;
@@ -80,7 +84,7 @@ impl Piece {
         }
     }
 
-    /// Returns why a server with these limits would refuse it.
+    /// Checks that a server with these limits would accept the piece.
     pub fn check(&self, limits: Limits) -> Result<(), String> {
         let longest = self.rows.iter().flatten().map(Vec::len).max().unwrap_or(0);
         check_lengths(&self.key, longest, limits)
@@ -93,7 +97,7 @@ impl From<Entry> for Piece {
     }
 }
 
-/// Returns why a server with these limits would refuse a key with a value of that length.
+/// Checks that a server with these limits would accept `key` with a value of `value_len` bytes.
 pub fn check_lengths(key: &[u8], value_len: usize, limits: Limits) -> Result<(), String> {
     let is_over = |part: &str, len: usize, len_max: usize| {
         (len > len_max).then(|| format!("the {part} has {len} bytes; {len_max} are allowed"))
@@ -103,7 +107,7 @@ pub fn check_lengths(key: &[u8], value_len: usize, limits: Limits) -> Result<(),
     why.map_or(Ok(()), Err)
 }
 
-/// Returns the bytes of a row.
+/// Returns the total length of a row's words.
 pub(crate) fn len_of(row: &Row) -> usize {
     row.iter().map(Vec::len).sum()
 }
@@ -114,7 +118,7 @@ pub(crate) fn parse_id(word: &[u8]) -> Option<(u64, u64)> {
     ms.parse().ok().zip(sequence.parse().ok())
 }
 
-/// Returns a key for messages, with its database unless that is 0.
+/// Formats a key for a message, with its database unless that is 0.
 pub fn shown_key(database: u8, key: &[u8]) -> String {
     match database {
         0 => show::key(key),
@@ -122,7 +126,7 @@ pub fn shown_key(database: u8, key: &[u8]) -> String {
     }
 }
 
-/// Counts keys by their type, and remembers the first of each.
+/// Counts keys by type, and remembers the first key of each type.
 #[derive(Debug, Default)]
 pub struct Tally(BTreeMap<String, (u64, String)>);
 
@@ -133,7 +137,7 @@ impl Tally {
         self.0.entry(type_name.to_owned()).or_insert_with(first).0 += 1;
     }
 
-    /// Returns a line for each type, which ends with `why`.
+    /// Returns one line for each type. Each line ends with `why`.
     pub fn lines(&self, why: &str) -> Vec<String> {
         let line = |(name, (count, first)): (&String, &(u64, String))| {
             format!("{} of type {name} (the first is {first}); {why}", show::count(*count, "key"))

@@ -1,9 +1,9 @@
-//! Translates points in time from one clock to another, so that a key keeps the time that it has left.
+//! Converts times from one clock to another, so that a copied key keeps its remaining time to live.
 //!
-//! Deadlines from the year 3084 on never change. If the source allows neither `TIME` nor `INFO`,
-//! keys go by their times to live, and the deadlines of fields stay as they are. A string of
-//! database 0 in a text file is sent with the time that it has left, so its deadline is later by
-//! the time that it is under way.
+//! Expiry times from the year 3084 on are never converted. If the source allows neither `TIME` nor
+//! `INFO`, keys are copied by their time to live, and the expiry times of hash fields stay as they
+//! are. A string of database 0 from a text file is sent with its remaining time to live, so it
+//! expires later by the time that it spends in transit.
 
 use std::fmt;
 
@@ -13,8 +13,8 @@ use super::entry::End;
 use super::piece::{Part, Row};
 use crate::connections::clock::Clock;
 
-/// Clocks that differ by no more count as equal, as those of one cluster do (R29). So deadlines
-/// stay exact wherever NTP runs.
+/// Clocks that differ by at most this much count as equal, as the clocks within one cluster do
+/// (R29). So expiry times stay exact wherever NTP runs.
 const TOLERANCE_MS: u64 = 1000;
 
 /// By how many milliseconds one clock is ahead of another.
@@ -22,7 +22,7 @@ const TOLERANCE_MS: u64 = 1000;
 pub struct Skew(i64);
 
 impl Skew {
-    /// Returns what must be added to a time of the clock `from`, to get that of the clock `to`.
+    /// Returns the offset that converts a time on the clock `from` to a time on the clock `to`.
     pub(crate) fn between(from: Clock, to: Clock) -> Self {
         let ahead_ms = to.ahead_ms.saturating_sub(from.ahead_ms);
         let is_noise = ahead_ms.unsigned_abs() <= TOLERANCE_MS + from.error_ms + to.error_ms;
@@ -33,12 +33,12 @@ impl Skew {
         self.0 == 0
     }
 
-    /// Translates a point in time. A far one stays, so it cannot overflow.
+    /// Converts a time. A time from `End::FAR` on stays unchanged, so that it cannot overflow.
     pub(crate) fn apply(self, end: End) -> End {
         if end < End::FAR { End(end.0.saturating_add_signed(self.0)) } else { end }
     }
 
-    /// Translates the deadline of a hash's field, or the time of delivery of a pending entry.
+    /// Converts the expiry time of a hash field, or the delivery time of a stream's pending entry.
     pub(crate) fn apply_to_row(self, part: Part, row: &mut Row) {
         let word = match part {
             _ if self.is_zero() => None,

@@ -1,4 +1,5 @@
-//! Checks that the rows of a stream fit together, as a server would when it stores them.
+//! Checks that the rows of a stream are consistent with each other, as a server would when it
+//! stores them.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +9,7 @@ use terminal::show;
 
 use super::piece::{Column, Part, Row, parse_id};
 
-/// What the rows so far demand of the next.
+/// The constraints that a stream's rows so far impose on the next row.
 #[derive(Default)]
 pub(crate) struct StreamRules {
     groups: BTreeSet<Vec<u8>>,
@@ -17,7 +18,7 @@ pub(crate) struct StreamRules {
 }
 
 impl StreamRules {
-    /// Returns why a row cannot follow those before it. Rows of other types pass.
+    /// Checks that `row` may follow the earlier rows. Rows of other types always pass.
     pub(crate) fn check(&mut self, part: Part, row: &Row) -> Result<(), String> {
         match (part, row.as_slice()) {
             (Part::Stream, [id, ..]) => return self.check_entry(id),
@@ -60,7 +61,7 @@ impl StreamRules {
     }
 }
 
-/// Checks the names and the numbers in a row that is no entry.
+/// Checks the names and the numbers in a row that is not a stream entry.
 fn check_words(part: Part, row: &Row) -> Result<(), String> {
     for (word, (name, column)) in row.iter().zip(part.layout().1) {
         match column {

@@ -1,9 +1,10 @@
-//! Makes the Bitcask of a standby folder the store of its data folder (R209).
+//! Promotes a standby folder: turns its Bitcask into the store of the data folder, on which a
+//! server can start (R209).
 //!
 //! | step | after a crash |
 //! |---|---|
-//! | the state names the promotion | no follower starts, and a promotion goes on at the same moment |
-//! | the settled votes and the open settings are written | they are written again |
+//! | the state records the promotion | no follower starts, and a promotion resumes at the same restore point |
+//! | the settled votes and the reopened settings are written | they are written again |
 //! | the file `promoted` is written | only the following steps are repeated |
 //! | the files move into the data folder, the manifest last | a server starts once the manifest is there |
 //! | the subfolder `standby` is deleted | it is deleted by the next promotion |
@@ -21,10 +22,10 @@ use super::store::StandbyStore;
 use crate::histories::disk_folder::DiskFolder;
 use crate::histories::moment_store::write_of;
 
-/// Promotes the applied moment. Its increment is among the fetched files.
+/// Promotes the applied restore point. Its increment must be among the fetched files.
 ///
 /// # Errors
-/// That increment cannot be read, or the folder cannot be written. The promotion may be repeated.
+/// The increment cannot be read, or the folder cannot be written. The promotion may be repeated.
 pub fn promote(mut standby: StandbyStore) -> io::Result<Promotion> {
     let store = standby.store()?;
     let progress = standby.state.applied.ok_or(io::ErrorKind::NotFound)?.progress;
@@ -47,7 +48,8 @@ pub fn promote(mut standby: StandbyStore) -> io::Result<Promotion> {
     Ok(promotion)
 }
 
-/// Ends a promotion whose Bitcask is complete. Returns `None` if the folder has no such promotion.
+/// Finishes an interrupted promotion whose Bitcask is already complete. Returns `None` if the
+/// folder has no such promotion.
 ///
 /// # Errors
 /// The folder cannot be read or written.
@@ -59,7 +61,7 @@ pub fn resume_promotion(folder: &StandbyFolder) -> io::Result<Option<Promotion>>
     Ok(promotion)
 }
 
-/// The settings of a Bitcask, and their place.
+/// The settings stored in a Bitcask, with the slot and name of their record.
 pub(super) struct StoredSettings {
     slot: SlotId,
     name: Vec<u8>,
@@ -67,7 +69,7 @@ pub(super) struct StoredSettings {
 }
 
 impl StoredSettings {
-    /// Reads the settings as they are at the moment of an ending.
+    /// Reads the settings as of the restore point that `ending` describes.
     pub(super) fn read(store: &Store, ending: &Ending) -> io::Result<Self> {
         let name = record_names::of_key(SYSTEM_DATABASE, SETTINGS_KEY).into_owned();
         let slot_count = u16::try_from(ending.positions.len()).map_err(io::Error::other)?;
@@ -78,7 +80,7 @@ impl StoredSettings {
             None => store.record(slot, &name).map_err(io::Error::other)?.and_then(|it| it.value),
         };
         let value = stored.map(|value| Settings::from_stored(Some(&value))).transpose();
-        // The parser's error may quote a digest.
+        // Discard the parser's error, which may quote a password's digest.
         let value = value.or(Err("the settings are damaged, or of a later version"));
         Ok(Self { slot, name, value: value.map_err(io::Error::other)? })
     }
@@ -88,11 +90,11 @@ impl StoredSettings {
     }
 }
 
-/// Writes the changes of the moment's committed votes (R129), and then the settings without the
-/// mark of a closed site. Both get lsns of a new epoch.
+/// Writes the changes of the restore point's committed votes (R129), and then the settings with the
+/// site marked as open. Both get lsns of a new epoch.
 ///
-/// The settings' record is written even if there are none, because a server founds a cluster with
-/// its folder only if that has a record.
+/// The settings' record is written even if there are no settings, because a server founds a cluster
+/// from its folder only if the folder holds at least one record.
 fn write_last_records(
     store: &Store,
     ending: &Ending,
@@ -118,7 +120,7 @@ fn write_last_records(
     store.sync().map(drop)
 }
 
-/// Moves the files of the closed Bitcask into the data folder, and deletes all others.
+/// Moves the files of the closed Bitcask into the data folder, and deletes the subfolder `standby`.
 fn move_store(folder: &StandbyFolder) -> io::Result<()> {
     let manifest = folder.dir().join(MANIFEST_NAME);
     if !manifest.exists() {

@@ -1,10 +1,12 @@
 //! Applies a follower's steps to the Bitcask of a standby folder (R205).
 //!
-//! The records keep their lsns, so a step may be repeated (R1). The state names a step before its
-//! first record is written, and counts it as applied when all are synced.
+//! The records keep their lsns, so a step may be repeated (R1). A step is recorded in the state
+//! file before its first record is written, and is marked as applied when all its records are
+//! synced.
 //!
-//! The Bitcask's clock shows the time of the applied moment, so its merges remove only values that
-//! had expired at the source. Nothing is swept or evicted here: the source's sweeps arrive as records.
+//! The Bitcask's clock is set to the time of the applied restore point, so its merges remove only
+//! values that had expired at the source. Nothing is swept or evicted here: the source's sweeps
+//! arrive as records.
 
 use std::fs::File;
 use std::io;
@@ -24,34 +26,34 @@ use crate::histories::moment_store::write_of;
 use crate::histories::times::Now;
 use crate::sources::cluster::stored;
 
-/// Records are collected until they have so many bytes, and then appended together.
+/// Records are appended in batches of about this many bytes.
 const BATCH_LEN: usize = 1 << 20;
 
-/// About the most keys that one append deletes.
+/// The approximate maximum number of keys that one append deletes.
 const DELETE_COUNT_MAX: usize = 4096;
 
-/// The time between two moments that raise the tombstone floors. Each raise writes an edit of the
-/// manifest for every slot that has changed.
+/// The minimum time between two restore points that raise the tombstone floors. Each raise writes a
+/// manifest edit for every slot that has changed.
 const FLOORS_EVERY_MS: u64 = 10_000;
 
 /// The Bitcask of a standby folder.
 #[derive(Debug)]
 pub struct StandbyStore {
     pub(super) folder: Arc<StandbyFolder>,
-    /// The state as it is on the disk.
+    /// The state as last written to the disk.
     pub(super) state: State,
     /// The Bitcask of `state.applied`, unless it is closed.
     open: Option<Store>,
     clock: Clock,
-    /// The memory that a server on this machine may have.
+    /// The memory available to a server on this machine, in bytes.
     memory_len: u64,
-    /// The time of the moment at which the floors were raised last.
+    /// The time of the restore point at which the tombstone floors were last raised.
     floors_ms: u64,
     /// The id of the data file that was scrubbed last.
     scrubbed_id: Option<u32>,
 }
 
-/// Returns the error of a step for a failure of the disk or the store.
+/// Converts a failure of the disk or the store into a step's error.
 fn failed(error: impl std::fmt::Display) -> StepError {
     StepError::Store(error.to_string())
 }
@@ -88,12 +90,13 @@ impl StandbyStore {
         Ok(())
     }
 
-    /// Returns the bytes of the Bitcask's files, if it is open.
+    /// Returns the total size of the Bitcask's files, if it is open.
     pub(super) fn disk_len(&self) -> Option<u64> {
         self.open.as_ref().map(|store| store.stats().disk_len)
     }
 
-    /// Returns the Bitcask of the applied moment. A damaged one is given up, so that it is built anew.
+    /// Returns the Bitcask of the applied restore point, opening it if necessary. A damaged Bitcask
+    /// is abandoned, so that it is rebuilt.
     pub(super) fn store(&mut self) -> io::Result<Store> {
         if let Some(store) = &self.open {
             return Ok(store.clone());
@@ -119,7 +122,7 @@ impl StandbyStore {
         self.give_up(&damage)
     }
 
-    /// Scrubs the Bitcask's data files in turn, one in each call. A damaged Bitcask is given up.
+    /// Scrubs the Bitcask's data files in turn, one per call. A damaged Bitcask is abandoned.
     pub(super) fn scrub_next_file(&mut self) -> io::Result<()> {
         let store = self.store()?;
         let ids: Vec<u32> = store.data_files().iter().map(|file| file.id).collect();
@@ -135,7 +138,8 @@ impl StandbyStore {
         self.give_up("a data file fails its checksums")
     }
 
-    /// Forgets the applied moment, so that its Bitcask is built anew. Returns that as an error.
+    /// Forgets the applied restore point, so that its Bitcask is rebuilt. Always returns an error
+    /// that says so.
     fn give_up<T>(&mut self, damage: &str) -> io::Result<T> {
         self.save(|state| state.applied = None)?;
         let folder = self.folder.dir().display();
@@ -144,7 +148,7 @@ impl StandbyStore {
         )))
     }
 
-    /// Seals the Bitcask, so that its next opening need not recover it.
+    /// Closes the Bitcask cleanly, so that it needs no recovery when it is next opened.
     pub(super) fn close(&mut self) -> io::Result<()> {
         self.open.take().map_or(Ok(()), |store| store.close().map_err(io::Error::other))
     }
@@ -153,23 +157,24 @@ impl StandbyStore {
         Config { has_background: true, clock: self.clock.clone(), ..stored::config() }
     }
 
-    /// A source whose clock is ahead must not end values that this machine's server would keep.
+    /// Sets the Bitcask's clock to the restore point's time, but not beyond this machine's time. A
+    /// source whose clock is ahead must not expire values that a server on this machine would keep.
     fn set_clock(&self, progress: Progress) {
         self.clock.set(progress.last.time_ms().min(Now::local().ms()));
     }
 
-    /// Builds the Bitcask of a restore's moment from the files of a `history`. Returns the moment's
-    /// applications.
+    /// Builds the Bitcask for the restore point in `plan` from the files of a `history`. Returns
+    /// the applications at that restore point.
     ///
     /// # Errors
-    /// A file is not whole, the data does not fit, or the folder cannot be written.
+    /// A file is incomplete or damaged, the data does not fit, or the folder cannot be written.
     pub fn build_from(
         &mut self,
         history: &dyn Folder,
         plan: &Plan,
         interrupt: &Interrupt,
     ) -> io::Result<Contents> {
-        // With this file, `--finish` can end a promotion that is interrupted.
+        // Keep a copy of the increment, so that `--finish` can complete an interrupted promotion.
         let increment = plan.moment.increment;
         let mut copy = File::create(self.folder.files().join(increment.to_string()))?;
         io::copy(&mut history.open(increment)?, &mut copy)?;
@@ -182,7 +187,7 @@ impl StandbyStore {
         Ok(Contents::of(&settings.unwrap_or_default()))
     }
 
-    /// Deletes all that was built.
+    /// Deletes everything that was built.
     ///
     /// # Errors
     /// The folder cannot be written.
@@ -191,7 +196,8 @@ impl StandbyStore {
         remove_if_there(&self.folder.standby())
     }
 
-    /// Applies a step whose files are in `files`. Only the building of a new Bitcask is interrupted.
+    /// Applies a step whose files are in `files`. `interrupt` stops only a step that builds a new
+    /// Bitcask.
     pub(super) fn apply(
         &mut self,
         files: &dyn Folder,
@@ -211,7 +217,8 @@ impl StandbyStore {
         let store = match written {
             Ok(store) => store,
             Err(error) => {
-                // The next step opens the Bitcask again, which a failed write requires (R3).
+                // Close the Bitcask: after a failed write it must be reopened (R3), which the next
+                // step does.
                 drop(self.close());
                 drop(
                     self.folder.remove_other_stores(self.state.applied.map(|it| it.progress.base)),
@@ -245,7 +252,7 @@ impl StandbyStore {
         step: &Step,
         interrupt: &Interrupt,
     ) -> Result<Store, StepError> {
-        // Memory holds the keys of one Bitcask at a time.
+        // Close the old Bitcask, so that memory holds the keys of only one Bitcask at a time.
         self.close().map_err(failed)?;
         let slot_count = Ending::read(files, step.progress.last, 0)?.positions.len();
         let path = self.folder.store(step.progress.base);
@@ -263,7 +270,7 @@ impl StandbyStore {
         Ok(store)
     }
 
-    /// Adds increments to the Bitcask of the applied moment.
+    /// Adds increments to the Bitcask of the applied restore point.
     fn extend(&mut self, files: &dyn Folder, step: &Step) -> Result<Store, StepError> {
         let store = self.store().map_err(failed)?;
         capacity::check_keys(&store, self.memory_len)?;
@@ -309,8 +316,9 @@ fn write_step(
     store.sync().map(drop).map_err(refused)
 }
 
-/// Deletes the keys and pages of the databases that the history has begun to leave out (R131). This
-/// Bitcask never takes a record of them again, so the tombstones' lsns meet none of the source's.
+/// Deletes the keys and pages of the databases that the history has begun to omit (R131). This
+/// Bitcask never receives a record of those databases again, so the tombstones' lsns cannot
+/// conflict with the source's.
 fn drop_left_out(store: &Store, left_out: u64) -> bitcask::Result<()> {
     for slot in SlotId::all() {
         let Some(stats) = store.slot_stats(slot) else { continue };
@@ -331,7 +339,8 @@ fn drop_left_out(store: &Store, left_out: u64) -> bitcask::Result<()> {
     Ok(())
 }
 
-/// Lets merges forget the tombstones up to an applied increment, because no older record will come (R5).
+/// Lets merges drop the tombstones up to an applied increment, because no older record will arrive
+/// (R5).
 fn raise_floors(store: &Store, files: &dyn Folder, increment: FileName) -> Result<(), StepError> {
     let positions = Ending::read(files, increment, 0)?.positions;
     store.set_tombstone_floors(&Vec::from_iter(SlotId::all().zip(positions))).map_err(failed)
