@@ -1,6 +1,6 @@
-//! Moves keys between files, a Redis and a cluster.
+//! Transfers keys between files, a Redis and a Ringcask cluster.
 //!
-//! This crate is internal to `kvclient`, and promises nothing: any release may change all of it.
+//! This crate is internal to `kvclient`, and has no stable API: any release may change all of it.
 //!
 //! ```text
 //!   sources/                      keys/                    sinks/
@@ -11,16 +11,16 @@
 //!
 //! | where | what it does |
 //! |---|---|
-//! | `follow/` | copies a source that stays in use, and then its changes |
-//! | `moves/` | the checkpoint of such a move |
-//! | `inventory/` | lists what a running source has, and refuses what would not arrive |
-//! | `preflight/` | foresees what the target's policies and limits would lose |
-//! | `histories/` | records a history in a folder, and builds its moments |
-//! | `backups/` | pulls, finds and checks the files of backups |
+//! | `follow/` | live migration: copies a source that stays in use, and then its changes |
+//! | `moves/` | the checkpoint of a migration |
+//! | `inventory/` | lists what a running source has, and refuses a copy that would leave something behind |
+//! | `preflight/` | predicts what the target's eviction policies and limits would lose |
+//! | `histories/` | records a history in a folder, and builds its restore points |
+//! | `backups/` | pulls, finds and checks backup files |
 //! | `restores/` | drives restores and rewinds |
 //! | `admin/` | adds, closes, swaps and removes applications |
 //! | `compare/` | finds the keys that differ between two stores |
-//! | `formats/` | what sources and sinks both know of files |
+//! | `formats/` | the parts of the file formats that sources and sinks share |
 //! | `connections/` | connections in Redis's protocol |
 
 pub mod admin;

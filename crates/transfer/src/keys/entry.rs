@@ -1,4 +1,5 @@
-//! An entry on its way in or out, and what else a source may find.
+//! The basic types of an import or export: an `Entry`, its expiry time, and the other results that
+//! reading a source can yield.
 
 use std::fmt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

@@ -1,13 +1,16 @@
-//! Reads one collection or document in pieces with Redis's commands. It has no I/O: the caller executes each request.
+//! Reads one collection or JSON document in pieces, using Redis commands. This file does no I/O:
+//! the caller executes each request.
 //!
 //! ```text
 //!   request ──▶ a server, or a folder's records ──▶ take ──▶ pop
 //! ```
 //!
-//! A stream's groups are read before its pending entries, and its last id after its entries. So an entry
-//! that is delivered meanwhile is delivered again, not lost, and the last id is behind all entries.
+//! A stream's groups are read before its pending entries, and its last id after its entries. So an
+//! entry that is delivered during the walk is delivered again rather than lost, and the last id is
+//! never lower than an entry's id.
 //!
-//! Each scan of a hash is followed by requests for the deadlines of the fields that it has found.
+//! Each scan step over a hash is followed by requests for the expiry times of the fields that it
+//! found.
 
 use std::collections::VecDeque;
 
@@ -17,33 +20,35 @@ use super::entry::End;
 use super::piece::{LEN_GOAL, Part, Piece, ROW_COUNT_MAX, Row, len_of, parse_id, shown_key};
 use crate::connections::redis_connection::{error_of, refused};
 
-/// How many elements are asked for while their length is not known.
+/// How many elements the first request asks for, while their length is not yet known.
 const COUNT_FIRST: usize = 100;
 
-/// By what factor that number may grow with each reply. One short element says little of the next.
+/// The maximum factor by which the requested count grows with each reply. One short element says
+/// little about the next.
 const COUNT_GROWTH_MAX: usize = 10;
 
-/// The errors for a key or a group that was deleted or replaced meanwhile.
+/// The errors that mean that a key or a group was deleted or replaced during the walk.
 const GONE: [&str; 4] =
     ["WRONGTYPE", "Existing key has wrong Redis type", "NOGROUP", "ERR no such key"];
 
-/// The error of a server whose fields cannot expire, such as Redis before 7.4.
+/// The error from a server whose hash fields cannot expire, such as Redis before 7.4.
 const NO_DEADLINES: &str = "ERR unknown command";
 
-/// The most bytes of several fields in one request. A server with short values takes only 16 KiB.
+/// The maximum total length of the fields in one request, unless it has only one. A server with a
+/// low value limit accepts only 16 KiB.
 const FIELDS_LEN_MAX: usize = 8 * 1024;
 
-/// Fields of a hash whose deadlines are not known yet, and the cursor behind them.
+/// Scanned hash fields whose expiry times are not known yet, and the cursor that follows them.
 #[derive(Debug)]
 struct Scanned {
     rows: Vec<Row>,
     cursor: u64,
-    /// The earlier rows of the same scan, with their deadlines.
+    /// The rows of the same scan step whose expiry times are already known.
     known: Vec<Row>,
 }
 
 impl Scanned {
-    /// Returns for how many rows the next request asks: at least one.
+    /// Returns how many rows the next request asks about. That is at least one.
     fn asked_count(&self) -> usize {
         let mut len = 0;
         let fits = |row: &&Row| {
@@ -54,13 +59,13 @@ impl Scanned {
     }
 }
 
-/// A part that is still to be read.
+/// A part of the key that has yet to be read.
 #[derive(Debug)]
 struct Step {
     part: Part,
     /// The consumer group, if the part belongs to one.
     group: Vec<u8>,
-    /// Where it continues: at a cursor or an index, or at an id.
+    /// The position at which reading continues: a cursor, an index, or a stream id.
     at: (u64, u64),
 }
 
@@ -70,24 +75,25 @@ impl Step {
     }
 }
 
-/// The reading of one collection.
+/// The state machine that reads one collection.
 #[derive(Debug)]
 pub struct Walk {
-    /// The next piece, without rows. Its part is the collection's type.
+    /// The template for the next piece, without rows. Its `part` is the collection's type.
     next: Piece,
     steps: VecDeque<Step>,
     /// How many elements the next request asks for.
     count: usize,
-    /// The newest piece is held back until it is known whether it is the last.
+    /// The finished pieces. The newest is held back until it is known whether it is the last.
     ready: VecDeque<Piece>,
     failure: Option<String>,
-    /// Whether it is a hash whose fields may have deadlines.
+    /// Whether the key is a hash whose fields may have expiry times.
     has_deadlines: bool,
     scanned: Option<Scanned>,
 }
 
 impl Walk {
-    /// Begins with a key of that `TYPE`. Returns `None` for a string, or a type that Ringcask lacks.
+    /// Starts a walk over a key whose `TYPE` is `type_name`. Returns `None` for a string, or for a
+    /// type that Ringcask lacks.
     pub fn new(database: u8, key: &[u8], type_name: &str, end: Option<End>) -> Option<Self> {
         let types =
             [Part::Document, Part::Hash, Part::List, Part::Set, Part::SortedSet, Part::Stream];
@@ -107,13 +113,13 @@ impl Walk {
         })
     }
 
-    /// Makes it read a sorted set in the order of its scores too, which has pages of its own. The pieces
-    /// are then of no use.
+    /// Makes the walk also read a sorted set in score order, which is stored in separate pages. The
+    /// resulting pieces are then unusable.
     pub(crate) fn include_ranks(&mut self) {
         self.steps.extend((self.next.part == Part::SortedSet).then(|| Step::of(Part::List)));
     }
 
-    /// Makes it ask for one element at first, because a hundred may be very long.
+    /// Makes the first request ask for only one element, because a hundred may be very long.
     pub(crate) fn begin_slowly(&mut self) {
         self.count = 1;
     }
@@ -122,12 +128,12 @@ impl Walk {
         &self.next.key
     }
 
-    /// Says that no field has a deadline, which saves the requests for them.
+    /// Declares that no field has an expiry time, which saves the requests for them.
     pub(crate) fn skip_deadlines(&mut self) {
         self.has_deadlines = false;
     }
 
-    /// Returns the request whose reply it needs before it has another piece.
+    /// Returns the next request to execute, or `None` if a piece is ready or the walk has ended.
     pub fn request(&self) -> Option<Vec<Vec<u8>>> {
         let Step { part, group, at } = self.steps.front().filter(|_| self.ready.len() < 2)?;
         if let Some(scanned) = &self.scanned {
@@ -158,7 +164,7 @@ impl Walk {
         Some(words.iter().map(|word| word.to_vec()).collect())
     }
 
-    /// Takes the reply to its request. `now` is the time of the reply.
+    /// Processes the reply to the last request. `now` is the time of the reply.
     pub fn take(&mut self, reply: &Reply<'_>, now: End) {
         let Some(step) = self.steps.pop_front() else { return };
         let why = error_of(reply);
@@ -194,7 +200,7 @@ impl Walk {
                 self.steps.push_front(step);
             }
             Some((rows, cursor)) => self.advance(step, rows, cursor),
-            // The elements may be too long for one reply.
+            // The elements may be too long for one reply, so retry with fewer.
             None if why.is_some() && self.count > 1 => {
                 self.count = self.count.div_ceil(10);
                 self.steps.push_front(step);
@@ -242,21 +248,22 @@ impl Walk {
         self.ready.extend(pieces);
     }
 
-    /// Returns the next piece, or why the key cannot be read. Call it when there is no
-    /// [`request`](Self::request): `None` is then the end.
+    /// Returns the next piece, or why the key cannot be read. Call this only when there is no
+    /// [`request`](Self::request); `None` then means the end of the key.
     pub fn pop(&mut self) -> Option<Result<Piece, String>> {
         let Some(piece) = self.ready.pop_front() else { return self.failure.take().map(Err) };
         Some(Ok(Piece { is_last: self.ready.is_empty(), ..piece }))
     }
 }
 
-/// Adds the reply to `HPEXPIRETIME` to the rows of its fields.
+/// Appends the expiry times in a reply to `HPEXPIRETIME` to the rows of the corresponding fields.
 fn with_deadlines(rows: Vec<Row>, reply: &Reply<'_>) -> Option<Vec<Row>> {
     let deadlines = items(reply).filter(|all| all.len() == rows.len())?;
     let mut live = Vec::with_capacity(rows.len());
     for (mut row, deadline) in rows.into_iter().zip(deadlines) {
         match deadline {
-            // The field has expired since the scan, and must not be stored without a deadline.
+            // The field has expired since the scan. Drop it, so that it is not stored without an
+            // expiry time.
             Reply::Integer(-2) => continue,
             Reply::Integer(-1) => {}
             Reply::Integer(at_ms @ 0..) => row.push(at_ms.to_string().into()),

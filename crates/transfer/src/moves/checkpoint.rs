@@ -1,11 +1,12 @@
-//! The checkpoint of a move: a string of JSON under [`KEY`], in the lowest database that is filled.
+//! The checkpoint, in which a migration records its progress. It is a JSON string under [`KEY`], in
+//! the lowest of the migration's target databases.
 //!
 //! ```text
 //!   none ──▶ copying ──▶ following ──▶ finishing ──▶ none
 //! ```
 //!
-//! Every batch replaces it, on the condition that it is still the one before (R74). No two
-//! checkpoints are equal, so the stored one tells whether a batch whose reply was lost has committed.
+//! Every batch replaces the checkpoint with a compare-and-set (R74). No two checkpoints are equal,
+//! so if a batch's reply is lost, the stored checkpoint shows whether the batch has committed.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -21,7 +22,7 @@ use crate::keys::skew::Skew;
 /// The checkpoint's key.
 pub(crate) const KEY: &[u8] = b"ringcask:follow";
 
-/// How far a move has come.
+/// The phase that a migration has reached.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Phase {
@@ -31,33 +32,36 @@ pub(crate) enum Phase {
     Finishing,
 }
 
-/// A place in the replication stream, outside any transaction.
+/// A position in the replication stream, outside any transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Position {
     pub(crate) offset: u64,
-    /// The database that is selected there. Redis does not repeat it when a replica continues.
+    /// The database that is selected at this position. Redis does not repeat the `SELECT` when a
+    /// replica resumes.
     pub(crate) database: u32,
 }
 
-/// What has been applied.
+/// The persistent state of a migration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Checkpoint {
     pub(crate) phase: Phase,
     pub(crate) replication_id: String,
     pub(crate) position: Position,
     pub(crate) databases: DatabaseMap,
-    /// The application whose own numbers the move uses. Without one, they are the plain ones.
+    /// The application whose database numbers the migration uses, or `None` for the shared
+    /// databases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) application: Option<String>,
     /// Whether the finishing step must read the fields of hashes.
     pub(crate) has_field_deadlines: bool,
-    /// From the Redis's clock to Ringcask's, for a replica's shifted deadlines.
+    /// The offset from the Redis's clock to Ringcask's. A migration by replication needs it to
+    /// shift expiry times back.
     #[serde(default, skip_serializing_if = "Skew::is_zero")]
     pub(crate) skew: Skew,
-    /// The names of the libraries of functions that the move has brought.
+    /// The names of the function libraries that the migration has stored.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) libraries: BTreeSet<String>,
-    /// What a move by keyspace events remembers. A replica's move has none.
+    /// The state of a migration by keyspace events. `None` for a migration by replication.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) events: Option<Box<EventMove>>,
     /// A random number, which is new for each commit.
@@ -65,17 +69,18 @@ pub(crate) struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// Returns whether the move stores deadlines far ahead. One by events copies the real ones.
+    /// Returns whether the migration stores expiry times shifted far into the future. A migration
+    /// by events stores the real ones.
     pub(crate) fn has_shifted_deadlines(&self) -> bool {
         self.events.is_none()
     }
 
-    /// Returns the command that ends this move and deletes nothing, for messages.
+    /// Returns the command that ends this migration without deleting anything, for use in messages.
     pub(crate) fn ending_command(&self) -> String {
         format!("`kvclient import redis://HOST{} --finish --without-source`", self.options())
     }
 
-    /// Returns the options that name this move, each after a space.
+    /// Returns the command-line options that identify this migration, each with a leading space.
     pub(crate) fn options(&self) -> String {
         let application =
             self.application.as_ref().map(|it| format!(" --app {}", it.escape_debug()));
@@ -99,8 +104,8 @@ pub(crate) struct Transition {
 }
 
 impl Transition {
-    /// Decides by the stored checkpoint. An earlier try may still be on its way, but it has the
-    /// same condition, so at most one of them commits.
+    /// Decides what to do with the batch, given the stored checkpoint. An earlier attempt may still
+    /// be in flight, but it has the same condition, so at most one attempt commits.
     pub(crate) fn verdict(&self, stored: Option<&Checkpoint>) -> Verdict {
         if stored == self.after.as_ref() {
             Verdict::Committed
@@ -112,7 +117,7 @@ impl Transition {
     }
 }
 
-/// Returns the database that has the checkpoint.
+/// Returns the database that holds the checkpoint.
 pub(crate) fn home(databases: &DatabaseMap) -> u8 {
     databases.targets().into_iter().min().unwrap_or(0)
 }

@@ -1,21 +1,23 @@
-//! Stores deadlines far ahead while a Redis is followed. Only the Redis decides that a key has
-//! expired: a command that prolongs the key may still be on its way.
+//! Shifts expiry times far into the future while a Redis is followed by replication. Only the Redis
+//! may decide that a key has expired, because a command that extends the key's life may still be in
+//! flight.
 //!
-//! | deadline | is stored |
+//! | expiry time | is stored |
 //! |---|---|
 //! | before the year 3084 | 1,115 years later |
 //! | up to the year 4199 | not at all: it would look shifted |
 //! | later | unchanged |
 //!
-//! This keeps their order, which `GT` and `LT` need. Shifting back twice does no harm.
+//! Shifting preserves the order of expiry times, which the options `GT` and `LT` need. Shifting
+//! back twice does no harm.
 
 use crate::keys::entry::End;
 use crate::keys::skew::Skew;
 
-/// The largest shift whose results are valid for the field of a hash, which has 46 bits for them.
+/// The largest shift whose results are still valid for a hash field, whose expiry time has 46 bits.
 const SHIFT_MS: u64 = 1 << 45;
 
-/// Returns the deadline to store.
+/// Returns the shifted expiry time to store.
 pub(crate) fn shift(at_ms: u64) -> Result<u64, String> {
     match at_ms / SHIFT_MS {
         0 => Ok(at_ms + SHIFT_MS),
@@ -24,8 +26,8 @@ pub(crate) fn shift(at_ms: u64) -> Result<u64, String> {
     }
 }
 
-/// Returns the real deadline, if the stored one is shifted. `skew` leads from the Redis's clock, by
-/// which shifted deadlines go, to Ringcask's.
+/// Returns the real expiry time, or `None` if `stored_ms` is not shifted. Shifted times use the
+/// Redis's clock, and `skew` converts from that clock to Ringcask's.
 pub(crate) fn shift_back(stored_ms: u64, skew: Skew) -> Option<u64> {
     let at_ms = stored_ms.checked_sub(SHIFT_MS).filter(|at_ms| *at_ms < SHIFT_MS)?;
     Some(skew.apply(End(at_ms)).0.min(SHIFT_MS - 1))

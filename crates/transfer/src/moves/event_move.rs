@@ -1,4 +1,5 @@
-//! What a move by keyspace events remembers, and whether it trusts its source (R86). It has no I/O.
+//! The persistent state of a migration by keyspace events, including whether it trusts its source
+//! (R86). This file does no I/O.
 
 use std::collections::BTreeSet;
 
@@ -7,40 +8,47 @@ use serde::{Deserialize, Serialize};
 use super::mutants::is_planted;
 use crate::connections::redis_indexes::IndexName;
 
-/// Stands for a lost primary that had no id, so that nothing can prove its data to be there.
+/// The placeholder for a lost primary that had no id. No source can ever prove that it has this
+/// primary's data.
 const NO_ID: &str = "";
 
-/// What a source shows of itself.
+/// What is observed of a source's identity.
 #[derive(Debug, Default)]
 pub(crate) struct Sighting {
-    /// The ids of its primaries, or none if any does not tell.
+    /// The ids of the source's primaries. Empty if any primary reports no id.
     pub(crate) ids: BTreeSet<String>,
-    /// The ids of earlier primaries whose data they are proven to have, as after a planned failover.
+    /// The ids of earlier primaries whose data the current ones provably have, as after a planned
+    /// failover.
     pub(crate) inherited_ids: BTreeSet<String>,
-    /// Whether it lacks most keys of the target. For a source without ids, that is the only sign of
-    /// a restart.
+    /// Whether the source lacks most of the target's keys. For a source without ids, that is the
+    /// only sign of a restart.
     pub(crate) has_shrunk: bool,
 }
 
-/// The part of a checkpoint that only a move by events has.
+/// The part of a checkpoint that only a migration by events has.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct EventMove {
-    /// The ids of the source's primaries. Each changes when its data may be lost.
+    /// The ids of the source's primaries. An id changes whenever the primary may have lost its
+    /// data.
     pub(crate) source_ids: BTreeSet<String>,
-    /// As whom the move has logged in, if the source is a Ringcask. Another login may reach other keys.
+    /// The user as whom the migration logged in, if the source is Ringcask. Another login may see
+    /// other keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) source_user: Option<String>,
-    /// Whether the source has restarted or been replaced, and the user has not vouched for it. A key
-    /// that it lacks may then be lost, and one that it has may be old, or new and short.
+    /// Whether the source has restarted or been replaced, and the user has not passed
+    /// `--trust-source`. A key that the source lacks may then have been lost, and a key that it has
+    /// may be outdated, or newly created and incomplete.
     pub(crate) is_in_doubt: bool,
     /// The ids of the primaries whose loss has caused the doubt.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) lost_ids: BTreeSet<String>,
-    /// The target's databases that the move has written to. Keys of the others are not its own.
+    /// The target databases that the migration has written to. Keys in other databases do not
+    /// belong to the migration.
     pub(crate) filled: BTreeSet<u8>,
     /// The database and the staging key of a large key that is being built.
     pub(crate) staging: Option<(u8, Vec<u8>)>,
-    /// Where version 0.1.16 stores the checkpoint's `libraries`. Reading moves them there.
+    /// The field in which version 0.1.16 stores the checkpoint's `libraries`. Reading a checkpoint
+    /// moves them to `Checkpoint::libraries`.
     #[serde(rename = "libraries")]
     pub(crate) old_libraries: BTreeSet<String>,
     /// The search indexes that were copied.
@@ -49,18 +57,20 @@ pub(crate) struct EventMove {
 }
 
 impl EventMove {
-    /// Returns the earlier primaries that are not among these, and of whose data nothing is proven. A
-    /// new primary beside the old ones has got its keys from them.
+    /// Returns the ids of earlier primaries whose data is unaccounted for: those that are not in
+    /// `ids`, and those already lost. An added primary does not matter, because it got its keys
+    /// from the existing ones.
     pub(crate) fn missing_ids(&self, ids: &BTreeSet<String>) -> BTreeSet<String> {
         self.source_ids.difference(ids).chain(&self.lost_ids).cloned().collect()
     }
 
-    /// Notes the source as it is now. A doubt ends by the user's word, or by a proof for each lost primary.
+    /// Records the source's current identity. A doubt ends if the user vouches for the source, or
+    /// if the data of each lost primary is proven to be there.
     pub(crate) fn meet(&mut self, sighting: Sighting, is_vouched_for: bool) {
         let Sighting { ids, inherited_ids, has_shrunk } = sighting;
         let mut lost_ids = &self.missing_ids(&ids) - &inherited_ids;
         let is_another = self.source_ids.is_empty() && (!ids.is_empty() || has_shrunk);
-        // Version 0.1.14 stores a doubt without its cause.
+        // Version 0.1.14 stores `is_in_doubt` without `lost_ids`.
         if is_another || self.is_in_doubt && self.lost_ids.is_empty() {
             lost_ids.insert(NO_ID.to_owned());
         }

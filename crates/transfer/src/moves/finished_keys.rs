@@ -1,8 +1,10 @@
-//! Reads a backup that was made during a move from a Redis as if that move were finished (R86).
+//! Reads a backup that was taken during a migration from a Redis, as if that migration were
+//! finished (R86).
 //!
-//! The keys get their real deadlines, and the checkpoint is left out. Only a checkpoint tells a
-//! shifted deadline from one that a client has set, and it may come after the keys of its move. So
-//! at the first deadline that it cannot judge, the source reads the rest of the backup ahead.
+//! The keys get their real expiry times, and the checkpoint is omitted. Only a checkpoint
+//! distinguishes a shifted expiry time from one that a client has set, and the checkpoint may come
+//! after the migration's keys. So at the first ambiguous expiry time, this source reads ahead
+//! through the rest of the backup.
 
 use std::io;
 
@@ -14,17 +16,17 @@ use crate::keys::entry::{End, Found, Place};
 use crate::sources::look_ahead::LookAhead;
 use crate::sources::source::Source;
 
-/// The keys of a backup, with their real deadlines.
+/// The keys of a backup, with their real expiry times.
 pub struct FinishedKeys {
     source: LookAhead,
     contents: Contents,
-    /// The moves whose checkpoints have been seen.
+    /// The migrations whose checkpoints have been seen.
     moves: Unfinished,
     interrupt: Interrupt,
 }
 
 impl FinishedKeys {
-    /// Reads `source`, which must have all checkpoints of the backup with these `contents`.
+    /// Wraps `source`, which must include all checkpoints of the backup with these `contents`.
     pub fn new(source: Box<dyn Source>, contents: Contents, interrupt: Interrupt) -> Self {
         Self { source: LookAhead::new(source), contents, moves: Unfinished::default(), interrupt }
     }

@@ -1,4 +1,5 @@
-//! What a cluster stores about a move that is not finished, and what that means for other commands.
+//! The state that a cluster stores about an unfinished migration, and what that state means for
+//! other commands.
 //!
 //! **Owns** the checkpoint.
 //!

@@ -1,6 +1,8 @@
-//! The switch for the planted defects of moves (R86). `tests/operations/moving/mutants.rs` lists them.
+//! Enables the planted defects of migrations, for tests (R86). `tests/operations/moving/mutants.rs`
+//! lists them.
 //!
-//! Those tests run this program beside a real Redis, so a variable plants a defect, not a thread.
+//! Those tests run this program as a process beside a real Redis, so a defect is planted with an
+//! environment variable, and not per thread.
 
 /// Returns whether `RINGCASK_MUTANT` names the defect. Without the feature `mutants`, which only
 /// tests use, this is false and the variable is never read.

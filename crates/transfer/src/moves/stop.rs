@@ -1,21 +1,22 @@
-//! Why the work on a move ends early.
+//! The error type of a migration.
 
 use std::io;
 
 use super::checkpoint::Checkpoint;
 
-/// Why the work ends early.
+/// Why a migration's work ends early.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Stop {
     Failed(String),
-    /// Ringcask has refused a unit, and changed nothing. The key is that of the unit, if it has one.
+    /// Ringcask has refused a unit of writes, and changed nothing. `key` is the unit's key, if it
+    /// has one.
     Refused {
         why: String,
         key: Option<(u8, Vec<u8>)>,
     },
-    /// The source cannot be followed as a replica, for this reason.
+    /// The source cannot be followed by replication, for this reason.
     NoReplication(String),
-    /// Another process has changed the checkpoint to this.
+    /// Another process has replaced the checkpoint with this one, or deleted it.
     Superseded(Option<Box<Checkpoint>>),
 }
 

@@ -1,5 +1,5 @@
-//! What other commands must know of moves that are not finished: their databases have shifted
-//! deadlines and a checkpoint, and nobody else may write there (R86).
+//! Finds unfinished migrations, which other commands must take into account. A migration's
+//! databases hold a checkpoint and shifted expiry times, and nobody else may write to them (R86).
 
 use std::collections::BTreeMap;
 use std::io;
@@ -23,20 +23,20 @@ use super::mutants::is_planted;
 const NOT_OF_ONE_MOMENT: &str =
     "Until --finish its keys are not of one moment, and only its follower should write them";
 
-/// The unfinished moves of a store or a backup.
+/// The unfinished migrations of a store or a backup.
 #[derive(Debug, Default)]
 pub struct Unfinished {
     checkpoints: Vec<Checkpoint>,
-    /// The index of the checkpoint whose move fills each database.
+    /// For each database, the index of the checkpoint whose migration fills it.
     owners: BTreeMap<u8, usize>,
-    /// Why there may be further moves.
+    /// An error that prevented a checkpoint from being read, so that there may be more migrations.
     doubt: Option<String>,
-    /// How many deadlines have looked shifted, and were left as they are.
+    /// How many expiry times looked shifted, but were left unchanged.
     shifted_count: u64,
 }
 
 impl Unfinished {
-    /// Reads the checkpoints of all databases of a scope, as far as the user may.
+    /// Reads the checkpoints in all databases of a scope, as far as the user's permissions allow.
     pub fn find(client: &mut Client, scope: &Scope) -> Self {
         let mut moves = Self::default();
         if let Err(error) =
@@ -47,7 +47,8 @@ impl Unfinished {
         moves
     }
 
-    /// Reads those of a source, with the numbers that its connection uses.
+    /// Reads the checkpoints of a Ringcask source, with the database numbers that `connection`
+    /// uses.
     pub(crate) fn at_source(mut connection: RedisConnection) -> io::Result<Self> {
         let mut moves = Self::default();
         let database_count = connection.database_count()?;
@@ -55,7 +56,7 @@ impl Unfinished {
         Ok(moves)
     }
 
-    /// Returns whether a move fills this database.
+    /// Returns whether a migration is filling this database.
     pub(crate) fn fills(&self, database: u8) -> bool {
         self.owners.contains_key(&database)
     }
@@ -81,10 +82,11 @@ impl Unfinished {
         Ok(())
     }
 
-    /// Adds the checkpoint that a database of `scope` has.
+    /// Adds the checkpoint that was found in database `home` of `scope`.
     fn add(&mut self, text: &[u8], home: u8, scope: &Scope) {
         let Ok(checkpoint) = serde_json::from_slice::<Checkpoint>(text) else { return };
-        // In an adopted database, the move may number the databases in the other way.
+        // For an adopted database, the migration may use the application's numbering while `scope`
+        // uses the shared one, or vice versa.
         let has_same_numbers = checkpoint.application.is_some() == scope.name().is_some();
         let is_filled = |database: &u8| match has_same_numbers {
             true => checkpoint.databases.has_target(*database),
@@ -96,12 +98,13 @@ impl Unfinished {
         self.checkpoints.push(checkpoint);
     }
 
-    /// Returns whether any move was found.
+    /// Returns whether any migration was found.
     pub fn has_any(&self) -> bool {
         !self.checkpoints.is_empty()
     }
 
-    /// Returns a note for each move. `effect` says what shifted deadlines mean for the command that runs.
+    /// Returns a note for each migration. `effect` says what shifted expiry times mean for the
+    /// current command.
     pub fn notes(&self, effect: &str) -> Vec<String> {
         let note = |checkpoint: &Checkpoint| {
             let state = match checkpoint.phase {
@@ -117,7 +120,8 @@ impl Unfinished {
         self.checkpoints.iter().map(note).collect()
     }
 
-    /// Returns why a database takes no import: its follower would continue on changed keys.
+    /// Returns a refusal if importing into `database` is not allowed, because a migration's
+    /// follower would then continue on changed keys.
     pub fn refusal(&self, database: u8) -> Option<String> {
         if is_planted("an import into a move") {
             return None;
@@ -133,7 +137,8 @@ impl Unfinished {
         self.checkpoints.get(*self.owners.get(&database)?)
     }
 
-    /// Returns a key as it will be after its move: with real deadlines, unless it is a checkpoint.
+    /// Returns a key as it will be after its migration, with real expiry times. A checkpoint
+    /// becomes `Found::Nothing`.
     pub fn as_finished(&mut self, mut found: Found) -> Found {
         let Some((database, key)) = found.key() else { return found };
         match self.owner_of(database).map(|it| (it.has_shifted_deadlines(), it.skew)) {
@@ -149,12 +154,14 @@ impl Unfinished {
         found
     }
 
-    /// Returns the notes for an export whose keys have passed [`as_finished`](Self::as_finished).
+    /// Returns the notes for an export whose keys have passed through
+    /// [`as_finished`](Self::as_finished).
     pub fn notes_of_export(&self) -> Vec<String> {
         self.notes("Expiry times in this export are those that --finish will set")
     }
 
-    /// Returns which deadlines of such an export may be wrong.
+    /// Returns a message if an export's expiry times may be wrong, because they look shifted and a
+    /// checkpoint could not be read.
     pub fn unread_deadlines(&self) -> Option<String> {
         let why = self.doubt.as_ref().filter(|_| self.shifted_count > 0)?;
         Some(format!(
@@ -163,8 +170,8 @@ impl Unfinished {
         ))
     }
 
-    /// Adds a key of a backup with these `contents` if it is a checkpoint, and returns whether it is.
-    /// The databases then have the numbers of the backup's keys.
+    /// If `found` is a checkpoint in a backup with these `contents`, adds it and returns `true`.
+    /// Databases are then numbered as the backup's keys are.
     pub(super) fn add_saved(&mut self, found: &Found, contents: &Contents) -> bool {
         let Some((home, checkpoint)) = checkpoint_in(found) else { return false };
         if self.checkpoints.contains(&checkpoint) {
@@ -184,13 +191,15 @@ impl Unfinished {
         true
     }
 
-    /// Returns whether a key has a deadline that looks shifted, and no known move fills its database.
+    /// Returns whether a key has an expiry time that looks shifted, although no known migration
+    /// fills its database.
     pub(super) fn may_lack_checkpoint_of(&self, found: &mut Found) -> bool {
         let has_owner = found.key().is_some_and(|(database, _)| self.owner_of(database).is_some());
         !has_owner && shifted_count(found) > 0
     }
 
-    /// Returns the notes for a restore whose keys have passed [`as_finished`](Self::as_finished).
+    /// Returns the notes for a restore whose keys have passed through
+    /// [`as_finished`](Self::as_finished).
     pub(super) fn notes_of_restore(&self) -> Vec<String> {
         let note = |checkpoint: &Checkpoint| {
             let effect = match checkpoint.phase {
@@ -203,12 +212,12 @@ impl Unfinished {
     }
 }
 
-/// Returns whether a key is the checkpoint of a move.
+/// Returns whether a key is the checkpoint of a migration.
 pub fn is_checkpoint(found: &Found) -> bool {
     checkpoint_in(found).is_some()
 }
 
-/// Returns the checkpoint that a key has, with its database.
+/// If `found` is a checkpoint, returns its database and the parsed checkpoint.
 fn checkpoint_in(found: &Found) -> Option<(u8, Checkpoint)> {
     let (database, text) = match found {
         Found::Entry(entry) if entry.key == KEY => (0, &entry.value),
@@ -218,7 +227,7 @@ fn checkpoint_in(found: &Found) -> Option<(u8, Checkpoint)> {
     Some((database, serde_json::from_slice(text).ok()?))
 }
 
-/// Counts the deadlines of a key that look shifted.
+/// Counts the expiry times of a key and its fields that look shifted.
 fn shifted_count(found: &mut Found) -> u64 {
     let mut count = 0;
     change_deadlines(found, |stored_ms| {
@@ -228,7 +237,7 @@ fn shifted_count(found: &mut Found) -> u64 {
     count
 }
 
-/// Replaces the deadlines of a key and of its fields.
+/// Applies `change` to the expiry times of a key and of its fields.
 fn change_deadlines(found: &mut Found, mut change: impl FnMut(u64) -> u64) {
     let (end, fields) = match found {
         Found::Entry(entry) => (&mut entry.end, &mut [][..]),

@@ -1,12 +1,13 @@
-//! Decides whether an import or a restore may begin, by the rules of a move (R113).
+//! Decides whether an import or a restore may begin. It applies the same rules as a migration does
+//! (R113).
 //!
 //! ```text
 //!   begin ──▶ the source's policies ──▶ measure, if a limit applies ──▶ decide ──▶ store ──▶ confirm
 //! ```
 //!
-//! A file tells neither its databases nor their sizes in advance, so it is read once more to measure
-//! it. Sizes are estimates, so the servers' own figures are looked at in the end, while eviction
-//! still pauses (R93).
+//! A file declares neither its databases nor their sizes in advance, so it is read an extra time to
+//! measure them. The sizes are estimates, so the servers' own metrics are checked at the end, while
+//! eviction is still paused (R93).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -35,32 +36,35 @@ use crate::inventory::Inventory;
 use crate::keys::entry::{End, Found};
 use crate::sources::source::Source;
 
-/// For how many keys the target is asked at once whether it has them, and their most bytes.
+/// The maximum number of keys that are looked up at the target in one batch. `BATCH_LEN_MAX` limits
+/// the total length of their names.
 const BATCH_KEY_COUNT: usize = 1000;
 const BATCH_LEN_MAX: usize = 1 << 20;
 
-/// Servers measure their data ten times a second, and then add up their figures.
+/// How long to wait for up-to-date sizes. Servers measure their data ten times a second, and then
+/// add up their results.
 pub const MEASURING_TIME: Duration = Duration::from_millis(400);
 
 /// Which keys of a source an import stores.
 #[derive(Clone, Copy, Debug)]
 pub struct Intake {
-    /// The number of the first place that is not skipped.
+    /// The number of the first line or part that is not skipped.
     pub from: u64,
-    /// Whether a key that the target has stays as it is.
+    /// Whether a key that already exists at the target is left unchanged.
     pub keeps_existing: bool,
 }
 
-/// The checks of one import or restore. The default has none.
+/// The checks of one import or restore. The default value checks nothing.
 #[derive(Debug, Default)]
 pub struct Admission {
     routes: Routes,
     targets: Vec<(Scope, TargetFacts)>,
     /// The source's databases whose policies have been compared.
     compared: BTreeSet<u8>,
-    /// The source's databases of which any key may be evicted.
+    /// The source's databases in which any key may be evicted.
     caches: BTreeSet<u8>,
-    /// What each of the source's databases adds to a limit, once they are measured.
+    /// How many bytes each source database adds toward its limit. `None` until the source is
+    /// measured.
     growths: Option<BTreeMap<u8, i64>>,
     risks: Risks,
 }
@@ -80,7 +84,7 @@ impl Admission {
 
     /// Compares the policies and the clock of a running source with the target's.
     pub fn compare_with_redis(&mut self, client: &mut Client, inventory: &Inventory) {
-        // The import explains why a Redis cannot be read.
+        // Ignore this error: the import itself will explain why the Redis cannot be read.
         let Ok(source) = SourceFacts::read(inventory) else { return };
         for (_, target) in &self.targets {
             self.risks.compare_policies(&source, target);
@@ -97,8 +101,9 @@ impl Admission {
         }
     }
 
-    /// Compares the policies of a backup's applications with the target's. Those of plain
-    /// databases are restored with them, or are not in the backup. The keys of a cache need not fit.
+    /// Compares the eviction policies of a backup's applications with the target's. The policies of
+    /// the shared databases need no comparison: they are either restored too, or not in the backup.
+    /// The keys of a cache need not fit.
     pub fn compare_with_backup(&mut self, contents: &Contents) {
         let is_cache =
             |database: &&u8| contents.plain_settings.rule_of(**database).policy.evicts_any_key();
@@ -123,7 +128,7 @@ impl Admission {
         }
     }
 
-    /// Returns each pool that can get keys, with the source's numbers of the databases that fill it.
+    /// Returns each pool that can receive keys, with the source databases that fill it.
     fn pools(&self) -> impl Iterator<Item = (Vec<u8>, &Pool)> {
         let all = self.targets.iter().flat_map(|(scope, target)| {
             target.pools.iter().map(|pool| (self.routes.sources_of(scope, &pool.databases), pool))
@@ -213,10 +218,12 @@ impl Admission {
         self.risks = risks;
     }
 
-    /// Prints what was found, and returns what warns of the rest while keys are stored.
+    /// Prints the risks that were found. Returns a `Forecast`, which warns of the remaining risks
+    /// while keys are stored.
     ///
     /// # Errors
-    /// The last line of the refusal, if there is a loss and losses are not accepted.
+    /// There is a predicted loss, and losses are not accepted. The text is the last line of the
+    /// refusal.
     pub fn decide(&mut self, are_losses_accepted: bool) -> Result<Forecast, String> {
         mem::take(&mut self.risks).report(are_losses_accepted, "")?;
         let watched = |(sources, pool): (Vec<u8>, &Pool)| {
@@ -231,7 +238,8 @@ impl Admission {
         })
     }
 
-    /// Reports the limits that evict, and that the stored keys exceed against the estimate.
+    /// After the keys are stored, reports each limit with an evicting policy that they exceed
+    /// despite the estimate.
     pub fn confirm(&self, client: &mut Client) -> Status {
         let Some(growths) = &self.growths else { return Status::Done };
         let evicting = self.pools().filter(|(_, pool)| pool.policy.evicts());
@@ -261,7 +269,7 @@ impl Admission {
     }
 }
 
-/// Reads a scope's limits, and tries again for as long as the client repeats a request.
+/// Reads a scope's limits. Retries for as long as the client would retry a request.
 fn read_with_retries(client: &mut Client, scope: &Scope) -> io::Result<TargetFacts> {
     let mut retries = Retries::within(client.config().timeout);
     let interrupt = client.config().interrupt.clone().unwrap_or_default();
@@ -274,17 +282,18 @@ fn read_with_retries(client: &mut Client, scope: &Scope) -> io::Result<TargetFac
     }
 }
 
-/// Adds up what the keys of one of the source's databases add to their limit.
+/// Adds up how many bytes the keys of one source database add toward their limit.
 struct Scale {
     route: Route,
-    /// The target's database, if it has keys that these may meet.
+    /// A connection to the target database, if that has keys which the imported ones may replace.
     target: Option<(Meter, RedisConnection)>,
     keeps_existing: bool,
-    /// The keys that the target has not been asked for, the bytes of their names, and their sizes.
+    /// The keys that have yet to be looked up at the target. `names_len` is the total length of
+    /// their names, and `lens` holds their sizes.
     keys: Vec<Vec<u8>>,
     names_len: usize,
     lens: Vec<u64>,
-    /// `None` until a key has come that will be stored.
+    /// The net growth in bytes. `None` until a key is found that will be stored.
     growth: Option<i64>,
 }
 
@@ -325,7 +334,8 @@ impl Scale {
         Ok(())
     }
 
-    /// Counts the keys that wait, each without the value that it replaces.
+    /// Looks up the pending keys at the target, and counts the size of each minus that of the value
+    /// it replaces.
     fn settle(&mut self) -> io::Result<()> {
         let keys = mem::take(&mut self.keys);
         self.names_len = 0;
@@ -335,7 +345,7 @@ impl Scale {
         };
         for len in mem::take(&mut self.lens) {
             let old = measures.next().unwrap_or_default();
-            // Of two estimates of what becomes free, the lower one is safe.
+            // There are two estimates of the freed space. The lower one is the safe choice.
             let old_len = old.told_len.unwrap_or(0).min(old.counted_len.unwrap_or(u64::MAX));
             let freed_len = match old_len {
                 0 => 0,

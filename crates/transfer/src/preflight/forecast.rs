@@ -1,5 +1,6 @@
-//! Warns while an import or a restore runs, of what its [`admission`](super::admission) has not
-//! settled: a file does not tell whether it is a cache, and an accepted risk is not measured first.
+//! Warns, while an import or a restore runs, of the risks that its [`admission`](super::admission)
+//! check left open. A file does not say whether it holds a cache, and if risks are accepted, the
+//! source is not measured first.
 
 use indicatif::HumanBytes;
 
@@ -9,18 +10,20 @@ use super::target_facts::Pool;
 use crate::connections::routes::Routes;
 use crate::keys::entry::Found;
 
-/// The target's pools as they will be with the keys so far. The default never warns.
+/// The predicted state of the target's pools with the keys stored so far. The default value never
+/// warns.
 #[derive(Debug, Default)]
 pub struct Forecast {
     pub(super) routes: Routes,
-    /// Each with the source's numbers of the databases that fill it.
+    /// The pools, each with the source databases that fill it.
     pub(super) pools: Vec<(Vec<u8>, Pool)>,
     /// The source's databases whose policies are not known.
     pub(super) unchecked: Vec<u8>,
 }
 
 impl Forecast {
-    /// Counts what is about to be stored. Returns the warnings that it causes, each only once.
+    /// Counts an entry or piece that is about to be stored, and returns the warnings that it
+    /// causes. Each warning is returned only once.
     pub(crate) fn add(&mut self, found: &Found) -> Vec<String> {
         let mut warnings = Vec::new();
         let Some((source, _)) = found.key() else { return warnings };

@@ -1,4 +1,5 @@
-//! Asks a server for what tells the size that its keys have in Ringcask, without reading them whole.
+//! Estimates the size that a server's keys would have in Ringcask, without reading the keys in
+//! full.
 //!
 //! ```text
 //!   MEMORY USAGE, TYPE ──▶ for a collection: its number of elements ──▶ a few of them
@@ -13,34 +14,37 @@ use crate::connections::key_sizes::Gauge;
 use crate::connections::redis_connection::{RedisConnection, integer};
 use crate::keys::piece::{Part, Row};
 
-/// How many elements of a collection are read. The others count as their mean.
+/// How many elements of a collection are sampled. The other elements are assumed to have the
+/// sample's mean size.
 const SAMPLE_COUNT: &[u8] = b"8";
 const SAMPLE_LAST_INDEX: &[u8] = b"7";
 
-/// A Redis counts unread replies for its `maxmemory` (R112). So its elements are read only if each
-/// takes at most so many bytes there, and only for so many keys at once. Longer ones are not packed.
+/// A Redis counts unread replies toward its `maxmemory` (R112). So its elements are sampled only if
+/// each takes at most this many bytes there, and only for `FLIGHT_KEY_COUNT` keys at once. Redis
+/// does not pack longer elements.
 const ELEMENT_LEN_MAX: u64 = 256;
 const FLIGHT_KEY_COUNT: usize = 128;
 
-/// The least that Redis's `MEMORY USAGE` includes besides a key's name and value.
+/// The minimum overhead that Redis's `MEMORY USAGE` includes besides a key's name and value.
 const REDIS_KEY_OVERHEAD_LEN: usize = 24;
 
-/// The usual bytes of a consumer's name, for pending entries.
+/// The typical length of a consumer's name, used to estimate pending entries.
 const CONSUMER_NAME_LEN: usize = 24;
 
-/// What a server has told of a key.
+/// The size estimates for one key.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Measure {
-    /// The bytes of its name and value by the server's own account, if known. A missing key has none.
+    /// The size of the key's name and value as the server reports it, if known. A missing key has
+    /// size 0.
     pub(super) told_len: Option<u64>,
-    /// The same bytes by the count of its elements, if it is a collection.
+    /// The same size, estimated from the number of elements. Only for a collection.
     pub(super) counted_len: Option<u64>,
     pub(super) page_count: u64,
 }
 
 /// A collection that is being measured.
 struct Collection<'k> {
-    /// Its place among the keys.
+    /// The collection's position among the measured keys.
     index: usize,
     key: &'k [u8],
     part: Part,
@@ -51,7 +55,7 @@ struct Collection<'k> {
 /// Measures the keys of the selected database of one server.
 pub(super) struct Meter {
     gauge: Gauge,
-    /// Whether the server bounds the memory of its replies by itself.
+    /// Whether the server is Ringcask, which limits the memory of its replies by itself.
     is_ringcask: bool,
 }
 
@@ -89,7 +93,7 @@ impl Meter {
         Ok(measures)
     }
 
-    /// Returns the entries that each collection has in Ringcask.
+    /// Samples each collection, and returns the tree entries that it would have in Ringcask.
     fn sample(
         &self,
         connection: &mut RedisConnection,
@@ -146,7 +150,8 @@ impl Collection<'_> {
         }
     }
 
-    /// Returns the entries of all elements, by some `rows` or else by the server's own account.
+    /// Estimates the entries of all elements from the sampled `rows`, or, if there are none, from
+    /// the size that the server reported.
     fn entries(&self, rows: &[Row]) -> Entries {
         if !rows.is_empty() {
             return Entries::of(self.part, rows).scaled(self.element_count, rows.len() as u64);
@@ -188,7 +193,8 @@ fn collection_type_in(reply: &Reply<'_>) -> Option<Part> {
     types.into_iter().find(|part| *reply == Reply::Simple(part.name().as_bytes()))
 }
 
-/// Returns the rows in the reply to a [`Collection::sample_request`]. An error has none.
+/// Returns the rows in the reply to a [`Collection::sample_request`]. An error reply yields no
+/// rows.
 fn rows_in(part: Part, reply: &Reply<'_>) -> Vec<Row> {
     let Reply::Array(items) = reply else { return Vec::new() };
     let item_count = if part == Part::Hash { 2 } else { 1 };
@@ -204,7 +210,7 @@ fn words_in(items: &[Reply<'_>]) -> Row {
     items.iter().flat_map(words).collect()
 }
 
-/// Returns the entries for what is pending in the groups of a reply to `XINFO GROUPS`.
+/// Estimates the tree entries for the pending entries of all groups in a reply to `XINFO GROUPS`.
 fn pending_entries_in(reply: &Reply<'_>) -> Entries {
     let mut entries = Entries::default();
     let Reply::Array(groups) = reply else { return entries };

@@ -1,4 +1,5 @@
-//! Compares a source and a target before keys move, and names the losses that it can foresee (R113).
+//! Compares a source and a target before keys are copied, and reports the losses that it can
+//! predict (R113).
 //!
 //! ```text
 //!   source_facts ──┬──▶ risks ──▶ a refusal, or warnings
@@ -6,14 +7,15 @@
 //!                  └──▶ admission, of an import or a restore ──▶ forecast ──▶ warnings while it runs
 //! ```
 //!
-//! `stored_size` says what a key counts for a limit, and `key_measures` asks a server for that.
+//! `stored_size` estimates how many bytes a key counts toward a limit, and `key_measures` asks a
+//! server for the inputs to that estimate.
 //!
-//! A move that has begun only warns when `--follow` is run again. `--finish` goes by the copy's
-//! real size, and after its refusal the follower goes on. `--without-source` checks nothing.
-//! Without `admin` the check cannot tell which databases share a limit, and compares each by
-//! itself.
+//! If `--follow` is run again for a migration that has begun, the check only warns. `--finish` uses
+//! the copy's real size, and if it refuses, the follower keeps running. `--without-source` checks
+//! nothing. Without the permission `admin`, the check cannot tell which databases share a limit,
+//! and compares each separately.
 //!
-//! **Owns** the facts of both sides. It changes nothing on either.
+//! **Owns** the facts gathered about source and target. It changes nothing on either side.
 //!
 //! **May call** `connections/`, `formats/`, `inventory/` and `keys/`, and `sources/` for its trait.
 
@@ -37,14 +39,14 @@ use risks::Risks;
 use source_facts::SourceFacts;
 use target_facts::TargetFacts;
 
-/// How a move will read its source.
+/// The method by which a migration will read its source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Way {
     ReplicaIfAllowed,
     Events,
 }
 
-/// Compares both sides before a move copies keys.
+/// Compares source and target before a migration copies keys.
 pub(crate) fn before_copy(
     client: &mut Client,
     inventory: &Inventory,
@@ -65,7 +67,8 @@ pub(crate) fn before_copy(
     Ok(risks)
 }
 
-/// Compares both sides again when the target has the keys, and its policies are about to apply.
+/// Compares source and target again when the target has the keys, and its eviction policies are
+/// about to apply.
 pub(crate) fn before_finish(client: &mut Client, inventory: &Inventory) -> io::Result<Risks> {
     let source = SourceFacts::read(inventory)?;
     let target = TargetFacts::read(client, inventory.redis.scope());
@@ -76,8 +79,8 @@ pub(crate) fn before_finish(client: &mut Client, inventory: &Inventory) -> io::R
 }
 
 impl Risks {
-    /// Prints all of them. Fails if any is a loss, unless losses `are_accepted`. The failure's text
-    /// ends with `place`, which says where the option belongs.
+    /// Prints all risks. Fails if any is a loss, unless losses `are_accepted`. The error's text
+    /// ends with `place`, which says where to add `--accept-risks`.
     pub(crate) fn report(self, are_accepted: bool, place: &str) -> Result<(), String> {
         if are_accepted || self.losses.is_empty() {
             self.warn();

@@ -1,11 +1,12 @@
-//! A value of `maxmemory-policy`, which may be one that only a later Redis knows.
+//! An eviction policy, as a value of `maxmemory-policy`. It may be a policy that only a later Redis
+//! knows.
 
 use std::fmt;
 
-/// The policies of Ringcask that evict, without `allkeys-` or `volatile-`.
+/// The suffixes of Ringcask's evicting policies, which follow `allkeys` or `volatile`.
 const ORDERS: [&str; 4] = ["-lru", "-lfu", "-random", "-ttl"];
 
-/// The keys that a policy may evict. Each case includes those before it.
+/// The keys that a policy may evict. Each variant includes those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Reach {
     None,
@@ -30,7 +31,7 @@ impl Policy {
         self.reach() != Reach::None
     }
 
-    /// Returns the name of the nearest policy that Ringcask has.
+    /// Returns the name of the most similar policy that Ringcask supports.
     pub(super) fn nearest(&self) -> &str {
         match self.reach() {
             Reach::None => "noeviction",

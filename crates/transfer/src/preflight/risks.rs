@@ -1,4 +1,5 @@
-//! Decides what a move would lose, and which command prevents that. It has no I/O.
+//! Predicts what a migration would lose, and suggests the command that prevents the loss. This file
+//! does no I/O.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -12,18 +13,19 @@ use crate::connections::clock::Clock;
 use crate::connections::redis_connection::is_transient;
 use crate::keys::skew::Skew;
 
-/// The memory of a key or a page at a server, besides its name.
+/// The memory that a server needs for a key or a page, besides its name.
 const KEY_MEMORY_LEN: u64 = 35;
 
-/// A limit that is advised has this part to spare, because sizes are estimates and data grows.
+/// A suggested limit adds one part in this many as headroom, because sizes are estimates and data
+/// grows.
 const SPARE_PART: u64 = 4;
 
-/// What a comparison has found.
+/// The risks that a comparison has found.
 #[derive(Debug, Default)]
 pub(crate) struct Risks {
     /// Keys that would be evicted, and writes that would be refused, each with its remedy.
     pub(super) losses: Vec<String>,
-    /// Warnings of what cannot be learnt or is not certain, and notes.
+    /// Warnings about what is unknown or uncertain, and notes.
     pub(super) remarks: Vec<String>,
 }
 
@@ -32,14 +34,15 @@ impl Risks {
         self.remarks.push(format!("warning: {text}"));
     }
 
-    /// Notes a target that has not told its limits. Only if it never will may keys move without them.
+    /// Records that the target's limits could not be read. A transient error counts as a loss. The
+    /// copy may proceed without the limits only if the target will never report them.
     pub(super) fn note_unread_limits(&mut self, error: &io::Error) {
         let text =
             format!("Ringcask does not tell its limits, so it may evict these keys: {error}");
         if is_transient(error) { self.losses.push(text) } else { self.add_warning(&text) }
     }
 
-    /// Finds the databases that would evict more than at the source, or can no longer evict.
+    /// Finds the databases that would evict more keys than at the source, or could no longer evict.
     pub(super) fn compare_policies(&mut self, source: &SourceFacts, target: &TargetFacts) {
         for (&database, SourceDatabase { policy, .. }) in &source.databases {
             let Some(pool) = target.pool_of(database) else {
@@ -63,7 +66,8 @@ impl Risks {
                 let text = format!(
                     "the source makes room with {policy}, but {subject} of Ringcask has the policy {own}, so it would refuse writes when it is full; {remedy} prevents that"
                 );
-                // Without a limit, the disks may well have room for all that the source evicts.
+                // Without a limit this is only a warning: the disks may well have space for all
+                // that the source evicts.
                 if pool.len_max.is_some() {
                     self.losses.push(text)
                 } else {
@@ -76,7 +80,7 @@ impl Risks {
         self.remarks.dedup();
     }
 
-    /// Finds the limits of data that the copy would exceed.
+    /// Finds the data limits that the copy would exceed.
     pub(super) fn compare_limits(&mut self, source: &SourceFacts, target: &TargetFacts) {
         for pool in &target.pools {
             let Some(len_max) = pool.len_max else { continue };
@@ -102,8 +106,8 @@ impl Risks {
         }
     }
 
-    /// Finds the loss if a pool will have `len` bytes. `filled` are its databases that get keys, each
-    /// with its policy at the source if that is known.
+    /// Records a loss if `len` bytes exceed the pool's limit. `filled` lists the pool's databases
+    /// that receive keys, each with its policy at the source if that is known.
     pub(super) fn compare_with_limit(
         &mut self,
         pool: &Pool,
@@ -128,7 +132,7 @@ impl Risks {
         ));
     }
 
-    /// Finds a server whose memory or disk is too small for its share of the copy.
+    /// Finds a server whose memory or disk is too small for its part of the copy.
     pub(super) fn compare_servers(&mut self, source: &SourceFacts, target: &TargetFacts) {
         let total = |len_of: fn(&SourceDatabase) -> u64| -> u64 {
             let all = source.databases.iter();
@@ -155,7 +159,7 @@ impl Risks {
         }
     }
 
-    /// Finds a Redis that has no room for the backlog of a replica.
+    /// Checks that the Redis has enough free memory for the backlog that a replica would cause.
     pub(super) fn check_backlog(&mut self, source: &SourceFacts) {
         let Some(NewBacklog { len, free_len }) = source.new_backlog else { return };
         if len <= free_len {
@@ -167,11 +171,11 @@ impl Risks {
             HumanBytes(free_len),
             free_len / 2
         );
-        // A full cache has no room for any backlog, and evicts anyway.
+        // A full cache has no memory for any backlog and evicts anyway, so it gets only a warning.
         if source.has_evicted { self.add_warning(&text) } else { self.losses.push(text) }
     }
 
-    /// Notes clocks that differ. That loses nothing, because deadlines are translated.
+    /// Adds a note if the clocks differ. That loses nothing, because expiry times are converted.
     pub(super) fn compare_clocks(&mut self, source: &SourceFacts, target: Clock) {
         let skews = source.clocks.iter().flatten().map(|clock| Skew::between(*clock, target));
         let shown: BTreeSet<String> =
@@ -195,7 +199,7 @@ fn missing_part(len: u64, number: u8, database: &SourceDatabase, target: &Target
     scale(len, database.key_count.saturating_sub(copied_count), database.key_count)
 }
 
-/// Returns the warning for a database that may evict keys of which nobody knows whether they may go.
+/// Returns a warning if `database` may evict keys, for a source whose own policy is unknown.
 pub(super) fn unknown_policy_warning(database: u8, pool: &Pool) -> Option<String> {
     pool.policy.evicts().then(|| {
         format!(
@@ -207,7 +211,7 @@ pub(super) fn unknown_policy_warning(database: u8, pool: &Pool) -> Option<String
     })
 }
 
-/// Says what happens above a pool's limit.
+/// Describes what happens when a pool exceeds its limit.
 pub(super) fn consequence(pool: &Pool) -> String {
     let what =
         if pool.policy.evicts() { "keys would be evicted" } else { "writes would be refused" };
@@ -216,7 +220,7 @@ pub(super) fn consequence(pool: &Pool) -> String {
     format!("{what}{scope}")
 }
 
-/// Returns how the command begins that changes the rule of a pool's database.
+/// Returns the start of the command that changes the limit or policy of a pool's database.
 fn setting_command(pool: &Pool, database: u8) -> String {
     match &pool.application {
         Some(name) => format!("kvclient app set {name}"),
@@ -228,7 +232,7 @@ fn policy_command(pool: &Pool, database: u8, policy: &str) -> String {
     format!("`{} --policy {policy}`", setting_command(pool, database))
 }
 
-/// Returns the command that gives a database a limit of its own, with room for `len` bytes.
+/// Returns the command that gives a database its own limit, large enough for `len` bytes.
 pub(super) fn limit_command(pool: &Pool, database: u8, len: u64, policy: &Policy) -> String {
     let mebibytes = len.saturating_add(len / SPARE_PART).div_ceil(1 << 20);
     let policy = policy.nearest();

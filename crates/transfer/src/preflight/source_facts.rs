@@ -1,7 +1,7 @@
-//! Reads what a running source has, and how it treats its keys.
+//! Reads a running source's key counts, sizes, eviction policies and clocks.
 //!
-//! Sizes come from up to 100,000 keys of each database and primary, and eight elements of each
-//! collection. Deadlines of fields are not counted.
+//! Sizes are estimated from up to 100,000 keys of each database and primary, and from eight
+//! elements of each collection. The expiry times of fields are not counted.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,20 +17,22 @@ use crate::connections::routes::Route;
 use crate::inventory::Inventory;
 use crate::inventory::server::ServerInventory;
 
-/// The most keys of a database that are measured at each primary. The others count as their mean.
+/// The maximum number of keys of a database that are measured at each primary. The other keys are
+/// assumed to have the sample's mean size.
 const SAMPLE_COUNT_MAX: u64 = 100_000;
 
-/// A database of the source, at all primaries together.
+/// A database of the source, summed over all primaries.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SourceDatabase {
     pub(super) policy: Option<Policy>,
     pub(super) key_count: u64,
-    /// About how many bytes its keys will count in Ringcask, how many of these are names, and how
-    /// many pages its collections will have. All are 0 until they are estimated.
+    /// The estimated size of the database's keys in Ringcask. `names_len` is the part of that taken
+    /// by names, and `page_count` the number of pages that the collections will have. All three are
+    /// 0 until they are estimated.
     pub(super) len: u64,
     pub(super) names_len: u64,
     pub(super) page_count: u64,
-    /// Whether `len` lacks keys whose size the source does not tell.
+    /// Whether `len` omits keys whose size the source does not report.
     pub(super) has_unknown_sizes: bool,
 }
 
@@ -38,7 +40,7 @@ pub(super) struct SourceDatabase {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct NewBacklog {
     pub(super) len: u64,
-    /// What is free under the Redis's `maxmemory`, for which the backlog counts.
+    /// The free memory under the Redis's `maxmemory`, toward which the backlog counts.
     pub(super) free_len: u64,
 }
 
@@ -53,15 +55,15 @@ impl NewBacklog {
     }
 }
 
-/// A source.
+/// What the preflight check knows about a source.
 #[derive(Debug, Default)]
 pub(super) struct SourceFacts {
-    /// The databases that have keys or are named, by their numbers in the target.
+    /// The databases that have keys or that the user named, keyed by their numbers in the target.
     pub(super) databases: BTreeMap<u8, SourceDatabase>,
-    /// Whether it is a Redis that has evicted keys, and so depends on that.
+    /// Whether the source is a Redis that has evicted keys, and so depends on eviction.
     pub(super) has_evicted: bool,
     pub(super) new_backlog: Option<NewBacklog>,
-    /// The clock of each primary that tells it.
+    /// The clock of each primary, or `None` for a primary that does not report its time.
     pub(super) clocks: Vec<Option<Clock>>,
 }
 
@@ -86,10 +88,10 @@ impl SourceFacts {
         target: u8,
         key_count: u64,
     ) -> io::Result<()> {
-        // Ringcask's `INFO` has the policy of the selected database.
+        // Select first, because Ringcask's `INFO` shows the policy of the selected database.
         connection.select(redis.databases.source_of(target))?;
         let info = unless_refused(connection.info())?.unwrap_or(Info(String::new()));
-        // Ringcask counts the evictions of all its databases together.
+        // Ignore Ringcask's count, which is the total over all its databases.
         self.has_evicted |= !info.is_ringcask() && info.number("evicted_keys") > Some(0);
         self.new_backlog = NewBacklog::of(&info);
         let database = self.databases.entry(target).or_default();
@@ -132,8 +134,8 @@ pub(super) fn scale(len: u64, numerator: u64, denominator: u64) -> u64 {
     scaled.unwrap_or(0).try_into().unwrap_or(u64::MAX)
 }
 
-/// Returns the target's number and the count of keys for each database that the application is known
-/// to use. A queue may be empty just now, so that includes those that the user names.
+/// Returns the target number and the key count of each database that the source's clients are known
+/// to use. That includes the databases that the user named, because a queue may be empty just now.
 fn used_databases(server: &ServerInventory) -> Vec<(u8, u64)> {
     let redis = &server.redis;
     let counted = |(source, target)| Some((target, *server.key_counts.get(&source)?));
@@ -145,7 +147,7 @@ fn used_databases(server: &ServerInventory) -> Vec<(u8, u64)> {
     used
 }
 
-/// The first keys that a scan finds.
+/// The totals over the first keys that a scan finds.
 #[derive(Default)]
 struct Sample {
     key_count: u64,
@@ -164,7 +166,8 @@ impl Sample {
             (next, keys) = connection.scan(&cursor, b"*")?;
             for (key, measure) in keys.iter().zip(meter.measure(connection, &keys)?) {
                 sample.key_count += 1;
-                // A few elements may miss long ones, which the server's own figure includes.
+                // Take the larger estimate: a small sample may miss long elements, which the
+                // server's own figure includes.
                 sample.len += measure.told_len.max(measure.counted_len).unwrap_or(0);
                 sample.names_len += key.len() as u64 + measure.page_count * PAGE_NAME_LEN;
                 sample.page_count += measure.page_count;

@@ -14,29 +14,31 @@ use crate::connections::redis_connection::{RedisConnection, integer, unless_refu
 use crate::connections::scope::Scope;
 use crate::connections::server_info::figure;
 
-/// Servers measure their data within some rounds of 0.1 s after a first limit is set.
+/// The pause between polls for a pool's size. After a first limit is set, servers need a few rounds
+/// of 0.1 s to measure their data.
 const MEASURING_PAUSE: Duration = Duration::from_millis(100);
 const MEASURING_TRY_COUNT_MAX: usize = 20;
 
-/// So many servers are asked for their free space. Those of a larger cluster are much alike.
+/// The maximum number of servers that are asked for their free space. The servers of a larger
+/// cluster are much alike.
 const SERVER_COUNT_MAX: usize = 16;
 
 /// Databases that share a limit and a policy.
 #[derive(Clone, Debug)]
 pub(super) struct Pool {
-    /// Their numbers, as the connections of their scope have them.
+    /// The databases, numbered as within their scope.
     pub(super) databases: Vec<u8>,
-    /// The application that has them.
+    /// The application that owns the databases, if any.
     pub(super) application: Option<String>,
     pub(super) policy: Policy,
     /// The limit, if there is one.
     pub(super) len_max: Option<u64>,
-    /// The bytes that count for the limit, if the servers have measured them.
+    /// The bytes that count toward the limit, if the servers have measured them.
     pub(super) len: Option<u64>,
 }
 
 impl Pool {
-    /// Returns what messages call the owner of the rule that holds for one of its databases.
+    /// Returns the name that messages use for the owner of `database`'s limit and policy.
     pub(super) fn subject(&self, database: u8) -> String {
         match &self.application {
             Some(name) => format!("the application {name}"),
@@ -45,33 +47,35 @@ impl Pool {
     }
 }
 
-/// What one server has left.
+/// The free memory and disk space of one server.
 #[derive(Clone, Debug)]
 pub(super) struct ServerSpace {
     pub(super) address: String,
-    /// Of how many slots it has a copy.
+    /// The number of slots of which the server holds a copy.
     pub(super) slot_count: u64,
     pub(super) key_memory_free_len: Option<u64>,
     pub(super) disk_free_len: Option<u64>,
 }
 
-/// A target.
+/// What the preflight check knows about a target.
 #[derive(Debug, Default)]
 pub(super) struct TargetFacts {
-    /// A database is in none if the target does not tell.
+    /// The target's pools. A database is in no pool if the target does not report its limit and
+    /// policy.
     pub(super) pools: Vec<Pool>,
-    /// The keys that each database has already.
+    /// The number of keys that each database already has.
     pub(super) key_counts: BTreeMap<u8, u64>,
     pub(super) servers: Vec<ServerSpace>,
 }
 
 impl TargetFacts {
-    /// Reads as much of a scope as the user may, except the space of the servers.
+    /// Reads the facts of a scope, except the servers' free space. After an error, the facts are
+    /// empty.
     pub(super) fn read(client: &mut Client, scope: &Scope) -> Self {
         Self::try_read(client, scope).unwrap_or_default()
     }
 
-    /// Reads the same, or says why the target does not tell.
+    /// Reads the facts of a scope, except the servers' free space, or returns the target's error.
     pub(super) fn try_read(client: &mut Client, scope: &Scope) -> io::Result<Self> {
         let mut connection = scope.beside(client)?;
         let info = connection.info()?;
@@ -114,8 +118,9 @@ impl TargetFacts {
     }
 }
 
-/// Returns the pools of an application. Without a rule of its own, its adopted databases are still
-/// in the plain `pools`, and its other ones share the last of these. Otherwise there is only its own.
+/// Returns the pools of an application. An application with its own rule has a single pool.
+/// Otherwise its adopted databases are still in the `pools` of the shared databases, and its other
+/// databases share the last of those pools.
 fn pools_of(application: &Description, pools: Vec<Pool>) -> Vec<Pool> {
     let last_index = pools.len().saturating_sub(1);
     let translate = |(index, pool): (usize, Pool)| {
@@ -169,8 +174,9 @@ fn pools_in(reply: &Reply<'_>) -> Option<Vec<Pool>> {
     Some(pools)
 }
 
-/// Reads what a user without `admin` may know. `INFO` does not tell which databases share a limit,
-/// so each counts as if it were alone with the data that is there now.
+/// Reads the pools from `INFO`, for a user without the permission `admin`. `INFO` does not show
+/// which databases share a limit, so each database is treated as a pool of its own with the current
+/// data.
 fn read_pools_from_info(connection: &mut RedisConnection) -> io::Result<Vec<Pool>> {
     let mut pools = Vec::new();
     for database in 0..connection.database_count()? {
@@ -179,7 +185,7 @@ fn read_pools_from_info(connection: &mut RedisConnection) -> io::Result<Vec<Pool
         }
         let info = connection.info()?;
         let len = info.number("used_memory_dataset");
-        // Without a limit of data, `used_memory` and `maxmemory` are those of the process.
+        // Without a data limit, `used_memory` and `maxmemory` describe the process instead.
         let has_limit = len.is_some() && len == info.number("used_memory");
         pools.push(Pool {
             databases: vec![database],
