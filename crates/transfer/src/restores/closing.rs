@@ -14,9 +14,9 @@ use crate::admin::connection::Admin;
 use crate::admin::worker::Worker;
 use crate::connections::scope::Scope;
 
-/// Checks that no other command works on an application that gets keys. An unfinished restore of
-/// the same restore point is taken over if it had the same options, or if this one replaces all
-/// keys.
+/// Checks that no other command is working on an application that will receive keys. An unfinished
+/// restore of the same restore point is taken over if it had the same options, or if this restore
+/// replaces all keys.
 pub(super) fn check_are_free(
     plan: &Plan,
     moment: &Moment,
@@ -37,16 +37,16 @@ pub(super) fn check_are_free(
     busy.map_or(Ok(()), |why| Err(why.to_string()))
 }
 
-/// Returns whether a restore with the same options was interrupted. That restore found the target
-/// empty.
+/// Returns whether this restore repeats an interrupted one with the same options. The interrupted
+/// restore found the target empty.
 pub(super) fn is_repetition(plan: &Plan, moment: &Moment) -> bool {
     let work = plan.wanted.iter().filter_map(|it| it.present.as_ref()?.work.as_ref());
     let mut moments = work.filter_map(|(_, work)| work.task.moment());
     moments.any(|earlier| earlier.options == moment.options)
 }
 
-/// Returns the wanted applications of the target that have no keys, or only those of an earlier
-/// try of this restore.
+/// Returns the wanted applications that have no keys in the target, or only keys from an earlier
+/// attempt of this restore.
 ///
 /// # Errors
 /// Any other wanted application holds keys, and `must_be_empty` is set.
@@ -106,8 +106,8 @@ impl Closed {
         Ok(())
     }
 
-    /// Closes an application, or takes over an earlier restore's closing. Returns the application
-    /// with the id that admits this restore.
+    /// Closes an application, or takes over from an earlier restore that closed it. Returns the
+    /// application with the id that gives this restore access.
     pub(super) fn take(
         &mut self,
         client: &mut Client,
@@ -142,8 +142,8 @@ impl Closed {
     }
 }
 
-/// Ends an application's restore if it `may_open`. Prints a message if the application stays
-/// closed.
+/// Ends an application's restore task, which opens the application, but only if `may_open` is set.
+/// Prints a message if the application stays closed.
 fn end(client: &mut Client, worker: &Worker, may_open: bool) -> Status {
     let name = &worker.target().name;
     if !may_open {

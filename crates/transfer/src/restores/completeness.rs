@@ -1,7 +1,7 @@
 //! Refuses a restore before its first write, if any selected data would be left out.
 //!
-//! A backup's contents name its databases, but do not say which of them hold keys. So the backup is
-//! read once more if a selected database has no place in the target.
+//! A backup's contents list its databases, but do not say which of them hold keys. So the backup is
+//! read an extra time if a selected database has no destination in the target.
 
 use std::io;
 
@@ -18,7 +18,7 @@ use crate::connections::clock::Clock;
 use crate::keys::entry::{End, Found};
 use crate::sources::source::Source as _;
 
-/// Checks that everything the request selects from a backup has a place in the target.
+/// Checks that everything the request selects from a backup has a destination in the target.
 ///
 /// # Errors
 /// What would be left out, and the options that help.
@@ -35,13 +35,13 @@ pub(super) fn check(
     let is_selected = |database| plan.selects(database, selection);
     let mut lines = history_point::lacking(&backup.contents, backup.left_out, is_selected);
     if selection.accept_risks {
-        // The option may have been given for another risk.
+        // Still warn, because `--accept-risks` may have been given for another risk.
         lines.iter().for_each(|line| complain(&format!("warning: {line}")));
         return Ok(());
     }
     if !plan.refusals.is_empty() {
-        // A history's restore point is built in temporary stores, which an interruption must
-        // remove.
+        // Handle signals here: a history's restore point is built in temporary stores, which must
+        // be removed after an interruption.
         let keys = signals.finish(|| refused_keys(client, request, backup, &plan));
         let keys = keys.map_err(|error| request.unreadable(&error))?;
         let all = keys.into_iter().chain(refused_indexes(request, &plan));
@@ -53,7 +53,7 @@ pub(super) fn check(
     Err(format!("nothing was restored: {}\n--accept-risks restores the rest", lines.join("\n")))
 }
 
-/// Reads the backup, and returns a line for the selected keys of each database without a route.
+/// Reads the backup, and returns a line for each database that has selected keys but no route.
 fn refused_keys(
     client: &mut Client,
     request: &Request<'_>,
@@ -73,7 +73,7 @@ fn refused_keys(
 
 /// Returns a line for each index of an application whose database has no route.
 fn refused_indexes(request: &Request<'_>, plan: &Plan) -> Vec<String> {
-    // A prefix asks only for keys.
+    // A restore of a prefix restores only keys, and no indexes.
     if request.selection.prefix.is_some() {
         return Vec::new();
     }

@@ -1,7 +1,7 @@
 //! `restore HISTORY`: finds the restore point for `--at`, and opens it as a backup (R136).
 //!
 //! A restore that resumes with `--from-part` gets the same restore point again, whatever `--at`
-//! says. An older base stands in for a damaged one.
+//! says. If a base is damaged, an older base is used instead.
 
 use std::io::{self, Write as _};
 use std::sync::Arc;
@@ -22,11 +22,12 @@ use crate::histories::moment_store::Survey;
 use crate::histories::times::Now;
 use crate::sources::source::{Amount, Source};
 
-/// The most spans of time in the message of a restore. `verify` lists all.
+/// The maximum number of time spans that a restore's message lists. `verify` lists all.
 const SHOWN_SPAN_COUNT_MAX: usize = 10;
 
-/// Checks the files of the last restore point up to `--at`, and prints its time. A resumed restore
-/// uses the restore point of its part, and a repeated one uses `stored_time_ms`.
+/// Finds the last restore point up to `--at`, checks its files, and prints its time. A resumed
+/// restore uses the restore point that `--from-part` encodes, and a repeated one uses
+/// `stored_time_ms`.
 pub(super) fn open(
     request: &Request<'_>,
     folder: Arc<dyn Folder + Send + Sync>,
@@ -66,7 +67,8 @@ pub(super) fn open(
     Ok(Backup { read, amount, contents, time_ms, left_out })
 }
 
-/// Returns the moment, and notes on the bad files that it does not need.
+/// Returns the plan for the requested restore point, and notes about bad files that the restore
+/// point does not need.
 pub fn find(
     folder: &dyn Folder,
     now: &Now,
@@ -142,14 +144,14 @@ pub fn foreign_files(catalog: &Catalog) -> impl Iterator<Item = String> {
     catalog.foreign.iter().map(line)
 }
 
-/// Returns the line for one of a history's stores.
+/// Formats one of a history's stores as a line for the user.
 pub fn shown_store(store: &Store, now: &Now) -> String {
     let first = now.show(store.first_ms);
     let last = now.show(store.last_ms);
     format!("the store {:032x}, recorded from {first}; its newest moment is --at {last}", store.id)
 }
 
-/// Returns the line for a span of restore points.
+/// Formats a span of restore points as a line for the user.
 pub fn shown_span(span: &Span, now: &Now) -> String {
     let count = show::number(span.count);
     format!("moments from {} to {}: {count}", now.show(span.first_ms), now.show(span.last_ms))
@@ -200,10 +202,11 @@ pub fn left_out_caches(
 }
 
 /// Returns a line for each selected application and shared database whose keys are `left_out` of a
-/// restore point, although it was no cache at that time (R131).
+/// restore point, although it was not a cache at that time (R131).
 ///
-/// The recorder makes such moments void. But version 0.1.16 did not, an older base may stand in for
-/// a damaged one, and the recorder learns of the caches only after each moment.
+/// The recorder marks such restore points as incomplete, but this can still happen: version 0.1.16
+/// did not mark them, an older base may replace a damaged one, and the recorder learns which
+/// databases are caches only after each restore point.
 pub fn lacking(
     contents: &Contents,
     left_out: Databases,

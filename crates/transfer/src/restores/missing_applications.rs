@@ -1,19 +1,21 @@
 //! Adds the applications that a restore needs, and that the target lacks (R127).
 //!
-//! An existing application keeps its settings and passwords. An added one gets those of the backup.
-//! Under another name it gets a new password, because a password identifies one application.
+//! An existing application keeps its settings and passwords. An added application gets those of the
+//! backup. If it is added under another name, it gets a new password, because a password identifies
+//! exactly one application.
 //!
-//! A backup leaves out an application that is half added or half removed. In the target:
+//! A backup omits an application that is half added or half removed. In the target, these rules
+//! apply:
 //!
 //! * A restore finishes adding a half-added application, and stores nothing while one is half
 //!   removed.
-//! * If another application now uses a password of the backup, it keeps that password. If no
-//!   password remains, the restore prints a new one.
+//! * If another application now uses one of the backup's passwords, that application keeps the
+//!   password. If no password remains, the restore prints a new one.
 //! * A full restore lets a missing application adopt the same databases again, if they are empty
-//!   and have no owner. Otherwise, and with `--app`, the application gets new databases. If the old
-//!   ones had different policies, it gets the policy that evicts least, and the sum of their
+//!   and have no owner. Otherwise, and with `--app`, the application gets new databases. If its old
+//!   databases had different policies, it gets the policy that evicts least, and the sum of their
 //!   limits.
-//! * Eviction pauses only in the databases that get keys, and in those that share a limit with
+//! * Eviction pauses only in the databases that receive keys, and in those that share a limit with
 //!   them.
 
 use std::io::{self, Write};
@@ -34,9 +36,9 @@ use crate::inventory::own;
 /// Part of the error text for a digest that another application uses.
 const TAKEN_PASSWORD: &str = "has this password already";
 
-/// Returns an application, after adding it if it is missing. `free` lists the shared databases that
-/// it may adopt again. A new application starts closed, for the restore of `moment`. Its
-/// address is written to `out`.
+/// Returns the `wanted` application, and first adds it if it is missing. `free` lists the shared
+/// databases that it may adopt again. A new application starts closed, for the restore of `moment`,
+/// and its address is written to `out`.
 ///
 /// # Errors
 /// The application is not ready on all servers. The same restore can be run again.
@@ -145,7 +147,7 @@ fn add_with_free_passwords(
     add(client, name, options, &Passwords::New).map(|added| (added, Passwords::New))
 }
 
-/// Says which of the backup's passwords work again.
+/// Tells the user which of the backup's passwords work again.
 fn report_passwords(Wanted { saved, name, .. }: &Wanted, passwords: &Passwords) {
     let returned_count = match passwords {
         Passwords::Digests(digests) => digests.len(),

@@ -17,15 +17,16 @@ use crate::admin::connection::Admin;
 use crate::admin::forms;
 use crate::connections::redis_connection::RedisConnection;
 
-/// The settings that a restore gives to shared databases. The default value changes nothing.
+/// The settings that a restore applies to the shared databases. The default value changes nothing.
 #[derive(Debug, Default)]
 pub(super) struct PlainRestore {
     saved: PlainSettings,
-    /// Whether the target is empty. Otherwise its settings are only compared.
+    /// Whether the target's settings may be changed, which requires an empty target. Otherwise they
+    /// are only compared.
     may_change: bool,
 }
 
-/// A command that gives the target a setting of the backup.
+/// A setting in which the target differs from the backup, with the command that would change it.
 #[derive(Debug, PartialEq, Eq)]
 struct Difference {
     command: String,
@@ -34,7 +35,7 @@ struct Difference {
 }
 
 impl PlainRestore {
-    /// Returns the restore of `saved` into a target that has the applications `present`.
+    /// Prepares to restore the `saved` settings into a target that has the applications `present`.
     pub(super) fn new(saved: PlainSettings, present: &[Description], may_change: bool) -> Self {
         let mut restore = Self { saved, may_change };
         restore.leave_out_adopted(present);
@@ -52,7 +53,7 @@ impl PlainRestore {
         }
     }
 
-    /// Applies all settings but the limits.
+    /// Applies all settings except the limits.
     ///
     /// # Errors
     /// The settings cannot be applied, and `accepts_risks` is not set.
@@ -98,14 +99,14 @@ impl PlainRestore {
                 complain(&format!("not restored: the limits of the plain databases: {why}"));
                 Status::Refused
             }
-            // A user without `admin` cannot compare them.
+            // Ignore the error: a user without `admin` cannot compare the settings.
             Err(_) => Status::Done,
         }
     }
 }
 
-/// Applies the `wanted` settings that the target has not set, if it `may_change`. Returns the
-/// commands for all other settings that differ.
+/// If `may_change` is set, applies the `wanted` settings that the target has not set itself.
+/// Returns the commands for all other settings that differ.
 fn apply(
     client: &mut Client,
     wanted: &PlainSettings,
@@ -129,11 +130,11 @@ fn apply(
     Ok(left)
 }
 
-/// Returns the commands that give the target the `wanted` settings. The rules of single databases
-/// come first, because they protect those from the cluster's.
+/// Returns the commands that give the target the `wanted` settings. The rules of individual
+/// databases come first, because they exempt those databases from the cluster-wide rule.
 fn differences(wanted: &PlainSettings, present: &PlainSettings) -> Vec<Difference> {
     let mut all = Vec::new();
-    // An earlier step of the restore has set the policy alone.
+    // `begin` has already set the policy without the limit, so such a rule still counts as unset.
     let lacks_only_limit = |own: Rule, rule: Rule| own == Rule { len_max: 0, ..rule };
     for (database, rule) in &wanted.databases {
         let own = present.databases.get(database).copied();

@@ -1,14 +1,15 @@
-//! Decides where each database of a backup goes (R127). It has no I/O.
+//! Decides where each database of a backup goes (R127). This file does no I/O.
 //!
 //! | in the backup a database is | its keys go |
 //! |---|---|
 //! | an application's | to the application of that name, which is added if it is missing |
-//! | plain | to the plain database of that number |
-//! | plain, but an application of the target has adopted that number | nowhere, unless `--as` names that application |
+//! | shared | to the shared database of that number |
+//! | shared, but an application of the target has adopted that number | nowhere, unless `--as` names that application |
 //! | an application's, with `--prefix` and without `--app` | nowhere |
 //!
-//! `--map-db` gives databases other numbers, among the plain ones or within an application.
-//! So each database has at most one route, and no number decides which application gets a key.
+//! `--map-db` renumbers databases, either among the shared ones or within an application. So each
+//! database has at most one route, and a database number never decides which application gets a
+//! key.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +36,8 @@ pub(super) struct Wanted {
 }
 
 impl Wanted {
-    /// Returns whether an earlier try of the restore has begun to close or to fill the application.
+    /// Returns whether an earlier attempt of the restore has begun to close or to fill the
+    /// application.
     pub(super) fn is_begun(&self) -> bool {
         self.present.as_ref().is_some_and(|present| present.work.is_some())
     }
@@ -48,7 +50,7 @@ impl Wanted {
     }
 }
 
-/// What a restore does.
+/// Which applications and databases a restore stores, and where.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Plan {
     /// The applications to restore. Each gets its routes once it exists in the target.
@@ -56,8 +58,8 @@ pub(super) struct Plan {
     pub(super) routes: Routes,
     /// The application that receives the backup's shared databases, if `--as` names one.
     pub(super) heir: Option<Scope>,
-    /// Why each selected database has no route. A message prints this text after the number of
-    /// keys.
+    /// For each selected database without a route, the reason. A message prints this text after the
+    /// number of keys.
     pub(super) refusals: BTreeMap<u8, String>,
     /// Whether a full backup is restored in full.
     pub(super) is_whole: bool,
@@ -131,7 +133,8 @@ impl Plan {
         Ok(())
     }
 
-    /// Refuses an application's keys, because a prefix alone does not say whose keys are meant.
+    /// Refuses an application's keys, because a prefix alone does not say which application is
+    /// meant.
     fn refuse_for_prefix(&mut self, SavedApplication { name, databases, .. }: &SavedApplication) {
         for (number, stored) in databases.iter().enumerate() {
             let why = format!(
@@ -207,7 +210,7 @@ impl Plan {
         Ok(())
     }
 
-    /// Returns the scope that gets the libraries and indexes of the backup's shared databases.
+    /// Returns the scope that receives the libraries and indexes of the backup's shared databases.
     pub(super) fn plain_scope(&self) -> Scope {
         self.heir.clone().unwrap_or(Scope::PLAIN)
     }
@@ -286,7 +289,8 @@ fn names_in(contents: &Contents) -> String {
     contents.applications.iter().map(|it| it.name.as_str()).collect::<Vec<_>>().join(", ")
 }
 
-/// Returns the backup's application of this name, if it has the selected database.
+/// Returns the backup's application of this name. Fails if there is none, or if it lacks a selected
+/// database.
 fn find_saved<'c>(
     contents: &'c Contents,
     name: &str,
@@ -309,7 +313,8 @@ fn find_saved<'c>(
     }
 }
 
-/// Checks that a database that is named by its number belongs to no application of the backup.
+/// Checks that a database that the user named by number is shared, and not part of an application
+/// in the backup.
 fn check_is_plain(contents: &Contents, stored: u8) -> Result<(), String> {
     for SavedApplication { name, databases, .. } in &contents.applications {
         if let Some(database) = databases.iter().position(|it| *it == stored) {

@@ -1,4 +1,4 @@
-//! Opens what a restore reads: a pulled file, the folders of a cluster's backup, or a history.
+//! Opens the input of a restore: a pulled file, the folders of a cluster's backup, or a history.
 
 use std::fs::File;
 use std::io::{self, BufReader, Cursor, Read, Seek as _, SeekFrom};
@@ -31,11 +31,11 @@ use crate::sources::source::{Amount, Source};
 pub struct Request<'a> {
     /// The backup or the history.
     pub path: &'a Path,
-    /// The file with the key of a remote.
+    /// The file with the key that decrypts a remote's files.
     pub identity: Option<&'a Path>,
-    /// The first part that is stored.
+    /// The number of the first part to store.
     pub from_part: u64,
-    /// The only application that is restored.
+    /// If set, only this application is restored.
     pub application: Option<&'a str>,
     /// Which keys are restored, and how.
     pub selection: Selection,
@@ -90,8 +90,8 @@ impl Request<'_> {
         }
     }
 
-    /// Returns the time of the restore point that an interrupted run of the same command chose. An
-    /// age such as `10m` would select another one now (R160).
+    /// Returns the time of the restore point that an interrupted run of the same command chose. By
+    /// now, an age such as `10m` would select a different restore point (R160).
     fn stored_time_ms(&self, present: &[Description]) -> Option<u64> {
         let target = self.selection.new_name.as_deref().or(self.application);
         let concerned = present.iter().filter(|it| target.is_none_or(|name| name == it.name));
@@ -118,7 +118,7 @@ impl Request<'_> {
     }
 }
 
-/// Why a backup is read.
+/// The purpose of a pass over a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Pass {
     /// To measure whether the backup fits the target's limits. The storing pass follows.
@@ -226,7 +226,7 @@ fn open_folder(folder: &Path, from_part: u64) -> Result<Backup, String> {
 const PART_COUNT_MAX: u64 = 1_000_000;
 
 /// Returns the base of the part numbers. Its upper digits are a checksum of the chosen copies,
-/// because the same part may hold other entries after another choice.
+/// because with another choice of copies the same part may hold other entries.
 fn first_part(copies: &[Chosen]) -> u64 {
     let numbers = copies.iter().flat_map(|copy| {
         let slots = copy.slots.iter().map(|slot| u64::from(*slot));
@@ -270,8 +270,8 @@ fn is_whole(folder: &Path) -> bool {
     false
 }
 
-/// Checks a copy for open votes, unless it was cut (R49), and reports what it finds. A copy that
-/// was cut does not list slots with open votes as complete.
+/// Returns whether a copy is free of open votes, and reports what it finds. A copy made with a
+/// consistent cut (R49) needs no check, because it does not list slots with open votes as complete.
 fn is_settled(folder: &Path) -> bool {
     let may_split = backup_manifest::label_of(folder).map(|label| label.may_split_transactions);
     let found =

@@ -1,5 +1,5 @@
-//! `restore --rewind`: restores an application into a sibling while it keeps serving, and then
-//! swaps the two (R159).
+//! `restore --rewind`: restores an application into a sibling while the original keeps serving, and
+//! then swaps the two (R159).
 
 use std::thread;
 
@@ -102,8 +102,9 @@ fn rewind_by_sibling(
     Ok(Report { worker: Some(worker), failure, ..report })
 }
 
-/// Returns the fewest databases that the sibling needs. Finding out which ones get keys takes a
-/// pass over the backup, so that is done only if free databases are scarce (R185).
+/// Returns the minimum number of databases that the sibling needs. Finding out which databases
+/// receive keys takes a pass over the backup, so that is done only if free databases are scarce
+/// (R185).
 fn needed_count(
     admin: &mut Admin<'_>,
     present: &Description,

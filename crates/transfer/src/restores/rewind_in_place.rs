@@ -1,4 +1,5 @@
-//! `restore --rewind --set-aside`: rewinds an application for which no sibling fits (R185).
+//! `restore --rewind --set-aside`: rewinds an application in place, for when there is no space for
+//! a sibling (R185).
 //!
 //! ```text
 //! read the backup ─▶ close ─▶ save the application to the file ─▶ begin a restore ─▶ flush ─▶ store ─▶ open
@@ -130,7 +131,8 @@ fn check(
     Ok(())
 }
 
-/// Closes the application, saves it, and begins the restore. After a failure no key is deleted.
+/// Closes the application, saves it to `file`, and begins the restore task. If this fails, no key
+/// has been deleted.
 fn set_aside(
     admin: &mut Admin<'_>,
     present: &Description,
@@ -141,8 +143,8 @@ fn set_aside(
     if let Some(failure) = admin.change(&["CLOSE", name])? {
         return Err(undo_closing(admin, present, failure));
     }
-    // Each closing changes the application's id. Once the task has begun, opening does too, which
-    // stops the flush.
+    // The id shows whether the application stayed closed: each closing changes it. Once the task
+    // has begun, opening changes it too, which stops the flush.
     let begun = save(admin, name, file).and_then(|id| Ok((id, Worker::begin(admin, name, task)?)));
     let (closed_id, worker) = begun.map_err(|answer| undo_closing(admin, present, answer))?;
     let application = &worker.progress.application;
@@ -160,13 +162,14 @@ fn undo_closing(admin: &mut Admin<'_>, present: &Description, mut failure: Answe
     if present.is_closed {
         return failure;
     }
-    // A request with an unknown outcome may still be executed, also after an opening.
+    // A request with an unknown outcome may still be executed later, even after the application is
+    // reopened.
     if failure.status == Status::Unknown {
         failure.lines.push(may_be_closed(name));
         return failure;
     }
     let opened = admin.despite_interrupt(|admin| match admin.find(name) {
-        // A server usually takes back a closing that the others have not confirmed.
+        // A server usually reverts a closing that the other servers have not confirmed.
         Ok(Some(found)) if !found.is_closed => Ok(()),
         _ => open(admin, name),
     });
@@ -186,8 +189,8 @@ fn save(admin: &mut Admin<'_>, name: &str, file: &Path) -> Result<u64, Answer> {
     Ok(id)
 }
 
-/// Replaces the data of an application that is set aside, and ends the restore. `Ok(Some(_))` is a
-/// failure after which all keys are stored anyway.
+/// Replaces the data of an application that has been saved to a file, and ends the restore task.
+/// `Ok(Some(_))` is a failure despite which all keys are stored.
 fn replace(
     admin: &mut Admin<'_>,
     mut worker: Worker,

@@ -74,7 +74,7 @@ impl<'r> RestorePoint<'r> {
             && !self.request.selection.accept_risks
     }
 
-    /// Reads the whole backup, and counts the application's databases up to the last that holds
+    /// Reads the whole backup, and counts the application's databases up to the last one that holds
     /// keys or indexes. Returns at least 1.
     pub(super) fn used_database_count(&mut self, client: &mut Client) -> Result<usize, Answer> {
         let unreadable = |error| refused(self.request.unreadable(&error));

@@ -1,9 +1,9 @@
 //! Selects which keys of a backup are restored, and what happens to keys that the cluster already
 //! has.
 //!
-//! The selecting options apply to the shared databases, or within `--app`. A restore skips flushed
-//! keys that a recovery has brought back from before a `pin` or `unpin`, because no request reads
-//! them.
+//! The selecting options apply to the shared databases, or to the databases of `--app`. A restore
+//! skips flushed keys from before a `pin` or `unpin` that a recovery has brought back, because no
+//! request can read them.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -92,7 +92,7 @@ impl Selection {
         mapped.chain(self.database.map(|database| (database, database))).collect()
     }
 
-    /// Returns the options that say which keys are stored, and how.
+    /// Returns the command-line options that say which keys are stored, and how.
     pub(super) fn words(&self) -> Vec<String> {
         let pairs =
             self.named_databases().into_iter().map(|(from, to)| format!("--map-db {from}:{to}"));
@@ -115,7 +115,7 @@ impl Selection {
         !self.is_partial() && self.existing() == Existing::Replace
     }
 
-    /// Returns the number that a database gets, if it is selected.
+    /// Returns a database's number in the target, or `None` if the database is not selected.
     pub(super) fn target_of(&self, database: u8) -> Option<u8> {
         let named = self.named_databases();
         let target = named.iter().find(|(from, _)| *from == database).map(|(_, to)| *to);
@@ -149,7 +149,8 @@ impl Selection {
     }
 }
 
-/// The selected keys of a source, and the checkpoints of all migrations from a Redis.
+/// A source that yields only the selected keys of another source, plus the checkpoints of all
+/// migrations from a Redis.
 pub(super) struct Selected {
     source: Box<dyn Source>,
     selection: Selection,
@@ -160,12 +161,12 @@ pub(super) struct Selected {
     refused: BTreeMap<u8, (String, u64)>,
     /// Whether the function libraries of clients without an application are restored.
     has_libraries: bool,
-    /// The scope that gets the indexes of the backup's shared databases.
+    /// The scope that receives the indexes of the backup's shared databases.
     plain_scope: Scope,
 }
 
 impl Selected {
-    /// Returns the selected keys of a source that `plan` has a route for.
+    /// Wraps `source`, so that it yields the selected keys for which `plan` has a route.
     pub(super) fn new(source: Box<dyn Source>, selection: &Selection, plan: &Plan) -> Self {
         let refused = plan.refusals.iter().map(|(database, why)| (*database, (why.clone(), 0)));
         Self {
@@ -178,14 +179,14 @@ impl Selected {
         }
     }
 
-    /// Returns the keys to store, with their real deadlines where a migration had shifted them.
+    /// Returns the keys to store, with their real expiry times where a migration had shifted them.
     pub(super) fn finished(self, client: &Client, contents: &Contents) -> FinishedKeys {
         let interrupt = client.config().interrupt.clone().unwrap_or_default();
         FinishedKeys::new(Box::new(self), contents.clone(), interrupt)
     }
 
-    /// Returns a line for each database without a route whose keys were read so far, and for each
-    /// of its shared indexes.
+    /// Returns a line for each database without a route in which keys were found so far, and for
+    /// each index of a shared database without a route.
     pub(super) fn refused(&self) -> Vec<String> {
         let keys = self.refused.values().filter(|(_, count)| *count > 0);
         let keys = keys.map(|(why, count)| format!("{} {why}", show::count(*count, "key")));
@@ -202,8 +203,8 @@ impl Selected {
         self.source.libraries().into_iter().filter_map(|source| SavedIndex::in_source(&source))
     }
 
-    /// Returns the database that gets the keys of a shared database's index. An application that
-    /// had adopted a database brings its own indexes.
+    /// Returns the target database for an index of a shared database. An application that had
+    /// adopted a database brings its own indexes.
     fn target_of(&self, index: &SavedIndex) -> Option<u8> {
         let route = self.routes.get(index.database)?;
         (route.scope == self.plain_scope).then_some(route.database)
@@ -257,7 +258,7 @@ impl Source for Selected {
 
     fn notes(&self) -> Vec<String> {
         let mut notes = self.source.notes();
-        // A prefix asks only for keys.
+        // A restore of a prefix restores only keys, so name the omitted indexes.
         if self.selection.prefix.is_some() {
             let routed = self.indexes().filter(|index| self.target_of(index).is_some());
             notes.extend(routed.map(|index| IndexName::of(&index).left_out()));

@@ -50,7 +50,8 @@ pub fn run(
             return Ok(Status::Refused);
         }
     };
-    // An earlier part of this restore may have brought the migration, so it is no reason to refuse.
+    // An unfinished migration is no reason to refuse, because an earlier part of this restore may
+    // have stored its checkpoint.
     for scope in &rules.routes.scopes() {
         let moves = Unfinished::find(client, scope);
         for note in moves.notes("Only its follower should write to its databases") {
@@ -110,8 +111,9 @@ impl Restore<'_> {
         completeness::check(client, request, &mut backup, &plan, self.signals)?;
         let to_close = self.with_saved_keys(client, &mut backup, &plan, empty)?;
 
-        // Data that had overshot its limit is restored under the same limit. An added application
-        // gets that limit too.
+        // Do not check an empty application whose limit equals the saved one: data that had
+        // overshot its limit is restored under that same limit. An added application gets the saved
+        // limit too.
         plan.route_present(selection, |it| !(to_close.contains(&it.name) && it.has_saved_rule()));
         let mut admission = self.examine(client, &mut backup, &plan)?;
         let forecast = admission.decide(selection.accept_risks)?;
@@ -149,8 +151,8 @@ impl Restore<'_> {
         Ok(Prepared { source, amount: backup.amount, rules, admission, plain })
     }
 
-    /// Returns those of the `empty` applications that get keys. An application that only carries
-    /// messages is always empty, and must not be closed while others are restored (R162).
+    /// Returns those of the `empty` applications that will receive keys. An application that only
+    /// carries messages is always empty, and must not be closed while others are restored (R162).
     fn with_saved_keys(
         &self,
         client: &mut Client,
@@ -180,8 +182,8 @@ impl Restore<'_> {
             }
             Ok(())
         };
-        // A history's restore point is built in temporary stores, which an interruption must
-        // remove.
+        // Handle signals here: a history's restore point is built in temporary stores, which must
+        // be removed after an interruption.
         self.signals.finish(look).map_err(|error| self.request.unreadable(&error))?;
         empty.retain(|name| unseen.iter().all(|(unseen, _)| *unseen != name));
         Ok(empty)
