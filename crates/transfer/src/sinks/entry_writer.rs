@@ -1,4 +1,4 @@
-//! Writes entries in any format of text, so that an import reads them back exactly.
+//! Writes entries in any of the text formats, so that an import reads them back exactly.
 
 use std::io::{self, Write};
 
@@ -15,7 +15,7 @@ use crate::formats::json_pieces::{self, DATABASE, MORE, PIECE};
 use crate::keys::entry::Entry;
 use crate::keys::piece::{Piece, shown_key};
 
-/// What is written besides keys and values.
+/// Which optional fields are written besides keys and values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Extras {
     /// Whether expiry times are written.
@@ -124,7 +124,8 @@ impl<W: Write> EntryWriter<W> {
         if piece.number > 1 {
             object.serialize_entry(PIECE, &piece.number)?;
         }
-        // The library refuses a document with the one name that it keeps for itself.
+        // `serde_json` refuses a document that uses the one member name that it reserves for
+        // itself.
         let rows = json_pieces::write(piece.part, &piece.rows).map_err(|error| {
             let key = shown_key(piece.database, &piece.key);
             io::Error::other(format!("key {key}: {error}; a file named .rdb holds this document"))
@@ -150,7 +151,7 @@ impl<W: Write> EntryWriter<W> {
         output.write_all(b"\n")
     }
 
-    /// Writes all that has been collected.
+    /// Flushes all buffered output.
     pub fn finish(self) -> io::Result<()> {
         match self.form {
             Form::Put(mut output) | Form::Json(mut output) => output.flush(),
@@ -159,11 +160,12 @@ impl<W: Write> EntryWriter<W> {
     }
 }
 
-/// Adds a field with text, or with Base64 under `<name>_base64`.
+/// Adds `bytes` as a text field, or, if they are not text, in Base64 under `<name>_base64`.
 fn add_bytes<M: SerializeMap>(object: &mut M, name: &str, bytes: &[u8]) -> Result<(), M::Error> {
     match cells::text(bytes) {
         Some(text) => object.serialize_entry(name, text),
-        // Control characters take six bytes each, and a line has a limit.
+        // Base64 is shorter: escaped control characters take six bytes each, and a line's length is
+        // limited.
         None => object.serialize_entry(&format!("{name}_base64"), &cells::to_base64(bytes)),
     }
 }

@@ -1,6 +1,6 @@
-//! Files that keys are written to. A dump and a backup are each a [`Sink`](sink::Sink).
+//! Writes keys to files. A Redis dump and a backup each implement [`Sink`](sink::Sink).
 //!
-//! The way into a cluster is `writer/`.
+//! Keys are written to a cluster by `writer/`.
 //!
 //! **Owns** the file that is being written.
 //!

@@ -1,7 +1,7 @@
 //! Writes entries and pieces as a Redis dump (RDB).
 //!
-//! Redis refuses a dump that has a key or a member twice, so they must come from a consistent copy.
-//! A key whose last piece never comes is left out whole.
+//! Redis refuses a dump with a duplicate key or member, so the keys must come from a consistent
+//! snapshot. A key whose last piece never arrives is omitted entirely.
 
 use std::io::{self, Seek, Write};
 use std::str::FromStr;
@@ -33,7 +33,7 @@ pub enum Loader {
 }
 
 impl Loader {
-    /// Removes the counters that this server does not know.
+    /// Removes the stream counters that this server version does not know.
     fn adapt(self, element: &mut Element) {
         match (self, element) {
             (Self::Redis6, Element::Group(group)) => group.read_count = None,
@@ -54,14 +54,16 @@ impl Loader {
 pub struct RdbSink<W: Write> {
     file: FileWriter<W>,
     loader: Option<Loader>,
-    /// Pieces do not say when a consumer was last seen, so all get this time.
+    /// The last-seen time that every stream consumer gets, because pieces do not record one.
     now_ms: u64,
-    /// Whether it has a document, without whose module no server loads it.
+    /// Whether the dump holds a JSON document. If so, only a server with the JSON module can load
+    /// it.
     has_document: bool,
 }
 
 impl<W: Write + Seek> RdbSink<W> {
-    /// Begins a dump of the moment `now` in `file`, in a form that `loader` can read.
+    /// Begins a dump in `file`, in a form that `loader` can read. `now` is the time of the
+    /// snapshot.
     pub fn new(file: W, loader: Option<Loader>, now: End) -> io::Result<Self> {
         let form = match loader {
             None | Some(Loader::Redis6 | Loader::OlderRedis | Loader::OlderValkey) => {
@@ -72,7 +74,8 @@ impl<W: Write + Seek> RdbSink<W> {
         Ok(Self { file: FileWriter::new(file, form)?, loader, now_ms: now.0, has_document: false })
     }
 
-    /// Writes a library of functions. Returns `false` if the server that will load the dump has none.
+    /// Writes a function library. Returns `false` if the server that will load the dump does not
+    /// support functions.
     pub fn write_library(&mut self, source: &[u8]) -> io::Result<bool> {
         if self.loader == Some(Loader::Redis6) {
             return Ok(false);
@@ -81,7 +84,7 @@ impl<W: Write + Seek> RdbSink<W> {
         Ok(true)
     }
 
-    /// Completes the dump, and returns which servers load it.
+    /// Completes the dump, and returns a description of the servers that can load it.
     pub fn finish(self) -> io::Result<String> {
         let servers = self.file.loaded_by();
         self.file.finish()?;

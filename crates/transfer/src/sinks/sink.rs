@@ -1,4 +1,4 @@
-//! What all sinks of whole keys have in common.
+//! The trait that all sinks of whole keys implement.
 
 use std::io;
 
@@ -9,13 +9,13 @@ use crate::keys::entry::Found;
 use crate::keys::piece::Piece;
 use crate::sources::source::Source;
 
-/// Takes one piece after the other.
+/// A destination that accepts one piece after another.
 pub trait Sink {
-    /// Writes a piece. The pieces of a key follow each other.
+    /// Writes a piece. The pieces of one key must be written consecutively.
     fn write(&mut self, piece: Piece) -> io::Result<()>;
 }
 
-/// Writes all keys of a source to a sink, each as `adapt` returns it. Returns their number.
+/// Writes all keys of a source to a sink, passing each through `adapt`. Returns the number of keys.
 pub fn copy(
     source: &mut dyn Source,
     sink: &mut dyn Sink,

@@ -1,6 +1,6 @@
-//! Reads the entries of a cluster's backup, each slot from one copy.
+//! Reads the keys of a cluster's backup from the servers' copies. Each slot is read from one copy.
 //!
-//! Nothing is written, in the backup or elsewhere. The keys of one copy at a time are in memory.
+//! Nothing is written, in the backup or elsewhere. Only one copy's keys are in memory at a time.
 
 use std::collections::VecDeque;
 use std::io;
@@ -19,28 +19,28 @@ use crate::sources::source::Source;
 
 use crate::formats::backup_manifest::{Slots, label_of, slot_of};
 
-/// The copy of a server, and which slots to read from it.
+/// A server's copy, and which slots to read from it.
 #[derive(Debug)]
 pub struct Chosen {
-    /// Its place among all copies of the backup.
+    /// The copy's position among all copies of the backup.
     pub index: usize,
-    /// The folder that has the copy.
+    /// The folder that holds the copy.
     pub folder: PathBuf,
     /// The slots that are read from the copy.
     pub slots: Slots,
 }
 
-/// The entries of several copies.
+/// A source that reads the keys of several copies, one copy after the other.
 pub struct BackupSource {
     copies: VecDeque<Chosen>,
     current: Option<Current>,
     first_part: u64,
     part: u64,
     position: u64,
-    /// Why collections could not be read.
+    /// A message for each collection that could not be read.
     left_out: Vec<String>,
     libraries: Vec<Vec<u8>>,
-    /// The indexes of databases 0 to 15, in the place of libraries' sources.
+    /// The indexes of databases 0 to 15, each encoded as a library source.
     indexes: Vec<Vec<u8>>,
 }
 
@@ -48,9 +48,9 @@ pub struct BackupSource {
 struct Current {
     store: Store,
     slots: Slots,
-    /// The forms of its databases, if its label tells them.
+    /// The placements of the copy's databases, if its label records them.
     forms: Option<Forms>,
-    /// The attempts that had committed at its moment, if it has one.
+    /// The transaction attempts that had committed at the copy's snapshot, if it belongs to one.
     committed: Option<Vec<Name>>,
     first_part: u64,
     /// The store's slots that have not been read.
@@ -61,7 +61,8 @@ struct Current {
 }
 
 impl BackupSource {
-    /// Returns a source whose parts have numbers above `first_part`. A part is a slot of a copy.
+    /// Returns a source whose parts have numbers above `first_part`. A part is one slot of one
+    /// copy.
     pub fn new(copies: Vec<Chosen>, first_part: u64) -> Self {
         Self {
             copies: copies.into(),
@@ -100,7 +101,7 @@ impl BackupSource {
     }
 }
 
-/// Returns whether a copy has a vote, pending or published, without its end.
+/// Returns whether a copy holds an open vote: one that is pending or published, and has no outcome.
 pub fn has_open_vote(folder: &Path) -> io::Result<bool> {
     let store = open(folder)?;
     Ok(SlotId::all().filter(|slot| store.has_slot(*slot)).any(|slot| {
@@ -110,7 +111,7 @@ pub fn has_open_vote(folder: &Path) -> io::Result<bool> {
 }
 
 impl Current {
-    /// Begins with the next slot. Returns its part, or `None` after the last.
+    /// Starts reading the next slot. Returns its part number, or `None` after the last slot.
     fn begin_next(&mut self) -> io::Result<Option<u64>> {
         let Some(slot) = self.left.pop_front() else { return Ok(None) };
         settle(&self.store, slot, self.committed.as_deref())?;
@@ -119,13 +120,13 @@ impl Current {
         Ok(Some(self.first_part.saturating_add(u64::from(slot.index())).saturating_add(1)))
     }
 
-    /// Returns the sources of all libraries of functions, if this record has them.
+    /// Returns the source code of all function libraries, if this is the record that holds them.
     fn libraries_in(&self, record: &Record) -> Option<Vec<Vec<u8>>> {
         let sources = redis::functions::sources_in(&record.key, record.value.as_deref()?)?;
         self.slots.contains(&slot_of(&record.key)).then_some(sources)
     }
 
-    /// Returns the indexes of one of the databases 0 to 15, if this record has them.
+    /// Returns the indexes of one of the databases 0 to 15, if this is the record that holds them.
     fn indexes_in(&self, record: &Record) -> Option<Vec<SavedIndex>> {
         let (record_names::SYSTEM_DATABASE, key) = record_names::key_in(&record.key)? else {
             return None;
@@ -136,8 +137,8 @@ impl Current {
         SavedIndex::all_in(value, database)
     }
 
-    /// Returns a string. A collection is begun, and other records are not restored. `left_out` is
-    /// told why a string's pages cannot be read.
+    /// Handles one record. Returns a string key directly, starts reading a collection, and skips
+    /// all other records. If a string's pages cannot be read, the reason is added to `left_out`.
     fn found(&mut self, slot: SlotId, record: Record, left_out: &mut Vec<String>) -> Option<Found> {
         if self.forms.is_some_and(|forms| forms.is_left_over(&record.key)) {
             return None;

@@ -1,12 +1,13 @@
-//! Holds the whole keys of one answer, as their server has encoded them for the file of a backup.
+//! A queue of the whole keys in one answer from a server. The server has already encoded each key
+//! as a frame body of a backup file.
 
 use std::collections::VecDeque;
 
-/// The bodies of pieces, in one buffer.
+/// The encoded pieces, stored in one buffer.
 #[derive(Debug, Default)]
 pub(super) struct Bodies {
     bytes: Vec<u8>,
-    /// Where the first that is left begins.
+    /// The start of the first body that has not been popped.
     offset: usize,
     lens: VecDeque<usize>,
 }

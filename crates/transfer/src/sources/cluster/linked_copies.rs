@@ -1,12 +1,14 @@
-//! Has servers link their files into folders on their own disks, at one [`moment`] (R154).
+//! Makes servers link their data files into backup folders on their own disks, as one snapshot (see
+//! [`moment`], R154).
 //!
 //! ```text
 //! prepare ─▶ moment ─▶ link ─▶ verify, file by file ─┬─▶ saved     the backup is whole
 //!                                                    └─▶ discard   otherwise
 //! ```
 //!
-//! * `cut prepare <path>` waits for a running merge, and begins no other. The path is a JSON string.
-//! * `cut link` makes the folder, and returns its bytes.
+//! * `cut prepare <path>` waits for a running merge to end, and prevents new ones. The path is a
+//!   JSON string.
+//! * `cut link` creates the folder, and returns its size in bytes.
 //! * `cut verify` checks the next file of that folder, and answers `error` if it is damaged. It
 //!   returns whether all files are checked.
 //! * `cut discard` deletes that folder. A server of 0.1.16 refuses it, and the user is then told
@@ -21,47 +23,48 @@ use crate::connections::server_info;
 use crate::formats::backup_manifest::{ServerCopy, missing, runs};
 use crate::threads::at_once;
 
-/// The folders that servers have made for one backup. They are undamaged, and have all slots.
+/// The folders that servers have created for one backup. They are undamaged, and together cover all
+/// slots.
 pub struct LinkedCopies {
     copies: Vec<LinkedCopy>,
-    /// Why other servers have made no copy, or a damaged one.
+    /// Why other servers made no copy, or a damaged one.
     pub problems: Vec<String>,
 }
 
 struct LinkedCopy {
-    /// The server. It has dropped out if its copy is damaged.
+    /// The server. It is marked as dropped out if its copy is damaged.
     part: Part,
     path: String,
     len: u64,
     key_count: u64,
 }
 
-/// Returns the name of a server's folder inside that of a cluster's backup.
+/// Returns the name of a server's subfolder in a cluster's backup folder.
 #[must_use]
 pub fn name_of(server: &str) -> String {
     server.replace(['[', ']'], "").replace(':', "-")
 }
 
-/// Returns the path of a server's folder inside that of a cluster's backup.
+/// Returns the path of a server's subfolder in a cluster's backup `folder`.
 #[must_use]
 pub fn path_in(folder: &str, server: &str) -> String {
     format!("{}/{}", folder.trim_end_matches('/'), name_of(server))
 }
 
 impl LinkedCopies {
-    /// Has every server make its copy inside `folder`.
+    /// Makes every server create its copy inside `folder`.
     ///
     /// # Errors
-    /// Why some slot is in no undamaged copy. No copy stays then.
+    /// Some slot is in no undamaged copy. All copies are then deleted.
     pub fn of_all(client: &mut Client, folder: &str) -> Result<Self, String> {
         let sealed = moment::seal(client, Purpose::AllFolders(folder), moment::TURN_WAIT_MAX)?;
         Self::link(sealed, |server| path_in(folder, server)).keep_if_whole()
     }
 
-    /// Has the server that the client talks to make its copy in `folder`.
+    /// Makes only the client's server create its copy in `folder`.
     ///
     /// # Errors
-    /// Why it cannot copy all slots. No copy stays then.
+    /// That server cannot copy all slots. Its copy is then deleted.
     pub fn of_one(client: &mut Client, folder: &str) -> Result<Self, String> {
         let sealed = moment::seal(client, Purpose::OneFolder(folder), moment::TURN_WAIT_MAX)?;
         Self::link(sealed, |_| folder.to_owned()).keep_if_whole()
@@ -70,7 +73,7 @@ impl LinkedCopies {
     fn link(sealed: Sealed, path_of: impl Fn(&str) -> String) -> Self {
         let Sealed { mut parts, infos, mut problems, .. } = sealed;
         let lens = at_once(&mut parts, |part| part.ask::<u64>("link"));
-        // All servers are asked in each round, so that no connection ends as idle.
+        // Ask all servers in each round, so that no connection is closed as idle.
         let mut is_done = false;
         while !is_done {
             is_done = !at_once(&mut parts, |part| part.ask("verify")).contains(&Some(false));
@@ -83,7 +86,7 @@ impl LinkedCopies {
         Self { copies: copies.collect(), problems }
     }
 
-    /// Deletes the damaged copies, and all copies if the others lack a slot.
+    /// Deletes the damaged copies. If the remaining copies lack a slot, deletes those too.
     fn keep_if_whole(mut self) -> Result<Self, String> {
         let missing_count = missing(self.copies.iter().flat_map(|copy| &copy.part.slots)).len();
         let is_useless = |copy: &mut LinkedCopy| missing_count > 0 || copy.part.slots.is_err();
@@ -117,7 +120,8 @@ impl LinkedCopies {
         self.copies.iter().filter_map(describe).collect()
     }
 
-    /// Tells the servers that the backup is saved, for their time of the last backup.
+    /// Tells the servers that the backup is saved, so that they update the time of their last
+    /// backup.
     pub fn confirm(&mut self) {
         at_once(&mut self.copies, |copy| copy.part.ask::<()>("saved"));
     }

@@ -1,4 +1,4 @@
-//! Reads the keys of a whole cluster as they were at one moment.
+//! Reads a consistent snapshot of a whole cluster's keys.
 //!
 //! ```text
 //!   running servers ──▶ moment, steps ──▶ pulled_copy ──▶ shares, pulled_share, pulled_keys, bodies
@@ -6,16 +6,16 @@
 //!   the folders of `backup --cluster` ──▶ backup_source ──▶ stored
 //! ```
 //!
-//! In both ways, `saved_applications` first reads whose keys the copies have.
+//! On both paths, `saved_applications` first reads which applications own the keys in the copies.
 //!
-//! A backup is of one `moment`, and each slot comes from any server that had it then. Without a
-//! moment the backup fails (R154).
+//! A backup is one snapshot, which `moment` takes. Each slot comes from any server that held it at
+//! that time. If no snapshot can be taken, the backup fails (R154).
 //!
-//! Folders without a moment still restore: those of a *cut* by an older `kvclient` (R49), and copies
-//! that were made server by server. They were sealed at slightly different times, so only one copy
-//! keeps the order of all writes. If an undamaged copy has all slots, no other is read. Of copies
-//! that were made server by server, a restore warns of partial ones, and leaves out any with an
-//! undecided transaction.
+//! Folders that are not a snapshot can still be restored: those of a *cut* by an older `kvclient`
+//! (R49), and copies that were made server by server. Such copies were sealed at slightly different
+//! times, so the order of all writes is preserved only within one copy. If an undamaged copy has
+//! all slots, no other is read. For copies made server by server, a restore warns about partial
+//! ones, and skips any with an undecided transaction.
 //!
 //! **Owns** the connections of a backup, or the folder that is being read.
 //!

@@ -1,4 +1,5 @@
-//! Has the servers seal their files for one moment (R128, R154).
+//! Takes a snapshot of a cluster for a backup, by making the servers seal their data files (R128,
+//! R154). The code calls a snapshot a *moment*.
 //!
 //! ```text
 //! pull, or prepare ─▶ take a moment ─▶ at          each primary has its own slots
@@ -7,12 +8,12 @@
 //! ```
 //!
 //! A server takes part in one backup or export at a time, so a later one waits for its turn. If no
-//! try succeeds, the backup fails. These steps may be repeated:
+//! attempt yields a snapshot, the backup fails. These steps may be repeated:
 //!
-//! * `cut at <moment>` seals the server's files, and returns the slots that it has led at that
-//!   moment. The argument is the whole reply that gave the moment, and may exceed the limit of
-//!   lines by 16 MiB.
-//! * `cut copies <moment>` also returns the slots of which it has had a replica.
+//! * `cut at <moment>` seals the server's files, and returns the slots whose primary it was at the
+//!   snapshot. The argument is the whole reply that announced the snapshot, and may exceed the line
+//!   limit by 16 MiB.
+//! * `cut copies <moment>` also returns the slots of which the server was a replica.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -31,49 +32,49 @@ use crate::formats::backup_manifest::missing;
 use crate::keys::entry::End;
 use crate::threads::at_once;
 
-/// How often a moment is taken. The rests between the tries add up to five seconds, which outlasts a
-/// failover.
+/// The maximum number of attempts to take a snapshot. The waits between them add up to five
+/// seconds, which outlasts a failover.
 const TRY_COUNT: usize = 8;
 
-/// The usual limit of the wait for another backup. A job that runs each hour then does not pile up.
+/// The default limit on the wait for another backup to end. It keeps hourly jobs from piling up.
 pub(super) const TURN_WAIT_MAX: Duration = Duration::from_hours(1);
 
-/// The longest pause between two asks for the turn. It is random, because two backups that each
-/// have some of the servers would otherwise meet again.
+/// The longest pause before asking for a turn again. The pause is random, because two backups that
+/// each hold some of the servers would otherwise collide again.
 const TURN_PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// How a server refuses a backup while it takes part in another.
+/// The error with which a server refuses a backup while it takes part in another.
 const BUSY: &str = "another backup of the cluster is under way";
 
-/// What becomes of the sealed files.
+/// What the sealed files are used for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose<'a> {
     /// The client pulls their keys.
     Pull,
-    /// Each server links them into a folder inside this one.
+    /// Each server links its files into a subfolder of this folder.
     AllFolders(&'a str),
-    /// Only the server that the client talks to takes part, and links them into this folder.
+    /// Only the client's server takes part, and links its files into this folder.
     OneFolder(&'a str),
 }
 
 /// The servers that have sealed their files.
 #[derive(Default)]
 pub(super) struct Sealed {
-    /// Those that have answered, and their `info` in the same order.
+    /// The servers that have answered. `infos` holds their `info` replies in the same order.
     pub(super) parts: Vec<Part>,
     pub(super) infos: Vec<Vec<(String, String)>>,
-    /// Why the others have not.
+    /// Why the other servers have not answered.
     pub(super) problems: Vec<String>,
-    /// The id of the store whose moment they have sealed.
+    /// The id of the store whose snapshot the servers have sealed.
     pub(super) store: u128,
 }
 
-/// The copies that the servers hold.
+/// The servers that hold their sealed files open for a pull.
 pub(super) struct Held {
     pub(super) holders: Vec<Holder>,
     /// Why other servers have not taken part.
     pub(super) problems: Vec<String>,
-    /// The id of their store.
+    /// The id of the servers' store.
     pub(super) store: u128,
 }
 
@@ -85,10 +86,11 @@ struct Sealing<'a> {
     servers: Sealed,
 }
 
-/// Has the servers of `client` seal their files. Waits up to `wait_max` for another backup's end.
+/// Makes the servers of `client` seal their files. Waits up to `wait_max` for another backup to
+/// end.
 ///
 /// # Errors
-/// Why they have no moment with all slots.
+/// No snapshot of all slots could be taken.
 pub(super) fn seal(
     client: &mut Client,
     purpose: Purpose<'_>,
@@ -119,10 +121,10 @@ fn try_to_seal(client: &mut Client, purpose: Purpose<'_>) -> Result<Sealed, Stri
     }
 }
 
-/// Has the servers of `client` seal their files and hold them.
+/// Makes the servers of `client` seal their files, and keep them open for a pull.
 ///
 /// # Errors
-/// Why they have no moment with all slots.
+/// No snapshot of all slots could be taken.
 pub(super) fn hold(client: &mut Client, wait_max: Duration) -> Result<Held, String> {
     let Sealed { mut parts, mut problems, store, .. } = seal(client, Purpose::Pull, wait_max)?;
     let times = at_once(&mut parts, |part| part.ask("hold").map(End));
@@ -135,7 +137,7 @@ pub(super) fn hold(client: &mut Client, wait_max: Duration) -> Result<Held, Stri
 }
 
 impl Sealed {
-    /// Ends the servers' parts, and returns why there is no moment.
+    /// Ends the backup at each server, and returns a message that says why there is no snapshot.
     fn give_up(self) -> String {
         let Self { mut parts, mut problems, .. } = self;
         problems.extend(parts.iter().filter_map(|part| part.slots.clone().err()));
@@ -144,14 +146,15 @@ impl Sealed {
                 "{TRY_COUNT} tries found no snapshot of all slots, because a server was slow, changing or out of reach; try again when `kvclient cluster health` exits with 0"
             ));
         }
-        // The next backup need not wait until the servers see these connections end.
+        // End explicitly, so that the next backup need not wait until the servers notice the closed
+        // connections.
         at_once(&mut parts, |part| part.ask::<()>("end"));
         problems.join("\n")
     }
 }
 
 impl Sealing<'_> {
-    /// Takes the first step at each server that holds data, and has not been asked yet.
+    /// Sends the first step to each server that holds data and has not been asked yet.
     fn add_new(&mut self, client: &mut Client) -> Result<(), Error> {
         let servers = match self.purpose {
             Purpose::OneFolder(_) if !self.asked.is_empty() => return Ok(()),
@@ -163,7 +166,8 @@ impl Sealing<'_> {
             if !self.asked.insert(server.clone()) {
                 continue;
             }
-            // A step has minutes, which a server that hangs would take.
+            // Probe with `info` first: a step's timeout is minutes long, and a hung server would
+            // use all of it.
             match server_info::fetch(&mut Client::new(
                 vec![server.clone()],
                 client.config().clone(),
@@ -189,12 +193,13 @@ impl Sealing<'_> {
         format!("prepare {}", serde_json::Value::from(path))
     }
 
-    /// Takes moments until the servers have sealed all slots of one. Returns whether they have.
+    /// Takes snapshots until the servers have sealed all slots of one. Returns `false` if all
+    /// attempts fail.
     fn seal_at_moment(&mut self, client: &mut Client) -> bool {
         for (try_index, pause) in pauses().enumerate() {
             let step = self.moment_step();
             let parts = &mut self.servers.parts;
-            // The server that is asked may be the slow one, so they take turns.
+            // Ask a different server each time, because the one that is asked may be the slow one.
             let mut takers: Vec<_> = parts.iter_mut().filter(|it| it.slots.is_ok()).collect();
             let Some(index) = try_index.checked_rem(takers.len()) else { break };
             match takers.swap_remove(index).ask_history(&take(pause)) {
@@ -209,17 +214,18 @@ impl Sealing<'_> {
                 _ => {}
             }
             if try_index + 1 < TRY_COUNT {
-                // Clients get at least as much time as they may have waited.
+                // Let clients run for at least as long as they may have been paused.
                 thread::sleep(pause);
-                // A server that has just joined may lead slots by now. Without a list, the known ones go on.
+                // A server that has just joined may be a primary by now. If the servers cannot be
+                // listed, continue with the known ones.
                 self.add_new(client).unwrap_or_default();
             }
         }
         false
     }
 
-    /// Returns the step that names a moment. A pull reads only primaries while all take part,
-    /// because they then share the work.
+    /// Returns the name of the step that seals a snapshot. While all servers take part, a pull
+    /// reads only from primaries, which then share the work.
     fn moment_step(&self) -> &'static str {
         let Sealed { parts, problems, .. } = &self.servers;
         let has_all = problems.is_empty() && parts.iter().all(|part| part.slots.is_ok());
@@ -228,12 +234,12 @@ impl Sealing<'_> {
     }
 }
 
-/// Returns the longest pause of commits for each try.
+/// Returns, for each attempt, the longest time for which commits may be paused.
 fn pauses() -> impl Iterator<Item = Duration> {
     iter::successors(Some(PAUSE_USUAL), |pause| Some((*pause * 2).min(PAUSE_MAX))).take(TRY_COUNT)
 }
 
-/// Returns the request for a new moment.
+/// Returns the request for a new snapshot.
 fn take(pause: Duration) -> Request {
     let pause_max_ms = pause.as_millis().try_into().unwrap_or(u64::MAX);
     Request::Take(Take { id: MomentId(fastrand::u64(..)), recorder: None, pause_max_ms })
@@ -242,7 +248,7 @@ fn take(pause: Duration) -> Request {
 /// Returns the servers that hold data.
 pub(super) fn servers_of(client: &mut Client) -> Result<BTreeSet<String>, Error> {
     if server_info::figure::<String>(&client.info()?, "cluster").is_none() {
-        // A standalone server may not know the address at which it is reached.
+        // A standalone server may not know the address at which clients reach it.
         return Ok(client.server().into_iter().map(str::to_owned).collect());
     }
     Ok(client.keyrange_read()?.iter().map(|range| range.server.to_string()).collect())

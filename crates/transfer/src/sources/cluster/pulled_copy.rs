@@ -1,25 +1,26 @@
-//! Reads all keys of a cluster or a standalone server as they were at one [`moment`] (R75, R128).
+//! Pulls a snapshot (see [`moment`]) of all keys of a cluster or a standalone server over the
+//! network (R75, R128).
 //!
-//! Each slot comes from one server, and all are read at the same time. A server holds its copy for
-//! as long as its connection lasts.
+//! Each slot comes from one server, and all servers are read in parallel. A server keeps its copy
+//! for as long as its connection lasts.
 //!
-//! A pull begins with `cut pull` in place of `cut prepare`, and takes these steps in place of
-//! `cut link`. They also need `read` for all keys and databases. Arguments and JSON strings are in
-//! Base64. Keys, commands and replies in them are in Redis's protocol.
+//! A pull begins with `cut pull` instead of `cut prepare`, and uses the following steps instead of
+//! `cut link`. They also need the permission `read` for all keys and databases. Arguments and JSON
+//! strings are encoded in Base64. The keys, commands and replies inside them use Redis's protocol.
 //!
-//! * `cut hold` keeps the sealed files open, and lets merges go on. It returns the moment's time,
-//!   in ms since 1970.
-//! * `cut system <keys>` reads system keys as they were at the moment. It returns an array with the
-//!   first keys' values, or `null` for a missing one. A user with `db=` gets only the plain
-//!   clients' libraries, and settings without applications.
+//! * `cut hold` keeps the sealed files open, and lets merges resume. It returns the snapshot's
+//!   time, in ms since 1970.
+//! * `cut system <keys>` reads system keys as of the snapshot. It returns an array with the values
+//!   of the first keys, with `null` for a missing key. A user with `db=` gets only the shared
+//!   databases' libraries, and settings without applications.
 //! * `cut databases <number>` chooses the stored databases whose bits are set in this number. Those
 //!   above 15 need a user without `db=`.
-//! * `cut choose <bits>` must follow that, and chooses the slots whose bits are set, the lowest bit
-//!   first. It returns about how many keys they have.
-//! * `cut values` sends about 256 KiB of keys, and none after the last. A string, or a collection
-//!   without pages, is one string: the body of its frame in a backup's file. Any other key is an
-//!   array of slot, database, key, expiry or -1, whether fields expire, and a string's value or the
-//!   reply to `TYPE`.
+//! * `cut choose <bits>` must follow `cut databases`, and chooses the slots whose bits are set,
+//!   lowest bit first. It returns the approximate number of keys in those slots.
+//! * `cut values` sends about 256 KiB of keys, or nothing after the last key. A string, or a
+//!   collection without pages, is sent as one string: the body of its frame in a backup file. Any
+//!   other key is an array of slot, database, key, expiry or -1, whether fields expire, and a
+//!   string's value or the reply to `TYPE`.
 //! * `cut read <commands>` executes arrays of slot, database and a command that reads a key of the
 //!   last `cut values`. It returns the replies to the first commands, about 256 KiB.
 //! * `cut end` closes the files.
@@ -50,60 +51,63 @@ use super::shares::{bits_of, share_out};
 use super::steps::{PULL, Part};
 use crate::formats::backup_manifest::Slots;
 
-/// Whose keys a copy has.
+/// Which keys a pulled copy includes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Extent<'a> {
-    /// Those of the plain databases and of all applications.
+    /// The keys of the shared databases and of all applications.
     Everything,
-    /// Those of databases 0 to 15, as plain clients see them.
+    /// The keys of databases 0 to 15, as clients without an application see them.
     Plain,
-    /// Those of the application with this name.
+    /// The keys of the application with this name.
     Application(&'a str),
 }
 
-/// A consistent copy of data. Each key comes once, and whole; otherwise reading fails.
+/// A source that reads a snapshot from running servers. It yields each key exactly once and
+/// complete, or else fails.
 pub struct PulledCopy {
-    /// The servers that are still to be read. The first has made the last delivery.
+    /// The servers that still have keys to read. The first one made the most recent delivery.
     unread: VecDeque<Share>,
-    /// What is left of that delivery.
+    /// The encoded keys that are left of that delivery. `delivered` holds its other keys.
     bodies: Bodies,
     delivered: VecDeque<Found>,
-    /// Whether the last piece was not its key's last, so that the same server must deliver again.
+    /// Whether the last piece left its key incomplete, so that the next delivery must come from the
+    /// same server.
     is_within_key: bool,
-    /// The other servers that have taken part in the backup.
+    /// The servers that have taken part in the backup, and have no keys left to read.
     released: Vec<Part>,
     /// Only the keys that begin with this are read.
     prefix: Vec<u8>,
-    /// The time of the moment.
+    /// The time of the snapshot.
     pub cut_at: End,
-    /// About how many keys the store has.
+    /// The approximate number of keys in the store.
     pub key_count: u64,
     position: u64,
     /// Why servers have not taken part.
     problems: Vec<String>,
-    /// The owners of its databases at the moment. The keys have the numbers that it names.
+    /// The owners of the databases at the snapshot. The keys use the database numbers listed here.
     pub contents: Contents,
     /// The store's format level.
     pub level: cluster::Level,
-    /// The plain clients' libraries of functions, if all keys are read.
+    /// The function libraries of the shared databases, if all keys are read.
     libraries: Vec<Vec<u8>>,
 }
 
 impl PulledCopy {
-    /// Has the servers of `client` hold a moment, to read the keys that begin with `prefix`.
-    /// Waits for the end of another backup.
+    /// Makes the servers of `client` hold a snapshot, and prepares to read the keys that begin with
+    /// `prefix`. Waits for another backup to end first.
     ///
     /// # Errors
-    /// Why there is no copy of all slots, or none of one moment.
+    /// No snapshot of all slots could be taken.
     pub fn open(client: &mut Client, extent: Extent<'_>, prefix: &[u8]) -> Result<Self, String> {
         let held = hold(client, moment::TURN_WAIT_MAX)?;
         Self::of(held, client, extent, prefix)
     }
 
-    /// Has them hold a moment with all keys of `extent`, whose clients wait meanwhile.
+    /// Like `open`, but reads all keys of `extent` and does not wait for another backup, because
+    /// the clients of `extent` are waiting meanwhile.
     ///
     /// # Errors
-    /// The same, or another backup is under way.
+    /// No snapshot of all slots could be taken, or another backup is running.
     pub fn open_at_once(client: &mut Client, extent: Extent<'_>) -> Result<Self, String> {
         let held = hold(client, Duration::ZERO)?;
         Self::of(held, client, extent, b"")
@@ -145,7 +149,7 @@ impl PulledCopy {
         Ok(copy)
     }
 
-    /// Begins to read each server's slots, and releases those without any.
+    /// Starts reading each server's assigned slots, and releases the servers that have none.
     fn assign(
         &mut self,
         holders: Vec<Holder>,
@@ -171,12 +175,14 @@ impl PulledCopy {
         self.released.push(part);
     }
 
-    /// Tells the servers that the backup is saved, for their time of the last backup.
+    /// Tells the servers that the backup is saved, so that they update the time of their last
+    /// backup.
     pub fn confirm(&mut self) {
         at_once(&mut self.released, |part| part.ask::<()>("saved"));
     }
 
-    /// Writes all keys into a backup. Those that the servers have encoded are not decoded.
+    /// Writes all keys to a backup file. Keys that the servers have already encoded are copied
+    /// without decoding.
     pub fn save(
         &mut self,
         writer: &mut BackupWriter<impl Write>,
@@ -202,7 +208,7 @@ impl PulledCopy {
         }
     }
 
-    /// Returns the next key or piece of the last delivery that is not encoded.
+    /// Returns the next decoded entry or piece of the last delivery.
     fn take_delivered(&mut self) -> Option<Found> {
         let found = self.delivered.pop_front()?;
         self.is_within_key = matches!(&found, Found::Piece(piece) if !piece.is_last);
@@ -210,7 +216,8 @@ impl PulledCopy {
         Some(found)
     }
 
-    /// Waits for the next delivery, from the servers in turn. Returns `false` after the last.
+    /// Waits for the next delivery, taking the servers in turn. Returns `false` after the last
+    /// delivery.
     fn receive(&mut self) -> io::Result<bool> {
         if !self.is_within_key && self.unread.len() > 1 {
             self.unread.rotate_left(1);
@@ -235,13 +242,14 @@ pub fn may_pull(client: &mut Client) -> io::Result<bool> {
     if !Readable::of(client, &Scope::PLAIN, b"")?.is_all() {
         return Ok(false);
     }
-    // This step needs the other permissions of a backup, and does nothing outside of one.
+    // Probe with `cut end`, which needs a backup's other permissions and does nothing outside a
+    // backup.
     let server = client.server().unwrap_or_default().to_owned();
     let answer = Coordinator::new(server, client.config().clone()).ask("cut end");
     Ok(!answer.map_err(io::Error::other)?.starts_with("error permission denied"))
 }
 
-/// Has the servers hold their copies, and shows meanwhile that it waits.
+/// Makes the servers hold a snapshot, and shows a progress indicator while waiting.
 fn hold(client: &mut Client, wait_max: Duration) -> Result<Held, String> {
     let sign = progress::bar(progress::WAIT, "the servers are choosing a moment", None);
     sign.enable_steady_tick(Duration::from_millis(100));
@@ -249,7 +257,7 @@ fn hold(client: &mut Client, wait_max: Duration) -> Result<Held, String> {
     moment::hold(client, wait_max)
 }
 
-/// Reads whose keys the copy has, as far as they are wanted.
+/// Reads the owners of the snapshot's databases, limited to `extent`.
 fn read_contents(
     holders: &mut [Holder],
     shares: &[Slots],
@@ -264,13 +272,13 @@ fn read_contents(
     saved_applications::of_cut(&mut parts, only)
 }
 
-/// Reads the plain clients' libraries of functions.
+/// Reads the function libraries of the shared databases.
 fn read_libraries(holders: &mut [Holder], shares: &[Slots]) -> Result<Vec<Vec<u8>>, String> {
     let mut parts: Vec<_> = holders.iter_mut().map(|holder| &mut holder.part).zip(shares).collect();
     saved_applications::plain_libraries(&mut parts)
 }
 
-/// Reads the indexes of the plain databases.
+/// Reads the indexes of the shared databases.
 fn read_indexes(
     holders: &mut [Holder],
     shares: &[Slots],
@@ -280,16 +288,17 @@ fn read_indexes(
     saved_applications::plain_indexes(&mut parts, plain)
 }
 
-/// Tells all servers that a backup is saved, after it was pulled without that. Returns why some
-/// have not noted it.
+/// Tells all servers that a backup is saved, after it was pulled without confirmation. Returns an
+/// error message for each server that has not recorded the backup.
 ///
 /// # Errors
-/// Why none has.
+/// No server has recorded the backup.
 pub fn confirm_backup(client: &mut Client) -> Result<Vec<String>, String> {
     let servers = servers_of(client).map_err(|error| explain(&error))?;
     let config = client.config();
     let confirm = |server: &mut String| {
-        // A step has minutes, which a server that hangs would take.
+        // Probe with `info` first: a step's timeout is minutes long, and a hung server would use
+        // all of it.
         Client::new(vec![server.clone()], config.clone())
             .info()
             .map_err(|error| explain(&error))?;

@@ -1,6 +1,7 @@
-//! Turns a server's answers to `cut values` and `cut read` into entries and pieces. It has no I/O.
+//! Turns a server's answers to `cut values` and `cut read` into entries and pieces. This file does
+//! no I/O.
 //!
-//! Many collections are asked for at once, so that small ones do not cost a round trip each.
+//! One request covers many collections, so that small ones do not cost a round trip each.
 
 use std::collections::VecDeque;
 
@@ -13,18 +14,19 @@ use crate::keys::entry::{End, Found};
 use crate::keys::piece::{Part, Piece, shown_key};
 use crate::keys::walk::Walk;
 
-/// Bytes after which a request ends.
+/// No more commands are added to a request once it has this many bytes.
 const REQUEST_LEN_GOAL: usize = 32 * 1024;
 
 /// How many collections are read at once.
 const WALK_COUNT_MAX: usize = 256;
 
-/// With so many bytes read for later collections, only the first one is asked for.
+/// Once this many bytes are buffered for later collections, requests cover only the first
+/// collection.
 const AHEAD_LEN_MAX: usize = 1 << 20;
 
 const MALFORMED: &str = "the server's answer is malformed";
 
-/// What is to be done next.
+/// What the caller must do next.
 pub(crate) enum Next {
     Found(Found),
     /// Send this with `cut read`, and give the answer to [`PulledKeys::take_replies`].
@@ -35,13 +37,13 @@ pub(crate) enum Next {
 
 /// The keys of one answer to `cut values`.
 pub(crate) struct PulledKeys {
-    /// The longest request that fits into a line.
+    /// The maximum length of a request that still fits into a line.
     request_len_max: usize,
-    /// The keys that have come whole, each as the body of its only piece.
+    /// The keys that arrived complete, each as the encoded body of its only piece.
     pub(super) bodies: Bodies,
     whole: VecDeque<Piece>,
     collections: VecDeque<Collection>,
-    /// The positions of the collections in the last request.
+    /// The indexes in `collections` of the collections in the last request.
     asked: Vec<usize>,
 }
 
@@ -49,14 +51,14 @@ struct Collection {
     slot: i64,
     database: u8,
     walk: Walk,
-    /// The bytes of its replies so far.
+    /// The total length of the replies for this collection so far.
     read_len: usize,
 }
 
 impl PulledKeys {
     pub(crate) fn new(limits: Limits) -> Self {
         Self {
-            // Base64 has four characters for three bytes.
+            // Base64 encodes three bytes as four characters.
             request_len_max: (limits.line_len_max() - "cut read \n".len()) / 4 * 3,
             bodies: Bodies::default(),
             whole: VecDeque::new(),
@@ -65,7 +67,7 @@ impl PulledKeys {
         }
     }
 
-    /// Returns what is to be done next, or why a key cannot be read.
+    /// Returns what the caller must do next, or why a key cannot be read.
     pub(crate) fn next(&mut self) -> Result<Next, String> {
         if let Some(piece) = self.whole.pop_front() {
             return Ok(Next::Found(piece.into()));
@@ -86,7 +88,8 @@ impl PulledKeys {
         Ok(Next::Keys)
     }
 
-    /// Returns the next commands of the first collections. It is empty if the first one is too long.
+    /// Builds a request with the next command of each of the first collections. The request is
+    /// empty if the first command is too long.
     fn request(&mut self) -> Vec<u8> {
         let later = self.collections.iter().take(WALK_COUNT_MAX).skip(1);
         let ahead_len: usize = later.map(|it| it.read_len).sum();
@@ -105,7 +108,7 @@ impl PulledKeys {
             if request.len() > self.request_len_max {
                 request.truncate(start);
                 if request.is_empty() {
-                    // After a refusal a walk asks for fewer elements.
+                    // Simulate a refusal, which makes the walk ask for fewer elements.
                     collection.walk.take(&Reply::Error(b"the request is too long"), End(0));
                 }
                 break;
@@ -118,7 +121,8 @@ impl PulledKeys {
         request
     }
 
-    /// Takes the replies to the first commands of the last request. The others are asked for again.
+    /// Processes the answer to the last request. It may cover only the first commands; the others
+    /// are sent again.
     pub(crate) fn take_replies(&mut self, mut answer: &[u8], cut_at: End) -> Result<(), String> {
         for index in &self.asked {
             let collection = self.collections.get_mut(*index).ok_or(MALFORMED)?;
@@ -132,7 +136,8 @@ impl PulledKeys {
         Ok(())
     }
 
-    /// Takes an answer to `cut values`, and keeps the encoded keys and those that begin with `prefix`.
+    /// Processes an answer to `cut values`. Keeps all encoded keys, and those other keys that begin
+    /// with `prefix`.
     pub(crate) fn take_keys(&mut self, mut answer: &[u8], prefix: &[u8]) -> Result<(), String> {
         use Reply::{Array, Bulk, Integer, Simple};
         while !answer.is_empty() {

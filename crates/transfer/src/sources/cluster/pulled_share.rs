@@ -1,5 +1,5 @@
-//! Reads one server's share of a backup, on a thread of its own. So all servers work at the same time,
-//! and while the keys of their last answers are written.
+//! Reads the slots that are assigned to one server in a backup, on a separate thread. So all
+//! servers work in parallel, and keep working while the keys of their last answers are written.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -15,34 +15,37 @@ use super::pulled_keys::{Next, PulledKeys};
 use super::steps::Part;
 use crate::keys::entry::{End, Found};
 
-/// How often a server that waits for its turn gets a request. It waits eleven minutes for one.
+/// How often a server that is waiting for its turn gets a keep-alive request. The server waits
+/// eleven minutes for a request.
 const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(60);
 
-/// The kind of error when a server has failed while it was read.
+/// The error kind for a server that failed while it was being read.
 pub const SERVER_LOST: io::ErrorKind = io::ErrorKind::ConnectionAborted;
 
-/// A server that holds its copy.
+/// A server that holds a snapshot open.
 pub(super) struct Holder {
     pub(super) part: Part,
     pub(super) cut_at: End,
 }
 
-/// What comes from a server.
+/// A message from a reader thread.
 pub(super) enum Delivery {
-    /// The keys of about one answer. The encoded ones come first, and the last of the others may be
-    /// continued in the next delivery.
+    /// The keys of about one answer. The encoded keys come first. The last of the other keys may
+    /// continue in the next delivery.
     Keys(Bodies, VecDeque<Found>),
     /// The server has sent all keys.
     End(Box<Part>),
 }
 
-/// The receiving end. When it is dropped, the thread ends and closes its connection.
+/// The receiving end of a reader thread. When it is dropped, the thread ends and closes its
+/// connection.
 pub(super) struct Share(Receiver<io::Result<Delivery>>);
 
 impl Share {
-    /// Begins to read the keys that begin with `prefix`.
+    /// Starts a thread that reads the keys that begin with `prefix`.
     pub(super) fn start(holder: Holder, limits: Limits, prefix: Vec<u8>) -> io::Result<Self> {
-        // One delivery waits, so a server's memory here is about three answers.
+        // At most one delivery is queued, so the client buffers about three answers for each
+        // server.
         let (sender, receiver) = bounded(1);
         let mut reader = ShareReader { holder, keys: PulledKeys::new(limits), prefix, sender };
         thread::Builder::new().name("pull".to_owned()).spawn(move || {
@@ -50,7 +53,7 @@ impl Share {
             let ShareReader { holder: Holder { part, .. }, sender, .. } = reader;
             let kind = if part.is_lost { SERVER_LOST } else { io::ErrorKind::Other };
             let last = outcome.map(|()| Delivery::End(Box::new(part)));
-            // Nobody listens after another failure.
+            // The send fails only if the receiver has already given up after another failure.
             drop(sender.send(last.map_err(|why| io::Error::new(kind, why))));
         })?;
         Ok(Self(receiver))
@@ -92,13 +95,13 @@ impl ShareReader {
         }
     }
 
-    /// Takes a step whose answer is in Base64.
+    /// Executes a step, and decodes its Base64 answer.
     fn fetch(&mut self, step: &str) -> Result<Vec<u8>, String> {
         BASE64.decode(self.holder.part.demand::<String>(step)?).map_err(|error| error.to_string())
     }
 
-    /// Hands keys over, and keeps the connection alive for as long as that takes. An empty delivery
-    /// gives the other servers their turn.
+    /// Passes keys to the receiver, and keeps the connection alive while that blocks. An empty
+    /// delivery gives the other servers their turn.
     fn deliver(&mut self, found: VecDeque<Found>) -> Result<(), String> {
         let mut delivery = Ok(Delivery::Keys(mem::take(&mut self.keys.bodies), found));
         loop {

@@ -18,7 +18,8 @@ use super::stored;
 use crate::formats::backup_contents::Contents;
 use crate::formats::backup_manifest::{Slots, slot_of};
 
-/// The most keys of one request, so that it fits into the shortest line that a server allows.
+/// The maximum number of keys in one request, chosen so that the request fits into the lowest line
+/// limit that a server allows.
 const KEY_COUNT_MAX: usize = 16;
 
 /// The values of those system keys that exist.
@@ -33,7 +34,8 @@ pub(super) fn of_cut(
     read(only, |keys| ask_all(parts, keys))
 }
 
-/// Reads the sources of the plain clients' libraries from a held copy.
+/// Reads the source code of the shared databases' libraries from the snapshot that the servers
+/// hold.
 pub(super) fn plain_libraries(parts: &mut [(&mut Part, &Slots)]) -> Result<Vec<Vec<u8>>, String> {
     match ask_all(parts, &[LibraryKeys::of(None).libraries])?.values().next() {
         Some(value) => sources_of(value).ok_or_else(|| "they are damaged".to_owned()),
@@ -41,7 +43,7 @@ pub(super) fn plain_libraries(parts: &mut [(&mut Part, &Slots)]) -> Result<Vec<V
     }
 }
 
-/// Reads the indexes of some plain databases from a held copy.
+/// Reads the indexes of some shared databases from the snapshot that the servers hold.
 pub(super) fn plain_indexes(
     parts: &mut [(&mut Part, &Slots)],
     databases: &[u8],
@@ -122,7 +124,8 @@ fn read_folder(folder: &Path, keys: &[&Vec<u8>], values: &mut Values) -> io::Res
     let committed = stored::committed_in(folder);
     for key in keys {
         let name = record_names::of_key(SYSTEM_DATABASE, key);
-        // Nothing tells how many slots the ring had, so the key is looked for in each of its places.
+        // The ring's number of slots is unknown, so look for the key in its slot for every possible
+        // ring size.
         let places = (0..=hashring::SLOT_COUNT.ilog2()).map(|shift| slot_of(&name) >> shift);
         for slot in places.filter_map(SlotId::new).filter(|slot| store.has_slot(*slot)) {
             stored::settle(&store, slot, committed.as_deref())?;

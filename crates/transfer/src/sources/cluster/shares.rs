@@ -1,8 +1,8 @@
-//! Decides which server is read for which slots. It has no I/O.
+//! Decides which slots are read from which server. This file does no I/O.
 //!
-//! Servers always name 4,096 slots. On a ring of fewer, several of them stand for one slot of the
-//! ring, which a server sends whole or not at all. So slots are shared out in *blocks* that divide
-//! no slot of the ring.
+//! Servers always report 4,096 slots. If the ring has fewer, several reported slots stand for one
+//! slot of the ring, which a server sends either whole or not at all. So slots are assigned in
+//! *blocks* that never split a slot of the ring.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -10,7 +10,8 @@ use hashring::SLOT_COUNT;
 
 use crate::formats::backup_manifest::Slots;
 
-/// Gives each block to the copy with the fewest so far. Returns `None` if a slot is in no copy.
+/// Assigns each block to the copy with the fewest blocks so far, among the copies that hold it.
+/// Returns `None` if a slot is in no copy.
 pub(super) fn share_out(whole: &[&Slots]) -> Option<Vec<Slots>> {
     let mut shares = vec![Slots::new(); whole.len()];
     let block_len = block_len(whole);
@@ -22,8 +23,9 @@ pub(super) fn share_out(whole: &[&Slots]) -> Option<Vec<Slots>> {
     Some(shares)
 }
 
-/// Returns the largest power of two whose blocks each copy has whole or not at all. A ring's number
-/// of slots is a power of two as well, so a block consists of whole slots of the ring.
+/// Returns the largest power of two such that each copy holds every block of that size either whole
+/// or not at all. A ring's number of slots is a power of two as well, so a block consists of whole
+/// slots of the ring.
 fn block_len(whole: &[&Slots]) -> u16 {
     let is_border =
         |slot: &u16| whole.iter().any(|it| it.contains(slot) != it.contains(&(slot - 1)));
@@ -31,7 +33,7 @@ fn block_len(whole: &[&Slots]) -> u16 {
     1 << borders.fold(SLOT_COUNT, |bits, border| bits | border).trailing_zeros()
 }
 
-/// Returns a bit for each slot, the lowest first, in Base64.
+/// Encodes `slots` as a Base64 bitmap, lowest slot first.
 pub(super) fn bits_of(slots: &Slots) -> String {
     let byte = |first: u16| (0..8).map(|bit| u8::from(slots.contains(&(first + bit))) << bit).sum();
     BASE64.encode((0..SLOT_COUNT).step_by(8).map(byte).collect::<Vec<u8>>())

@@ -1,11 +1,13 @@
-//! One server's connection for the steps of a backup.
+//! The connection on which one server executes the steps of a backup.
 //!
-//! Each step is taken at all servers before the next begins. A server that fails drops out.
+//! Each step is executed at all servers before the next begins. A server that fails drops out of
+//! the backup.
 //!
-//! A step is a request of the line protocol that begins with `cut`. It needs `admin`, and its reply
-//! is `cut_success <json>` or `error <why>`. The JSON is `null` unless the step's description says
-//! otherwise. The connection's end, or a step out of order, ends the backup. A server takes part in
-//! one backup at a time. The first step and `cut saved` state the client's format level (R191).
+//! A step is a line protocol request that begins with `cut`. It needs the permission `admin`, and
+//! its reply is `cut_success <json>` or `error <why>`. The JSON is `null` unless the step's
+//! description says otherwise. Closing the connection, or sending a step out of order, ends the
+//! backup. A server takes part in one backup at a time. The first step and `cut saved` state the
+//! client's format level (R191).
 //!
 //! | steps | described in |
 //! |---|---|
@@ -13,8 +15,8 @@
 //! | `pull`, `hold` and those that read | `pulled_copy` |
 //! | `prepare`, `link`, `verify`, `discard` | `linked_copies` |
 //!
-//! `cut saved` notes the time of the last backup, and `cut end` ends the server's part. Neither
-//! needs a step before it.
+//! `cut saved` records the time of the last backup, and `cut end` ends the server's participation.
+//! Neither needs an earlier step.
 
 use std::time::Duration;
 
@@ -27,24 +29,24 @@ use terminal::advice::explain;
 
 use crate::formats::backup_manifest::Slots;
 
-/// How long a server may take for a step. It may have to wait for a merge to end.
+/// The timeout for a step. A server may have to wait for a merge to end.
 const STEP_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 /// The first step of a backup that is pulled.
 pub(super) const PULL: &str = "pull";
 
-/// How a server refuses a step outside a backup.
+/// The error with which a server refuses a step outside a backup.
 const NOT_BEGUN: &str = "the first step is prepare";
 
-/// A server's part of the backup.
+/// One server's participation in a backup.
 pub(super) struct Part {
-    /// The one connection on which the server takes its steps.
+    /// The single connection that carries all of the server's steps.
     link: Coordinator,
-    /// The request that begins its part.
+    /// The step that begins the backup at this server.
     first_step: String,
-    /// The slots that are whole in its copy, or why it has dropped out.
+    /// The slots that are complete in the server's copy, or why the server has dropped out.
     pub(super) slots: Result<Slots, String>,
-    /// Whether it has dropped out without an answer, or has forgotten the backup by a restart.
+    /// Whether the server has failed to answer, or has forgotten the backup because it restarted.
     pub(super) is_lost: bool,
 }
 
@@ -53,14 +55,14 @@ fn is_outside_backup(answer: &str) -> bool {
 }
 
 impl Part {
-    /// Returns the part of a server. Nothing is sent yet.
+    /// Creates the `Part` for a server. Nothing is sent yet.
     pub(super) fn new(server: &str, first_step: String, config: &Config) -> Self {
         let config = Config { timeout: STEP_TIMEOUT, ..config.clone() };
         let link = Coordinator::new(server.to_owned(), config);
         Self { link, first_step, slots: Ok(Slots::new()), is_lost: false }
     }
 
-    /// Takes the first step, which waits for the server's merges.
+    /// Executes the first step, which waits for the server's merges.
     pub(super) fn begin(&mut self) {
         self.ask::<()>(&self.first_step.clone());
     }
@@ -70,7 +72,7 @@ impl Part {
         self.link.address()
     }
 
-    /// Takes a step, and returns its result or why the server has dropped out.
+    /// Executes a step, and returns its result or why the server has dropped out.
     pub(super) fn demand<T: DeserializeOwned>(&mut self, step: &str) -> Result<T, String> {
         self.ask(step).ok_or_else(|| self.slots.clone().err().unwrap_or_default())
     }
@@ -80,7 +82,8 @@ impl Part {
         drop(self.link.ask("ping"));
     }
 
-    /// Sends a request for a moment, and returns the reply. A server without an answer drops out.
+    /// Sends a request for a snapshot, and returns the reply. A server that does not answer drops
+    /// out.
     pub(super) fn ask_history(&mut self, request: &Request) -> Option<Reply> {
         match stated_requests::ask(&mut self.link, &request.to_line()) {
             Ok(answer) => Reply::from_line(answer.as_bytes()),
@@ -92,13 +95,14 @@ impl Part {
         }
     }
 
-    /// Takes a step, unless the server has dropped out. Returns its result if it succeeds.
+    /// Executes a step, unless the server has dropped out. Returns the step's result if it
+    /// succeeds.
     pub(super) fn ask<T: DeserializeOwned>(&mut self, step: &str) -> Option<T> {
         self.slots.as_ref().ok()?;
         self.send(step).map_err(|why| self.slots = Err(why)).ok()
     }
 
-    /// Has the server delete the folder that it has made, also if it has dropped out since.
+    /// Tells the server to delete the folder that it has created, even if it has dropped out since.
     pub(super) fn discard(&mut self) -> Result<(), String> {
         self.send("discard")
     }

@@ -1,10 +1,11 @@
-//! Reads a server's folder without a server. Only [`delete_left_overs`] changes it.
+//! Reads a server's data folder directly, without a running server. Only [`delete_left_overs`]
+//! changes the folder.
 //!
-//! A collection is read by the commands that a server would run, on the folder's records. So this file
-//! knows nothing of pages. The folder's keys are in memory.
+//! A collection is read by executing on the folder's records the same commands that a server would.
+//! So this file knows nothing about pages. The folder's keys are held in memory.
 //!
-//! Nothing expires here. Keys and fields come with their deadlines, also with those that are over,
-//! because only the clock of a restore's target decides that.
+//! Nothing expires here. Keys and fields are returned with their expiry times, even those in the
+//! past, because only the clock of a restore's target decides what has expired.
 
 use std::io;
 use std::path::Path;
@@ -25,7 +26,8 @@ use crate::keys::entry::End;
 use crate::keys::piece::{Piece, shown_key};
 use crate::keys::walk::Walk;
 
-/// Returns the settings for a folder that no server uses. Its clock stands before all deadlines.
+/// Returns the store configuration for a folder that no server uses. Its clock is stopped before
+/// all expiry times.
 pub(crate) fn config() -> Config {
     Config { sync: SyncPolicy::Never, clock: Clock::by_hand(0), ..copies::config() }
 }
@@ -37,8 +39,9 @@ pub fn open(folder: &Path) -> io::Result<Store> {
     Ok(store)
 }
 
-/// Gives a slot of a folder the records that a restore stores. If the folder's label has the attempts
-/// that were `committed` at a moment, these are the records of that moment (R154).
+/// Settles a slot of a folder, so that it shows the records that a restore should store. If the
+/// folder's label lists the attempts that were `committed` at a snapshot, the slot shows the
+/// records of that snapshot (R154).
 pub(super) fn settle(store: &Store, slot: SlotId, committed: Option<&[Name]>) -> io::Result<()> {
     let settled = match committed {
         Some(committed) => copies::settle_at_moment(store, slot, committed),
@@ -47,18 +50,21 @@ pub(super) fn settle(store: &Store, slot: SlotId, committed: Option<&[Name]>) ->
     settled.map_err(io::Error::other)
 }
 
-/// Returns the attempts that had committed at a folder's moment, if it has one.
+/// Returns the transaction attempts that had committed at a folder's snapshot, if the folder
+/// belongs to one.
 pub(super) fn committed_in(folder: &Path) -> Option<Vec<Name>> {
     label_of(folder)?.committed()
 }
 
-/// Deletes the keys in a new copy of a folder that do not have their databases' `forms` (R106).
+/// In a new copy of a folder, deletes the keys whose placement differs from that of their database
+/// in `forms` (R106).
 pub fn delete_left_overs(folder: &Path, forms: Forms) -> io::Result<()> {
     let (store, _) = Store::open(folder, config()).map_err(io::Error::other)?;
     copies::delete_left_overs(&store, forms).and_then(|()| store.close()).map_err(io::Error::other)
 }
 
-/// Reads each collection in `folder` whose name `is_wanted`. Returns why some cannot be read.
+/// Reads each collection in `folder` whose name satisfies `is_wanted`. Returns a message for each
+/// that cannot be read.
 pub fn broken_collections(
     folder: &Path,
     is_wanted: impl Fn(&[u8]) -> bool,
@@ -88,7 +94,7 @@ pub fn broken_collections(
     Ok(broken)
 }
 
-/// Returns the string in pages that has this head, or why its key cannot be read.
+/// Reads the paged string that has this `head`, or returns why it cannot be read.
 pub(crate) fn paged_string(
     store: &Store,
     slot: SlotId,
@@ -104,8 +110,8 @@ pub(crate) fn paged_string(
     Err(format!("key {} cannot be read whole: {why}", shown_key(database, key)))
 }
 
-/// Returns the latest time at which all of a collection is live. An early time would not do: a
-/// stream tells only how long ago its pending entries were delivered.
+/// Returns the latest time at which all of a collection is still live. An earlier time would not
+/// work, because a stream reports only how long ago its pending entries were delivered.
 fn time_before_expiry(head: &[u8], end: Option<End>) -> End {
     let first_field = FieldExpiry::in_head(head).map(|fields| End(fields.first_ms));
     let End(first_ms) = end.into_iter().chain(first_field).fold(End::FAR, End::min);
@@ -115,17 +121,18 @@ fn time_before_expiry(head: &[u8], end: Option<End>) -> End {
 /// A collection that is being read.
 pub(crate) struct Collection {
     slot: SlotId,
-    /// Its time stands still, just before the first deadline of the key or of a field.
+    /// The context for commands. Its clock is stopped just before the first expiry time of the key
+    /// or of a field.
     cx: CallContext,
     /// `None` if the head cannot be read.
     walk: Option<Walk>,
     failure: Option<String>,
-    /// Whether it is a hash with expiring fields.
+    /// Whether the collection is a hash with expiring fields.
     has_deadlines: bool,
 }
 
 impl Collection {
-    /// Begins with a key whose `head` is in `slot`, in a record that expires at `end`.
+    /// Starts reading a key whose `head` is stored in `slot`, in a record that expires at `end`.
     pub(crate) fn new(
         store: &Store,
         slot: SlotId,
@@ -141,7 +148,7 @@ impl Collection {
         let mut records = SlotRecords::new(store, slot, cx);
         let reply = execute(&mut records, cx, vec![b"TYPE".into(), key.into()]);
         let name = String::from_utf8_lossy(reply.get(1..).unwrap_or_default().trim_ascii());
-        // The record of a hash may expire with its last field, which is not the key's own expiry.
+        // A hash's record may expire with its last field. That is not the key's own expiry time.
         let end = records.field_expiry.map_or(end, |expiry| expiry.key_ms.map(End));
         let has_deadlines = records.field_expiry.is_some();
         let mut walk = Walk::new(database, key, &name, end);
@@ -153,7 +160,8 @@ impl Collection {
         Self { slot, cx, walk, failure, has_deadlines }
     }
 
-    /// Reads the pages that order a hash's fields by deadline, which its pieces do not need.
+    /// Checks the pages that order a hash's fields by expiry time. Reading the pieces does not
+    /// touch those pages.
     fn check_deadlines(&self, store: &Store, key: &[u8]) -> Result<(), String> {
         if !self.has_deadlines {
             return Ok(());

@@ -1,4 +1,4 @@
-//! Entries in a table of text: CSV and TSV.
+//! Reads entries from a delimited text table: CSV or TSV.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -25,14 +25,15 @@ pub(crate) struct Delimited {
     rows: Rows,
     form: Form,
     header: Header,
-    /// What was assumed about the header.
+    /// A note that tells the user what was assumed about the header.
     header_note: Option<String>,
     unused: BTreeSet<String>,
     expiries: Expiries,
     doubts: Doubts,
 }
 
-/// Rows whose author may have meant something else. `export` means what it writes.
+/// Counts the rows whose author may have meant something else. Rows written by `export` are never
+/// in doubt.
 #[derive(Debug, Default)]
 struct Doubts {
     spaced: LineCount,
@@ -77,7 +78,8 @@ impl Delimited {
         Ok(Ok(Self { input, rows, form, header, header_note, unused, expiries, doubts }))
     }
 
-    /// Takes the last row for the header of what follows, if it is one. Files that were joined have several.
+    /// If the last row is a header, uses it for the rows that follow, and returns `true`.
+    /// Concatenated files have several headers.
     fn take_header(&mut self) -> bool {
         let names_key = |cell| header::name_in(cell).eq_ignore_ascii_case(self.form.key.as_bytes());
         let has_names = self.header.rows_above.is_some() && self.form.numbered_columns().is_none();
@@ -85,7 +87,7 @@ impl Delimited {
             return false;
         }
         let Ok(Some(new)) = header::read(self.rows.cells(), &self.form) else { return false };
-        // An export may have the entry `key` = `value`.
+        // This is data, not a header: an export may hold the entry `key` = `value`.
         if self.header.written_as.is_some()
             && new.written_as.is_none()
             && new.column_count == self.header.column_count
@@ -107,7 +109,8 @@ impl Delimited {
         if is_spaced(&entry.key) || is_spaced(&entry.value) {
             self.doubts.spaced.add(line);
         }
-        // Between tabs quoting is unusual. Elsewhere it is in doubt only if a cell seems to have swallowed rows.
+        // Quoting is unusual in TSV. In other tables it is suspicious only if a cell seems to have
+        // swallowed other rows.
         let has_rows = |cell: &[u8]| {
             cell.iter().skip_while(|byte| !b"\r\n".contains(byte)).any(|byte| *byte == delimiter)
         };
@@ -119,7 +122,7 @@ impl Delimited {
         }
     }
 
-    /// Returns why the cells of the last row do not fit the header.
+    /// Checks that the cells of the last row fit the header.
     fn check_cells(&self) -> Result<(), String> {
         let (rows, header, count) = (&self.rows, &self.header, self.rows.cells().count());
         let is_too_long = rows.cells().skip(header.column_count).any(|cell| !cell.is_empty());
@@ -167,7 +170,7 @@ impl Delimited {
     }
 }
 
-/// Returns what was assumed about the header, which is in `line`.
+/// Returns a note that tells the user what was assumed about the header, which is in `line`.
 fn note_of(header: &Header, line: u64, form: &Form) -> Option<String> {
     match header.rows_above {
         None if form.no_header && form.delimiter.is_some() => None,

@@ -1,4 +1,5 @@
-//! Finds out what a file is by its beginning. The name decides only where the content does not.
+//! Detects a file's format from its first bytes. The file's name decides only if the content is
+//! ambiguous.
 
 use std::io;
 
@@ -9,17 +10,19 @@ use crate::formats::format::Format;
 use crate::formats::header;
 use crate::formats::reading::Form;
 
-/// How many lines are looked at.
+/// How many lines are examined.
 const LINE_COUNT: usize = 20;
 
-/// Returns whether the input is a Redis dump. An empty file with such a name is one that is cut off.
+/// Returns whether the input is a Redis dump. An empty file that is named like a dump counts as a
+/// truncated dump.
 pub(crate) fn is_dump(input: &mut Input, named: Format) -> io::Result<bool> {
     let is_open = |text: &[u8]| text.len() < rdb::HEADER_LEN && !text.iter().any(is_line_end);
     while is_open(input.text()) && input.more()? {}
     Ok(rdb::is_file(input.text()) || named == Format::Rdb && lines(input.text()).next().is_none())
 }
 
-/// Returns the format of a text whose name stands for `named`. It waits only for the first line, which may come from a slow program.
+/// Detects the format of a text file whose name suggests `named`. Waits only for the first line,
+/// because the input may come from a slow program.
 pub(crate) fn format(input: &mut Input, named: Format, form: &Form) -> io::Result<Format> {
     let has_line = |text: &[u8]| {
         let end = text.iter().rposition(is_line_end).unwrap_or(0);

@@ -1,4 +1,5 @@
-//! Reads the column or field `expires_at`. A file may have it for its own purposes, so the user is told what was made of it.
+//! Parses the column or field `expires_at`. A file may use that name for its own purposes, so the
+//! user is told how it was interpreted.
 
 use jiff::Timestamp;
 use jiff::civil::DateTime;
@@ -12,12 +13,12 @@ use crate::keys::entry::End;
 
 const IF_OTHER_MEANING: &str = ". If expires_at means something else, add --ignore-expiry";
 
-/// The lines that had an expiry time.
+/// Parses expiry times, and counts the lines that had one.
 #[derive(Debug, Default)]
 pub(crate) struct Expiries {
     all: LineCount,
     without_offset: LineCount,
-    /// Whether the user has named the column, so that its meaning is not assumed.
+    /// Whether the user has named the column, so that its meaning is not a guess.
     is_named: bool,
 }
 
@@ -26,13 +27,14 @@ impl Expiries {
         Self { is_named: form.expires_at.is_some(), ..Self::default() }
     }
 
-    /// Parses the time in `line`: `2026-12-24T18:00:00+01:00`, or in UTC `2026-12-24 18:00` or `2026-12-24`. An empty text is none.
+    /// Parses the expiry time of `line`: `2026-12-24T18:00:00+01:00`, or in UTC `2026-12-24 18:00`
+    /// or `2026-12-24`. An empty text means no expiry.
     pub(crate) fn read(&mut self, line: u64, text: &str) -> Result<Option<End>, String> {
         if text.is_empty() {
             return Ok(None);
         }
         let time = text.parse::<Timestamp>().ok().or_else(|| {
-            // Digits alone may as well be seconds.
+            // Require a `-`, because digits alone could also be a number of seconds.
             let local = text.parse::<DateTime>().ok().filter(|_| text.contains('-'))?;
             self.without_offset.add(line);
             Some(Offset::UTC.to_timestamp(local).unwrap_or(Timestamp::MAX))
