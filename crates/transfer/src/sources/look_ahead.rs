@@ -1,6 +1,7 @@
-//! Lets a reader of a backup see its later keys first, also if the backup is a pipe.
+//! Lets the reader of a backup look ahead at its later keys, even if the backup is a pipe.
 //!
-//! What was read ahead waits in a temporary file, and then comes in its order and with its places:
+//! The keys that were read ahead are buffered in a temporary file, and later returned in their
+//! original order and with their original positions:
 //!
 //! ```text
 //!   record    part │ position │ kind │ length │ a piece's body, or a message
@@ -19,14 +20,14 @@ const PIECE: u64 = 0;
 const BAD: u64 = 1;
 const HOPELESS: u64 = 2;
 
-/// The keys of a backup.
+/// A backup source that can be read ahead.
 pub(crate) struct LookAhead {
     source: Box<dyn Source>,
     /// `None` until the source has been read ahead.
     waiting: Option<Waiting>,
 }
 
-/// The rest of a source, and where its last returned key was.
+/// The buffered rest of a source, and the position of the last key returned.
 struct Waiting {
     records: BufReader<Spool>,
     part: u64,
@@ -38,10 +39,11 @@ impl LookAhead {
         Self { source, waiting: None }
     }
 
-    /// Shows `visit` all keys that are still to come, unless that has been done.
+    /// Calls `visit` with all remaining keys, and buffers them. Does nothing if it was called
+    /// before.
     ///
     /// # Errors
-    /// Those of the source, of `visit` and of the temporary file. The source is then at its end.
+    /// Any error of the source, of `visit` or of the temporary file. The source is then exhausted.
     pub(crate) fn visit_rest(
         &mut self,
         mut visit: impl FnMut(&Found) -> io::Result<()>,

@@ -1,15 +1,15 @@
-//! Where keys come from. Each is a [`Source`](source::Source).
+//! The places that keys are read from. Each implements [`Source`](source::Source).
 //!
 //! | where | reads |
 //! |---|---|
 //! | `files/` | text, tables, and dumps of Redis |
 //! | `redis_keys`, `redis_values` | a running Redis, or a Ringcask server, key by key |
 //! | `redis_servers` | all servers that an inventory lists |
-//! | `redis_dumps` | such a server, each key as it is at one moment |
-//! | `redis_flights`, `redis_times` | for both: how many keys are requested at once, and whose clock counts |
-//! | `whole_keys` | a Ringcask server, each key with its expiry as it is at one moment |
-//! | `cluster/` | a cluster at one moment, or its backup |
-//! | `look_ahead` | any backup, with a look at its later keys |
+//! | `redis_dumps` | such a server, reading each key atomically with `DUMP` |
+//! | `redis_flights`, `redis_times` | helpers for both: how many keys are requested at once, and whose clock counts |
+//! | `whole_keys` | a Ringcask server, reading each key and its expiry atomically |
+//! | `cluster/` | a snapshot of a cluster, or its backup |
+//! | `look_ahead` | any backup, with a look ahead at its later keys |
 //!
 //! **Owns** the file or connection that is being read.
 //!

@@ -1,4 +1,4 @@
-//! Opens the source that the command line names, and finds its format.
+//! Opens the source that the command line names, and detects its format.
 
 use std::fs::File;
 use std::io::{self, Seek as _};
@@ -24,9 +24,9 @@ use crate::inventory::Inventory;
 pub struct Origin<'p> {
     path: &'p Path,
     reading: Reading,
-    /// What the Redis has, if the path is an address.
+    /// The Redis's inventory, if the path is an address.
     inventory: Option<&'p Inventory>,
-    /// The file from which all readings come, if there are several.
+    /// The open file that all passes read, if there is more than one pass.
     kept: Option<File>,
 }
 
@@ -36,13 +36,14 @@ impl<'p> Origin<'p> {
         Self { path, reading, inventory, kept: None }
     }
 
-    /// Lets it be opened more than once. A pipe is read to its end for that.
+    /// Allows the origin to be opened more than once. For that, a pipe is copied to a temporary
+    /// file.
     pub fn keep(&mut self) -> io::Result<()> {
         if self.inventory.is_some() || self.path.is_dir() {
             return Ok(());
         }
         let mut file = self.open_path()?;
-        // Standard input may be a file that was not opened at its beginning.
+        // Standard input may be a file that is not positioned at its beginning.
         if !file.metadata()?.is_file() || file.stream_position()? > 0 {
             let Reading { interrupt, limits, .. } = &self.reading;
             file = pipe_copy::copy(Input::of(file, interrupt.clone(), *limits)?.0)?;
@@ -51,7 +52,7 @@ impl<'p> Origin<'p> {
         Ok(())
     }
 
-    /// Returns its keys from the beginning.
+    /// Opens a source that reads the origin's keys from the beginning.
     pub fn open(&self) -> io::Result<Opened> {
         if let Some(inventory) = self.inventory {
             let Reading { limits, clock, .. } = self.reading;
@@ -101,7 +102,8 @@ fn open_file(path: &Path, file: File, reading: Reading) -> io::Result<Opened> {
         return Ok(Err("--map-db needs the address of a Redis, or its dump".to_owned()));
     }
     let delimiters: &[u8] = match format {
-        // Standard input may be a file that was not opened at its beginning.
+        // Pass no length, so that it is not rewound: standard input may be a file that is not
+        // positioned at its beginning.
         Format::Rdb if path == Path::new("-") => {
             return rdb_file::open(input, None, limits, databases);
         }

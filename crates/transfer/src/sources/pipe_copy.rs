@@ -6,7 +6,7 @@ use std::io::{self, Read, Seek as _, Write as _};
 /// How many bytes are read at once.
 const READ_LEN: usize = 256 * 1024;
 
-/// Returns a file in `TMPDIR` that has the rest of `input`. It has no name, and is at its beginning.
+/// Copies the rest of `input` to an unnamed file in `TMPDIR`, and returns that file, rewound.
 pub fn copy(mut input: impl Read) -> io::Result<File> {
     let explain = |error: io::Error| {
         io::Error::other(format!(

@@ -1,9 +1,10 @@
-//! Reads keys with `DUMP`, which returns each as it is at one moment, however busy it is.
+//! Reads keys with `DUMP`, which returns each key atomically, however often the key changes.
 //!
-//! A Redis serves nobody during a `DUMP`. So a key that is too large for one, or whose `DUMP` has been
-//! slow before, is left to other commands (R112).
+//! A Redis serves no other client during a `DUMP`. So a key that is too large, or whose `DUMP` has
+//! been slow before, is left to other commands (R112).
 //!
-//! A `DUMP` is slow if it outlasts `--timeout`. It is then awaited for a minute.
+//! A `DUMP` counts as slow if it takes longer than `--timeout`. The reader still waits a minute for
+//! its reply.
 
 use std::collections::{HashSet, VecDeque};
 use std::io;
@@ -23,10 +24,11 @@ use crate::keys::skew::Skew;
 /// The reply of `PTTL` for a key that does not exist.
 const NO_KEY: i64 = -2;
 
-/// The shortest timeout of a `DUMP`. Giving up does not stop it, and only wastes the source's work.
+/// The minimum timeout for a `DUMP`. Giving up does not stop the command, and only wastes the
+/// source's work.
 const TIMEOUT_MIN: Duration = Duration::from_secs(60);
 
-/// What `DUMP` has shown of a key.
+/// The result of dumping a key.
 pub(crate) enum Dumped {
     Missing,
     Whole(Box<HeldKey>),
@@ -35,7 +37,7 @@ pub(crate) enum Dumped {
     Unreadable,
 }
 
-/// Where the keys go.
+/// The target database of the keys, and its limits.
 #[derive(Clone, Copy)]
 pub(crate) struct Destination {
     pub(crate) database: u8,
@@ -46,12 +48,13 @@ pub(crate) struct Destination {
 pub(crate) struct DumpReader<'c> {
     server: &'c mut ValueReader,
     destination: Destination,
-    /// The keys of each flight that has outlasted the connection's timeout. One reply cannot tell
-    /// which of them was slow, because Redis executes all before it answers.
+    /// The keys of every flight that has exceeded the connection's timeout. The replies do not show
+    /// which key was slow, because Redis executes the whole flight before it answers.
     slow_keys: &'c mut HashSet<Vec<u8>>,
     unasked: VecDeque<Vec<u8>>,
     asked: VecDeque<Vec<u8>>,
-    /// The keys of the present flight that are not asked for.
+    /// The keys of the current flight that are not dumped, because they are too large or were slow
+    /// before.
     spared: Vec<Vec<u8>>,
 }
 
@@ -66,7 +69,7 @@ impl<'c> DumpReader<'c> {
         Self { server, destination, slow_keys, unasked, asked: VecDeque::new(), spared: Vec::new() }
     }
 
-    /// Returns the next key. After an error the connection is of no use.
+    /// Returns the next key. After an error the connection is unusable.
     pub(crate) fn next(&mut self) -> io::Result<Option<(Vec<u8>, Dumped)>> {
         if self.asked.is_empty() && self.spared.is_empty() {
             self.ask()?;
@@ -79,7 +82,7 @@ impl<'c> DumpReader<'c> {
         }
         let payload = self.read_payload()?;
         let key = self.asked.pop_front().unwrap_or_default();
-        // An error that concerns the whole server or the key's slot comes here too.
+        // An error that concerns the whole server or the key's slot shows up in this reply too.
         let time_ms = self
             .server
             .connection
@@ -112,7 +115,8 @@ impl<'c> DumpReader<'c> {
         connection.send()
     }
 
-    /// Waits for the reply to the next `DUMP`: a payload, none for a missing key, or a refusal.
+    /// Waits for the reply to the next `DUMP`. The inner result is the payload, `None` for a
+    /// missing key, or `Err` for a refusal.
     fn read_payload(&mut self) -> io::Result<Result<Option<Vec<u8>>, ()>> {
         let begun_at = Instant::now();
         loop {
@@ -139,7 +143,8 @@ impl<'c> DumpReader<'c> {
     }
 }
 
-/// Adds the elements of a reply to `DUMP` to a key. Returns `None` if they cannot be decoded.
+/// Decodes a `DUMP` payload, and adds its elements to `held`. Returns `None` if the payload cannot
+/// be decoded.
 pub(super) fn unpack(payload: &[u8], mut held: HeldKey, skew: Skew) -> io::Result<Option<HeldKey>> {
     let Ok(mut reader) = PayloadReader::open(payload, rdb::STRING_LEN_MAX) else { return Ok(None) };
     let kind = reader.kind();

@@ -1,12 +1,13 @@
-//! Decides which keys are requested together, so that reading is a small load for a Redis (R112).
+//! Decides which keys are requested together, so that reading puts little load on a Redis (R112).
 //!
-//! Redis executes a whole pipeline at once, and its replies count for `maxmemory` until they are
-//! read. So each key is measured first, and a *flight* has only as many keys as fit a bound. A larger
-//! key goes alone. Ringcask bounds its unsent replies by itself, so its keys are not measured.
+//! Redis executes a whole pipeline at once, and the replies count toward `maxmemory` until they are
+//! read. So each key is measured first, and a *flight* (one pipeline of requests) holds only as
+//! many keys as fit a size limit. A larger key is requested alone. Ringcask limits its unsent
+//! replies by itself, so its keys are not measured.
 //!
-//! A flight has 64 KiB to 1 MiB, and a `DUMP` 1 to 64 MiB. While the Redis evicts keys, the lower
-//! bounds hold, with 5 ms between requests. Without `MEMORY USAGE`, collections are requested eight
-//! at a time.
+//! The limit is between 64 KiB and 1 MiB for a flight, and between 1 and 64 MiB for a `DUMP`. While
+//! the Redis evicts keys, the lower bounds apply, with 5 ms between requests. Without
+//! `MEMORY USAGE`, collections are requested eight at a time.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -18,42 +19,46 @@ use crate::connections::key_sizes::Gauge;
 use crate::connections::redis_connection::{RedisConnection, unless_refused};
 use crate::connections::redis_info::Info;
 
-/// The bytes of requests that are sent before replies are read: as many as sockets hold.
+/// How many bytes of requests are sent before replies are read. This much fits into the socket
+/// buffers.
 pub(crate) const REQUESTS_LEN_MAX: usize = 32 * 1024;
 
-/// The most requests that name one key, and about how many bytes they have besides it.
+/// The maximum number of requests for one key. `KEY_REQUESTS_LEN` is their approximate total length
+/// without the key.
 const KEY_REQUEST_COUNT: usize = 3;
 const KEY_REQUESTS_LEN: usize = 100;
 
-/// The bounds of the bytes of a flight. The upper one keeps a distant Redis busy.
+/// The range of a flight's size limit. The upper bound is enough to keep a distant Redis busy.
 const FLIGHT_LEN_MIN: usize = 64 << 10;
 const FLIGHT_LEN_MAX: usize = 1 << 20;
 
-/// The bounds of the size of a key that is read with one `DUMP`, during which a Redis serves nobody.
+/// The range of the size limit for a key that is read with one `DUMP`, during which a Redis serves
+/// no other client.
 const DUMP_LEN_MIN: usize = FLIGHT_LEN_MAX;
 const DUMP_LEN_MAX: usize = 64 << 20;
 
-/// One flight or `DUMP` may take this part of what is free under `maxmemory`. Redis holds a payload
-/// up to three times while it builds the reply.
+/// One flight or `DUMP` may take one part in this many of the free memory under `maxmemory`. Redis
+/// holds up to three copies of a payload while it builds the reply.
 const FREE_PART: u64 = 8;
 
-/// What a key of unknown size counts, so that eight of them make a flight.
+/// The assumed size of a key that cannot be measured. Eight such keys fill a flight.
 const UNKNOWN_LEN: usize = FLIGHT_LEN_MAX / 8;
 
-/// So many keys are measured at once. More would have time to grow before they are read.
+/// The maximum number of keys measured at once. With more, keys would have time to grow before they
+/// are read.
 const MEASURED_COUNT_MAX: usize = 1000;
 
-/// How often a Redis is asked for its memory and its evictions.
+/// How often a Redis is asked for its memory use and its eviction count.
 const INFO_EVERY: Duration = Duration::from_millis(500);
 
-/// The pause before each flight while a Redis evicts. A full cache always does, so its move must
-/// still get on.
+/// The pause before each flight while a Redis evicts. It is short, because a full cache always
+/// evicts, and its migration must still make progress.
 const EVICTING_PAUSE: Duration = Duration::from_millis(5);
 
-/// A key, and about how many bytes it has.
+/// A key, and its approximate size.
 pub(crate) type Measured = (Vec<u8>, usize);
 
-/// What a Redis can bear, by its last replies to `INFO`. It has no I/O.
+/// How much load a Redis can take, judged by its last replies to `INFO`. This type does no I/O.
 #[derive(Debug, Default)]
 struct Headroom {
     /// The bytes that are left under `maxmemory`, if there is such a limit.
@@ -73,7 +78,7 @@ impl Headroom {
         self.evicted_count = evicted_count;
     }
 
-    /// Returns how many bytes may be under way, within these bounds.
+    /// Returns how many bytes may be in flight, clamped to these bounds.
     fn allowed_len(&self, len_min: usize, len_max: usize) -> usize {
         if self.is_evicting {
             return len_min;
@@ -83,11 +88,11 @@ impl Headroom {
     }
 }
 
-/// The flights of one connection. The default is for Ringcask.
+/// Plans the flights of one connection. The default value is for Ringcask.
 #[derive(Debug, Default)]
 pub(crate) struct Flights {
     gauge: Option<Gauge>,
-    /// The keys of the next flights.
+    /// The measured keys that wait for the next flights.
     measured: VecDeque<Measured>,
     headroom: Headroom,
     /// When `INFO` was last read. `None` if it is not read.
@@ -96,7 +101,7 @@ pub(crate) struct Flights {
 }
 
 impl Flights {
-    /// Asks a server what it is, and what it can bear.
+    /// Asks a server whether it is Ringcask, and how much load it can take.
     pub(crate) fn of(connection: &mut RedisConnection) -> io::Result<Self> {
         let info = unless_refused(connection.info())?;
         if info.as_ref().is_some_and(Info::is_ringcask) {
@@ -110,17 +115,18 @@ impl Flights {
         Ok(flights)
     }
 
-    /// Continues the flights of an earlier connection to the same server, with no second warning.
+    /// Takes over from an earlier connection to the same server, so that the warning is not
+    /// repeated.
     pub(crate) fn succeed(&mut self, earlier: &Self) {
         self.has_warned = earlier.has_warned;
     }
 
-    /// Returns whether it holds keys that [`next`](Self::next) has taken and not yet returned.
+    /// Returns whether [`next`](Self::next) has taken keys that it has not yet returned.
     pub(crate) fn has_keys(&self) -> bool {
         !self.measured.is_empty()
     }
 
-    /// Returns the most bytes of a flight of several keys.
+    /// Returns the size limit for a flight with more than one key.
     pub(crate) fn len_max(&self) -> usize {
         self.headroom.allowed_len(FLIGHT_LEN_MIN, FLIGHT_LEN_MAX)
     }
@@ -130,8 +136,8 @@ impl Flights {
         self.headroom.allowed_len(DUMP_LEN_MIN, DUMP_LEN_MAX)
     }
 
-    /// Returns the next flight, and takes further keys from `keys` as it needs them. No reply may be
-    /// under way on the connection.
+    /// Returns the next flight, taking more keys from `keys` as needed. No reply may be outstanding
+    /// on the connection.
     pub(crate) fn next(
         &mut self,
         connection: &mut RedisConnection,
@@ -151,7 +157,7 @@ impl Flights {
         Ok(self.measured.drain(..count).collect())
     }
 
-    /// Waits a moment if the Redis evicts keys. No reply may be under way on the connection.
+    /// Pauses briefly if the Redis is evicting keys. No reply may be outstanding on the connection.
     pub(crate) fn pace(&mut self, connection: &mut RedisConnection) -> io::Result<()> {
         if self.informed_at.is_some_and(|at| at.elapsed() >= INFO_EVERY) {
             if let Some(info) = unless_refused(connection.info())? {
@@ -172,7 +178,7 @@ impl Flights {
     }
 }
 
-/// Returns how many of the first keys make a flight: one, and as many more as fit.
+/// Returns how many of the first keys form a flight: one, and as many more as fit.
 fn flight_count(keys: &VecDeque<Measured>, len_max: usize) -> usize {
     let mut requests_len = 0;
     let mut replies_len = 0_usize;

@@ -5,7 +5,7 @@
 //!                                               └▶ a collection ──▶ walk ──▶ pieces
 //! ```
 //!
-//! Several collections are asked at once, so that small ones do not cost a round trip each.
+//! Several collections are requested at once, so that small ones do not cost a round trip each.
 
 use std::collections::VecDeque;
 use std::io;
@@ -22,7 +22,8 @@ use crate::keys::entry::{Entry, Found, Place};
 use crate::keys::piece::{Part, Piece, Tally, shown_key};
 use crate::keys::walk::Walk;
 
-/// The most collections that are read at the same time. Each holds the elements of two replies.
+/// The maximum number of collections that are read concurrently. Each buffers the elements of two
+/// replies.
 const WALK_COUNT_MAX: usize = 16;
 
 const NO_SUCH_TYPE: &str = "Ringcask has no such type";
@@ -32,24 +33,25 @@ const NO_SUCH_TYPE: &str = "Ringcask has no such type";
 pub struct RedisKeys {
     values: ValueReader,
     value_len_max: usize,
-    /// The databases that are still to be read, each with the number that its keys get.
+    /// The databases that are still to be read, each with its number in the target.
     databases: VecDeque<(u32, u8)>,
     database: u8,
-    /// Where the next `SCAN` of the database begins, or `None` after the last.
+    /// The cursor for the next `SCAN` of the database, or `None` after the last.
     cursor: Option<Vec<u8>>,
     keys: VecDeque<Vec<u8>>,
-    /// Each with the size of its key.
+    /// The collections that are being read, each with its size.
     walks: VecDeque<(Walk, usize)>,
     place: Place,
     position: u64,
-    /// The keys whose contents are not read.
+    /// The keys that are skipped because Ringcask lacks their type.
     others: Tally,
     left_out: Vec<String>,
-    /// The keys of demands that could not be read, and why. `None` for a scan, which names few of them.
+    /// The demanded keys that could not be read, each with the reason. `None` for a scan, which
+    /// reports only a few such keys by name.
     unread: Option<Vec<(Vec<u8>, String)>>,
     /// The server's inventory, against which each scan is checked.
     server: Option<ServerInventory>,
-    /// The names that the scan of the database has found so far.
+    /// The number of keys that the scan of the database has found so far.
     scanned_count: u64,
 }
 
@@ -74,7 +76,7 @@ impl RedisKeys {
         }
     }
 
-    /// Connects to a server of an inventory. Deadlines are those of the clock `target`.
+    /// Connects to a server of an inventory. Expiry times are converted to the clock `target`.
     pub(super) fn open(
         server: &ServerInventory,
         value_len_max: usize,
@@ -90,13 +92,13 @@ impl RedisKeys {
         })
     }
 
-    /// Returns a reader that scans nothing, and reads the keys of each [`demand`](Self::demand). Their
-    /// deadlines are those of the clock `target`.
+    /// Returns a reader that does not scan, but reads the keys passed to [`demand`](Self::demand).
+    /// Their expiry times are converted to the clock `target`.
     pub(crate) fn of_source(connection: RedisConnection, target: Clock) -> io::Result<Self> {
         Ok(Self::on_demand(ValueReader::of_source(connection, target)?))
     }
 
-    /// Returns such a reader for the target itself.
+    /// Returns a reader that reads the demanded keys from the target itself.
     pub(crate) fn of_target(connection: RedisConnection) -> Self {
         Self::on_demand(ValueReader::of_own(connection).without_transactions())
     }
@@ -105,7 +107,7 @@ impl RedisKeys {
         Self { unread: Some(Vec::new()), ..Self::new(values, usize::MAX) }
     }
 
-    /// Makes it read these keys next. The earlier ones must have been read to their end.
+    /// Queues `keys` to be read next. All earlier keys must have been read completely.
     pub(crate) fn demand(
         &mut self,
         database: u32,
@@ -116,12 +118,13 @@ impl RedisKeys {
         self.connection().select(database)
     }
 
-    /// Removes and returns the demanded keys that could not be read whole, each with a line that says why.
+    /// Removes and returns the demanded keys that could not be read completely, each with a line
+    /// that says why.
     pub(crate) fn take_unread(&mut self) -> Vec<(Vec<u8>, String)> {
         self.unread.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
-    /// Continues the work of an earlier connection to the same server.
+    /// Takes over from an earlier connection to the same server.
     pub(crate) fn succeed(&mut self, earlier: &Self) {
         self.values.flights.succeed(&earlier.values.flights);
     }
@@ -130,19 +133,20 @@ impl RedisKeys {
         self.values.times
     }
 
-    /// Returns its reader of values, which others may use between demands.
+    /// Returns the underlying value reader, which the caller may use between demands.
     pub(crate) fn values(&mut self) -> &mut ValueReader {
         &mut self.values
     }
 
-    /// Returns its connection, which others may use between demands.
+    /// Returns the underlying connection, which the caller may use between demands.
     pub fn connection(&mut self) -> &mut RedisConnection {
         &mut self.values.connection
     }
 
-    /// Returns the keys of a Ringcask server that are in these databases.
+    /// Returns a source for the keys in these databases of a Ringcask server.
     pub fn of_own_databases(mut connection: RedisConnection, databases: &[u8]) -> io::Result<Self> {
-        // A stream tells only how long ago its pending entries were delivered.
+        // The server's clock is needed because a stream reports only how long ago its pending
+        // entries were delivered.
         let clock = Clock::of(&mut connection)?.unwrap_or(Clock::LOCAL);
         let mut values = ValueReader::of_own(connection);
         values.times = Times::of_own(clock);
@@ -150,8 +154,8 @@ impl RedisKeys {
         Ok(Self { databases, ..Self::new(values, usize::MAX) })
     }
 
-    /// Takes one step towards the next values: asks for them, scans, or selects the next database.
-    /// Returns `false` after the last.
+    /// Takes one step toward the next values: requests them, scans, or selects the next database.
+    /// Returns `false` after the last database.
     fn advance(&mut self) -> io::Result<bool> {
         if !self.keys.is_empty() || self.values.flights.has_keys() {
             self.values.ask(&mut self.keys)?;
@@ -171,7 +175,7 @@ impl RedisKeys {
         Ok(true)
     }
 
-    /// Notes the keys that the inventory counts, and that the scan of the database has not found.
+    /// Reports the keys that the inventory counts, but that the scan of the database has not found.
     fn check_scan(&mut self) -> io::Result<()> {
         let scanned_count = std::mem::take(&mut self.scanned_count);
         let Some(server) = &self.server else { return Ok(()) };
@@ -181,7 +185,8 @@ impl RedisKeys {
         Ok(())
     }
 
-    /// Executes a request for each of the first collections that needs one, as far as they fit a flight.
+    /// Executes the next request of each of the first collections that needs one, as far as they
+    /// fit into a flight.
     fn ask_walks(&mut self) -> io::Result<()> {
         let ValueReader { connection, flights, times, .. } = &mut self.values;
         flights.pace(connection)?;
@@ -206,13 +211,13 @@ impl RedisKeys {
         asked.into_iter().try_for_each(take)
     }
 
-    /// Returns a string. Another key is noted for later.
+    /// Handles a key that was read. Returns a string directly, and queues a collection for later.
     fn found(&mut self, key: Vec<u8>, held: Held) -> Option<Found> {
         let (database, len_max) = (self.database, self.value_len_max);
         self.position = self.position.saturating_add(1);
         self.place = Place::Key(database, key.clone());
         Some(match held {
-            // It ended, or was deleted, after the scan.
+            // The key expired, or was deleted, after the scan.
             Held::Nothing => return None,
             Held::Text(value, _) if value.len() > len_max => {
                 Found::Bad(format!("the value has more than {len_max} bytes, which are allowed"))
@@ -251,7 +256,7 @@ impl RedisKeys {
         }
     }
 
-    /// Returns a piece with the deadlines of its fields on the target's clock.
+    /// Returns a piece with its fields' expiry times converted to the target's clock.
     fn found_piece(&mut self, mut piece: Piece) -> Found {
         if piece.part == Part::Hash {
             let skew = self.values.times.server_skew;

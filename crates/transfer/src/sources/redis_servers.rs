@@ -1,5 +1,5 @@
-//! Reads all that an inventory lists: the keys of one server after the other, and then its libraries
-//! and indexes.
+//! Reads everything that an inventory lists: the keys of each server in turn, and then the
+//! libraries and indexes.
 
 use std::io;
 
@@ -17,12 +17,12 @@ pub(super) struct RedisServers {
     inventory: Inventory,
     value_len_max: usize,
     target_clock: Clock,
-    /// The readers of the servers that have been begun. The last is in use.
+    /// The readers of the servers started so far. The last one is active.
     readers: Vec<RedisKeys>,
 }
 
 impl RedisServers {
-    /// Returns a source whose deadlines are those of `target_clock`.
+    /// Returns a source whose expiry times are converted to `target_clock`.
     pub(super) fn open(
         inventory: &Inventory,
         value_len_max: usize,
@@ -34,8 +34,8 @@ impl RedisServers {
         Ok(servers)
     }
 
-    /// Returns `false` after the last server. Each is connected only in its turn, because a server
-    /// may close an idle connection.
+    /// Connects to the next server, or returns `false` if there is none. Each server is connected
+    /// only when its turn comes, because it may close an idle connection.
     fn connect_to_next(&mut self) -> io::Result<bool> {
         let Some(server) = self.inventory.servers.get(self.readers.len()) else { return Ok(false) };
         self.readers.push(RedisKeys::open(server, self.value_len_max, self.target_clock)?);

@@ -1,15 +1,16 @@
-//! Recognises what cannot be imported, to say what it is and what to do with it.
+//! Recognises file formats that cannot be imported, so that the error can name the format and
+//! suggest what to do.
 
 use std::fs;
 use std::path::Path;
 
 use terminal::show;
 
-/// What to do with a dump that cannot be read.
+/// Advice for a Redis dump that cannot be read.
 pub(crate) const OF_REDIS: &str =
     "start a redis-server on it, and run `kvclient import redis://HOST:PORT`";
 
-/// What to do with a log, which may have several files.
+/// Advice for a Redis log (AOF), which may consist of several files.
 pub(crate) const OF_REDIS_LOG: &str = "start a redis-server on the whole log with --appendonly yes, and run `kvclient import redis://HOST:PORT`";
 
 const LOG: &str = "a Redis log (AOF)";
@@ -17,8 +18,8 @@ const UNPACK: &str = "unpack it, or compress it with gzip";
 const DECODE: &str = "decode it with base64 -d";
 const COPY_AGAIN: &str = "copy it again as binary data; `>` in PowerShell converts it";
 
-/// Files that cannot be read: how they begin, what they are, and what to do. One layer of gzip has
-/// been removed before.
+/// The formats that cannot be imported: their first bytes, a description, and advice. One layer of
+/// gzip has already been removed when these are matched.
 const BEGINNINGS: &[(&[u8], &str, &str)] = &[
     (b"*2\r\n$6\r\nSELECT", LOG, OF_REDIS_LOG),
     (b"*1\r\n$5\r\nMULTI", LOG, OF_REDIS_LOG),
@@ -42,15 +43,16 @@ const BEGINNINGS: &[(&[u8], &str, &str)] = &[
     (b"RINGCASK BACKUP\n", "a backup of Ringcask", "use `kvclient restore`"),
 ];
 
-/// Where the header of a tar archive names its format.
+/// The offset of the magic string in a tar archive's header.
 const TAR_MARK_OFFSET: usize = 257;
 
-/// How far into a file the beginning of a dump is looked for.
+/// How many bytes of a file are searched for the beginning of a dump.
 const SEARCH_LEN: usize = 64 * 1024;
 
-/// Returns why a file that begins like this cannot be read, if it is of a known kind.
+/// Returns an error message if the file that starts with `begin` has a known format that cannot be
+/// imported.
 pub(crate) fn file(begin: &[u8]) -> Option<String> {
-    // A dump may have any other file as a value.
+    // Rule out a dump first, because its values may contain any other format's magic bytes.
     if rdb::is_file(begin) {
         return None;
     }
@@ -65,7 +67,7 @@ pub(crate) fn file(begin: &[u8]) -> Option<String> {
     ))
 }
 
-/// Returns why a folder cannot be read, if it is of a known kind.
+/// Returns an error message if a folder is of a known kind that cannot be imported.
 pub(crate) fn folder(path: &Path) -> Option<String> {
     let mut files = fs::read_dir(path).ok()?.flatten();
     let is_log = files.any(|file| file.path().extension().is_some_and(|it| it == "manifest"));
@@ -98,7 +100,8 @@ fn kind_of(begin: &[u8]) -> Option<(&'static str, &'static str)> {
     }
 }
 
-/// Finds the header of a dump with the property that servers write first. Text has no such bytes.
+/// Finds the offset of a dump's header, followed by the version property that servers write first.
+/// Text never contains those bytes.
 fn dump_offset(begin: &[u8]) -> Option<usize> {
     (0..begin.len().min(SEARCH_LEN)).find(|&offset| {
         let (header, rest) =

@@ -1,8 +1,8 @@
-//! Checks that the pieces of each key in a file are complete and in order, and gives out none of
-//! them before that is known.
+//! Checks that the pieces of each key in a file are complete and in order. No piece of a key is
+//! returned before the whole key has passed the check.
 //!
-//! The place of a piece is that of its key's first. So an import that ends in the middle of a key
-//! continues at the piece that replaces it, and adds no element twice.
+//! Every piece reports the position of its key's first piece. So an import that stops in the middle
+//! of a key resumes at the piece that replaces the key, and adds no element twice.
 
 use std::io;
 
@@ -20,11 +20,11 @@ pub(crate) struct InOrder<S> {
     from_line: u64,
     limits: Limits,
     place: Place,
-    /// The key whose pieces are being given out.
+    /// The checked key whose pieces are being returned.
     whole: Option<HeldKey>,
-    /// The blank lines between its pieces.
+    /// The number of blank lines between that key's pieces.
     blank_count: u64,
-    /// What was found in the place of a missing piece.
+    /// What was found instead of a missing piece. It is processed next.
     unexpected: Option<Found>,
 }
 
@@ -34,7 +34,7 @@ impl<S: Source> InOrder<S> {
         Self { source, from_line, limits, place, whole: None, blank_count: 0, unexpected: None }
     }
 
-    /// Reads the key that begins with `piece`. Returns it, or why it is refused.
+    /// Reads the key that begins with `piece`. Returns the key, or why it is refused.
     fn read_key(&mut self, mut piece: Piece) -> io::Result<Result<HeldKey, String>> {
         let mut held = HeldKey::new(piece.database, piece.key.clone(), None, self.limits);
         while !piece.is_last {
@@ -51,7 +51,7 @@ impl<S: Source> InOrder<S> {
         Ok(held.checked())
     }
 
-    /// Returns the piece that must follow `open`, or why it is not there.
+    /// Returns the piece that must follow `open`, or an error message if it is missing.
     fn read_after(&mut self, open: &Piece) -> io::Result<Result<Piece, String>> {
         let mut found = self.source.next()?;
         while found == Found::Nothing {

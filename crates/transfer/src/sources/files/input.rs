@@ -1,8 +1,9 @@
-//! Reads a file or a pipe as text in UTF-8, whatever its encoding, and unpacks gzip.
+//! Reads a file or a pipe as UTF-8 text. It converts other encodings, and unpacks gzip.
 //!
-//! A byte-order mark says what the encoding is. Without one, a zero byte beside the first letter shows UTF-16. Other encodings must be
-//! named. Bytes that are invalid in the encoding are never replaced: reading ends there, and the error names the line. UTF-8 is passed
-//! on unchecked.
+//! A byte-order mark determines the encoding. Without one, a zero byte next to the first letter
+//! indicates UTF-16. The user must name any other encoding. Bytes that are invalid in the encoding
+//! are never replaced: reading stops there, and the error names the line. UTF-8 is passed through
+//! unchecked.
 //!
 //! The buffer holds what has been read and not consumed, so a reader can look ahead.
 
@@ -17,34 +18,34 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use terminal::lines::LINE_LEN_MAX;
 
-/// How a file of gzip begins.
+/// The magic bytes of a gzip file.
 const GZIP: &[u8] = b"\x1f\x8b";
 
 /// How many bytes are read at once.
 const READ_LEN: usize = 1024 * 1024;
 
-/// How long the input must pause before all answers are read. This is longer than the pauses of a program that writes continuously,
-/// so that its requests stay under way.
+/// How long the input must be idle before the caller reads all outstanding answers. This is longer
+/// than the pauses of a program that writes continuously, so that its requests stay pipelined.
 const PAUSE: Timespec = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
 
-/// How long to wait for input before looking for Ctrl-C again.
+/// How long to wait for input before checking for Ctrl-C again.
 const WATCH: Timespec = Timespec { tv_sec: 0, tv_nsec: 200_000_000 };
 
 /// A file or a pipe.
 pub(crate) struct Input {
     file: File,
-    /// Reads the file, if it is compressed.
+    /// The decompressor, if the file is compressed.
     unpacker: Option<Box<dyn Read>>,
-    /// The longest line or row.
+    /// The maximum length of a line or row.
     pub(crate) line_len_max: usize,
     interrupt: Interrupt,
-    /// The text. What is before `at` has been consumed.
+    /// The decoded text. The bytes before `at` have been consumed.
     buffer: Vec<u8>,
     at: usize,
     decoder: Option<Decoder>,
     /// How many lines the decoder has written.
     decoded_line_count: u64,
-    /// Where and why decoding failed. This is an error when more text is needed.
+    /// Where and why decoding failed. The error is returned only when more text is needed.
     failure: Option<String>,
     has_ended: bool,
     taken_len: u64,
@@ -65,7 +66,8 @@ impl Input {
         Ok((input, metadata.is_file().then_some(metadata.len())))
     }
 
-    /// Reads the same file again from its beginning, even if another has got its name meanwhile.
+    /// Restarts reading at the beginning. It reads the same file, even if another file has taken
+    /// its name since.
     pub(crate) fn rewound(mut self) -> io::Result<Self> {
         self.file.rewind()?;
         Self::begin(self.file, self.interrupt, self.line_len_max)
@@ -95,8 +97,8 @@ impl Input {
         Ok(input)
     }
 
-    /// Decodes the text, which must not have been consumed yet. A byte-order mark counts more than `named`, and that more than what the
-    /// first letter looks like.
+    /// Chooses the text's encoding. No text may have been consumed yet. A byte-order mark takes
+    /// precedence over `named`, and `named` over a guess from the first letter.
     pub(crate) fn decode(&mut self, named: Option<&'static Encoding>) -> io::Result<()> {
         while self.text().len() < 3 && self.more()? {}
         let marked = Encoding::for_bom(self.text());
@@ -160,7 +162,8 @@ impl Input {
         Ok(true)
     }
 
-    /// Adds bytes of the file to the text. None mean the end.
+    /// Decodes bytes of the file, and appends them to the text. An empty slice means the end of the
+    /// file.
     fn add(&mut self, mut bytes: &[u8]) {
         let Some(decoder) = &mut self.decoder else {
             self.buffer.extend_from_slice(bytes);
@@ -195,14 +198,15 @@ impl Input {
         self.decoded_line_count = self.decoded_line_count.saturating_add(count_lines(text));
     }
 
-    /// Waits until the file can be read, or ends the wait if Ctrl-C was pressed.
+    /// Waits until the file can be read. Fails if Ctrl-C was pressed.
     fn wait(&self) -> io::Result<()> {
         loop {
             if self.interrupt.is_raised() {
                 return Err(io::Error::other("interrupted"));
             }
             let mut ready = [PollFd::new(&self.file, PollFlags::IN)];
-            // What cannot be polled is read. The unpacker may have bytes although the file has none.
+            // If polling fails, just read. Do not wait with gzip either: the decompressor may have
+            // bytes even if the file has none.
             if self.unpacker.is_some()
                 || !poll(&mut ready, Some(&WATCH)).is_ok_and(|count| count == 0)
             {
@@ -211,7 +215,7 @@ impl Input {
         }
     }
 
-    /// Returns whether the next line has not arrived completely and the input pauses.
+    /// Returns whether the input is idle, and no complete line is buffered.
     pub(crate) fn is_quiet(&self) -> bool {
         let is_at_hand = self.text().iter().any(|byte| matches!(byte, b'\n' | b'\r'));
         let mut ready = [PollFd::new(&self.file, PollFlags::IN)];

@@ -1,4 +1,4 @@
-//! Entries and pieces as JSON, one object in each line.
+//! Reads entries and pieces from JSON Lines, which has one object per line.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -22,19 +22,19 @@ use crate::keys::entry::{Entry, Found, Place};
 use crate::keys::piece::{Part, Piece, Row};
 use crate::sources::source::Source;
 
-/// The most unused fields that are named, and the most fields that an error names.
+/// The maximum number of field names that a note or an error lists.
 const NAMED_COUNT_MAX: usize = 20;
 
-/// How to convert an object whose names are the keys.
+/// Advice for converting an object whose member names are the keys.
 const TO_ENTRIES: &str = "if its names are the keys, convert it with jq -c 'to_entries[]'";
 
-/// The fields in which other programs export the keys of a Redis.
+/// The field names that other programs use when they export the keys of a Redis.
 const VALUE: &str = "value";
 const TYPE: &str = "type";
 const DB: &str = "db";
 const TTL: &str = "ttl";
 
-/// Lines of JSON.
+/// A source that reads JSON Lines.
 pub(crate) struct JsonLines {
     input: Input,
     form: Form,
@@ -43,13 +43,13 @@ pub(crate) struct JsonLines {
     unused: BTreeSet<String>,
     line: Vec<u8>,
     number: u64,
-    /// How many values were no strings.
+    /// How many values were not JSON strings.
     other_value_count: u64,
     /// The lines whose value got a type or a database from another field.
     labelled: LineCount,
     /// The lines whose value is stored as a string, although `type` names a collection.
     unfitting: LineCount,
-    /// The lines whose object or array is stored as a string, because `type` names no type.
+    /// The lines whose object or array is stored as a string, because `type` names no known type.
     unknown_typed: LineCount,
     indexes: Vec<SavedIndex>,
 }
@@ -91,7 +91,8 @@ impl JsonLines {
             self.unknown_typed.add(self.number);
         }
         let database_name = fields.database_name(&self.form);
-        // Only a piece's `database` must be a number. Elsewhere anything else is the user's own data.
+        // Only a piece's `database` must be a number. In other lines, a field that is not a number
+        // is the user's own data.
         let is_number = fields.text(database_name, "").is_ok_and(|it| it.parse::<u64>().is_ok());
         let has_database = match part {
             Some(_) => is_number || database_name == DATABASE,
@@ -166,7 +167,8 @@ impl Source for JsonLines {
             )),
             _ => match self.parse() {
                 Ok(found) => found,
-                // JSON has no raw carriage return inside a text.
+                // A raw carriage return is invalid inside a JSON string, so it is probably a line
+                // end.
                 Err(_) if self.line.contains(&b'\r') => Found::Bad(lines::ENDED_BY_CR.to_owned()),
                 Err(why) => Found::Bad(why),
             },
@@ -224,12 +226,12 @@ struct Fields<'j>(Vec<(String, &'j RawValue)>);
 /// The content of a field.
 struct Content {
     bytes: Vec<u8>,
-    /// Whether the bytes are JSON, because the field is no string.
+    /// Whether `bytes` is JSON text, because the field is not a string.
     is_json: bool,
 }
 
 impl<'j> Fields<'j> {
-    /// Returns the field `name`, or an error if there are several.
+    /// Returns the field `name`, or an error if it occurs more than once.
     fn one(&self, name: &str) -> Result<Option<&'j RawValue>, String> {
         let mut found = self.0.iter().filter(|(other, _)| other == name).map(|(_, json)| *json);
         match (found.next(), found.next()) {
@@ -238,9 +240,10 @@ impl<'j> Fields<'j> {
         }
     }
 
-    /// Returns the index that the object defines. One that has a key defines none.
+    /// Returns the search index that the object defines. An object with a key never defines an
+    /// index.
     fn index(&self, form: &Form) -> Result<Option<SavedIndex>, String> {
-        // Programs for tables write `null` for each field that only other lines have.
+        // Treat `null` as absent: table tools write it for each field that only other lines have.
         let given = |name: &str| {
             let mut named = self.0.iter().filter(|(other, _)| other == name);
             named.next().map(|(_, json)| *json).filter(|json| json.get() != "null")
@@ -253,9 +256,10 @@ impl<'j> Fields<'j> {
         json_indexes::read(database, name, definition, given(ALIASES)).map(Some)
     }
 
-    /// Returns the part and the rows if the object is a piece. One that has a value is none.
+    /// Returns the part and the rows if the object is a piece. An object with a value is never a
+    /// piece.
     fn part(&self, form: &Form) -> Result<Option<(Part, &'j RawValue)>, String> {
-        // Programs for tables write `null` for each field that only other lines have.
+        // Treat `null` as absent: table tools write it for each field that only other lines have.
         let given = self.0.iter().filter(|(name, json)| *name != form.key && json.get() != "null");
         let is_value = |(name, _): &(String, _)| matches!(&**name, "value" | "value_base64");
         if form.value != VALUE || given.clone().any(is_value) {
@@ -271,7 +275,7 @@ impl<'j> Fields<'j> {
                 second.name()
             )),
             (Some(only), None) => Ok(Some(only)),
-            // Only a document can be `null` itself.
+            // Only for a JSON document is `null` a real value.
             (None, _) => {
                 let name = Part::Document.name();
                 Ok(self.one(name)?.filter(|_| form.key != name).map(|it| (Part::Document, it)))
@@ -288,7 +292,8 @@ impl<'j> Fields<'j> {
         (form.key != TYPE).then_some(part)
     }
 
-    /// Returns whether the value is an object or an array, and `type` is another word than `string`.
+    /// Returns whether the value is an object or an array, and `type` is a word other than
+    /// `string`.
     fn has_unknown_type(&self, form: &Form) -> bool {
         let name = self.text(TYPE, "").unwrap_or_default().trim();
         let value = self.one(VALUE).ok().flatten().map_or("", RawValue::get);
@@ -296,8 +301,9 @@ impl<'j> Fields<'j> {
         form.key != TYPE && is_unknown && value.starts_with(['{', '['])
     }
 
-    /// Returns the part and the rows if the value has the outer form of this collection. A wrong
-    /// element is an error: it must not make a string of one key among many collections.
+    /// Returns the part and the rows if the value has the outer shape of the collection type
+    /// `part`. An invalid element is an error, so that one key among many collections does not
+    /// silently become a string.
     fn typed_value(&self, part: Part) -> Result<Option<(Part, Vec<Row>)>, String> {
         let with_advice = |why| format!("{why}; --as-strings stores all values as strings");
         if part == Part::Document {
@@ -315,8 +321,9 @@ impl<'j> Fields<'j> {
         json_pieces::read(part, value).map(|rows| Some((part, rows))).map_err(with_advice)
     }
 
-    /// Returns the value as the row of a document. Programs write the document itself, or the reply
-    /// of `JSON.GET` as a string. So a string that holds an object or an array stands for that.
+    /// Returns the value as the row of a JSON document. Programs write either the document itself,
+    /// or the reply of `JSON.GET` as a string. So a string that contains an object or an array is
+    /// taken as that object or array.
     fn document(&self) -> Result<Vec<Row>, String> {
         let content = self.bytes(VALUE)?;
         let inner = serde_json::from_slice::<&RawValue>(&content.bytes);
@@ -328,7 +335,7 @@ impl<'j> Fields<'j> {
         json_pieces::read(Part::Document, document)
     }
 
-    /// Returns the name of the field that may have the database.
+    /// Returns the name of the field that may hold the database number.
     fn database_name(&self, form: &Form) -> &'static str {
         let has_long_name = self.text(DATABASE, "") != Ok("") && form.key != DATABASE;
         if has_long_name || form.key == DB { DATABASE } else { DB }
@@ -339,14 +346,14 @@ impl<'j> Fields<'j> {
         number.ok_or_else(|| format!("{name} is no number from 0 to 15"))
     }
 
-    /// Returns a short field as text. Programs for tables write whole numbers as `2.0` or `"2"`.
+    /// Returns a short field as text. Table tools may write whole numbers as `2.0` or `"2"`.
     fn text(&self, name: &str, default: &'j str) -> Result<&'j str, String> {
         let text = self.one(name)?.map(RawValue::get).filter(|text| *text != "null");
         let text = text.unwrap_or(default).trim_matches('"');
         Ok(text.strip_suffix(".0").unwrap_or(text))
     }
 
-    /// Completes a piece that has its database, key, expiry and part.
+    /// Adds the number and the rows to a piece that already has its database, key, expiry and part.
     fn piece(&self, piece: Piece, rows: &RawValue) -> Result<Piece, String> {
         let number = self.text(PIECE, "1")?.parse().ok().filter(|it| *it > 0);
         let number = number.ok_or("piece is no whole number from 1")?;
@@ -363,7 +370,7 @@ impl<'j> Fields<'j> {
         Ok(Piece { number, is_last: !has_more, rows, ..piece })
     }
 
-    /// Returns the bytes of the field `name`, or of its Base64 form.
+    /// Returns the bytes of the field `name`, or the decoded bytes of `<name>_base64`.
     fn bytes(&self, name: &str) -> Result<Content, String> {
         let shown = show::key(name.as_bytes());
         match (self.one(name)?, self.one(&format!("{name}_base64"))?) {
@@ -398,7 +405,7 @@ impl<'j> Fields<'j> {
     }
 }
 
-/// Returns the error without its line, which is always the first here.
+/// Formats a JSON error without its line number, which is always 1 here.
 fn plain(error: &serde_json::Error) -> String {
     let text = error.to_string();
     text.split(" at line ").next().unwrap_or_default().to_owned()

@@ -1,4 +1,4 @@
-//! Reads keys from the files in which people have them: text, tables, and dumps of Redis.
+//! Reads keys from users' files: text, tables, and Redis dumps.
 //!
 //! ```text
 //!   file ──▶ input ──▶ detect ──┬▶ put_lines

@@ -1,4 +1,4 @@
-//! A file of `put` lines, as `export` writes it: see [`record`].
+//! Reads a file of `put` lines, as `export` writes it. [`record`] parses each line.
 
 use std::io;
 
@@ -11,7 +11,7 @@ use super::input::Input;
 use crate::keys::entry::{Entry, Found, Place};
 use crate::sources::source::Source;
 
-/// Lines of a file.
+/// A source that reads `put` lines.
 pub(crate) struct PutLines {
     input: Input,
     limits: Limits,

@@ -1,5 +1,6 @@
-//! Opens a Redis dump (RDB) for an import. It is read twice, so that a cut or damaged one is refused
-//! before anything is stored. What comes through a pipe waits in a temporary file meanwhile.
+//! Opens a Redis dump (RDB) for an import. The dump is read twice, so that a truncated or damaged
+//! one is refused before anything is stored. Input from a pipe is buffered in a temporary file for
+//! that.
 
 use std::io::{self, BufReader, Read, Write as _};
 
@@ -20,18 +21,20 @@ use crate::sources::source::{Amount, Opened};
 /// How many bytes are read at once.
 const READ_LEN: usize = 256 * 1024;
 
-/// The hexadecimal digits that end a diskless transfer. `redis-cli --rdb -` cannot remove them.
+/// The number of hexadecimal digits in the marker that ends a diskless transfer.
+/// `redis-cli --rdb -` cannot remove the marker.
 const MARK_LEN: usize = 40;
 
-/// The first reading of the input.
+/// The first pass over the input.
 struct FirstPass {
     input: Input,
-    /// What has been read, if the input cannot be read again.
+    /// A copy of the bytes read so far, if the input cannot be read again.
     copy: Option<Spool>,
     progress: ProgressBar,
 }
 
-/// Checks a dump, and returns its keys. `file_len` is known if the input can be read again.
+/// Checks a dump, and returns a source for its keys. `file_len` is `Some` if the input can be read
+/// again.
 pub(crate) fn open(
     input: Input,
     file_len: Option<u64>,

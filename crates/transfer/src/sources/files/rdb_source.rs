@@ -1,7 +1,8 @@
-//! The keys of a Redis dump (RDB) as entries and pieces, from any reader.
+//! Reads the keys of a Redis dump (RDB) from any reader, as entries and pieces.
 //!
-//! Keys and fields keep their absolute deadlines, also those that are over. No byte past the
-//! checksum is read. The checksum comes last, so only [`Found::End`] says that the dump was intact.
+//! Keys and fields keep their absolute expiry times, even those in the past. No byte after the
+//! checksum is read. The checksum comes last, so only [`Found::End`] confirms that the dump was
+//! intact.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
@@ -19,14 +20,15 @@ use crate::keys::held_key::HeldKey;
 use crate::keys::piece::{Part, Row, Tally};
 use crate::sources::source::Source;
 
-/// Both ways read a document with `JSON.GET` if its payload cannot be read.
+/// Advice for JSON documents in an unknown encoding. Both suggested methods fall back to `JSON.GET`
+/// if a document's payload cannot be read.
 const UNKNOWN_ENCODING: &str = "this version cannot read their encoding. `kvclient import redis://HOST:PORT` reads them from a running Redis, also with --follow --by-events";
 
 /// A dump that is being read.
 pub(crate) struct RdbSource<R> {
     file: FileReader<R>,
     limits: Limits,
-    /// The key whose pieces are being given out.
+    /// The key whose pieces are being returned.
     held: Option<HeldKey>,
     place: Place,
     /// The databases that are wanted.
@@ -45,7 +47,8 @@ pub(crate) struct RdbSource<R> {
 }
 
 impl<R: Read> RdbSource<R> {
-    /// Reads the header from a buffered reader. A key beyond `limits` will be [`Found::Bad`].
+    /// Reads the dump's header from a buffered reader. A key that exceeds `limits` will be returned
+    /// as [`Found::Bad`].
     pub(crate) fn open(reader: R, limits: Limits, databases: DatabaseMap) -> io::Result<Self> {
         Ok(Self {
             file: FileReader::open(reader)?,
@@ -64,12 +67,12 @@ impl<R: Read> RdbSource<R> {
         })
     }
 
-    /// Notes what an earlier reading of the whole dump has found.
+    /// Attaches the inventory that an earlier pass over the whole dump has taken.
     pub(crate) fn with_inventory(self, inventory: DumpInventory) -> Self {
         Self { inventory: Some(inventory), ..self }
     }
 
-    /// Returns the database that a key gets, or counts the key as left out.
+    /// Returns a key's target database. If there is none, counts the key as omitted.
     fn database_of(&mut self, key: &Key) -> Option<u8> {
         let source = key.database.try_into().unwrap_or(u32::MAX);
         let target = self.databases.target_of(source);
@@ -81,7 +84,8 @@ impl<R: Read> RdbSource<R> {
         target.unwrap_or(None)
     }
 
-    /// Reads a key's value. Returns an entry or a refusal, and holds any other key.
+    /// Reads a key's value. Returns an entry or a refusal directly, and buffers any other key in
+    /// `held`.
     fn read_key(&mut self, key: Key, kind: Kind) -> io::Result<Option<Found>> {
         let Some(database) = self.database_of(&key) else { return Ok(None) };
         self.place = Place::Key(database, key.name.clone());
@@ -120,7 +124,8 @@ impl<R: Read> RdbSource<R> {
             Item::KeyMetadata => {
                 self.left_out.insert("the data that a module has attached to keys".to_owned());
             }
-            // The modules that come with Redis 8 save a state even if nobody uses them.
+            // This is only a note, because the modules that come with Redis 8 save a state even if
+            // nobody uses them.
             Item::ModuleState(name) => {
                 self.note(&format!("the state of the module {name} was skipped"))
             }
@@ -129,7 +134,7 @@ impl<R: Read> RdbSource<R> {
                     "the later writes, because this is only the base of a Redis log (AOF); {OF_REDIS_LOG}"
                 ));
             }
-            // The inventory has named the indexes.
+            // The inventory has already reported the indexes.
             Item::Indexes(_) | Item::Property(..) => {}
         }
         Ok(None)
@@ -197,7 +202,7 @@ impl<R: Read> Source for RdbSource<R> {
     }
 }
 
-/// Returns an element as a row, unless no part holds it.
+/// Converts an element into a row. Returns `None` if no `Part` can hold the element.
 pub(crate) fn row_of(kind: Kind, element: Element) -> Option<(Part, Row)> {
     let optional = |number: Option<u64>| number.map(text).unwrap_or_default();
     Some(match element {
@@ -205,7 +210,8 @@ pub(crate) fn row_of(kind: Kind, element: Element) -> Option<(Part, Row)> {
         Element::Bytes(bytes) if kind == Kind::Set => (Part::Set, vec![bytes]),
         Element::Bytes(bytes) if kind == Kind::Document => (Part::Document, vec![bytes]),
         Element::Bytes(bytes) => (Part::String, vec![bytes]),
-        // The shortest digits that give the same bits, with an exponent where that is shorter.
+        // `Debug` writes the shortest digits that parse to the same `f64`, with an exponent where
+        // that is shorter.
         Element::Scored { member, score } => {
             (Part::SortedSet, vec![member, format!("{score:?}").into()])
         }

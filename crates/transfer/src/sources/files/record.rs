@@ -1,4 +1,5 @@
-//! Parses one line of a file of records as `export` writes it, and notices where the author may have meant something else.
+//! Parses one line of a file of `put` lines, as `export` writes it, and detects where the author
+//! may have meant something else.
 //!
 //! | line | meaning |
 //! |---|---|
@@ -6,9 +7,10 @@
 //! | blank, or begins with `#` | skipped |
 //! | contains a raw carriage return or zero byte | refused: `export` writes `\r` and `\0` |
 //!
-//! People also write such files by hand, and may mean something else by a backslash in `D:\new`, by quotation marks around words,
-//! or by letters in another encoding. All lines are parsed as if `export` had written them. [`Readings`] counts such lines, so that
-//! an import can say how to write the other meaning.
+//! People also write such files by hand. They may mean something else by the backslash in `D:\new`,
+//! by quotation marks around words, or by letters in another encoding. All lines are parsed as if
+//! `export` had written them. [`Readings`] counts the ambiguous lines, so that an import can
+//! explain how to write the other meaning.
 
 use std::borrow::Cow;
 
@@ -37,12 +39,13 @@ pub(crate) struct Record<'l> {
     pub(crate) value: Cow<'l, [u8]>,
 }
 
-/// Parses a line without its end. Returns `None` if there is nothing to store.
+/// Parses a line without its line end. Returns `None` if there is nothing to store.
 pub(crate) fn parse<'l>(line: &'l [u8], limits: &Limits) -> Result<Option<Record<'l>>, String> {
     if line.trim_ascii().is_empty() {
         return Ok(None);
     }
-    // This comes before comments are skipped. If lines end in CR alone, a comment would hide all lines after it.
+    // Check this before skipping comments. If lines end in CR alone, a comment would hide all lines
+    // after it.
     if lines::is_ended_by_cr(line, |verb| verb.eq_ignore_ascii_case(b"put")) {
         return Err(lines::ENDED_BY_CR.to_owned());
     }
@@ -73,7 +76,7 @@ pub(crate) fn parse<'l>(line: &'l [u8], limits: &Limits) -> Result<Option<Record
     }
 }
 
-/// Lines whose author may have meant something else.
+/// Counts the lines whose author may have meant something else.
 #[derive(Debug, Default)]
 pub(crate) struct Readings {
     escaped: LineCount,
@@ -139,7 +142,8 @@ impl Readings {
     }
 }
 
-/// Returns whether a key begins with a quotation mark, or a value is between two.
+/// Returns whether the key begins with a quotation mark, or the value is enclosed in quotation
+/// marks.
 fn is_quoted(record: &Record<'_>) -> bool {
     let is_between =
         |mark: u8| matches!(&*record.value, [first, .., last] if *first == mark && *last == mark);
@@ -149,8 +153,8 @@ fn is_quoted(record: &Record<'_>) -> bool {
         || is_between(b'\'')
 }
 
-/// Returns whether a line looks like text in another encoding than UTF-8: it is invalid UTF-8, and has no bytes that only binary
-/// values have.
+/// Returns whether a line looks like text in an encoding other than UTF-8: it is invalid UTF-8, and
+/// has none of the bytes that only binary values have.
 fn is_foreign(line: &[u8]) -> bool {
     std::str::from_utf8(line).is_err()
         && !line.iter().any(|&byte| byte == b'\\' || byte.is_ascii_control() && byte != b'\t')

@@ -1,8 +1,9 @@
-//! Splits text into rows and cells: comma-separated values and their relatives.
+//! Splits CSV and similar text into rows and cells.
 //!
-//! The crate `csv-core` finds the cells. It accepts text that can be meant in several ways: a quotation mark that is never closed, and text
-//! behind a closing one. Such rows are refused here, because a missing mark can join thousands of rows into one value. A mark inside a
-//! cell that does not begin with one is text. A row ends in LF, CR LF or CR.
+//! The crate `csv-core` finds the cells. It accepts ambiguous text: a quotation mark that is never
+//! closed, and text after a closing one. Such rows are refused here, because a missing mark can
+//! join thousands of rows into one value. A mark inside a cell that does not begin with one is
+//! ordinary text. A row ends in LF, CR LF or CR.
 
 use std::io::{self, BufRead as _};
 
@@ -10,7 +11,7 @@ use csv_core::{ReadRecordResult, Reader, ReaderBuilder};
 
 use super::input::Input;
 
-/// How many bytes and cells there is room for at first.
+/// The initial capacity of the buffers, in bytes and in cells.
 const CELLS_LEN: usize = 4096;
 const CELL_COUNT: usize = 16;
 
@@ -19,29 +20,30 @@ pub(crate) struct Rows {
     parser: Reader,
     delimiter: u8,
     has_quotes: bool,
-    /// The last row as it is in the text, with its end and with blank lines before it.
+    /// The last row's raw text, including its line end and any blank lines before it.
     raw: Vec<u8>,
-    /// The content of its cells, and where each ends.
+    /// The contents of the last row's cells. `ends` holds the offset at which each cell ends.
     cells: Vec<u8>,
     ends: Vec<usize>,
     cell_count: usize,
-    /// Line ends before and in the last row, and whether the last byte was a CR.
+    /// The number of line ends up to the end of the last row. `is_after_cr` says whether the last
+    /// byte was a CR.
     line_end_count: u64,
     is_after_cr: bool,
     first_line: u64,
     has_ended: bool,
 }
 
-/// What comes next.
+/// The result of reading a row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Row {
-    /// A row that can be read in one way only.
+    /// An unambiguous row.
     Whole,
-    /// A row that cannot, and why.
+    /// An ambiguous row, with the reason.
     Bad(&'static str),
     /// A row whose end was not found.
     Endless(&'static str),
-    /// The end.
+    /// The end of the input.
     End,
 }
 
@@ -71,7 +73,8 @@ impl Rows {
             if input.text().is_empty() && !is_last && !input.more()? {
                 is_last = true;
             }
-            // A line end behind the last row ends it, unless the row is inside quotation marks.
+            // At the end of the input, add a line end. It ends the last row, unless a quotation
+            // mark is still open.
             let text = if is_last { b"\n".as_slice() } else { input.text() };
             let (result, taken, written, ended) = self.parser.read_record(
                 text,
@@ -87,7 +90,8 @@ impl Rows {
             self.has_ended = is_last && taken > 0;
             match result {
                 ReadRecordResult::Record => {
-                    // Otherwise the LF of a CR LF looks like the beginning of another row.
+                    // Consume the LF of a CR LF, which would otherwise look like the beginning of
+                    // another row.
                     if self.raw.ends_with(b"\r") && input.text().starts_with(b"\n") {
                         self.raw.push(b'\n');
                         input.consume(1);
@@ -128,7 +132,7 @@ impl Rows {
         )
     }
 
-    /// Finds the row's first line, and moves on.
+    /// Records the line on which the row begins, and advances the line count past the row.
     fn count_lines(&mut self) {
         let mut is_before_row = true;
         for &byte in &self.raw {
@@ -143,7 +147,7 @@ impl Rows {
         }
     }
 
-    /// Returns whether the cells, written again, are the text.
+    /// Returns whether encoding the cells again would reproduce the raw text.
     fn is_unambiguous(&self) -> bool {
         if !self.has_quotes || !self.raw.contains(&b'"') {
             return true;
@@ -169,7 +173,7 @@ impl Rows {
         count(&self.raw) > self.cells().map(count).sum()
     }
 
-    /// Returns whether the last row ends with the text, without a line end.
+    /// Returns whether the input ended without a line end after the last row.
     pub(crate) fn is_unfinished(&self) -> bool {
         self.has_ended
     }
@@ -189,7 +193,7 @@ impl Rows {
         self.cells.get(start..*end)
     }
 
-    /// Returns the last row as it is in the text.
+    /// Returns the raw text of the last row.
     pub(crate) fn raw(&self) -> &[u8] {
         &self.raw
     }
@@ -200,7 +204,7 @@ impl Rows {
     }
 }
 
-/// Returns the text behind `cell`, with which `text` begins, with or without quotation marks.
+/// If `text` begins with `cell`, quoted or not, returns the text after it.
 fn behind_cell<'t>(text: &'t [u8], cell: &[u8]) -> Option<&'t [u8]> {
     let Some(mut rest) = text.strip_prefix(b"\"") else {
         return text.strip_prefix(cell);
