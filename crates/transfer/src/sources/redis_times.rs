@@ -1,4 +1,5 @@
-//! Turns what a running server tells of expiry into deadlines on the clock of the target.
+//! Converts the expiry information that a running server reports into expiry times on the target's
+//! clock.
 
 use std::io;
 use std::time::Duration;
@@ -8,23 +9,23 @@ use crate::connections::redis_connection::{RedisConnection, knows};
 use crate::keys::entry::End;
 use crate::keys::skew::Skew;
 
-/// By how much two readings of one deadline may differ, if they are not exact.
+/// The maximum difference between two readings of one expiry time, if the readings are not exact.
 const TOLERANCE: Duration = Duration::from_secs(1);
 
-/// How the times of one server are read.
+/// How one server's expiry times are read and converted.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Times {
-    /// Whether times to live are read, and not deadlines: Redis before 7.0 has no others, and the
-    /// deadlines of a server that hides its clock mean nothing.
+    /// Whether times to live are read instead of absolute expiry times. Redis before 7.0 reports
+    /// nothing else, and absolute times are meaningless if a server hides its clock.
     is_relative: bool,
-    /// From the server's clock to the target's.
+    /// The offset from the server's clock to the target's.
     pub(crate) server_skew: Skew,
-    /// From this machine's clock to the target's.
+    /// The offset from this machine's clock to the target's.
     local_skew: Skew,
 }
 
 impl Times {
-    /// Asks a server what it can tell. The default is for the target itself.
+    /// Finds out which times a server can report. For the target itself, use the default value.
     pub(crate) fn of(connection: &mut RedisConnection, target: Clock) -> io::Result<Self> {
         let clock = Clock::of(connection)?;
         Ok(Self {
@@ -34,7 +35,8 @@ impl Times {
         })
     }
 
-    /// Returns the times of a Ringcask server with this clock, whose deadlines stay as they are.
+    /// Returns the `Times` of a Ringcask server with this clock. Its expiry times are not
+    /// converted.
     pub(crate) fn of_own(clock: Clock) -> Self {
         Self { local_skew: Skew::between(Clock::LOCAL, clock), ..Self::default() }
     }
@@ -44,7 +46,7 @@ impl Times {
         if self.is_relative { b"PTTL" } else { b"PEXPIRETIME" }
     }
 
-    /// Returns the deadline for a reply to that command, which was sent `age` ago.
+    /// Converts a reply to `command`, which was sent `age` ago, into an expiry time.
     pub(crate) fn end_of(self, reply_ms: i64, age: Duration) -> Option<End> {
         let time_ms = u64::try_from(reply_ms).ok()?;
         Some(if self.is_relative {
@@ -59,7 +61,7 @@ impl Times {
         self.local_skew.apply(End::after(time))
     }
 
-    /// Returns by how much a deadline may differ from its copy.
+    /// Returns the maximum difference between an expiry time and its copy.
     pub(crate) fn tolerance(self) -> Duration {
         if self.is_relative || !self.server_skew.is_zero() { TOLERANCE } else { Duration::ZERO }
     }

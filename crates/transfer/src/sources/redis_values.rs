@@ -4,8 +4,8 @@
 //!   SCAN ──▶ keys ──▶ MULTI  TYPE  GETRANGE  PTTL  EXEC ──▶ value and time to live of one moment
 //! ```
 //!
-//! The requests for a flight of keys are sent together. `GETRANGE` returns no more than is asked for,
-//! so a value beyond the limit does not fill the memory.
+//! The requests for a flight of keys are sent together. `GETRANGE` returns no more than the
+//! requested range, so an oversized value cannot fill the memory.
 
 use std::collections::VecDeque;
 use std::io;
@@ -19,20 +19,20 @@ use crate::connections::clock::Clock;
 use crate::connections::redis_connection::{RedisConnection, error_of, integer, refused};
 use crate::keys::entry::End;
 
-/// What a key has.
+/// The contents of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Held {
     /// The key does not exist, or has expired.
     Nothing,
-    /// A string, and when it expires.
+    /// A string, and its expiry time.
     Text(Vec<u8>, Option<End>),
-    /// A value of another type, with about how many bytes it has if they were measured.
+    /// A value of any other type.
     Other {
         /// The type, as `TYPE` names it.
         type_name: String,
         /// When the key expires, if it does.
         end: Option<End>,
-        /// The approximate bytes of the value, if they were measured.
+        /// The approximate size of the value, if it was measured.
         len: usize,
     },
 }
@@ -40,19 +40,19 @@ pub enum Held {
 /// Reads the values of keys.
 #[derive(Debug)]
 pub struct ValueReader {
-    /// Others may use it while no key has been asked for.
+    /// Other code may use the connection while no request for a key is outstanding.
     pub(crate) connection: RedisConnection,
     pub(super) flights: Flights,
     pub(super) times: Times,
     has_transactions: bool,
-    /// The index of the last byte that is wanted of a value.
+    /// The index of the last byte to read of a value.
     last: String,
     asked: VecDeque<Measured>,
     asked_at: Instant,
 }
 
 impl ValueReader {
-    /// Returns a reader for a Ringcask server, whose own clock counts.
+    /// Returns a reader for a Ringcask server, whose expiry times are not converted.
     pub fn of_own(connection: RedisConnection) -> Self {
         Self {
             connection,
@@ -65,25 +65,27 @@ impl ValueReader {
         }
     }
 
-    /// Returns a reader for any server, whose deadlines are translated to the clock `target`.
+    /// Returns a reader for any server, whose expiry times are converted to the clock `target`.
     pub(super) fn of_source(mut connection: RedisConnection, target: Clock) -> io::Result<Self> {
         let flights = Flights::of(&mut connection)?;
         let times = Times::of(&mut connection, target)?;
         Ok(Self { flights, times, ..Self::of_own(connection).without_transactions() })
     }
 
-    /// Returns it for a Redis, which refuses `MULTI` to a read-only user and above its `maxmemory`.
-    /// A key may then change between its three requests.
+    /// Makes the reader work without `MULTI`, which a Redis refuses for a read-only user and above
+    /// its `maxmemory`. A key may then change between its three requests.
     pub(super) fn without_transactions(self) -> Self {
         Self { has_transactions: false, ..self }
     }
 
-    /// Returns one that reads only one byte more of a value than this, which shows that it is too long.
+    /// Makes the reader fetch at most `value_len_max` + 1 bytes of a value, which is enough to show
+    /// that the value is too long.
     pub(super) fn up_to(self, value_len_max: usize) -> Self {
         Self { last: value_len_max.to_string(), ..self }
     }
 
-    /// Asks for the next flight. It removes keys from `keys`, also some for later flights.
+    /// Sends the requests for the next flight. Removes keys from `keys`, including some for later
+    /// flights.
     pub fn ask(&mut self, keys: &mut VecDeque<Vec<u8>>) -> io::Result<()> {
         for (key, len) in self.flights.next(&mut self.connection, keys)? {
             if self.has_transactions {
@@ -101,7 +103,7 @@ impl ValueReader {
         self.connection.send()
     }
 
-    /// Returns the next key that was asked for, and what it has.
+    /// Returns the next requested key, and its contents.
     pub fn pop(&mut self) -> Option<io::Result<(Vec<u8>, Held)>> {
         let (key, len) = self.asked.pop_front()?;
         Some(self.read(len).map(|held| (key, held)))
@@ -118,7 +120,7 @@ impl ValueReader {
         let ms = ms?;
         let end = self.times.end_of(ms, self.asked_at.elapsed());
         Ok(match name.as_slice() {
-            // It has expired since `TYPE`, and must not be stored without its time to live.
+            // The key has expired since `TYPE`, and must not be stored without its time to live.
             _ if ms == -2 => Held::Nothing,
             b"none" => Held::Nothing,
             b"string" => Held::Text(value?, end),
@@ -134,7 +136,7 @@ type Replies = (io::Result<Vec<u8>>, io::Result<Vec<u8>>, io::Result<i64>);
 
 fn read_transaction(connection: &mut RedisConnection) -> io::Result<Replies> {
     let mut refusal = None;
-    // The replies to MULTI and to the three commands, which only say that they are queued.
+    // Skip the replies to `MULTI` and to the three commands, which only say that they are queued.
     for _ in 0..4 {
         refusal = refusal.or(connection.reply(error_of)?);
     }
@@ -155,7 +157,7 @@ fn word(reply: &Reply<'_>) -> io::Result<Vec<u8>> {
     }
 }
 
-/// Kvrocks answers with a null for some ranges of an empty string.
+/// Parses the reply to `GETRANGE`. Kvrocks answers with a null for some ranges of an empty string.
 fn range(reply: &Reply<'_>) -> io::Result<Vec<u8>> {
     if *reply == Reply::Null { Ok(Vec::new()) } else { word(reply) }
 }

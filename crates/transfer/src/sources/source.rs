@@ -1,4 +1,4 @@
-//! What all sources of entries have in common.
+//! The trait that all sources of keys implement.
 
 use std::io;
 
@@ -16,12 +16,13 @@ pub enum Amount {
     Unknown,
 }
 
-/// An open source, and how much there is in it; or why it cannot be read.
+/// An open source and its size, or why the source cannot be read.
 pub type Opened = Result<(Box<dyn Source>, Amount), String>;
 
-/// Finds one entry after the other.
+/// Yields one entry or piece after another.
 pub trait Source {
-    /// Finds the next entry. After [`Found::End`] and [`Found::Hopeless`] it must not be called again.
+    /// Returns the next item. It must not be called again after [`Found::End`] or
+    /// [`Found::Hopeless`].
     fn next(&mut self) -> io::Result<Found>;
 
     /// Returns where the last entry was found.
@@ -30,26 +31,27 @@ pub trait Source {
     /// Returns how far the source has been read: the bytes of a file, or the number of keys.
     fn position(&self) -> u64;
 
-    /// Tells the source the time on the target's clock, before the first entry. A history then
-    /// needs no memory for the keys that had expired both by that time and at its moment.
+    /// Tells the source the time on the target's clock. Call this before the first entry. A history
+    /// then needs no memory for the keys that had expired both by that time and at its restore
+    /// point.
     fn set_target_time(&mut self, _now: End) {}
 
-    /// Returns whether the next entry is not there yet, and it is not known when it will come.
+    /// Returns whether the next entry has not arrived yet, so that `next` may block indefinitely.
     fn is_quiet(&mut self) -> bool {
         false
     }
 
-    /// Returns what a file is known to have besides its keys, before any of them is read.
+    /// Returns what a file is known to contain besides its keys, before any key is read.
     fn inventory(&self) -> Option<&DumpInventory> {
         None
     }
 
-    /// Returns the sources of the libraries of functions that have been found.
+    /// Returns the source code of the function libraries found so far.
     fn libraries(&self) -> Vec<Vec<u8>> {
         Vec::new()
     }
 
-    /// Returns what the user should know about what has been read, one line each.
+    /// Returns notes for the user about the data read so far, one line each.
     fn notes(&self) -> Vec<String> {
         Vec::new()
     }

@@ -1,11 +1,12 @@
-//! Reads the keys of a Ringcask server one by one, each whole and as it was at one time.
+//! Reads the keys of a Ringcask server one by one. Each key is read completely and atomically.
 //!
 //! ```text
 //!   SELECT ──▶ SCAN ──▶ keys ──▶ MULTI  DUMP  PEXPIRETIME  EXEC ──▶ pieces
 //! ```
 //!
-//! Reading a collection in several requests would miss elements that nobody has touched: a pop moves
-//! all later elements of a list. So a key that is too large for `DUMP` is left out, and named.
+//! Reading a collection in several requests could miss elements that nobody has touched: a pop
+//! shifts all later elements of a list. So a key that is too large for `DUMP` is omitted and
+//! reported.
 
 use std::collections::VecDeque;
 use std::io;
@@ -22,7 +23,7 @@ use crate::keys::held_key::HeldKey;
 use crate::keys::piece::shown_key;
 use crate::keys::skew::Skew;
 
-/// The keys of some databases.
+/// A source for the keys of some databases.
 pub struct WholeKeys {
     connection: RedisConnection,
     pattern: Vec<u8>,
@@ -31,7 +32,7 @@ pub struct WholeKeys {
     /// The databases that are still to be scanned.
     databases: VecDeque<u8>,
     database: u8,
-    /// Where the next `SCAN` of the database begins, or `None` after the last.
+    /// The cursor for the next `SCAN` of the database, or `None` after the last.
     cursor: Option<Vec<u8>>,
     unasked: VecDeque<Vec<u8>>,
     asked: VecDeque<Vec<u8>>,
@@ -48,7 +49,7 @@ struct Dump {
 }
 
 impl WholeKeys {
-    /// Returns the keys of these databases that begin with `prefix`.
+    /// Returns a source for the keys of these databases that begin with `prefix`.
     pub fn new(connection: RedisConnection, databases: &[u8], prefix: &[u8]) -> Self {
         Self {
             connection,
@@ -65,7 +66,7 @@ impl WholeKeys {
         }
     }
 
-    /// Skips the keys that a scan of the line protocol finds.
+    /// Skips the keys that a scan in the line protocol would find.
     pub fn without_entries(self) -> Self {
         Self { skips_entries: true, ..self }
     }
@@ -85,7 +86,7 @@ impl WholeKeys {
         Ok(())
     }
 
-    /// Sends the requests for as many keys as a socket holds.
+    /// Sends the requests for as many keys as fit into the socket buffers.
     fn ask(&mut self) -> io::Result<()> {
         while let Some(key) = self.unasked.pop_front() {
             self.connection.add(&[b"MULTI"]);
@@ -99,7 +100,7 @@ impl WholeKeys {
         self.connection.send()
     }
 
-    /// Reads the replies for a key, and holds the key unless it is gone or cannot be read.
+    /// Reads the replies for a key, and buffers the key unless it is gone or cannot be read.
     fn receive(&mut self, key: Vec<u8>) -> io::Result<()> {
         self.position += 1;
         let mut refusal = None;

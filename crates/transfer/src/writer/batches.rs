@@ -1,7 +1,8 @@
-//! Decides which units commit together. It has no I/O.
+//! Decides which units of a migration's writes commit together. This file does no I/O.
 //!
-//! A batch takes all that waits, so batches grow with the lag. One that is refused is halved. That
-//! finds a size that the servers take, or the unit that they refuse, after all before it.
+//! A batch takes all waiting units, so batches grow with the lag. A refused batch is halved.
+//! Repeated halving finds either a size that the servers accept, or the unit that they refuse,
+//! after all earlier units have committed.
 
 use std::collections::VecDeque;
 
@@ -9,10 +10,11 @@ use crate::keys::piece::shown_key;
 
 use crate::moves::checkpoint::Position;
 
-/// The words of a full batch. A transaction has a cost for each slot, so it needs many keys in each.
+/// The number of words at which a batch is full. A transaction has a cost for each slot, so it
+/// needs many keys per slot.
 const WORD_COUNT_FULL: usize = 150_000;
 
-/// The bytes of a full batch: about half of what a cluster takes for one slot.
+/// The size at which a batch is full: about half of what a cluster accepts for one slot.
 const LEN_FULL: usize = 8 << 20;
 
 /// A command for a database of the target.
@@ -27,12 +29,12 @@ impl Command {
         Self { database, words: words.iter().map(|word| word.to_vec()).collect() }
     }
 
-    /// Returns whether it has this name, which is in capitals.
+    /// Returns whether the command has this `name`, which must be in upper case.
     pub(crate) fn is(&self, name: &str) -> bool {
         self.words.first().is_some_and(|own| own == name.as_bytes())
     }
 
-    /// Returns its name and its first argument, for messages.
+    /// Formats the command's name and first argument, for messages.
     pub(crate) fn shown(&self) -> String {
         match self.words.as_slice() {
             [_, _, _, key, ..] if self.is("EVAL") => {
@@ -48,14 +50,14 @@ impl Command {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Unit {
     pub(crate) commands: Vec<Command>,
-    /// Where it ends, if it comes from the replication stream.
+    /// The position after the unit, if it comes from the replication stream.
     pub(crate) end: Option<Position>,
-    /// The database and the key, if it copies one that a move can go on without.
+    /// The database and the key, if the unit copies a key without which the migration can continue.
     pub(crate) key: Option<(u8, Vec<u8>)>,
 }
 
 impl Unit {
-    /// Returns the unit of one command.
+    /// Returns a unit with a single command.
     pub(crate) fn of(database: u8, words: &[&[u8]]) -> Self {
         Self { commands: vec![Command::new(database, words)], ..Self::default() }
     }
@@ -65,10 +67,10 @@ impl Unit {
 #[derive(Debug, Default)]
 pub(crate) struct Batches {
     units: VecDeque<Unit>,
-    /// The size of all that has been added.
+    /// The total number of words added. `len` is their total size.
     word_count: usize,
     len: usize,
-    /// The most units of the next batch.
+    /// The maximum number of units in the next batch.
     unit_count: usize,
 }
 
@@ -88,7 +90,7 @@ impl Batches {
         self.word_count >= WORD_COUNT_FULL || self.len >= LEN_FULL
     }
 
-    /// Returns the next batch, if any unit waits.
+    /// Returns the next batch, or `None` if no unit is waiting.
     pub(crate) fn front(&mut self) -> Option<&[Unit]> {
         self.units.make_contiguous().get(..self.unit_count).filter(|units| !units.is_empty())
     }

@@ -1,6 +1,7 @@
-//! Keeps a cluster from evicting keys from the databases in which data is stored (R93).
+//! Keeps a cluster from evicting keys in the databases that a command is writing to (R93).
 //!
-//! A pause ends by itself, and a thread prolongs it. So a killed command leaves none behind.
+//! A pause expires by itself, and a thread keeps renewing it. So a killed command leaves no pause
+//! behind.
 
 use std::io;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
@@ -15,26 +16,28 @@ use crate::connections::redis_connection::RedisConnection;
 use crate::connections::routes::Routes;
 use terminal::exit_status::complain;
 
-/// How long a pause lasts. It must outlast a failover, in which it cannot be prolonged.
+/// How long a pause lasts. It must outlast a failover, during which it cannot be renewed.
 const PAUSE_MS: &[u8] = b"20000";
 
-/// The pause before a move: two of the leases for which a round of eviction may act.
+/// The length of the pause before a migration. It covers two of the leases for which a round of
+/// eviction may act.
 const CHECKPOINT_PAUSE_MS: &[u8] = b"2000";
 
 const PROLONG_EVERY: Duration = Duration::from_secs(3);
 
-/// A pause that is prolonged until this value is dropped.
+/// A pause that is renewed until this value is dropped.
 #[derive(Debug)]
 pub(crate) struct EvictionPause {
     _stop: Sender<()>,
 }
 
-/// The databases that are to be spared.
+/// The databases in which eviction is paused.
 #[derive(Clone, Debug)]
 struct Spared {
-    /// Their stored numbers as words. An empty list means all plain databases.
+    /// The databases' stored numbers, as command arguments. An empty list means all shared
+    /// databases.
     words: Vec<String>,
-    /// Whether none belongs to an application.
+    /// Whether all of the databases are shared ones.
     are_plain: bool,
 }
 
@@ -55,7 +58,7 @@ impl Spared {
         connection.call(&words, |_| Some(()))
     }
 
-    /// Begins a pause, and returns whether the cluster has taken it.
+    /// Begins a pause, and returns whether the cluster has accepted it.
     fn pause_or_warn(&self, link: &Link, time_ms: &[u8]) -> bool {
         let Err(error) = self.pause(link.server(), &link.config, time_ms) else { return true };
         if !self.are_plain || may_evict(link) {
@@ -65,20 +68,21 @@ impl Spared {
     }
 }
 
-/// Pauses eviction in the link's scope for a moment. Then the servers see a move's checkpoint, and
-/// spare only its databases.
+/// Pauses eviction briefly in the link's scope. By the end of the pause, the servers have seen the
+/// migration's checkpoint, and spare only the migration's databases.
 pub(crate) fn pause_until_checkpoint_is_seen(link: &Link) {
     Spared::of(&Routes::within(link.scope())).pause_or_warn(link, CHECKPOINT_PAUSE_MS);
 }
 
-/// Returns whether a server says that the policy in the link's scope evicts.
+/// Returns whether the server reports an evicting policy for the link's scope.
 fn may_evict(link: &Link) -> bool {
     let info = link.connect().and_then(|mut connection| connection.info());
     info.is_ok_and(|info| info.field("maxmemory_policy").is_some_and(|it| it != "noeviction"))
 }
 
 impl EvictionPause {
-    /// Returns once nothing is evicted where `routes` lead. It only warns if the cluster refuses.
+    /// Pauses eviction in the databases that `routes` lead to. If the cluster refuses, this only
+    /// warns.
     pub(crate) fn begin(link: &Link, routes: &Routes) -> Self {
         let (stop, stopped) = channel();
         let spared = Spared::of(routes);

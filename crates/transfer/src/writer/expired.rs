@@ -1,25 +1,25 @@
-//! Leaves out the keys that have expired by the target's clock, and counts them.
+//! Filters out the keys that have expired by the target's clock, and counts them.
 //!
-//! A key's first piece deletes the value that the target has. A hash expires with its last field,
-//! so its first piece is sent only when a field comes that is still live.
+//! Storing a key's first piece deletes the target's existing value. A hash expires with its last
+//! field, so its first piece is sent only once a live field has been found.
 
 use crate::keys::entry::End;
 use crate::keys::piece::{Part, Piece, Row};
 
-/// What has expired so far.
+/// Counts the expired keys and fields so far.
 #[derive(Debug, Default)]
 pub(super) struct Expired {
-    /// The keys that are left out whole.
+    /// The number of keys that are omitted entirely.
     pub(super) key_count: u64,
-    /// The expired fields of hashes that also have live ones.
+    /// The number of expired fields in hashes that also have live ones.
     pub(super) field_count: u64,
     present: Present,
 }
 
-/// What is known of the key whose pieces are coming.
+/// What is known about the current key.
 #[derive(Clone, Copy, Debug, Default)]
 enum Present {
-    /// Its pieces so far had only expired fields, and were not sent.
+    /// The key's pieces so far had only expired fields, and were not sent.
     Undecided {
         field_count: u64,
     },
@@ -58,8 +58,8 @@ impl Expired {
             }
             Present::Live => {}
         }
-        // These are sent, and their deadlines delete them: a field may come twice, and its last
-        // row counts.
+        // Send these fields anyway, and let their expiry times delete them: a field may occur
+        // twice, and its last row wins.
         self.field_count += expired_count as u64;
         Some(piece)
     }

@@ -11,17 +11,19 @@ use super::pieces::Existing;
 use crate::connections::redis_connection::RedisConnection;
 use crate::connections::redis_indexes::{IndexName, UNLOADED, is_unloaded};
 
-/// The pause between two looks at an index that is being built.
+/// The pause between two polls of an index that is being built.
 const BUILD_PAUSE: Duration = Duration::from_millis(50);
 
-/// The longest wait for that: tens of millions of documents. The servers then go on by themselves.
+/// The longest wait for an index to be built, enough for tens of millions of documents. After that,
+/// the servers continue building by themselves.
 const BUILD_MAX: Duration = Duration::from_secs(600);
 
-/// A server compares its indexes with their memory every 10 ms. This leaves time for a busy one.
+/// How long to wait before checking for unloaded indexes. A server checks its indexes' memory every
+/// 10 ms, and this allows for a busy server.
 pub(super) const MEMORY_CHECK_WAIT: Duration = Duration::from_millis(100);
 
-/// Creates an index with its aliases, and waits until it is built, so that a swap finds it ready.
-/// It may be repeated.
+/// Creates an index with its aliases, and waits until it is built, so that it is ready for a swap.
+/// This is idempotent.
 pub(crate) fn create(
     connection: &mut RedisConnection,
     index: &SavedIndex,
@@ -44,13 +46,13 @@ pub(crate) fn create(
         words.extend(index.args.iter().map(Vec::as_slice));
         connection.call(&words, |_| Some(()))?;
     }
-    // An alias moves only to an index that can answer.
+    // Wait first, so that an alias moves only to an index that can answer queries.
     await_built(connection, index)?;
     set_aliases(connection, index, existing)
 }
 
-/// Gives an index its aliases. Unless what exists is kept, it takes them from other indexes, and
-/// loses any further ones.
+/// Gives an index its aliases. With `Existing::Replace`, it takes those aliases from other indexes,
+/// and removes any other aliases that the index has.
 fn set_aliases(
     connection: &mut RedisConnection,
     index: &SavedIndex,

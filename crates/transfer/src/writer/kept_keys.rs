@@ -1,7 +1,7 @@
-//! Names the keys that a restore leaves out because the store has them already.
+//! Reports the keys that a restore skips because the store already has them.
 //!
-//! They may be millions, so only the largest of each type are named. A queue is then not lost among
-//! counters and sessions.
+//! There may be millions, so only the largest keys of each type are listed. That way a queue stands
+//! out among counters and sessions.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -9,12 +9,12 @@ use crate::connections::routes::{Route, Routes};
 use crate::keys::piece::{Part, Piece, shown_key};
 use terminal::show;
 
-/// How many keys of each type are named.
+/// How many keys of each type are listed.
 const NAMED_COUNT_MAX: usize = 10;
 
 const ADVICE: &str = "to have both versions of a key, RENAME it in Ringcask and restore again with --prefix KEY; adding --replace overwrites it instead";
 
-/// A key whose pieces are on their way.
+/// A key whose pieces have been sent, or are being sent.
 #[derive(Debug)]
 struct Sent {
     type_name: &'static str,
@@ -27,7 +27,7 @@ struct Sent {
 #[derive(Debug, Default)]
 struct OfType {
     count: usize,
-    /// The numbers of elements in the backup and the names, the largest first.
+    /// The element count in the backup and the name of each listed key, largest first.
     largest: Vec<(usize, String)>,
 }
 
@@ -60,13 +60,13 @@ impl OfType {
     }
 }
 
-/// The keys that were kept.
+/// The existing keys that a restore has left unchanged.
 #[derive(Debug, Default)]
 pub(crate) struct KeptKeys {
-    /// The keys of the present batch, by database and key.
+    /// The keys of the current batch, by database and key.
     sent: HashMap<(u8, Vec<u8>), Sent>,
     types: BTreeMap<&'static str, OfType>,
-    /// Keys are named as the target's clients know them.
+    /// Used to name keys as the target's clients know them.
     routes: Routes,
 }
 
@@ -80,13 +80,13 @@ impl KeptKeys {
         self.types.entry(Part::String.type_name()).or_default().add(None, key, 1);
     }
 
-    /// Counts the elements of a piece that joins the batch.
+    /// Counts the elements of a piece that is added to the batch.
     pub(crate) fn send(&mut self, piece: &Piece) {
         let type_name = piece.part.type_name();
         let new = Sent { type_name, element_count: 0, is_complete: false, is_kept: false };
         let sent = self.sent.entry((piece.database, piece.key.clone())).or_insert(new);
         sent.is_complete = piece.is_last;
-        // The elements of a stream are its entries, and not its groups.
+        // For a stream, count only its entries, and not its groups.
         if piece.part.name() == type_name {
             sent.element_count += piece.rows.len();
         }
@@ -108,7 +108,7 @@ impl KeptKeys {
         }
     }
 
-    /// Returns a line for each type, and what can be done.
+    /// Returns a line for each type, followed by advice.
     pub(crate) fn notes(&self) -> Vec<String> {
         let mut notes: Vec<_> = self.types.iter().map(|(name, keys)| keys.line(name)).collect();
         if !notes.is_empty() {

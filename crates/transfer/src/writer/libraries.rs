@@ -1,4 +1,5 @@
-//! Stores libraries of functions in Ringcask, and the [indexes](SavedIndex) that travel among them.
+//! Stores function libraries in Ringcask. Search [indexes](SavedIndex) are passed in the same
+//! lists, encoded as library sources, and are stored here too.
 
 use std::{io, thread};
 
@@ -12,7 +13,8 @@ use crate::connections::redis_connection::RedisConnection;
 use crate::connections::scope::Scope;
 use crate::inventory::gaps::{Kind, Without, index_clash, library_clash};
 
-/// Returns what a source is, such as `the function library jobs` or `the index books`.
+/// Describes a library source for a message, as in `the function library jobs` or
+/// `the index books`.
 pub fn describe(source: &[u8]) -> String {
     match SavedIndex::in_source(source) {
         Some(index) => format!("the index {}", index.name.escape_ascii()),
@@ -27,12 +29,14 @@ pub fn counts<'s>(sources: impl IntoIterator<Item = &'s Vec<u8>>) -> (usize, usi
     (libraries.len(), indexes.len())
 }
 
-/// Which libraries and indexes are stored. By default all are, as the keys are.
+/// Which libraries and indexes are stored. By default all are stored, and existing ones are treated
+/// like existing keys.
 #[derive(Debug, Default)]
 pub struct LibraryRule {
     /// The kinds that the user does not want.
     pub without: Without,
-    /// Whether a library or an index of the target may be another program's, and so is never replaced (R86).
+    /// Whether a library or an index of the target may belong to another program, and so must never
+    /// be replaced (R86).
     pub protects_present: bool,
 }
 
@@ -43,7 +47,7 @@ impl LibraryRule {
         self.without.wants(if is_index { Kind::Indexes } else { Kind::Functions })
     }
 
-    /// Loads a library, or creates an index. It may be repeated.
+    /// Loads a library, or creates an index. This is idempotent.
     fn load(
         &self,
         connection: &mut RedisConnection,
@@ -81,17 +85,18 @@ fn refuse(clash: Option<String>) -> io::Result<()> {
     })
 }
 
-/// The sources of libraries, and the scope that gets them.
+/// Library sources, and the scope in which they are stored.
 #[derive(Debug)]
 pub struct Libraries {
-    /// The plain clients or the application that gets the libraries.
+    /// The shared databases, or the application, that receives the libraries.
     pub scope: Scope,
     /// The source code of each library.
     pub sources: Vec<Vec<u8>>,
 }
 
 impl Libraries {
-    /// Loads them, and keeps those that the cluster takes. Returns a line for each other one.
+    /// Loads the libraries, and retains only those that the cluster accepts. Returns a line for
+    /// each failure.
     pub(crate) fn load(
         &mut self,
         link: &mut Link,
@@ -102,7 +107,7 @@ impl Libraries {
         self.retain(link, |connection, source| rule.load(connection, source, existing))
     }
 
-    /// Keeps the sources for which `work` succeeds. Returns a line for each other one.
+    /// Retains the sources for which `work` succeeds. Returns a line for each failure.
     fn retain(
         &mut self,
         link: &mut Link,
@@ -121,8 +126,8 @@ impl Libraries {
     }
 }
 
-/// Loads the libraries of applications, and then the source's `own` by its rule. Returns those that
-/// the cluster has taken, and a line for each other one.
+/// Loads the libraries of applications, and then the source's `own` libraries according to `rule`.
+/// Returns those that the cluster has accepted, and a line for each failure.
 pub(super) fn load_all(
     mut all: Vec<Libraries>,
     mut own: Libraries,
@@ -139,8 +144,8 @@ pub(super) fn load_all(
     (all, failures)
 }
 
-/// Removes the indexes that do not fit into memory, and returns a line for each. Call it when all
-/// are built, because a later index may push out an earlier one (R175).
+/// Removes from `all` the indexes that do not fit into memory, and returns a line for each. Call
+/// this after all indexes are built, because a later index may push out an earlier one (R175).
 pub(super) fn remove_unloaded(all: &mut [Libraries], link: &mut Link) -> Vec<String> {
     let (_, index_count) = counts(all.iter().flat_map(|it| &it.sources));
     if index_count == 0 {

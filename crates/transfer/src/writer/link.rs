@@ -1,5 +1,5 @@
-//! The connection on which imports, restores and moves write, and the one loop that repeats their
-//! requests at the cluster's next server.
+//! The connection on which imports, restores and migrations write, and the single retry loop that
+//! repeats their requests at the cluster's next server.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -12,19 +12,19 @@ use crate::connections::redis_connection::RedisConnection;
 use crate::connections::retries::Retries;
 use crate::connections::scope::Scope;
 
-/// How long a copy waits for space while an application is closed for it. Its clients get errors
-/// after 4 s.
+/// How long a copy waits for free space while an application is closed for that copy. The
+/// application's clients get errors after 4 s.
 const CLOSED_SPACE_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// A connection to any server of a cluster.
 #[derive(Debug)]
 pub(crate) struct Link {
-    /// The first is in use.
+    /// The known servers. The first is in use.
     servers: VecDeque<String>,
     pub(crate) config: Config,
-    /// After so long a request gets no further try, however few it has had.
+    /// After this time a request is not retried, however few attempts it has had.
     pub(crate) time_limit: Duration,
-    /// Whose keys the requests are for. Each new connection enters it.
+    /// The scope of the requests. Each new connection enters it.
     scope: Scope,
     connection: Option<RedisConnection>,
     /// The connections of earlier scopes, at most one for each.
@@ -46,7 +46,7 @@ impl Link {
         }
     }
 
-    /// Adds the other servers of the cluster, if `client` can name any.
+    /// Adds the cluster's other servers, if `client` can list any.
     pub(crate) fn add_other_servers(&mut self, client: &mut Client) {
         if client.ecs().is_ok() {
             let ranges = client.keyrange_read().unwrap_or_default();
@@ -67,12 +67,13 @@ impl Link {
         }
     }
 
-    /// Returns whose keys the requests are for.
+    /// Returns the scope of the requests.
     pub(crate) fn scope(&self) -> &Scope {
         &self.scope
     }
 
-    /// Makes the next requests those of another scope. A connection never changes its own.
+    /// Switches to another scope for the following requests. A connection never changes its scope,
+    /// so the current one is parked.
     pub(crate) fn enter(&mut self, scope: &Scope) {
         if self.scope == *scope {
             return;
@@ -83,7 +84,7 @@ impl Link {
         self.connection = index.map(|index| self.parked.swap_remove(index).1);
     }
 
-    /// Connects now, with a single try.
+    /// Connects now, without retries.
     pub(crate) fn connected(self) -> io::Result<Self> {
         Ok(Self { connection: Some(self.connect()?), ..self })
     }
@@ -98,13 +99,13 @@ impl Link {
         self.servers().next().unwrap_or_default()
     }
 
-    /// Opens a further connection to the server that is in use.
+    /// Opens an additional connection to the server that is in use.
     pub(crate) fn connect(&self) -> io::Result<RedisConnection> {
         self.scope.connect(self.server(), &self.config)
     }
 
-    /// Calls `work` until it succeeds, at one server after the other. It must return an error only
-    /// where it is safe to repeat it.
+    /// Calls `work` until it succeeds, trying one server after another. `work` must return an error
+    /// only if it is safe to repeat.
     pub(crate) fn retry<T>(
         &mut self,
         mut work: impl FnMut(&mut RedisConnection) -> io::Result<T>,

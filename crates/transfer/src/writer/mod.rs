@@ -6,16 +6,17 @@
 //!   target ─▶ batches ──┘                             the changes of a move (R74)
 //! ```
 //!
-//! Everything in Redis's protocol goes over a `link`, which repeats a transaction at the next server
-//! after a lost reply. A try that commits late would undo what has followed it. So each transaction
-//! watches a key that it writes: a move's checkpoint, or the first of its keys. One that keeps
-//! existing keys watches all of them.
+//! All requests in Redis's protocol go over a `link`, which repeats a transaction at the next
+//! server after a lost reply. An attempt that commits late would undo the writes that followed it.
+//! So each transaction watches a key that it writes: a migration's checkpoint, or the transaction's
+//! first key. A transaction that keeps existing keys watches all of its keys.
 //!
-//! `store` has two exceptions. Too few pieces for a transaction are sent singly, and not repeated.
-//! Plain strings are left to the client library, because a server may speak only the line protocol.
-//! But if many of one slot follow each other, they become a transaction (`slot_streak`).
+//! `store` has two exceptions. If there are too few pieces for a transaction, they are sent singly,
+//! and not repeated. Plain strings are written by the client library, because a server may speak
+//! only the line protocol. But many consecutive strings of one slot are sent as a transaction
+//! (`slot_streak`).
 //!
-//! **Owns** the connections to the cluster, and the keys that wait for them.
+//! **Owns** the connections to the cluster, and the keys that wait to be written.
 //!
 //! **May call** `connections/`, `inventory/`, `keys/`, `moves/`, `preflight/`, and `sources/` for its trait.
 

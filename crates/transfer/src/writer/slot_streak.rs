@@ -1,18 +1,18 @@
-//! Notices a source that has its keys slot by slot, as backups, histories and exports do.
+//! Detects a source whose keys are ordered by slot, as those of backups, histories and exports are.
 //!
-//! The client's pipeline sends one write of a slot at a time, so that a server can recognise a
-//! repetition (R24). The more keys such a source has, the fewer slots are in the pipeline's window,
+//! The client's pipeline sends only one write per slot at a time, so that a server can recognise a
+//! retry (R24). The more keys such a source has, the fewer slots are in the pipeline's window,
 //! until each key waits for a sync of its own. An import therefore sends the rest of a long streak
-//! in bulk transactions. These are repeated after a lost connection, as the pipeline's writes are.
-//! Each stays within the slot, because a transaction of several slots writes its values twice.
+//! in bulk transactions. These are retried after a lost connection, as the pipeline's writes are.
+//! Each stays within one slot, because a transaction over several slots writes its values twice.
 
 use hashring::SlotId;
 
-/// The most keys of a streak that the pipeline gets. With about this many in each slot, a
-/// transaction for each slot is as fast as the pipeline.
+/// The maximum number of a streak's keys that go through the pipeline. With about this many keys
+/// per slot, one transaction per slot is as fast as the pipeline.
 const KEY_COUNT_MAX: usize = 32;
 
-/// The last keys of a source that are all in one slot.
+/// The most recent consecutive keys of a source that are all in one slot.
 #[derive(Debug, Default)]
 pub(super) struct SlotStreak {
     slot: Option<SlotId>,
@@ -23,7 +23,8 @@ pub(super) struct SlotStreak {
 impl SlotStreak {
     /// Adds the source's next key.
     pub(super) fn add(&mut self, key: &[u8]) {
-        // The writes of one key follow each other as pieces too, so they would gain nothing.
+        // Do not count a repeated key: its writes are sequential as pieces too, so they would gain
+        // nothing.
         if key == self.last_key {
             return;
         }
@@ -36,7 +37,8 @@ impl SlotStreak {
         self.key_count += 1;
     }
 
-    /// Returns the slot, if the last key would wait for too many others in the pipeline.
+    /// Returns the slot if the streak is so long that the last key would wait for too many others
+    /// in the pipeline.
     pub(super) fn slot_if_long(&self) -> Option<SlotId> {
         self.slot.filter(|_| self.key_count > KEY_COUNT_MAX)
     }

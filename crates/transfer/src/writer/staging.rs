@@ -1,10 +1,11 @@
-//! Names the *staging key* under which a large key is built, so that it appears whole.
+//! Names the *staging key* under which a large key is built, so that the key appears atomically.
 
-/// The most bytes that a staging key adds to its key.
+/// The maximum number of bytes that a staging key adds to its key.
 const SUFFIX_LEN_MAX: usize = 32;
 
-/// Returns the staging key of `key`. It is in the same slot, so that renaming copies no page. It is
-/// the same in each run, so that a repeated restore replaces what an interrupted one has left.
+/// Returns the staging key for `key`. It is in the same slot, so that renaming it copies no page.
+/// It is the same in each run, so that a repeated restore replaces what an interrupted one has
+/// left.
 pub(crate) fn staging_key(database: u8, key: &[u8], key_len_max: usize) -> Vec<u8> {
     let slot_of = |key: &[u8]| record_names::token_of(&record_names::of_key(database, key)).slot();
     let slot = slot_of(key);
@@ -12,7 +13,7 @@ pub(crate) fn staging_key(database: u8, key: &[u8], key_len_max: usize) -> Vec<u
     let mut staging =
         [start, format!(":restoring:{:08x}:", crc32fast::hash(key)).as_bytes()].concat();
     let stem_len = staging.len();
-    // One of 4,096 numbers fits.
+    // Try suffixes until the slot matches. On average one number in 4,096 does.
     for number in 0..u64::from(u32::MAX) {
         staging.truncate(stem_len);
         resp::push_decimal(&mut staging, number);

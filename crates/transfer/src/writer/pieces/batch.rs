@@ -1,4 +1,4 @@
-//! Joins pieces into writes, and decides over which connection and in which order they are sent.
+//! Joins pieces into writes, and decides on which connection and in which order they are sent.
 
 use foldhash::HashMap;
 use hashring::SlotId;
@@ -6,34 +6,36 @@ use hashring::SlotId;
 use crate::keys::entry::{End, Place};
 use crate::keys::piece::{LEN_GOAL, Part, Piece, ROW_COUNT_MAX, Row, len_of};
 
-/// The number of connections. While some wait for a sync, the servers work for the others. Writes
-/// of several slots wait for two syncs, those of their votes and of their commit.
+/// The number of connections. While some wait for a sync, the servers work for the others. A write
+/// that spans several slots waits for two syncs: one for its votes, and one for its commit.
 pub(super) const LANE_COUNT: usize = 8;
 
-/// The most writes of a batch: enough for several keys in each slot.
+/// The maximum number of writes in a batch: enough for several keys in each slot.
 const WRITE_COUNT_MAX: usize = 30_000;
 
-/// The memory at which a batch is full.
+/// The memory use at which a batch is full.
 pub(super) const MEMORY_LEN_MAX: usize = 16 << 20;
 
 /// About how much memory a word takes besides its bytes.
 const WORD_OVERHEAD_LEN: usize = 64;
 
-/// The most writes that are sent before their replies are read: as many as a server reads at once.
+/// The maximum number of writes that are sent before their replies are read. A server reads this
+/// many at once.
 const FLIGHT_COUNT_MAX: usize = 128;
 
-/// The fewest and the most keys of a bulk transaction. It has a cost for each slot, so it pays only
-/// with as many keys as a connection has slots.
+/// The minimum and maximum number of keys in a bulk transaction. A transaction has a cost for each
+/// slot, so it pays off only with at least as many keys as a connection has slots.
 const BULK_COUNT_MIN: usize = hashring::SLOT_COUNT as usize / LANE_COUNT;
 const BULK_COUNT_MAX: usize = 8 * BULK_COUNT_MIN;
 
-/// The most bytes of its elements. With a tag, all may be in one slot.
+/// The maximum total size of a bulk transaction's elements. With a hash tag, all of them may be in
+/// one slot.
 const BULK_LEN_MAX: usize = 4 << 20;
 
-/// Successive pieces of one key, which are stored atomically.
+/// Consecutive pieces of one key, which are stored atomically.
 #[derive(Debug)]
 pub(super) struct Write {
-    /// Its position in the batch.
+    /// The write's position in the batch.
     pub(super) index: usize,
     pub(super) place: Place,
     pub(super) database: u8,
@@ -42,11 +44,11 @@ pub(super) struct Write {
     pub(super) is_first: bool,
     pub(super) is_last: bool,
     pub(super) parts: Vec<(Part, Vec<Row>)>,
-    /// Whether the request of a string may ask if its key exists.
+    /// Whether the request for a string may check whether its key exists.
     pub(super) may_ask_for_key: bool,
-    /// The slot, if the write is a string of a long streak of keys in that slot.
+    /// The slot, if the write is a string in a long streak of keys in that slot.
     streak_slot: Option<SlotId>,
-    /// How many earlier writes of the batch have its key.
+    /// How many earlier writes in the batch have the same key.
     round: usize,
     row_count: usize,
     len: usize,
@@ -73,7 +75,7 @@ impl Batch {
         self.write_counts.contains_key(name)
     }
 
-    /// Takes the names out of a batch that gets no more pieces.
+    /// Removes and returns the key names of a batch that gets no more pieces.
     pub(super) fn take_names(&mut self) -> Names {
         std::mem::take(&mut self.write_counts)
     }
@@ -123,14 +125,15 @@ impl Batch {
         *count += 1;
     }
 
-    /// Lets the strings of all databases ask if their keys exist.
+    /// Lets the strings of all databases check whether their keys exist.
     pub(super) fn ask_for_all_keys(&mut self) {
         for write in &mut self.writes {
             write.may_ask_for_key = true;
         }
     }
 
-    /// Returns the writes of each connection in order. A slot always gets the same connection.
+    /// Splits the writes by connection, each list in sending order. A slot always gets the same
+    /// connection.
     pub(super) fn into_shares(self, lane_count: usize) -> Vec<Vec<Write>> {
         let mut shares: Vec<Vec<Write>> = (0..lane_count).map(|_| Vec::new()).collect();
         for write in self.writes {
@@ -139,7 +142,7 @@ impl Batch {
             share.push(write);
         }
         for share in &mut shares {
-            // A transaction has a cost for each slot, so the writes of a slot follow each other.
+            // A transaction has a cost for each slot, so keep the writes of a slot together.
             share.sort_by_cached_key(|it| {
                 (it.round, it.database, !it.is_whole_key(), it.streak_slot.is_none(), it.slot())
             });
@@ -158,8 +161,9 @@ impl Write {
     }
 }
 
-/// Returns how many of a connection's next writes make a bulk transaction, if they are enough. They
-/// are different whole keys of one database. A streak has a transaction of its own, however short.
+/// Returns how many of a connection's next writes form a bulk transaction, or `None` if there are
+/// too few. The writes must be distinct, whole keys of one database. A streak gets a transaction of
+/// its own, however short it is.
 pub(super) fn bulk_count(writes: &[Write]) -> Option<usize> {
     let first = writes.first()?;
     let mut len = 0;
@@ -171,21 +175,23 @@ pub(super) fn bulk_count(writes: &[Write]) -> Option<usize> {
     };
     let count = writes.iter().take(BULK_COUNT_MAX).take_while(fits).count();
     if first.streak_slot.is_some() {
-        // A string above the limit of bytes goes alone.
+        // A string above the size limit is sent alone.
         return Some(count.max(1));
     }
     (count >= BULK_COUNT_MIN).then_some(count)
 }
 
-/// Returns the size of the next bulk transaction of a restore that keeps existing keys. That runs
-/// beside clients, so it locks few keys at a time, and only for a streak.
+/// Returns the size of the next bulk transaction of a restore that keeps existing keys. Such a
+/// restore runs alongside clients, so it locks few keys at a time, and uses bulk transactions only
+/// for a streak.
 pub(super) fn keeping_bulk_count(writes: &[Write]) -> Option<usize> {
     writes.first()?.streak_slot?;
     Some(bulk_count(writes)?.min(flight_count(writes)))
 }
 
-/// Returns how many of a connection's next writes are sent together. They have one database and
-/// different keys. Their replies fit into the sockets, and come within the time limit.
+/// Returns how many of a connection's next writes are sent together. They have the same database
+/// and distinct keys. They are few enough that their replies fit into the socket buffers, and
+/// arrive within the timeout.
 pub(super) fn flight_count(writes: &[Write]) -> usize {
     let Some(first) = writes.first() else { return 0 };
     let mut row_count = 0;

@@ -1,7 +1,7 @@
-//! Sends writes over one connection.
+//! Sends writes over one connection, called a *lane*.
 //!
-//! Where existing keys are kept, a key appears whole or not at all (R75). A small one takes one
-//! request. A large one is built under a *staging key*, which `RENAMENX` then gives its name.
+//! If existing keys are kept, a key must appear whole or not at all (R75). A small key takes one
+//! request. A large key is built under a *staging key*, which `RENAMENX` then renames.
 
 use std::collections::HashMap;
 use std::io;
@@ -18,7 +18,7 @@ use crate::writer::link::{Link, final_refusal};
 use crate::writer::pieces::{Existing, Written};
 use crate::writer::staging::staging_key;
 
-/// A bulk transaction may take this many times as long as another request.
+/// The timeout of a bulk transaction, as a multiple of the usual timeout.
 const BULK_TIMEOUT_FACTOR: u32 = 8;
 
 /// The outcomes of writes.
@@ -34,7 +34,7 @@ pub(super) struct Lane {
     interrupt: Interrupt,
     /// Whether a write has had an unknown outcome. Nothing is sent after that.
     is_in_doubt: bool,
-    /// The keys that are stored in part, by database and key. Of other keys only a first write is sent.
+    /// The partly stored keys, by database and key. For any other key, only a first write is sent.
     open: HashMap<(u8, Vec<u8>), OpenKey>,
 }
 
@@ -57,7 +57,8 @@ impl Lane {
         })
     }
 
-    /// Stores writes. Returns the last write of each complete key, and the first failure of each other.
+    /// Stores writes. Returns the outcome of the last write of each completed key, and the first
+    /// failure of each other key.
     pub(super) fn store<'w>(&mut self, mut writes: &'w [Write]) -> Outcomes<'w> {
         let mut outcomes = Vec::new();
         let bulk_count = match self.existing {
@@ -75,7 +76,7 @@ impl Lane {
                     writes = rest;
                     continue;
                 }
-                // Single writes tell which key is refused.
+                // Fall back to single writes, which show which key is refused.
                 may_use_bulk = false;
             }
             let (flight, rest) = writes.split_at(flight_count(writes));
@@ -99,8 +100,8 @@ impl Lane {
         outcomes
     }
 
-    /// Selects the target of a database, and calls `work`, which is repeated if it fails. The error is the outcome
-    /// of the writes if that never succeeds.
+    /// Selects the target database for `database`, and calls `work`, with retries. If `work` never
+    /// succeeds, the error is the outcome to report for the writes.
     fn exchange<T>(
         &mut self,
         database: u8,
@@ -115,20 +116,23 @@ impl Lane {
         self.link.enter(&scope);
         let mut has_begun = false;
         let outcome = self.link.retry(|connection| {
-            // This waits for the reply: after a refusal the writes would change another database.
+            // Wait for the reply: if `SELECT` were refused, the writes would change another
+            // database.
             if let Err(refusal) = final_refusal(connection.select(database.into()))? {
                 return Ok(Err(refusal));
             }
             has_begun = true;
             work(connection).map(Ok)
         });
-        // A refusal of a later try says nothing about an earlier one.
+        // Once an attempt has begun, the outcome is unknown: the refusal of a later attempt says
+        // nothing about an earlier one.
         let after =
             |error| if has_begun { self.unknown(&error) } else { self.outcome_after(&error) };
         outcome.flatten().map_err(after)
     }
 
-    /// Returns the outcome of a write that met `error`: a server's refusal, or a lost connection.
+    /// Returns the outcome of a write that failed with `error`, which is a server's refusal or a
+    /// lost connection.
     fn outcome_after(&self, error: &io::Error) -> Written {
         if error.kind() == io::ErrorKind::Other {
             return Written::Refused(error.to_string());
@@ -140,7 +144,8 @@ impl Lane {
         Written::Unknown(format!("no answer from {}: {error}", self.link.server()))
     }
 
-    /// Sends a bulk transaction. Returns the outcome of each write, unless it is refused whole.
+    /// Sends a bulk transaction. Returns the outcome of each write, or `None` if the whole
+    /// transaction is refused.
     fn send_bulk(&mut self, writes: &[Write]) -> Option<Vec<Written>> {
         let timeout = self.link.config.timeout;
         let limits = self.limits;
@@ -154,14 +159,16 @@ impl Lane {
             match bulk {
                 Bulk::Executed(mut all) => {
                     for written in &mut all {
-                        // What a repetition replaces may be the values of its own first try.
+                        // A retry may have replaced the values of its own first attempt, so do not
+                        // count them as replaced.
                         if let Written::Stored { has_replaced } = written {
                             *has_replaced &= !was_sent;
                         }
                     }
                     Ok(Some(all))
                 }
-                // An earlier try may have stored what single writes would now call refused.
+                // Do not fall back: an earlier attempt may have stored keys that single writes
+                // would now report as refused.
                 Bulk::Refused(why) if was_sent => Err(io::Error::other(why)),
                 Bulk::Refused(_) | Bulk::Overtaken => Ok(None),
             }
@@ -169,8 +176,8 @@ impl Lane {
         sent.unwrap_or_else(|written| Some(vec![written; writes.len()]))
     }
 
-    /// Sends writes of one database together, and reads their replies. They are not repeated,
-    /// because nothing would keep a late first try from undoing later writes.
+    /// Sends writes of one database together, and reads their replies. The writes are not retried,
+    /// because nothing would keep a late first attempt from undoing later writes.
     fn send<'w>(&mut self, writes: &[&'w Write], outcomes: &mut Outcomes<'w>) {
         let Some(first) = writes.first() else { return };
         let existing = self.existing;
@@ -189,7 +196,7 @@ impl Lane {
         }
     }
 
-    /// Takes the outcome of a write, and reports it if it is that of its key.
+    /// Records the outcome of a write, and adds it to `outcomes` if it is final for the key.
     fn note<'w>(&mut self, write: &'w Write, written: Written, outcomes: &mut Outcomes<'w>) {
         self.is_in_doubt |= matches!(written, Written::Unknown(_));
         let earlier = if self.open.is_empty() { None } else { self.open.remove(&id_of(write)) };
@@ -230,7 +237,7 @@ fn send_each(
     Ok(())
 }
 
-/// Stores a write under its staging key, and renames that after the last.
+/// Stores a write under its staging key, and renames the staging key after the key's last write.
 fn stage(connection: &mut RedisConnection, write: &Write, limits: Limits) -> io::Result<Written> {
     let staging = staging_key(write.database, &write.key, limits.key_len_max);
     let is_one = |reply: &Reply<'_>| Some(*reply == Reply::Integer(1));

@@ -1,11 +1,13 @@
-//! Stores pieces with Redis's commands, which a server's usual port also takes.
+//! Stores pieces with Redis's commands, which a server's usual port also accepts.
 //!
-//! The caller collects a batch with [`PieceWriter::add`], and [`PieceWriter::send`] stores it while the
-//! caller collects the next. A server executes a connection's requests in order (R30), so those of
-//! different slots share their syncs only in a transaction, which has a cost for each slot. A batch
-//! is therefore sorted by slot, and sent over several connections. The pieces of one key keep their
-//! order. Thousands of small keys that replace existing ones go in one *bulk transaction*. The
-//! server commits the other requests in groups (R68).
+//! The caller collects a batch with [`PieceWriter::add`], and [`PieceWriter::send`] stores it while
+//! the caller collects the next.
+//!
+//! A server executes a connection's requests in order (R30). So requests for different slots share
+//! their syncs only within a transaction, which has a cost for each slot. A batch is therefore
+//! sorted by slot, and sent over several connections. The pieces of one key keep their order.
+//! Thousands of small keys that replace existing ones go in one *bulk transaction*. The server
+//! commits the other requests in groups (R68).
 //!
 //! | file | what it does |
 //! |---|---|
@@ -34,16 +36,16 @@ use crate::writer::link::Link;
 use batch::{Batch, LANE_COUNT, Names};
 use lane::Lane;
 
-/// What happens to a key that the store has already.
+/// What to do with a key that the store already has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Existing {
-    /// The source's value replaces the key's.
+    /// The source's value replaces the existing one.
     Replace,
     /// The key stays as it is.
     Keep,
 }
 
-/// What became of a key, or of a piece that was not stored.
+/// The outcome of writing a key, or of a piece that was not stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Written {
     /// The key is stored.
@@ -57,37 +59,38 @@ pub enum Written {
     Refused(String),
     /// The write may or may not have taken effect, for this reason.
     Unknown(String),
-    /// It was not sent, because of a signal or after an unknown outcome.
+    /// The write was not sent, because of a signal or an earlier unknown outcome.
     Unsent,
 }
 
-/// A key, and what became of it.
+/// A key, and the outcome of writing it.
 #[derive(Debug)]
 pub struct Outcome {
-    /// Where the source has the key.
+    /// The key's position in the source.
     pub place: Place,
     /// The number of the key's database.
     pub database: u8,
     /// The key.
     pub key: Vec<u8>,
-    /// What became of the key.
+    /// The outcome of writing the key.
     pub written: Written,
 }
 
 /// Writes pieces to a cluster.
 #[derive(Debug)]
 pub(crate) struct PieceWriter {
-    /// Each lane gets a copy of it.
+    /// The link from which each lane's own link is copied.
     link: Link,
     routes: Routes,
     existing: Existing,
-    /// Whether the user may ask for any key in a transaction. Otherwise only those strings count
-    /// as replaced that are in database 0.
+    /// Whether the user may check the existence of any key in a transaction. Otherwise, of the
+    /// strings, only those in database 0 can count as replaced.
     pub(crate) may_ask_for_keys: bool,
     batch: Batch,
-    /// The memory at which a batch is full.
+    /// The memory use at which a batch is full.
     batch_len_max: usize,
-    /// They are opened for the first piece. A batch that is being stored has them.
+    /// The lanes, which are opened for the first piece. While a batch is being stored, its thread
+    /// owns them.
     lanes: Vec<Lane>,
     sent: Option<SentBatch>,
 }
@@ -114,26 +117,27 @@ impl PieceWriter {
     }
 
     /// Keeps batches small enough for a server that has `free_len` bytes left. A server checks its
-    /// shares only now and then, so it may take a whole batch beyond them (R186).
+    /// quotas only periodically, so it may accept a whole batch beyond them (R186).
     pub(crate) fn fit_batches_into(&mut self, free_len: usize) {
-        /// A copy leaves an eighth of its room free, which is then enough for several batches.
+        /// A copy leaves an eighth of its space free, which at this batch size is enough for
+        /// several batches.
         const FREE_PART: usize = 64;
         /// Smaller batches would spend their time waiting for syncs.
         const LEN_MIN: usize = 128 << 10;
         self.batch_len_max = (free_len / FREE_PART).clamp(LEN_MIN, batch::MEMORY_LEN_MAX);
     }
 
-    /// Returns whether all its pieces have their outcomes.
+    /// Returns whether the outcomes of all added pieces have been collected.
     pub(crate) fn is_empty(&self) -> bool {
         self.batch.is_empty() && self.sent.is_none()
     }
 
-    /// Returns whether a piece of this key of database 0 has no outcome yet.
+    /// Returns whether a piece of this key in database 0 is still waiting for its outcome.
     pub(crate) fn has_key(&self, key: &[u8]) -> bool {
         self.batch.has_name(key) || self.sent.as_ref().is_some_and(|it| it.names.contains_key(key))
     }
 
-    /// Returns whether the batch has a piece that is no string.
+    /// Returns whether the batch has a piece that is not a string.
     pub(crate) fn has_collection(&self) -> bool {
         self.batch.has_collection
     }
@@ -143,8 +147,9 @@ impl PieceWriter {
         self.batch.has_room(self.batch_len_max)
     }
 
-    /// Adds a piece for which there is room, and whose database has a route. After an error nothing of it is done.
-    /// Successive pieces with the same `streak_slot` make a bulk transaction, however few they are.
+    /// Adds a piece to the batch. The batch must have space for it, and its database must have a
+    /// route. After an error, the piece has not been added. Consecutive pieces with the same
+    /// `streak_slot` form a bulk transaction, however few they are.
     pub(crate) fn add(
         &mut self,
         place: Place,
@@ -154,14 +159,14 @@ impl PieceWriter {
         if self.lanes.is_empty() && self.sent.is_none() {
             let open = || Lane::open(&self.link, self.routes.clone(), self.existing);
             self.lanes.push(open()?);
-            // A server that is short of connections gets fewer.
+            // If the server is short of connections, work with fewer lanes.
             self.lanes.extend((1..LANE_COUNT).map_while(|_| open().ok()));
         }
         self.batch.add(place, piece, streak_slot);
         Ok(())
     }
 
-    /// Begins to store the batch. The one before it must have its outcomes.
+    /// Starts storing the batch. The previous batch's outcomes must have been collected.
     pub(crate) fn send(&mut self) {
         assert!(self.sent.is_none(), "the pieces of a key keep their order");
         if self.batch.is_empty() {
@@ -185,8 +190,8 @@ impl PieceWriter {
         self.batch = Batch::default();
     }
 
-    /// Waits for the batch that was sent. Returns the keys that are complete now, and the first
-    /// failure of each other one, in the order in which they were added.
+    /// Waits for the batch that was sent. Returns the outcomes of the keys that are now complete,
+    /// and the first failure of each other key, in the order in which they were added.
     pub(crate) fn wait(&mut self) -> Vec<Outcome> {
         let Some(SentBatch { thread, .. }) = self.sent.take() else { return Vec::new() };
         let (lanes, outcomes) = thread.join().unwrap_or_else(|cause| panic::resume_unwind(cause));

@@ -15,13 +15,14 @@ use crate::keys::piece::Part;
 use crate::writer::link::final_refusal;
 use crate::writer::transaction::Transaction;
 
-/// What the error of a write with an unknown outcome contains.
+/// Text that appears in the error for a write with an unknown outcome.
 const UNKNOWN: &str = "may or may not";
 
-/// The outcome of a write whose replies do not tell whether its key existed.
+/// The outcome of a write whose replies do not show whether its key existed.
 const STORED: Written = Written::Stored { has_replaced: false };
 
-/// Executes commands unless the key exists. Each command follows the number of its words.
+/// A script that executes commands unless the key exists. In its arguments, each command is
+/// preceded by its word count.
 const UNLESS_EXISTS: &[u8] = b"\
 if redis.call('EXISTS', KEYS[1]) == 1 then return 0 end
 local at = 1
@@ -32,11 +33,12 @@ while at <= #ARGV do
 end
 return 1";
 
-/// The most words of a command that the script gets. Lua unpacks fewer than 8,000.
+/// The maximum number of words in a command that is passed to the script. Lua can unpack fewer than
+/// 8,000.
 const SCRIPT_WORD_COUNT_MAX: usize = 4000;
 
 impl Write {
-    /// Returns whether [`add_unless_exists`](Self::add_unless_exists) can store its key.
+    /// Returns whether [`add_unless_exists`](Self::add_unless_exists) can store this write's key.
     pub(super) fn is_small_key(&self, limits: Limits) -> bool {
         if !self.is_whole_key() {
             return false;
@@ -54,7 +56,8 @@ impl Write {
         matches!(*self.parts, [(Part::String, _)])
     }
 
-    /// Gives the commands that store it under `key` to `add`, without `MULTI` and `EXEC`.
+    /// Calls `add` with each command that stores this write under `key`, without `MULTI` and
+    /// `EXEC`.
     fn commands(&self, key: &[u8], limits: Limits, add: &mut dyn FnMut(&[&[u8]])) {
         let mut parts = Vec::new();
         for (part, rows) in &self.parts {
@@ -75,13 +78,14 @@ impl Write {
         }
     }
 
-    /// Returns whether it is a string whose request asks if its key exists. An import says how many
-    /// keys it has replaced, and `SET` does not tell.
+    /// Returns whether this write is a string whose request checks whether the key exists. An
+    /// import reports how many keys it has replaced, and the reply to `SET` does not show that.
     fn asks_for_key(&self) -> bool {
         self.is_string() && self.may_ask_for_key
     }
 
-    /// Gives the same commands to `add`, after one that tells whether a string's key exists.
+    /// Calls `add` with the commands that store this write, preceded by `EXISTS` for a string that
+    /// checks for its key.
     fn replacing_commands(&self, key: &[u8], limits: Limits, add: &mut dyn FnMut(&[&[u8]])) {
         if self.asks_for_key() {
             add(&[b"EXISTS", key]);
@@ -89,13 +93,14 @@ impl Write {
         self.commands(key, limits, add);
     }
 
-    /// Gives `add` the command that stores a string unless its key exists.
+    /// Calls `add` with the command that stores a string unless its key exists.
     fn keeping_command(&self, limits: Limits, add: &mut dyn FnMut(&[&[u8]])) {
         assert!(self.is_string(), "only SET takes NX");
         self.commands(&self.key, limits, &mut |words| add(&[words, &[b"NX"]].concat()));
     }
 
-    /// Adds a request that stores it under `key`. Returns the number of its replies.
+    /// Queues a request that stores this write under `key`. Returns the number of replies to
+    /// expect.
     pub(super) fn add_as(
         &self,
         key: &[u8],
@@ -117,7 +122,7 @@ impl Write {
         count
     }
 
-    /// Adds a request that stores it unless its key exists. It has one reply.
+    /// Queues a request that stores this write unless its key exists. The request has one reply.
     pub(super) fn add_unless_exists(&self, limits: Limits, connection: &mut RedisConnection) {
         if self.is_string() {
             return self.keeping_command(limits, &mut |words| {
@@ -135,21 +140,22 @@ impl Write {
     }
 }
 
-/// What became of a bulk transaction.
+/// The outcome of a bulk transaction.
 pub(super) enum Bulk {
     /// The outcome of each write.
     Executed(Vec<Written>),
-    /// The server has refused it whole, for this reason.
+    /// The server has refused the whole transaction, for this reason.
     Refused(String),
-    /// Nothing was done, because its first key was written meanwhile.
+    /// Nothing was done, because a watched key was written meanwhile.
     Overtaken,
 }
 
-/// Stores whole keys in one transaction. If existing keys are kept, they must be strings.
+/// Stores whole keys in one transaction. If existing keys are kept, all writes must be strings.
 ///
-/// After an error it is safe to repeat. Each try watches the first key and replaces it, so a try
-/// cannot commit behind a later one. A try that keeps keys may write any of them or none, so it
-/// watches all. A late one would otherwise bring back a key that a client has deleted since.
+/// This is safe to retry after an error. Each attempt watches the first key and replaces it, so an
+/// attempt cannot commit after a later one. An attempt that keeps existing keys may write any of
+/// its keys or none, so it watches all. Otherwise a late attempt would bring back a key that a
+/// client has deleted since.
 pub(super) fn store_in_bulk(
     connection: &mut RedisConnection,
     writes: &[Write],
@@ -202,7 +208,7 @@ pub(super) fn read(connection: &mut RedisConnection, reply_count: usize) -> io::
     for _ in 0..reply_count {
         let next = connection.reply(|reply| match reply {
             Reply::Array(replies) => outcome_of(replies),
-            // The replies of `SET NX`, `RENAMENX` and the script to a key that exists.
+            // `SET NX`, `RENAMENX` and the script give these replies if the key exists.
             Reply::Null | Reply::Integer(0) => Written::Kept,
             other => error_of(other).map_or(STORED, after_error),
         })?;
@@ -214,9 +220,9 @@ pub(super) fn read(connection: &mut RedisConnection, reply_count: usize) -> io::
     Ok(written)
 }
 
-/// Returns the outcome of a write whose commands have these replies in a transaction.
+/// Returns the outcome of a write, given the replies to its commands in a transaction.
 fn outcome_of(replies: &[Reply<'_>]) -> Written {
-    // The reply of `SET NX` to a key that exists.
+    // `SET NX` gives this reply if the key exists.
     if matches!(replies, [Reply::Null]) {
         return Written::Kept;
     }
