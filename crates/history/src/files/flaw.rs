@@ -1,4 +1,4 @@
-//! Why a file of a history cannot be used.
+//! The reasons why a history's file cannot be used.
 
 use std::{fmt, io};
 
@@ -8,24 +8,24 @@ use super::name::FileName;
 /// What is wrong with a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Flaw {
-    /// The disk's error.
+    /// Reading failed with this I/O error.
     Unreadable(String),
-    /// It is cut off, or has wrong bytes.
+    /// The file is truncated or corrupt.
     Damaged {
         /// Where the first bad frame begins.
         offset: u64,
     },
-    /// It does not begin like a file of a history.
+    /// The file does not begin with a history's magic bytes.
     NoHistory,
-    /// It was written under another name, or for another chain.
+    /// The file was written under another name, or for another chain.
     Foreign,
-    /// Its format or its source's format level is newer than this program's.
+    /// The file's format, or its source's format level, is newer than this program's.
     TooNew,
-    /// It is not in the folder.
+    /// The file is not in the folder.
     Missing {
-        /// The file that names it.
+        /// The later file that refers to the missing one.
         needed_by: FileName,
-        /// How many increments right before it are missing too.
+        /// How many increments directly before the missing file are missing too.
         earlier_count: u64,
     },
 }

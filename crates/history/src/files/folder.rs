@@ -1,4 +1,4 @@
-//! The folder of a history behind a trait, so that tests can keep it in memory.
+//! A trait for the folder that holds a history, so that tests can keep the folder in memory.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -6,7 +6,8 @@ use std::io::{self, Read};
 use super::name::FileName;
 use super::news::News;
 
-/// A file that is being written, and has no name yet. There is at most one of each kind.
+/// A file that is being written, and has no final name yet. There is at most one draft of each
+/// kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Draft {
     /// The next increment.
@@ -15,24 +16,25 @@ pub enum Draft {
     Base,
 }
 
-/// A folder with a history. Each method fails with the disk's error.
+/// A folder that holds a history. Errors are those of the underlying disk.
 pub trait Folder {
-    /// Returns the names and lengths of all files but drafts.
+    /// Returns the names and lengths of all files except drafts.
     fn list(&self) -> io::Result<Vec<(String, u64)>>;
 
     /// Opens a file for reading.
     fn open(&self, name: FileName) -> io::Result<Box<dyn Read + '_>>;
 
-    /// Says that these files are about to be read, so that a distant folder can get them at once.
+    /// Announces that these files are about to be read, so that a remote folder can fetch them
+    /// together.
     fn prefetch(&self, _names: &[FileName]) {}
 
     /// Appends to a draft, which is created if there is none.
     fn append(&mut self, draft: Draft, bytes: &[u8]) -> io::Result<()>;
 
-    /// Syncs a draft, and then gives it its name for good. After an error no file has that name.
+    /// Syncs a draft, and then durably renames it to `name`. After an error no file has that name.
     fn finish(&mut self, draft: Draft, name: FileName) -> io::Result<()>;
 
-    /// Replaces the folder's news. They are only a hint, so a failure is ignored.
+    /// Replaces the folder's `News` file. That file is only a hint, so a failure is ignored.
     fn announce(&mut self, _news: &News) {}
 
     /// Deletes a draft, if there is one.
@@ -45,15 +47,15 @@ pub trait Folder {
 /// A folder in memory.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryFolder {
-    /// The files that have names.
+    /// The finished files, by name.
     pub files: BTreeMap<String, Vec<u8>>,
-    /// The size of its disk, if that has a limit.
+    /// The capacity of the simulated disk, if it is limited.
     pub len_max: Option<usize>,
     drafts: BTreeMap<Draft, Vec<u8>>,
 }
 
 impl MemoryFolder {
-    /// Returns the bytes of all files and drafts.
+    /// Returns the total size of all files and drafts.
     #[must_use]
     pub fn used_len(&self) -> usize {
         self.files.values().chain(self.drafts.values()).map(Vec::len).sum()

@@ -1,4 +1,4 @@
-//! The bytes of a base or an increment, in the format `RCHIST1`.
+//! Writes and reads a history's bases and increments, in the format `RCHIST1`.
 //!
 //! ```text
 //! file:       "RINGCASK HISTORY\n"  head  (records | settled) …  end          all four are frames
@@ -26,93 +26,93 @@ use super::name::FileName;
 
 const MAGIC: &[u8] = b"RINGCASK HISTORY\n";
 
-/// The name of the format, in each head.
+/// The name of the format, which each file's head states.
 const FORMAT: &str = "RCHIST1";
 
 const RECORDS: u8 = b'r';
 const SETTLED: u8 = b's';
 const END: u8 = b'e';
 
-/// A frame gets no further record when it has this many bytes.
+/// No more records are added to a frame once it has this many bytes.
 const FRAME_LEN: usize = 1 << 20;
 
-/// How a file names the increment before it.
+/// A reference to a file, by which each file is chained to the increment before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Link {
-    /// That increment.
+    /// The name of the referenced file.
     pub name: FileName,
-    /// The checksum of all its frames.
+    /// The checksum of all frames of that file.
     pub checksum: u32,
 }
 
-/// How a file begins.
+/// The first frame of a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
     /// The source's format level.
     pub level: Level,
-    /// The store, and the incarnation of a standalone server.
+    /// The id of the source store, and, for a standalone server, its incarnation.
     pub source: String,
-    /// The id of the recorder that has begun the chain.
+    /// The id of the recorder that began the chain.
     pub recorder: u64,
     /// The file's chain, as in its name.
     pub chain: u64,
     /// The file's number, as in its name.
     pub number: u64,
-    /// The increment before it. The first of a chain has none.
+    /// The preceding increment. The first file of a chain has none.
     pub previous: Option<Link>,
-    /// The chain's newest base so far, so that its loss is noticed.
+    /// The chain's newest base so far. It is recorded so that the loss of that base is noticed.
     pub base: Option<FileName>,
-    /// A bit for each database whose keys the file leaves out.
+    /// A bit mask of the databases whose keys this file omits.
     pub left_out: u64,
-    /// The same for all files since the newest base, and that base.
+    /// A bit mask of the databases omitted by the newest base or by any file since.
     pub incomplete: u64,
-    /// The forms of the databases at the increment's moment.
+    /// The placements of the databases at the increment's restore point.
     pub forms: Forms,
 }
 
 impl Head {
-    /// Returns the id of the store. Version 0.1.15 wrote 0 for every standalone server, which thus
-    /// differs from all stores that have an id.
+    /// Returns the id of the store. Version 0.1.15 wrote 0 for every standalone server, so such a
+    /// file matches no store that has an id.
     pub(crate) fn store(&self) -> Option<u128> {
         let (digits, _) = self.source.split_once('-')?;
         u128::from_str_radix(digits, 16).ok()
     }
 }
 
-/// Returns a source's id as a head has it.
+/// Formats a source's id for a file's head.
 pub(crate) fn source_name(source: SourceId) -> String {
     format!("{:032x}-{:016x}", source.store, source.life)
 }
 
-/// Returns the id of the store whose records a file has, if its head can be read and tells.
+/// Returns the id of the store whose records a file holds, if its head is readable and has an id.
 pub fn store_of(folder: &dyn Folder, name: FileName) -> Option<u128> {
     FileReader::open(folder, name).ok()?.head.store()
 }
 
-/// The first frame. Its `head` is read only if the format is known.
+/// The body of the first frame. `head` is parsed only if `format` is known.
 #[derive(Serialize, Deserialize)]
 struct Versioned<H> {
     format: String,
     head: H,
 }
 
-/// How a file ends.
+/// The last frame of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct End {
     /// The file's name and checksum.
     pub link: Link,
-    /// The positions after an increment. A base has none.
+    /// Each slot's position after an increment. Empty for a base.
     pub positions: Vec<Position>,
 }
 
-/// Writes a draft. After an error it must be discarded.
+/// Writes a draft. After an error the draft must be discarded.
 #[derive(Debug)]
 pub(crate) struct FileWriter {
     draft: Draft,
     framer: Framer,
-    /// The frames that the folder has not got yet.
+    /// The frames that have not been appended to the folder's draft yet.
     unwritten: Vec<u8>,
-    /// The bytes that it has got.
+    /// The number of bytes appended so far.
     pub(crate) len: u64,
 }
 
@@ -148,7 +148,7 @@ impl FileWriter {
         Ok(())
     }
 
-    /// Hands what has been added to the folder.
+    /// Appends the buffered frames to the folder's draft.
     pub(crate) fn write(&mut self, folder: &mut dyn Folder) -> io::Result<()> {
         folder.append(self.draft, &self.unwritten)?;
         self.len += self.unwritten.len() as u64;
@@ -156,7 +156,7 @@ impl FileWriter {
         Ok(())
     }
 
-    /// Ends the file, and gives it its name.
+    /// Writes the end frame, and gives the file its final name.
     pub(crate) fn finish(
         &mut self,
         name: FileName,
@@ -178,7 +178,7 @@ impl FileWriter {
     }
 }
 
-/// What follows the head.
+/// A frame that follows the head.
 #[derive(Debug)]
 pub(crate) enum Body {
     Records(SlotId, Vec<Record>),
@@ -186,7 +186,7 @@ pub(crate) enum Body {
     End(End),
 }
 
-/// Reads a file, and checks that it has the right name.
+/// Reads a file, and checks that its contents match its name.
 pub(crate) struct FileReader<'f> {
     name: FileName,
     frames: Frames<Box<dyn Read + 'f>>,
@@ -210,7 +210,7 @@ impl<'f> FileReader<'f> {
         Ok(Self { name, frames, head })
     }
 
-    /// Returns the next frame. Those of slots that are not wanted are checked and skipped.
+    /// Returns the next frame. The frames of unwanted slots are checked and skipped.
     pub(crate) fn next(&mut self, is_wanted: &dyn Fn(SlotId) -> bool) -> Result<Body, Flaw> {
         loop {
             let offset = self.frames.offset();

@@ -1,27 +1,27 @@
-//! The frames of a history's files, and of a backup in one file.
+//! The checksummed framing that a history's files and single-file backups share.
 //!
 //! ```text
 //! file:   magic  frame …
 //! frame:  length 4 │ body │ checksum 4                  little-endian
 //! ```
 //!
-//! A checksum is the CRC-32 of the lengths and bodies of all frames so far. So it also shows a frame
-//! that is missing or out of order, and the last one is the checksum of the whole file.
+//! A frame's checksum is the CRC-32 of the lengths and bodies of all frames so far. So it also
+//! detects a frame that is missing or out of order, and the last checksum covers the whole file.
 
 use std::io::{self, Read, Write};
 
 use crc32fast::Hasher;
 
-/// The longest body. A backup's piece may have a field and a value of 128 MiB each.
+/// The maximum length of a body. A backup's piece may hold a field and a value of 128 MiB each.
 pub const BODY_LEN_MAX: u32 = 512 << 20;
 
-/// The bytes of a frame beside its body: the length and the checksum.
+/// The size of a frame besides its body: the length and the checksum.
 pub const OVERHEAD_LEN: u64 = 8;
 
-/// Why a frame cannot be read. Each format words this for its users.
+/// Why a frame cannot be read. Each file format turns this into its own messages.
 #[derive(Debug)]
 pub enum FrameError {
-    /// The input has failed.
+    /// Reading the input failed.
     Io(io::Error),
     /// The file does not begin with the format's magic bytes.
     WrongMagic,
@@ -43,7 +43,7 @@ impl From<io::Error> for FrameError {
     }
 }
 
-/// Puts the bodies of one file into frames.
+/// Wraps the bodies of one file in frames.
 #[derive(Debug, Default)]
 pub struct Framer(Hasher);
 
@@ -66,7 +66,7 @@ impl Framer {
     }
 }
 
-/// Reads the frames of one file. It returns nothing of a frame before it has checked it.
+/// Reads the frames of one file. Each frame is checked before any of its data is returned.
 #[derive(Debug)]
 pub struct Frames<R> {
     input: R,
@@ -129,7 +129,7 @@ impl<R: Read> Frames<R> {
         self.hasher.clone().finalize()
     }
 
-    /// Reads `len` bytes, or all that are left. Memory grows only with the bytes that are there.
+    /// Reads `len` bytes, or all that are left. Memory is allocated only for the bytes that exist.
     fn read_up_to(&mut self, len: u64) -> io::Result<&[u8]> {
         self.bytes.clear();
         self.input.by_ref().take(len).read_to_end(&mut self.bytes)?;

@@ -1,4 +1,4 @@
-//! The files of a history: their names, their bytes, and the folder that has them (R135).
+//! The files of a history: their names, their format, and the folder that holds them (R135).
 //!
 //! **Owns** the format, and the files of a [`MemoryFolder`].
 //!

@@ -1,15 +1,17 @@
-//! The names of a history's files. They say which moments exist, so no file is opened to find one.
+//! The names of a history's files. The names show which restore points exist, so no file must be
+//! opened to find one.
 //!
-//! | name | what the file has |
+//! | name | what the file holds |
 //! |---|---|
-//! | `CHAIN-NUMBER-TIME.moment` | an increment that ends at a moment |
-//! | `CHAIN-NUMBER-TIME.void` | an increment that is no point to restore |
-//! | `CHAIN-NUMBER-FIRST.base` | all records before increment `NUMBER`; it counts from increment `FIRST` on |
+//! | `CHAIN-NUMBER-TIME.moment` | an increment that ends at a restore point |
+//! | `CHAIN-NUMBER-TIME.void` | an incomplete increment, which cannot be restored by itself |
+//! | `CHAIN-NUMBER-FIRST.base` | all records before increment `NUMBER`; usable from increment `FIRST` on |
 //!
 //! A chain is named by the time at which it began. Times are in Unix milliseconds. All numbers have
-//! 13 digits, so names sort as text as they do here: a base comes before all files that it needs.
+//! 13 digits, so names sort the same as text and as `FileName`s: a base comes before all files that
+//! it needs.
 //!
-//! What is being written is called `.increment.part` or `.base.part`.
+//! Files that are still being written are called `.increment.part` and `.base.part`.
 
 use std::fmt;
 
@@ -21,34 +23,35 @@ use serde::{Deserialize, Serialize};
 pub struct FileName {
     /// The chain.
     pub chain: u64,
-    /// An increment's place in its chain, from 0. A base has that of the first increment it needs.
+    /// An increment's position in its chain, from 0. A base has the number of the first increment
+    /// that it needs.
     pub number: u64,
-    /// What the file has.
+    /// What the file holds.
     pub kind: Kind,
 }
 
-/// What a file has.
+/// What a file holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     /// A base.
     Base {
-        /// The first increment whose moment was taken after the base's last page.
+        /// The first increment whose restore point was taken after the base's last page was read.
         first: u64,
     },
-    /// An increment that ends at a moment.
+    /// An increment that ends at a restore point.
     Moment {
-        /// The moment's time.
+        /// The time of the restore point.
         time_ms: u64,
     },
-    /// An increment that later ones need, and that is no point to restore.
+    /// An incomplete increment. Later increments need it, but it cannot be restored by itself.
     Void {
-        /// The time at which it was taken.
+        /// The time at which the increment was taken.
         time_ms: u64,
     },
 }
 
 impl FileName {
-    /// Returns the name, unless `text` is that of another kind of file.
+    /// Parses a file name. Returns `None` unless it is the name of a base or an increment.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let (numbers, ending) = text.split_once('.')?;
@@ -68,18 +71,18 @@ impl FileName {
         is_proper.then_some(name)
     }
 
-    /// Returns whether it names a base.
+    /// Returns whether this is the name of a base.
     #[must_use]
     pub fn is_base(self) -> bool {
         matches!(self.kind, Kind::Base { .. })
     }
 
-    /// Returns whether no increment lies between an earlier file and this one.
+    /// Returns whether no increment lies between the file `earlier` and this one.
     pub(crate) fn follows(self, earlier: Self) -> bool {
         self.chain == earlier.chain && self.number == earlier.number + u64::from(!earlier.is_base())
     }
 
-    /// Returns the time of an increment. That of a base is 0.
+    /// Returns the time of an increment, or 0 for a base.
     #[must_use]
     pub fn time_ms(self) -> u64 {
         match self.kind {

@@ -1,18 +1,18 @@
-//! The file `.newest`, from which a follower learns of new files without a listing (R206).
+//! The file `.newest`, from which a follower learns of new files without listing the folder (R206).
 //!
 //! ```text
 //! NAME        a line for the newest base, and for each of the last files
 //! end
 //! ```
 //!
-//! It is the only file of a history that is replaced, and it is only a hint. It may be missing, cut
-//! off or old. It names only files that have arrived.
+//! This is the only file of a history that is ever replaced, and it is only a hint: it may be
+//! missing, truncated or outdated. It names only files that have arrived completely.
 
 use std::collections::BTreeSet;
 
 use super::name::FileName;
 
-/// The last line, which shows that the file is whole.
+/// The last line, which shows that the file is complete.
 const END: &str = "end\n";
 
 /// The names of a history's newest files.
@@ -23,10 +23,11 @@ impl News {
     /// The name of the file.
     pub const NAME: &str = ".newest";
 
-    /// How many of the last files are named. A follower that misses more polls needs a listing.
+    /// How many of the newest files are named. A follower that misses more files than this between
+    /// polls needs a listing.
     pub(crate) const FILE_COUNT: usize = 32;
 
-    /// Returns the news in a file, unless that is cut off or damaged.
+    /// Parses the file. Returns `None` if it is truncated or damaged.
     #[must_use]
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         let lines = str::from_utf8(bytes).ok()?.strip_suffix(END)?.lines();

@@ -1,4 +1,4 @@
-//! Checks a fetched file, and notes what the follower must know of it.
+//! Verifies a fetched file, and extracts the metadata that the follower needs.
 
 use applications::Settings;
 use cluster::{Forms, SlotId};
@@ -6,22 +6,22 @@ use record_names::{SETTINGS_KEY, SYSTEM_DATABASE};
 
 use crate::files::{Body, FileName, FileReader, Flaw, Folder, Link};
 
-/// What is known of a file whose checksums are right.
+/// The metadata of a file whose checksums are correct.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Checked {
-    /// The store whose records the file has.
+    /// The id of the store whose records the file holds.
     pub store: u128,
     /// The increment before the file, if there is one.
     pub previous: Option<Link>,
     /// The file's name and checksum.
     pub link: Link,
-    /// A bit for each database whose keys the file leaves out.
+    /// A bit mask of the databases whose keys the file omits.
     pub left_out: u64,
-    /// A bit for each database that is no cache, if the file has a record of the settings.
+    /// A bit mask of the databases that are not caches, if the file holds a record of the settings.
     pub kept: Option<u64>,
-    /// The forms of the databases at the file's moment.
+    /// The placements of the databases at the file's restore point.
     pub forms: Forms,
-    /// The file's bytes.
+    /// The file's size in bytes.
     pub len: u64,
 }
 
@@ -29,11 +29,12 @@ impl Checked {
     /// Reads a file to its end.
     ///
     /// # Errors
-    /// The file is not whole, or has settings of a later version.
+    /// The file is incomplete or damaged, or holds settings of a later version.
     pub fn read(folder: &dyn Folder, name: FileName) -> Result<Self, Flaw> {
         let settings_name = record_names::of_key(SYSTEM_DATABASE, SETTINGS_KEY);
         let on_full_ring = record_names::token_of(&settings_name).slot().index();
-        // The head does not tell how many slots the ring has, so each possible place is read.
+        // The head does not record the ring's number of slots, so read the settings' slot for every
+        // possible ring size.
         let may_have_settings =
             |slot: SlotId| (0..u16::BITS).any(|shift| on_full_ring >> shift == slot.index());
         let mut reader = FileReader::open(folder, name)?;

@@ -1,7 +1,8 @@
-//! What the follower knows of a history's files, and which of them it needs.
+//! Tracks which of a history's files the follower knows and has fetched, and decides which it needs
+//! next.
 //!
-//! All files before the applied moment are forgotten. So the work for a poll depends on the delay,
-//! and not on the history's length (R206).
+//! All files before the applied restore point are forgotten. So the work for a poll depends on the
+//! follower's delay, and not on the history's length (R206).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -13,26 +14,28 @@ use super::route::{Progress, route};
 use crate::files::{FileName, Kind, News};
 use crate::reading::{Catalog, Place, place_of};
 
-/// The most moments of one step. A step's files and the records that it replaces need disk space.
+/// The maximum number of restore points in one step. A step's files, and the records that it
+/// replaces, need disk space.
 const STEP_MOMENT_COUNT_MAX: usize = 256;
 
-/// A store that is so many bases behind begins anew, because the increments outweigh a base (R134).
+/// A store that is this many bases behind is rebuilt, because the increments then outweigh a base
+/// (R134).
 const SKIPPED_BASE_COUNT_MIN: usize = 2;
 
-/// The files from the applied moment on.
+/// The history's files from the applied restore point on.
 #[derive(Debug, Default)]
 pub(super) struct Files {
     pub(super) applied: Option<Applied>,
-    /// The files that the history is said to have, and those that are fetched.
+    /// The files that news or a listing have named, and those that are fetched.
     known: BTreeSet<FileName>,
     fetched: BTreeMap<FileName, Checked>,
-    /// The files whose copy in the history is bad, each with the time of its next try.
+    /// The files whose copy in the history is damaged, each with the time of its next retry.
     damaged: BTreeMap<FileName, Duration>,
-    /// The only store that is followed, once that is known (R207).
+    /// The id of the only store that is followed, once it is known (R207).
     store: Option<u128>,
     /// The chains of other stores.
     foreign_chains: BTreeSet<u64>,
-    /// The chains of which the history has named a file.
+    /// The chains of which news or a listing has named at least one file.
     named_chains: BTreeSet<u64>,
 }
 
@@ -40,7 +43,7 @@ pub(super) struct Files {
 #[derive(Debug, Default)]
 pub(super) struct Wanted {
     pub(super) files: Vec<FileName>,
-    /// Whether no known files lead to the newest known moment.
+    /// Whether the newest known restore point cannot be reached with the known files.
     pub(super) is_stuck: bool,
 }
 
@@ -67,16 +70,17 @@ impl Files {
         }
     }
 
-    /// Adds the files of the news. Returns whether the news continue the known files, so that no
-    /// listing is needed.
+    /// Adds the files that `news` names. Returns whether they continue the known files without a
+    /// gap, so that no listing is needed.
     pub(super) fn take_news(&mut self, news: &News) -> bool {
         let last_known = self.known.iter().copied().rfind(|it| !it.is_base()).or(self.position());
         self.learn(news.0.iter().copied());
         last_known.is_some_and(|last| news.0.iter().any(|it| *it == last || it.follows(last)))
     }
 
-    /// Replaces the known files by a listing. News may have told of later ones meanwhile. A file
-    /// that could not be fetched stays known, so that a promotion notices its loss (R209).
+    /// Replaces the known files with a listing. Later files, which news may have named meanwhile,
+    /// stay known. So does a file that could not be fetched, so that a promotion notices its loss
+    /// (R209).
     pub(super) fn take_listing(&mut self, listed: Vec<FileName>) {
         let last = listed.iter().copied().max();
         self.known.retain(|name| {
@@ -85,12 +89,13 @@ impl Files {
         self.learn(listed);
     }
 
-    /// Returns whether a file is of a chain that another store has recorded.
+    /// Returns whether a file belongs to a chain that was recorded from another store.
     pub(super) fn is_foreign(&self, name: FileName) -> bool {
         self.foreign_chains.contains(&name.chain)
     }
 
-    /// Adds a fetched file. Returns `false` if it is another store's, whose chain is then ignored.
+    /// Adds a fetched file. Returns `false` if it belongs to another store, and then ignores its
+    /// whole chain.
     pub(super) fn take_file(&mut self, checked: Checked) -> bool {
         let name = checked.link.name;
         if *self.store.get_or_insert(checked.store) != checked.store
@@ -105,12 +110,12 @@ impl Files {
         true
     }
 
-    /// Forgets a file until the news or a listing name it again.
+    /// Forgets a file until news or a listing names it again.
     pub(super) fn note_missing(&mut self, name: FileName) {
         self.known.remove(&name);
     }
 
-    /// Does without a file until `retry_at`.
+    /// Marks a file as damaged, so that it is not used or fetched until `retry_at`.
     pub(super) fn note_damaged(&mut self, name: FileName, retry_at: Duration) {
         self.known.insert(name);
         self.damaged.insert(name, retry_at);
@@ -121,8 +126,9 @@ impl Files {
         self.fetched.remove(&name);
     }
 
-    /// Forgets the files before the applied moment, and returns those that were fetched. The
-    /// moment's own increment stays, because a promotion needs its settled votes (R129).
+    /// Forgets the files before the applied restore point, and returns those of them that were
+    /// fetched. The restore point's own increment stays, because a promotion needs its settled
+    /// votes (R129).
     pub(super) fn take_obsolete(&mut self) -> Vec<FileName> {
         let Some(position) = self.position() else { return Vec::new() };
         self.known = self.known.split_off(&position);
@@ -130,8 +136,8 @@ impl Files {
         std::mem::replace(&mut self.fetched, kept).into_keys().collect()
     }
 
-    /// Returns the last increment until a time. Of several that a jump of the clock allows, it is
-    /// the first, so that no time leads to a later instant (R136).
+    /// Returns the last increment up to `until_ms`. If a clock jump makes several possible, returns
+    /// the first, so that a time never leads to a later instant than was meant (R136).
     fn last_until(&self, until_ms: Option<u64>) -> Option<FileName> {
         let mut increments = self.known.iter().copied().filter(|it| !it.is_base());
         let Some(until_ms) = until_ms else { return increments.next_back() };
@@ -142,25 +148,27 @@ impl Files {
         }
     }
 
-    /// Returns whether a known moment until a time comes after the applied one.
+    /// Returns whether a known restore point up to `until_ms` is later than the applied one.
     pub(super) fn lacks_moment_until(&self, until_ms: Option<u64>) -> bool {
         let due = self.last_until(until_ms);
         let is_due = |it: &FileName| matches!(it.kind, Kind::Moment { .. }) && Some(*it) <= due;
         self.known.iter().copied().rfind(is_due) > self.position()
     }
 
-    /// Returns whether the history has the applied moment's chain. Otherwise it may be the wrong one.
+    /// Returns whether the history contains the applied restore point's chain. If not, it may be
+    /// the wrong history.
     pub(super) fn is_in_history(&self) -> bool {
         self.position().is_some_and(|it| self.named_chains.contains(&it.chain))
     }
 
-    /// Returns whether an increment after a time is known, so that no other can come until then.
+    /// Returns whether an increment after `until_ms` is known, so that no further one up to that
+    /// time can arrive.
     pub(super) fn reaches_past(&self, until_ms: Option<u64>) -> bool {
         self.last_until(until_ms) < self.last_until(None)
     }
 
-    /// Returns the files that lead to the moment of `until_ms`, and to all later ones unless the
-    /// `goal` is to finish there.
+    /// Returns the files to fetch to reach the restore point at `until_ms`, and all later ones
+    /// unless the `goal` is to finish there.
     pub(super) fn wanted(&mut self, now: Duration, goal: Goal, until_ms: Option<u64>) -> Wanted {
         self.damaged.retain(|_, retry_at| *retry_at > now);
         let usable: Vec<FileName> =
@@ -176,7 +184,8 @@ impl Files {
             && let Some(base) = newest_base_for(later(), due)
         {
             let anew = route(None, later().filter(|it| *it >= base), &self.fetched);
-            // That base may prove to lack keys that an older one has.
+            // The new base may turn out to lack keys that an older one has, so check that the route
+            // uses it.
             if anew.first().is_some_and(|it| it.base == base) || moments.is_empty() {
                 moments = anew;
             }
@@ -197,7 +206,8 @@ impl Files {
         Wanted { files, is_stuck: newest > moments.last().map(|it| it.last).or(position) }
     }
 
-    /// Returns whether the moment at `due` should come from its newest base, and not from the store.
+    /// Returns whether the restore point at `due` should be rebuilt from its newest base, instead
+    /// of applied to the existing store.
     fn should_begin_anew(&self, moments: &[Progress], due: Option<FileName>) -> bool {
         let Some(progress) = self.progress() else { return true };
         let Some(target) = moments.iter().rfind(|it| Some(it.last) <= due) else { return false };
@@ -207,8 +217,8 @@ impl Files {
             || missing.filter(|it| it.is_base()).count() >= SKIPPED_BASE_COUNT_MIN
     }
 
-    /// Returns the files that take the store to a moment of a route. They begin with a base unless
-    /// the store has that.
+    /// Returns the files that take the store to the restore point `target`. They begin with the
+    /// target's base, unless the store was built from that base.
     fn files_to(&self, target: Progress) -> impl Iterator<Item = FileName> {
         let own = self.progress().filter(|it| it.base == target.base);
         let after = own.map_or(target.base, |it| it.last);
@@ -217,21 +227,22 @@ impl Files {
         own.is_none().then_some(target.base).into_iter().chain(increments)
     }
 
-    /// Returns whether the first increment that a base needs has arrived, and so is of the right store.
+    /// Returns whether the first increment that `base` needs has arrived, which shows that the base
+    /// is of the right store.
     pub(super) fn vouches_for(&self, base: FileName) -> bool {
         self.fetched.range(base..).next().is_some_and(|(name, _)| name.follows(base))
     }
 
-    /// Returns the moments that need nothing but fetched files.
+    /// Returns the restore points that can be reached with the fetched files alone.
     fn fetched_moments(&self) -> Vec<Progress> {
         let position = self.position();
         let later = self.fetched.keys().copied().filter(|it| Some(*it) > position);
         route(self.progress(), later, &self.fetched)
     }
 
-    /// Returns the next step towards the moment of `until_ms`, if its files have arrived.
+    /// Returns the next step toward the restore point at `until_ms`, if its files have arrived.
     pub(super) fn next_step(&self, until_ms: Option<u64>) -> Option<Step> {
-        // A step that has begun cannot be taken back, so it is due whatever the time.
+        // A step that has begun cannot be undone, so it is due regardless of the time.
         let begun = self.applied.and_then(|it| it.begun);
         let due = self.last_until(until_ms).max(begun);
         let mut moments = self.fetched_moments();
@@ -263,7 +274,8 @@ impl Files {
     }
 }
 
-/// Returns the newest base of the last moment until `due`, or else that of the first moment.
+/// Returns the newest base for the last restore point up to `due`. If there is no such restore
+/// point, uses the first one.
 fn newest_base_for(
     files: impl Iterator<Item = FileName>,
     due: Option<FileName>,

@@ -8,51 +8,52 @@ use super::route::Progress;
 use crate::files::{FileName, News};
 use crate::reading::Fault;
 
-/// Where the follower takes its folder.
+/// The restore point to which the follower advances its folder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Goal {
-    /// To each moment when that is so old, without an end.
+    /// Keep following, and apply each restore point once it is `delay` old.
     Follow {
-        /// Zero for the newest moment.
+        /// Zero to apply the newest restore point.
         delay: Duration,
     },
-    /// To the last moment that has arrived, after one more look at the history.
+    /// Check the history once more, apply the last restore point that has arrived, and stop.
     Finish {
-        /// The latest time of that moment, in Unix milliseconds.
+        /// The latest acceptable time of the restore point, in Unix milliseconds.
         at_ms: Option<u64>,
-        /// Whether that moment will do although the history may have a later one.
+        /// Whether to accept that restore point even if the history may have a later one.
         accepts_loss: bool,
     },
 }
 
-/// The host's clocks.
+/// The current time on the host's clocks.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Clocks {
-    /// The time since the follower's start. It never goes back.
+    /// The monotonic time since the follower started.
     pub elapsed: Duration,
-    /// The time of day in Unix milliseconds.
+    /// The wall-clock time in Unix milliseconds.
     pub unix_ms: u64,
 }
 
-/// What the host keeps durable about its store (R205).
+/// How far the host's store has got. The host stores this durably (R205).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Applied {
-    /// The moment of which the store has all records.
+    /// The restore point of which the store has all records.
     pub progress: Progress,
-    /// The moment of a step that has begun and not ended. The store may have any of its records.
+    /// The target restore point of a step that has begun but not ended. The store may hold any of
+    /// that step's records.
     pub begun: Option<FileName>,
 }
 
-/// Takes a store from one moment to a later one.
+/// A set of files that advances a store from one restore point to a later one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// The files, in their order. If the first is a base, a new store is built beside the old one.
+    /// The files, in order. If the first is a base, a new store is built beside the old one.
     pub files: Vec<FileName>,
-    /// The bytes of these files.
+    /// The total size of the files.
     pub len: u64,
-    /// The progress after them.
+    /// The store's progress after the step.
     pub progress: Progress,
-    /// The forms of the databases after them.
+    /// The placements of the databases after the step.
     pub forms: cluster::Forms,
 }
 
@@ -64,7 +65,7 @@ impl Step {
     }
 }
 
-/// Work for the host, which answers with an [`Event`]. Jobs of different kinds run side by side.
+/// Work for the host, which answers with an [`Event`]. Jobs of different kinds run concurrently.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Job {
     /// Read the history's [`News`].
@@ -79,27 +80,27 @@ pub enum Job {
     Scrub,
 }
 
-/// What has become of a file that was to be fetched.
+/// The outcome of fetching one file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fetched {
-    /// It is whole, and durable in the standby folder.
+    /// The file is verified, and durable in the standby folder.
     Arrived(Checked),
-    /// The history does not have it.
+    /// The history does not have the file.
     Missing,
-    /// The history's copy is bad, for this reason.
+    /// The history's copy of the file is damaged, for this reason.
     Damaged(String),
-    /// The machine has no room for it, as the text says.
+    /// The machine lacks the free space for the file. The text gives details.
     TooLarge(String),
-    /// It could not be copied, for this reason.
+    /// The file could not be copied, for this reason.
     Failed(String),
 }
 
 /// Why a step has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StepError {
-    /// A fetched file is no longer whole.
+    /// A fetched file has become damaged or is missing.
     BadFile(Fault),
-    /// The data does not fit into this machine's disk or memory, as the text says.
+    /// The data does not fit into this machine's disk or memory. The text gives details.
     TooLarge(String),
     /// The store has failed, for this reason.
     Store(String),
@@ -132,7 +133,8 @@ impl fmt::Display for StepError {
 pub enum Event {
     /// Time has passed.
     Tick,
-    /// The outcome of [`Job::Poll`]. `None`: the history has no whole news.
+    /// The outcome of [`Job::Poll`]. `None` means that the history's news file is missing or
+    /// incomplete.
     Polled(Result<Option<News>, String>),
     /// The outcome of [`Job::List`].
     Listed(Result<Vec<FileName>, String>),
@@ -142,7 +144,7 @@ pub enum Event {
     Scrubbed,
     /// The outcome of [`Job::Apply`], or of a [`Job::Scrub`] that has failed.
     Stepped {
-        /// What the host has now. `None`: it has no store, or a damaged one.
+        /// The state of the host's store now. `None` if there is no store, or a damaged one.
         applied: Option<Applied>,
         /// Why the step has failed, if it has.
         error: Option<StepError>,
@@ -158,41 +160,41 @@ pub enum Action {
     Delete(Vec<FileName>),
     /// Tell the operator.
     Tell(Report),
-    /// Stop following. With `Ok` the store is at the moment of the goal, and may be promoted.
+    /// Stop following. With `Ok`, the store is at the goal's restore point, and may be promoted.
     End(Result<Progress, Refusal>),
 }
 
-/// What the operator is told.
+/// A message for the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Report {
     /// This base is being fetched for a new store.
     Base(FileName),
-    /// The store is at the moment of this time.
+    /// The store has reached the restore point with this time.
     Moment(u64),
-    /// Something has failed, and the text says what.
+    /// Something has failed. The text gives details.
     Trouble(String),
 }
 
-/// Why a follower has ended without a moment.
+/// Why a follower has ended without a restore point to promote.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// No whole moment until the goal's time has arrived.
+    /// No complete restore point up to the goal's time has arrived.
     NoMoment,
-    /// The store has begun to apply the moment of this time, and a file of it is lost.
+    /// The store has begun to apply the restore point with this time, and one of its files is lost.
     Torn(u64),
-    /// The store is at the moment of this time, and the history may have a later one.
+    /// The store is at the restore point with this time, but the history may have a later one.
     Behind(u64),
     /// A step has failed.
     Step(StepError),
 }
 
-/// The state of a standby folder, for monitors.
+/// The metrics of a standby folder, for monitoring.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Figures {
-    /// The time of the moment that is applied.
+    /// The time of the applied restore point.
     pub applied_ms: Option<u64>,
-    /// The time of the newest moment that could be promoted without the history.
+    /// The time of the newest restore point that could be promoted from the fetched files alone.
     pub fetched_ms: Option<u64>,
-    /// The bytes of the fetched files that wait.
+    /// The total size of the fetched files that have not been applied.
     pub waiting_len: u64,
 }

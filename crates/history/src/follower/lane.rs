@@ -1,18 +1,20 @@
-//! When the next job of one kind may start.
+//! Decides when the follower's next job of one kind may start, with exponential backoff after
+//! failures.
 
 use std::time::Duration;
 
-/// The pause after a failure doubles from the first to the longest.
+/// The pause after a failure starts at `PAUSE_FIRST`, and doubles up to `PAUSE_MAX`.
 const PAUSE_FIRST: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
-/// Work that may be in vain rests so many times as long as it has taken, within these limits. So a
-/// large history is seldom listed, and a large base that is bad is seldom tried.
+/// A job that may be fruitless is repeated only after this many times its own duration, within
+/// `REST_MIN` and `REST_MAX`. So a large history is seldom listed, and a large damaged base is
+/// seldom retried.
 const REST_FACTOR: u32 = 10;
 const REST_MIN: Duration = Duration::from_secs(2);
 const REST_MAX: Duration = Duration::from_secs(10 * 60);
 
-/// Runs one job at a time.
+/// The schedule for one kind of job, of which only one runs at a time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Lane {
     pub(super) is_busy: bool,
@@ -43,7 +45,7 @@ impl Lane {
         self.paused_until = now + self.pause;
     }
 
-    /// Returns when the job that has just ended may be repeated, if it was in vain.
+    /// Returns when the job that has just ended may be repeated, if it was fruitless.
     pub(super) fn rest_end(&self, now: Duration) -> Duration {
         now + (now.saturating_sub(self.started_at) * REST_FACTOR).clamp(REST_MIN, REST_MAX)
     }

@@ -1,18 +1,27 @@
-//! Stores all keys of a source in a cluster, and reports what became of them.
+//! Stores all keys of a source in a cluster, and reports the outcome. Imports and restores both use
+//! this.
 //!
-//! Entries are sent without waiting for the answer to each. When the input pauses, all answers are read, so that the output of a slow
-//! program is stored as it arrives. Blank lines and comments are skipped. A line that cannot be read, or that the server refuses,
-//! is reported with its number and ends the import. With `--keep-going` it is skipped. If the connection is lost, strings
-//! and bulk transactions are sent again until they reach their time limit. Any other piece with an unknown outcome ends the import.
+//! Entries are pipelined: they are sent without waiting for each answer. When the input pauses, all
+//! answers are read, so that the output of a slow program is stored as it arrives. Blank lines and
+//! comments are skipped. A line that cannot be read, or that the server refuses, is reported with
+//! its number and ends the import. With `--keep-going` it is skipped. If the connection is lost,
+//! strings and bulk transactions are resent until they reach their time limit. Any other piece with
+//! an unknown outcome ends the import.
 //!
-//! An import that ended early names the first line that may not be stored, and `--from-line` continues there. Importing a file again does
-//! no harm if no other client has written since, because each record is stored under its key.
+//! An import that ended early names the first line that may not be stored, and `--from-line`
+//! resumes there. Importing a file again does no harm if no other client has written since, because
+//! each record is stored under its key.
 //!
-//! Strings of database 0 go through the client's pipeline, and all other keys as pieces through a [`PieceWriter`]. The last of
-//! several lines for one key counts, so the pipeline is emptied before a batch of pieces is sent, and a string waits for a batch
-//! that has its key. The strings of a backup join the pieces around them, with which they share a transaction. Those that
-//! expire travel as pieces, which have deadlines, unless they come from a text. All keys of an application travel as pieces,
-//! because the pipeline reaches only the plain database 0. So does the rest of a long [`SlotStreak`].
+//! Strings of database 0 go through the client's pipeline. All other keys are sent as pieces
+//! through a [`PieceWriter`]. If several lines have the same key, the last one must win. So the
+//! pipeline is drained before a batch of pieces is sent, and a string waits for any batch that has
+//! its key.
+//!
+//! Some strings of database 0 are sent as pieces too. A backup's strings join the pieces around
+//! them, and share their transaction. An expiring string is sent as a piece, which can carry an
+//! absolute expiry time, unless it comes from a text file. All keys of an application are sent as
+//! pieces, because the pipeline reaches only the shared database 0. So is the rest of a long
+//! [`SlotStreak`].
 
 use std::collections::VecDeque;
 use std::fmt::Display;
@@ -50,36 +59,36 @@ use crate::preflight::forecast::Forecast;
 use crate::sources::source::Amount;
 use crate::sources::source::Source;
 
-/// Which entries are stored.
+/// The settings of one import or restore: which keys are stored, where, and how.
 #[derive(Debug)]
 pub struct Rules {
-    /// The scope that gets the source's own libraries.
+    /// The scope that receives the source's own libraries.
     pub scope: Scope,
     /// Where the keys of each of the source's databases go.
     pub routes: Routes,
-    /// Libraries that the source does not name, because they belong to its applications.
+    /// The libraries of the source's applications, which `Source::libraries` does not return.
     pub libraries: Vec<Libraries>,
     /// Which of the source's own libraries and indexes are stored.
     pub library_rule: LibraryRule,
-    /// The moves whose databases must not be written.
+    /// The unfinished migrations, whose databases must not be written.
     pub moves: Unfinished,
-    /// The number of the first place that is not skipped.
+    /// The number of the first line or part that is not skipped.
     pub from: u64,
-    /// Whether a later command can go on where this one ends early.
+    /// Whether a later command can resume if this one ends early.
     pub is_resumable: bool,
     /// Whether the import continues after an entry that is invalid or refused.
     pub keep_going: bool,
-    /// What happens to keys that the cluster has already.
+    /// What to do with keys that the cluster already has.
     pub existing: Existing,
-    /// The server's clock, which decides whether a deadline is over.
+    /// The server's clock, which decides whether a key has expired.
     pub clock: Clock,
     /// The forecast that warns when the keys will exceed a limit of the target.
     pub forecast: Forecast,
 }
 
 impl Rules {
-    /// Returns the rules for all keys and `libraries` of an application that is empty and closed, and
-    /// so has no limit.
+    /// Returns the rules for storing all keys and `libraries` in an application that is empty and
+    /// closed, and therefore has no limit.
     pub fn for_sibling(
         client: &mut Client,
         scope: &Scope,
@@ -102,16 +111,18 @@ impl Rules {
     }
 }
 
-/// How an import has ended that has left something out. The reasons are on standard error.
+/// The result of an import that has left something out. The reasons have been printed to standard
+/// error.
 #[derive(Clone, Copy, Debug)]
 pub struct Incomplete {
     /// The exit status.
     pub status: Status,
-    /// Whether everything is stored, and only an index does not fit into memory.
+    /// Whether everything is stored, and the only problem is an index that does not fit into
+    /// memory.
     pub is_all_stored: bool,
 }
 
-/// Stores the entries of `source`, and prints how many. `path` names the source in messages.
+/// Stores the keys of `source`, and prints a summary. `path` names the source in messages.
 pub fn store(
     client: &mut Client,
     source: Box<dyn Source>,
@@ -125,7 +136,7 @@ pub fn store(
     }
 }
 
-/// Returns what the server of `client` has left of its memory for keys or of its disk, whichever is
+/// Returns the free memory for keys or the free disk space of the client's server, whichever is
 /// less.
 fn free_len(client: &mut Client) -> Option<usize> {
     let info = client.info().ok()?;
@@ -134,7 +145,7 @@ fn free_len(client: &mut Client) -> Option<usize> {
     Some(memory_len.min(number("disk_free_bytes").unwrap_or(usize::MAX)))
 }
 
-/// Stores entries like [`store`], and returns the line that says how many.
+/// Stores keys like [`store`], but returns the summary line instead of printing it.
 ///
 /// # Errors
 /// Something is left out, or an index cannot be searched.
@@ -147,7 +158,7 @@ pub fn store_all(
 ) -> Result<String, Incomplete> {
     let Rules { scope, routes, libraries, existing, .. } = rules;
     let mut link = Link::beside(client, scope.clone());
-    // Pieces are repeated for as long as the client repeats a string.
+    // Pieces are retried for as long as the client retries a string.
     link.time_limit = link.config.timeout;
     link.add_other_servers(client);
     let _pause = EvictionPause::begin(&link, &routes);
@@ -198,8 +209,8 @@ pub fn store_all(
         last_refusal: String::new(),
     };
     let read = import.feed();
-    // Those that were met are stored after an early end too, because a later run may skip them. But
-    // a source that could not be read may be damaged.
+    // Store the libraries found so far even after an early end, because a resumed run may skip
+    // them. But store none if reading failed, because the source may be damaged.
     let (mut libraries, failures) = if read.is_ok() {
         let own = Libraries { scope, sources: import.source.libraries() };
         load_all(libraries, own, &rules.library_rule, &mut link, existing)
@@ -226,17 +237,18 @@ fn progress_of(amount: Amount) -> ProgressBar {
     progress::bar(form, "storing", len)
 }
 
-/// Returns whether the user may ask for any key in a transaction, as the piece of a string does.
+/// Returns whether the user may check any key's existence in a transaction, which the request for a
+/// string piece does.
 fn allows_string_pieces(link: &Link) -> bool {
     let requests: [&[&[u8]]; 3] = [&[b"MULTI"], &[b"EXISTS", b"-"], &[b"EXEC"]];
     let Ok(mut connection) = link.connect() else { return false };
     requests.iter().all(|words| knows(&mut connection, words))
 }
 
-/// How many lines had which outcome.
+/// The number of lines or keys with each outcome.
 #[derive(Debug, Default)]
 struct Counts {
-    /// The keys that the source has begun to give.
+    /// The number of keys that the source has begun to yield.
     read: u64,
     stored: u64,
     replaced: u64,
@@ -249,7 +261,7 @@ struct Counts {
 /// An import that is running.
 struct Import<'c> {
     source: Box<dyn Source>,
-    /// There is none if the source's database 0 goes elsewhere than to the plain database 0.
+    /// `None` unless the source's database 0 goes to the shared database 0.
     pipeline: Option<Pipeline<'c>>,
     scope: Scope,
     routes: Routes,
@@ -258,7 +270,7 @@ struct Import<'c> {
     takes_strings_as_pieces: bool,
     streak: SlotStreak,
     limits: Limits,
-    /// Whether the other pieces of the present key are not sent.
+    /// Whether the remaining pieces of the current key are dropped.
     is_key_dropped: bool,
     progress: ProgressBar,
     keep_going: bool,
@@ -272,13 +284,15 @@ struct Import<'c> {
     from: u64,
     is_resumable: bool,
     interrupt: Interrupt,
-    /// Where the requests that wait for answers were found, and their keys if they may be kept.
+    /// For each request that awaits its answer: its position in the source, and its key if existing
+    /// keys are kept.
     places: VecDeque<(Place, Option<Vec<u8>>)>,
     counts: Counts,
     status: Status,
-    /// Whether no more entries are sent.
+    /// Whether the import has ended early, so that no more entries are sent.
     has_ended: bool,
-    /// The first place whose entries may not be stored, of an import that ended early, and the option that continues there.
+    /// After an early end: the first line or part that may not be stored, and the option that
+    /// resumes there.
     continue_at: Option<(u64, &'static str)>,
     /// The last reported reason for a refusal.
     last_refusal: String,
@@ -332,7 +346,7 @@ impl Import<'_> {
                 Found::Entry(entry) => self.send_string(place, entry),
                 Found::Piece(piece) => self.send_piece(&place, piece, None),
                 Found::Bad(why) => self.refused(&place, &why, false),
-                // A restore passes over the keys that are not selected.
+                // A restore skips the keys that are not selected without counting them.
                 Found::Nothing if matches!(place, Place::Part(_)) => {}
                 Found::Nothing | Found::End => self.counts.skipped += 1,
             }
@@ -345,7 +359,7 @@ impl Import<'_> {
         read
     }
 
-    /// Counts a key at its beginning, and warns if the keys will exceed a limit.
+    /// Counts a key at its first piece, and warns if the keys will exceed a limit.
     fn note_read(&mut self, found: &Found) {
         let is_first = matches!(found, Found::Entry(_) | Found::Piece(Piece { number: 1, .. }));
         self.counts.read += u64::from(is_first);
@@ -354,30 +368,32 @@ impl Import<'_> {
         }
     }
 
-    /// Returns whether an entry is sent as a piece, because the line protocol takes only times to
-    /// live. These grow while they wait, and overflow near the latest deadline. The times of a text
-    /// end with the year 9999, and its entries keep to the pipeline, which repeats them.
+    /// Returns whether an entry must be sent as a piece to keep its absolute expiry time. The line
+    /// protocol takes only a time to live, which shifts the expiry by the time that the request
+    /// waits, and overflows near the latest expiry time. Entries from a text file stay in the
+    /// pipeline, which retries them; their times end with the year 9999.
     fn needs_deadline(&self, place: &Place, entry: &Entry) -> bool {
         let is_wanted = |end| self.takes_strings_as_pieces || end >= End::FAR;
         entry.end.is_some_and(is_wanted) && !matches!(place, Place::Line(..))
     }
 
-    /// Returns whether the line protocol may refuse a key that Redis's takes. In a line of text an
-    /// empty key is more likely a mistake.
+    /// Returns whether the line protocol may refuse a key that Redis's protocol accepts. An empty
+    /// key in a text file does not count, because it is more likely a mistake.
     fn is_for_redis_only(&self, place: &Place, key: &[u8]) -> bool {
         let is_long = (protocol::KEY_LEN_MAX + 1..=self.limits.key_len_max).contains(&key.len());
         is_long || key.is_empty() && !matches!(place, Place::Line(..))
     }
 
-    /// Returns whether an entry is sent as a piece, because that is cheaper. Strings with no
-    /// collection among them keep to the pipeline, which sends them again after a lost connection.
+    /// Returns whether an entry is sent as a piece because that is cheaper. Strings with no
+    /// collection among them stay in the pipeline, which resends them after a lost connection.
     fn joins_batch(&self, place: &Place) -> bool {
         self.writer.has_collection()
             && matches!(place, Place::Part(_))
             && self.existing == Existing::Replace
     }
 
-    /// Sends an entry through the pipeline, unless it would wait there for many others of its slot.
+    /// Sends an entry through the pipeline, or as a piece if it would wait there for many other
+    /// keys of its slot.
     fn send_string(&mut self, place: Place, entry: Entry) {
         self.streak.add(&entry.key);
         match self.streak.slot_if_long() {
@@ -388,7 +404,7 @@ impl Import<'_> {
         }
     }
 
-    /// Sends an entry when there is room for it.
+    /// Sends an entry through the pipeline, first waiting for space in it.
     fn send(&mut self, place: Place, entry: &Entry) {
         if self.writer.has_key(&entry.key) {
             self.flush();
@@ -419,7 +435,7 @@ impl Import<'_> {
         }
     }
 
-    /// Adds a piece to the batch, unless its key is left out.
+    /// Adds a piece to the batch, unless its key has expired or was refused.
     fn send_piece(&mut self, place: &Place, piece: Piece, streak_slot: Option<SlotId>) {
         let Some(piece) = self.expired.sift(piece, End::now_on(self.clock)) else { return };
         if piece.number == 1 {
@@ -456,7 +472,7 @@ impl Import<'_> {
         self.take_batch();
     }
 
-    /// Reads the answers to all that was sent, and then sends the batch of pieces.
+    /// Reads all outstanding answers, and then sends the batch of pieces.
     fn send_batch(&mut self) {
         while !self.places.is_empty() {
             self.take();
@@ -464,12 +480,12 @@ impl Import<'_> {
         let had_ended = self.has_ended;
         self.take_batch();
         if self.has_ended && !had_ended {
-            // These pieces come after the one that has ended the import.
+            // Drop these pieces: they come after the one that ended the import.
             self.writer.discard();
         } else {
             self.writer.send();
         }
-        // The list of kept keys follows one batch at a time.
+        // `KeptKeys` tracks one batch at a time, so wait for this batch now.
         if self.existing == Existing::Keep {
             self.take_batch();
             self.kept.end_batch();
@@ -523,14 +539,14 @@ impl Import<'_> {
         }
     }
 
-    /// Sends no more entries. An import that continues at `place` misses none.
+    /// Stops sending entries, and records `place` so that an import that resumes there misses none.
     fn end_at(&mut self, place: &Place) {
         self.has_ended = true;
         self.continue_at = self.continue_at.into_iter().chain(place.number()).min();
     }
 
-    /// Reports an entry that was certainly not stored. After the import has ended, one that is refused because the connection
-    /// `is_lost`, or for the same reason as the one before, is only counted.
+    /// Reports an entry that was certainly not stored. After the import has ended, an entry is only
+    /// counted if the connection `is_lost`, or if the reason is the same as for the previous entry.
     fn refused(&mut self, place: &Place, what: &dyn Display, is_lost: bool) {
         self.counts.refused += 1;
         self.status = self.status.max(Status::Refused);
@@ -562,7 +578,7 @@ impl Import<'_> {
         self.progress.suspend(|| complain(&format!("{place}: {what}")));
     }
 
-    /// Reports the result. `unstored` names the libraries that the server has not taken, and
+    /// Reports the result. `unstored` names the libraries that the server has not accepted, and
     /// `unloaded` the indexes that cannot be searched.
     fn finish(
         self,
@@ -613,7 +629,8 @@ impl Import<'_> {
         Err(Incomplete { status, is_all_stored })
     }
 
-    /// The final check of an import without refusals: each key that was read has an outcome (R113).
+    /// The final check of an import without refusals. Returns a message unless every key that was
+    /// read has an outcome (R113).
     fn unaccounted(&self) -> Option<String> {
         let Counts { read, stored, kept, .. } = self.counts;
         let done_count = stored + kept + self.expired.key_count;
@@ -651,7 +668,7 @@ impl Import<'_> {
                 show::count(self.expired.key_count, "record")
             );
         }
-        // The line of an index has no key either.
+        // A line that defines an index has no key either, but was not skipped.
         let skipped_count = counts.skipped.saturating_sub(self.source.libraries().len() as u64);
         if skipped_count > 0 {
             let count = show::count(skipped_count, thing);

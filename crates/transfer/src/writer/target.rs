@@ -1,10 +1,12 @@
-//! Commits batches at the Ringcask servers, each together with the checkpoint (R74).
+//! Commits a migration's batches at the Ringcask servers, each atomically with the checkpoint
+//! (R74).
 //!
 //! ```text
 //!   WATCH checkpoint   GET checkpoint   MULTI   ABORTONERROR   commands …   SET checkpoint   EXEC
 //! ```
 //!
-//! After a lost reply the same steps run at the next server, and the `GET` tells the outcome.
+//! After a lost reply the same steps run at the next server, and the `GET` shows whether the batch
+//! has committed.
 
 use std::time::Duration;
 use std::{io, mem};
@@ -24,20 +26,22 @@ use super::transaction::Transaction;
 use crate::moves::checkpoint::{self, Checkpoint, KEY, Transition, Verdict};
 use crate::moves::stop::Stop;
 
-/// How often a commit is repeated because another process has written the checkpoint meanwhile.
+/// The maximum number of attempts for a commit that conflicts with another process's writes to the
+/// checkpoint.
 const CONFLICT_COUNT_MAX: usize = 240;
 
-/// The shortest timeout. A full batch is much more work than the request that `--timeout` is for.
+/// The minimum timeout. A full batch is much more work than the single request that `--timeout` is
+/// meant for.
 const TIMEOUT_MIN: Duration = Duration::from_secs(60);
 
-/// What became of a batch.
+/// The outcome of a batch.
 enum Outcome {
     Committed,
     Refused(String),
     Superseded(Option<Checkpoint>),
 }
 
-/// The servers that get the keys.
+/// The Ringcask servers that receive a migration's keys.
 pub(crate) struct Target {
     pub(crate) link: Link,
     pub(crate) clock: Clock,
@@ -63,7 +67,8 @@ impl Target {
             batches: Batches::default(),
         };
         target.checkpoint = target.read_checkpoint()?;
-        // An adopted database is reached both with and without `--app`, under different numbers.
+        // An adopted database can be reached both with and without `--app`, under different
+        // numbers, so compare that too.
         let is_other = |stored: &&Checkpoint| {
             stored.databases != *databases
                 || stored.application.is_some() != databases.scope.name().is_some()
@@ -77,7 +82,7 @@ impl Target {
         Ok(target)
     }
 
-    /// Runs requests that may be repeated, at one server after the other.
+    /// Runs `work`, which must be safe to repeat, trying one server after another.
     pub(crate) fn retry<T>(
         &mut self,
         work: impl FnMut(&mut RedisConnection) -> io::Result<T>,
@@ -96,12 +101,13 @@ impl Target {
         self.checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.position.offset)
     }
 
-    /// Replaces the checkpoint, or deletes it. No batch that builds on the old one can commit later.
+    /// Replaces the checkpoint, or deletes it. After that, no batch that expects the old checkpoint
+    /// can commit.
     pub(crate) fn replace(&mut self, checkpoint: Option<Checkpoint>) -> Result<(), Stop> {
         self.commit(&[], checkpoint)?.map_or(Ok(()), |why| Err(why.into()))
     }
 
-    /// Commits what waits, and then changes the checkpoint.
+    /// Commits the waiting units, and then changes the checkpoint.
     pub(crate) fn update(&mut self, change: impl Fn(&mut Checkpoint)) -> Result<(), Stop> {
         self.flush()?;
         let mut checkpoint = self.checkpoint.clone();
@@ -109,7 +115,8 @@ impl Target {
         self.replace(checkpoint)
     }
 
-    /// Changes the checkpoint, also if another process advances it within its phase meanwhile.
+    /// Changes the checkpoint. Retries if another process has advanced the checkpoint meanwhile, as
+    /// long as its phase is unchanged.
     pub(crate) fn take_over(&mut self, change: impl Fn(&mut Checkpoint)) -> Result<(), Stop> {
         let phase = self.checkpoint.as_ref().map(|checkpoint| checkpoint.phase);
         for _ in 0..CONFLICT_COUNT_MAX {
@@ -133,7 +140,7 @@ impl Target {
         Ok(is_full)
     }
 
-    /// Commits all units, or all before the first that is refused.
+    /// Commits all waiting units. If one is refused, commits those before it, and fails.
     pub(crate) fn flush(&mut self) -> Result<(), Stop> {
         let mut batches = mem::take(&mut self.batches);
         while let Some(units) = batches.front() {
@@ -154,7 +161,8 @@ impl Target {
         Ok(())
     }
 
-    /// Commits commands with a checkpoint. Returns the reason if they are refused.
+    /// Commits commands together with the checkpoint `next`. Returns the reason if they are
+    /// refused.
     fn commit(
         &mut self,
         commands: &[&Command],
@@ -176,7 +184,7 @@ impl Target {
         Ok(None)
     }
 
-    /// Gives the keys of a database to `visit`, some at a time, without the checkpoint's.
+    /// Calls `visit` with the keys of a database, some at a time. The checkpoint's key is skipped.
     pub(crate) fn scan(
         &mut self,
         database: u8,
@@ -202,7 +210,8 @@ impl Target {
         })
     }
 
-    /// Deletes all keys of a database. `FLUSHDB` would have no condition, and take the checkpoint.
+    /// Deletes all keys of a database one by one. `FLUSHDB` could not be conditional on the
+    /// checkpoint, and would delete the checkpoint too.
     pub(crate) fn clear(&mut self, database: u8) -> Result<(), Stop> {
         self.flush()?;
         self.scan(database, |target, keys| {
@@ -237,7 +246,7 @@ fn try_commit(
     Err(io::Error::other("another client keeps writing the checkpoint"))
 }
 
-/// Sends the transaction. Returns `None` if only the stored checkpoint can tell the outcome.
+/// Sends the transaction. Returns `None` if the outcome must be read from the stored checkpoint.
 fn execute(
     connection: &mut RedisConnection,
     home: u8,
@@ -250,7 +259,7 @@ fn execute(
     };
     let mut transaction = Transaction::begin(connection)?.map_err(io::Error::other)?;
     transaction.add(&[b"ABORTONERROR"]);
-    // For each queued request, the command that it serves.
+    // For each queued request, the command that it belongs to.
     let mut queued = vec![None];
     let mut database = home;
     for command in commands.iter().copied().chain([&last]) {
@@ -285,7 +294,7 @@ fn execute(
 }
 
 fn refusal(command: Option<&Command>, why: &str) -> String {
-    // The error of an unknown command repeats its arguments.
+    // An "unknown command" error echoes the arguments, so cut them off.
     let why = why.split(", with args").next().unwrap_or_default();
     match command {
         Some(command) => format!("cannot apply {}: {why}", command.shown()),

@@ -1,4 +1,4 @@
-//! Sends commands as one `MULTI`, for imports, restores and moves alike.
+//! Sends commands as one `MULTI` transaction. Imports, restores and migrations all use this.
 
 use std::io;
 
@@ -12,16 +12,16 @@ pub(super) struct Transaction<'c> {
     command_count: usize,
 }
 
-/// The first command that a server has refused to queue. The transaction then does nothing.
+/// The first command that a server has refused to queue. The transaction then has no effect.
 pub(super) struct Unqueued {
-    /// Its position among the commands.
+    /// The command's position in the transaction.
     pub(super) index: usize,
     pub(super) why: String,
 }
 
 impl<'c> Transaction<'c> {
-    /// Begins a transaction, or returns why the server refuses that. It waits for the reply, because
-    /// commands behind a refused `MULTI` would run one by one.
+    /// Begins a transaction, or returns why the server refuses. This waits for the reply, because
+    /// the commands after a refused `MULTI` would run one by one.
     pub(super) fn begin(connection: &'c mut RedisConnection) -> io::Result<Result<Self, String>> {
         connection.add(&[b"MULTI"]);
         connection.send()?;
@@ -38,7 +38,7 @@ impl<'c> Transaction<'c> {
         self.command_count
     }
 
-    /// Executes the commands, and gives the reply to `EXEC` to `read`.
+    /// Executes the commands, and passes the reply to `EXEC` to `read`.
     pub(super) fn execute<T>(
         self,
         read: impl FnOnce(&Reply<'_>, Option<Unqueued>) -> T,
