@@ -1,7 +1,10 @@
-//! Keeps a *history* of a cluster in a folder, and reads any of its moments back (R131, R134 to R136).
+//! Keeps a *history* (a continuous backup) of a cluster in a folder, and reads any of its restore
+//! points back (R131, R134 to R136). The code calls a restore point a *moment*, and an incomplete
+//! one *void*.
 //!
-//! This crate is internal, and promises nothing. It has no sockets, threads, clocks or disks, so
-//! tests run all of it on a model. `cluster::history` has the requests that a recorder sends.
+//! This crate is internal, and has no stable API. It uses no sockets, threads, clocks or disks, so
+//! tests can run all of it against a model. `cluster::history` defines the requests that a recorder
+//! sends.
 //!
 //! ```text
 //!   servers ◀──requests──▶ Recorder ──▶ Folder ──▶ Catalog, Audit ──▶ Plan ──▶ a moment's records
@@ -10,12 +13,12 @@
 //!                └ base ─┘     └── base ───┘       read beside them; each counts from the next moment
 //! ```
 //!
-//! | folder | what it has |
+//! | folder | what it holds |
 //! |---|---|
-//! | `recorder/` | the state machine that takes moments, writes increments and bases, and deletes old files |
-//! | `follower/` | the state machine that keeps a standby site's folder at the newest moment (R205 to R208) |
-//! | `reading/` | which moments a folder has, and their records |
-//! | `files/` | the files' names and bytes; a backup in one file has the same [`frames`] |
+//! | `recorder/` | the state machine that takes restore points, writes increments and bases, and deletes old files |
+//! | `follower/` | the state machine that keeps a standby site's folder at the newest restore point (R205 to R208) |
+//! | `reading/` | which restore points a folder has, and their records |
+//! | `files/` | the files' names and format; a single-file backup uses the same [`frames`] |
 
 #[macro_use]
 extern crate mutant;

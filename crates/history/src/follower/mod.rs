@@ -1,24 +1,24 @@
 //! The follower: a state machine that keeps a standby site's data folder at a history's newest
-//! moment (R205 to R208).
+//! restore point (R205 to R208).
 //!
 //! ```text
 //!   a history ──poll, list──▶ known files ──fetch──▶ checked files ──apply──▶ the store
 //! ```
 //!
 //! Polls, listings, increments, bases and steps each have a *lane*, which runs one job at a time.
-//! So a base that takes hours holds up no increment, and a history that does not answer holds up no
-//! step. All that the follower must remember is in the standby folder: the fetched files, and how
-//! far they are [`Applied`].
+//! So a base that takes hours delays no increment, and a history that does not answer delays no
+//! step. All of the follower's persistent state is in the standby folder: the fetched files, and
+//! how far they are [`Applied`].
 //!
 //! | where | what it does |
 //! |---|---|
 //! | `files` | which files are needed, and which step is next |
-//! | `route` | which moments a store can reach, and from which base |
+//! | `route` | which restore points a store can reach, and from which base |
 //! | `checked` | checks a fetched file |
 //! | `records` | reads the records of a step, and what a promotion adds |
 //! | `lane` | pauses between jobs |
 //!
-//! **Owns** what is known of the history's files.
+//! **Owns** the follower's knowledge of the history's files.
 //!
 //! **May call** `files/` and `reading/`.
 
@@ -41,23 +41,25 @@ use lane::Lane;
 pub use records::{Ending, read_records};
 pub use route::Progress;
 
-/// The time between the starts of two polls. It is the shortest time between two moments.
+/// The time between the starts of two polls. It equals the shortest time between two restore
+/// points.
 const POLL_EVERY: Duration = Duration::from_secs(1);
 
-/// An idle source gets a moment each minute. After so long without one, the news may be old.
+/// Even an idle source gets a restore point each minute. After this long without one, the news file
+/// may be outdated.
 pub const SILENCE_MAX: Duration = Duration::from_secs(90);
 
 /// How long a promotion waits for a history that does not answer.
 const LAST_POLL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The time between the scrubs of two data files. That reads over 100 GiB a day, and holds up a
-/// step for about a second.
+/// The time between the scrubs of two data files. At this rate scrubbing reads over 100 GiB a day,
+/// and delays a step by about a second.
 const SCRUB_EVERY: Duration = Duration::from_secs(60);
 
-/// The most increments of one fetch.
+/// The maximum number of increments in one fetch.
 const FETCH_COUNT_MAX: usize = 256;
 
-/// Follows a history.
+/// The state machine that follows a history.
 #[derive(Debug)]
 pub struct Follower {
     goal: Goal,
@@ -71,24 +73,26 @@ pub struct Follower {
     steps: Lane,
     /// Whether a poll has been answered.
     has_polled: bool,
-    /// Whether the history's last answer has named files, so that it could supply a new store.
+    /// Whether the history's last answer named any files, so that a new store could be built from
+    /// the history.
     has_files: bool,
-    /// Whether files may have appeared of which the news have not told.
+    /// Whether files may have appeared that the news did not name.
     may_have_missed: bool,
     /// Whether a promotion has stopped asking the history.
     is_offline: bool,
-    /// When the last new moment has arrived.
+    /// When the last new restore point arrived.
     advanced_at: Duration,
     /// When the next data file of the store is scrubbed.
     scrub_at: Duration,
-    /// When a tick makes the next decisions. Any other event does so at once.
+    /// The earliest time at which a tick triggers the next decisions. Any other event triggers them
+    /// at once.
     decide_at: Duration,
     actions: Vec<Action>,
 }
 
 impl Follower {
-    /// Returns the follower of a standby folder with these `fetched` files. `store` is the store
-    /// that the folder has followed so far.
+    /// Returns the follower of a standby folder with these `fetched` files. `store` is the id of
+    /// the store that the folder has followed so far.
     #[must_use]
     pub fn new(
         goal: Goal,
@@ -119,13 +123,13 @@ impl Follower {
         follower
     }
 
-    /// Returns the state of the folder.
+    /// Returns the folder's metrics.
     #[must_use]
     pub fn figures(&self) -> Figures {
         self.figures
     }
 
-    /// Handles an event, and returns what the host has to do.
+    /// Handles an event, and returns the actions for the host to execute.
     pub fn step(&mut self, now: Clocks, event: Event) -> Vec<Action> {
         self.now = now;
         let is_due = !matches!(event, Event::Tick) || now.elapsed >= self.decide_at;
@@ -141,10 +145,10 @@ impl Follower {
         std::mem::take(&mut self.actions)
     }
 
-    /// Takes the outcome of a job.
+    /// Processes the outcome of a job.
     ///
     /// # Errors
-    /// The job has failed, and is not worth another try.
+    /// The job has failed, and a retry would not help.
     fn handle(&mut self, event: Event) -> Result<(), Refusal> {
         match event {
             Event::Tick => {}
@@ -163,7 +167,7 @@ impl Follower {
         matches!(self.goal, Goal::Finish { .. })
     }
 
-    /// Returns the latest time of a moment that may be applied now.
+    /// Returns the latest time that a restore point may have to be applied now.
     fn until_ms(&self) -> Option<u64> {
         match self.goal {
             Goal::Finish { at_ms, .. } => at_ms,
@@ -180,7 +184,7 @@ impl Follower {
         self.actions.push(Action::Tell(Report::Trouble(text)));
     }
 
-    /// Reports a failure of the history. A promotion then asks the history no more.
+    /// Reports that the history cannot be reached. A promotion then stops asking the history.
     fn note_unreachable(&mut self, why: &str) {
         self.is_offline = self.is_finishing();
         self.has_files = false;
@@ -211,14 +215,16 @@ impl Follower {
         };
         self.polls.succeed();
         self.polls.paused_until = self.polls.started_at + POLL_EVERY;
-        // A listing that runs may have begun before the missed files appeared.
+        // Set this even while a listing runs, which may have begun before the missed files
+        // appeared.
         self.may_have_missed |= !self.files.take_news(&news);
         let newest = news.0.last().copied();
         self.has_files = newest.is_some_and(|it| !self.files.is_foreign(it));
         if newest.is_some_and(|it| self.files.is_foreign(it)) {
             self.complain_of_other_store();
         }
-        // A shipper gives up news that keep failing, so a promotion trusts only recent ones (R206).
+        // A shipper stops uploading news after repeated failures, so a promotion trusts only recent
+        // news (R206).
         let newest_ms = news.0.iter().map(|it| it.time_ms()).max().unwrap_or(0);
         let age = Duration::from_millis(self.now.unix_ms.saturating_sub(newest_ms));
         let must_be_exact = matches!(self.goal, Goal::Finish { accepts_loss: false, .. });
@@ -252,7 +258,7 @@ impl Follower {
         for (name, outcome) in outcomes {
             match outcome {
                 Fetched::Arrived(checked) => self.take_file(checked),
-                // A promotion must not forget a moment that it cannot reach (R209).
+                // A promotion must not forget a restore point that it cannot reach (R209).
                 Fetched::Missing if self.is_finishing() => {
                     self.files.note_damaged(name, Duration::MAX);
                     self.complain(format!("{name} is missing"));
@@ -329,7 +335,7 @@ impl Follower {
         Ok(())
     }
 
-    /// Starts the jobs that are due, and ends a promotion that has none left.
+    /// Starts the jobs that are due, and ends a promotion that has no jobs left.
     fn decide(&mut self) {
         let now = self.now.elapsed;
         let obsolete = self.files.take_obsolete();
@@ -361,8 +367,8 @@ impl Follower {
         }
     }
 
-    /// Scrubs one data file between two steps (R205). A damaged store is given up, so the scrub
-    /// waits until the history can supply a new one.
+    /// Scrubs one data file between two steps (R205). A damaged store is abandoned, so scrubbing
+    /// waits until a new store could be built from the history.
     fn scrub_if_due(&mut self) {
         let now = self.now.elapsed;
         let can_rebuild = self.has_files && self.files.is_in_history();
@@ -373,7 +379,8 @@ impl Follower {
         }
     }
 
-    /// Lists the history if the news are not enough. While they are, it is never listed (R206).
+    /// Lists the history if the news file is not enough. As long as it is enough, the history is
+    /// never listed (R206).
     fn list_if_due(&mut self, wanted: &Wanted) {
         let now = self.now.elapsed;
         let is_silent = now >= self.advanced_at.max(self.listings.started_at) + SILENCE_MAX
@@ -403,7 +410,7 @@ impl Follower {
         }
     }
 
-    /// Returns the moment at which a promotion ends.
+    /// Returns the restore point at which a promotion ends, or why it is refused.
     fn outcome(&self) -> Result<Progress, Refusal> {
         let applied = self.files.applied.ok_or(Refusal::NoMoment)?;
         match applied.begun {
@@ -415,7 +422,7 @@ impl Follower {
         }
     }
 
-    /// Returns whether a promotion might give up moments that its operator wants (R209).
+    /// Returns whether a promotion might miss restore points that the operator wants (R209).
     fn may_be_behind(&self) -> bool {
         let Goal::Finish { at_ms, accepts_loss: false } = self.goal else { return false };
         let has_answered = !self.is_offline && self.files.is_in_history();

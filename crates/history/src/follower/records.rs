@@ -1,4 +1,5 @@
-//! Reads the records that a step adds to a store, and what a promotion adds to them.
+//! Reads from the fetched files the records that a step adds to a store, and the extra data that a
+//! promotion needs.
 
 use std::collections::BTreeMap;
 
@@ -9,15 +10,15 @@ use super::interface::Step;
 use crate::files::{Body, FileName, FileReader, Flaw, Folder};
 use crate::reading::Fault;
 
-/// What the increment of a moment has besides its records.
+/// What a restore point's increment holds besides its committed records.
 #[derive(Clone, Debug, Default)]
 pub struct Ending {
-    /// The forms of the databases.
+    /// The placements of the databases.
     pub forms: Forms,
-    /// For each slot of the ring, the lsn above which all records of later increments lie.
+    /// For each slot of the ring, its position: all records of later increments have higher lsns.
     pub positions: Vec<Lsn>,
-    /// The changes of the committed votes, which count for this moment only (R129). They have no
-    /// lsns.
+    /// The changes of the committed votes, which apply to this restore point only (R129). They have
+    /// no lsns.
     pub settled: BTreeMap<(SlotId, Bytes), Record>,
 }
 
@@ -25,7 +26,7 @@ impl Ending {
     /// Reads the ending of an increment, without the keys of the databases that are `left_out`.
     ///
     /// # Errors
-    /// The file is not whole.
+    /// The file is incomplete or damaged.
     pub fn read(folder: &dyn Folder, file: FileName, left_out: u64) -> Result<Self, Fault> {
         let fault = |flaw: Flaw| Fault { file, flaw };
         let mut reader = FileReader::open(folder, file).map_err(fault)?;
@@ -46,10 +47,10 @@ impl Ending {
     }
 }
 
-/// Gives `take` the committed records of a step, some of one slot at a time.
+/// Calls `take` with the committed records of a step. Each call gets some records of one slot.
 ///
 /// # Errors
-/// A file is not whole, or `take` has failed.
+/// A file is incomplete or damaged, or `take` has failed.
 pub fn read_records<E: From<Fault>>(
     folder: &dyn Folder,
     step: &Step,
@@ -58,7 +59,8 @@ pub fn read_records<E: From<Fault>>(
     for &file in &step.files {
         let fault = |flaw: Flaw| Fault { file, flaw };
         let mut reader = FileReader::open(folder, file).map_err(fault)?;
-        // Only a recovery brings back keys of a former form (R106), and it begins a new chain.
+        // Only a base needs the check for keys of a former placement (R106): only a recovery brings
+        // them back, and a recovery begins a new chain.
         let is_wanted = |name: &[u8]| {
             !is_left_out(name, step.progress.left_out)
                 && !(file.is_base() && step.forms.is_left_over(name))
@@ -69,7 +71,7 @@ pub fn read_records<E: From<Fault>>(
                     records.retain(|record| is_wanted(&record.key));
                     take(slot, &records)?;
                 }
-                // A later increment has the vote's resolution, or settles it again.
+                // Skip these: a later increment holds the vote's resolution, or settles it again.
                 Body::Settled(..) => {}
                 Body::End(_) => break,
             }

@@ -1,7 +1,9 @@
-//! Finds the moments that a standby folder can reach, and the base that each of them needs (R207).
+//! Finds the restore points that a standby folder can reach, and the base that each of them needs
+//! (R207).
 //!
-//! A store goes on with the increments of its chain for as long as it can, and ignores new bases.
-//! It needs one after a gap, in a new chain, and when a database whose keys it lacks is wanted again.
+//! A store keeps applying the increments of its chain for as long as it can, and ignores new bases.
+//! It needs a new base after a gap, in a new chain, and when a database whose keys it lacks is
+//! wanted again.
 //!
 //! ```text
 //!   files:   b0  0  1  2  b3  3  4     6  b7  7  8        5 is missing
@@ -9,7 +11,8 @@
 //!                └──── from b0 ──┘            └ from b7
 //! ```
 //!
-//! A file that is not fetched yet is assumed to fit. So it gets fetched, and then its head tells.
+//! A file that is not fetched yet is assumed to fit. That gets it fetched, and its head then shows
+//! whether it does.
 
 use std::collections::BTreeMap;
 
@@ -19,25 +22,26 @@ use super::checked::Checked;
 use crate::files::{FileName, Kind, Link};
 use crate::reading::Plan;
 
-/// How far a store has a history.
+/// How much of a history has been applied to a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
-    /// The id of the store whose history it is.
+    /// The id of the store that the history was recorded from.
     pub store: u128,
     /// The base with which the store began.
     pub base: FileName,
-    /// The last file that the store has.
+    /// The last file that has been applied.
     pub last: FileName,
-    /// How the next increment must name the one before it, if that is known.
+    /// The link with which the next increment must refer to its predecessor, if that is known.
     next_link: Option<Link>,
-    /// A bit for each database that one of the files leaves out. The store has none of its keys.
+    /// A bit mask of the databases that any applied file omits. The store has none of their keys.
     pub left_out: u64,
-    /// A bit for each database that is known to be no cache.
+    /// A bit mask of the databases that are known not to be caches.
     kept: u64,
 }
 
 impl Progress {
-    /// Returns the progress of a folder that is built from a restore's plan, of this `store`'s history.
+    /// Returns the progress of a folder that is built from a restore's `plan`. `store` is the id of
+    /// the recorded store.
     #[must_use]
     pub fn of_plan(plan: &Plan, store: u128) -> Self {
         Self {
@@ -59,7 +63,8 @@ impl Progress {
         }
     }
 
-    /// Adds an increment if it is the next one. Returns whether the store is then at its moment.
+    /// Applies `increment` if it is the next one. Returns whether the store is then at a valid
+    /// restore point.
     fn advance(&mut self, increment: FileName, checked: Option<&Checked>) -> bool {
         let links = self.next_link.zip(checked.and_then(|it| it.previous));
         let is_next = increment.follows(self.last) && links.is_none_or(|(own, named)| own == named);
@@ -72,7 +77,8 @@ impl Progress {
         if let Some(checked) = checked {
             self.left_out |= checked.left_out;
             self.kept = checked.kept.unwrap_or(self.kept);
-            // The recorder learns of a change only after a moment, so the settings count too.
+            // The recorder learns of a change only after a restore point, so check the settings in
+            // the files too.
             lacks_keys = self.left_out & (self.kept | !checked.left_out) != 0;
         }
         matches!(increment.kind, Kind::Moment { .. })
@@ -81,8 +87,8 @@ impl Progress {
     }
 }
 
-/// Returns the progress at each moment that can be reached through `files`, which are sorted and
-/// follow the `start`.
+/// Returns the progress at each restore point that can be reached from `start` through `files`. The
+/// files must be sorted, and come after `start`.
 pub(super) fn route(
     start: Option<Progress>,
     files: impl Iterator<Item = FileName>,
@@ -90,7 +96,7 @@ pub(super) fn route(
 ) -> Vec<Progress> {
     let mut moments = Vec::new();
     let mut current = start;
-    // The stores that later bases would make, the newest last.
+    // The stores that could be built from later bases, newest last.
     let mut spares: Vec<Progress> = Vec::new();
     for name in files {
         let checked = fetched.get(&name);

@@ -1,6 +1,7 @@
-//! Checks the files of a history, and finds the moment for a time.
+//! Checks the files of a history, and finds the restore point for a given time.
 //!
-//! A file with a flaw leaves the catalog, which then has only the moments that do not need it.
+//! A file with a flaw is removed from the catalog, which then lists only the restore points that do
+//! not need that file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -16,7 +17,7 @@ use crate::files::{FileName, FileReader, Flaw, Folder, Head, Kind, Link};
 pub struct Fault {
     /// The file.
     pub file: FileName,
-    /// What is wrong with it.
+    /// What is wrong with the file.
     pub flaw: Flaw,
 }
 
@@ -28,37 +29,37 @@ impl fmt::Display for Fault {
 
 impl std::error::Error for Fault {}
 
-/// What the search for a time has found.
+/// The result of searching for the restore point at a given time.
 #[derive(Debug)]
 pub enum Search {
-    /// The last moment until then. Its files are checked.
+    /// The last restore point up to that time. Its files have been checked.
     Found(Plan),
-    /// The time is before the first moment, well after the last, or in a gap.
+    /// The time is before the first restore point, well after the last, or in a gap.
     Outside,
-    /// The clock has jumped, so the time may mean another instant than it seems. The moments of
-    /// these times are the last until it.
+    /// The recorded clock has jumped, so the time is ambiguous. These are the times of the restore
+    /// points that it may mean.
     Doubtful(Vec<u64>),
-    /// The moment of that time is lost.
+    /// The restore point for that time is lost.
     Lost {
-        /// The files that it needs.
+        /// The bad files that the restore point needs.
         faults: Vec<Fault>,
-        /// The time of the last moment before it whose files are whole.
+        /// The time of the last earlier restore point whose files are intact.
         last_ms: Option<u64>,
     },
 }
 
-/// A store of which a history has moments.
+/// A store of which a history has restore points.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Store {
-    /// Its id.
+    /// The store's id.
     pub id: u128,
-    /// The time of its first moment.
+    /// The time of the store's first restore point.
     pub first_ms: u64,
-    /// The time of its newest moment.
+    /// The time of the store's newest restore point.
     pub last_ms: u64,
 }
 
-/// The files of a folder, as far as they have been checked.
+/// The files of a folder, with the results of the checks so far.
 pub struct Audit<'f> {
     folder: &'f dyn Folder,
     /// All files.
@@ -69,7 +70,7 @@ pub struct Audit<'f> {
     faults: BTreeMap<FileName, Flaw>,
     /// The files that were read to their ends, with their checksums.
     checked: BTreeMap<FileName, (Head, u32)>,
-    /// The store of each chain, as far as it is known.
+    /// The store id of each chain, as far as it is known.
     stores: BTreeMap<u64, u128>,
 }
 
@@ -89,8 +90,9 @@ impl<'f> Audit<'f> {
             checked: BTreeMap::new(),
             stores: BTreeMap::new(),
         };
-        // The files at both ends of an unbroken row name what it lacks. A base at its start has
-        // nothing to name: all that lies before one may have been deleted.
+        // Read the heads at both ends of each unbroken run of files, because they name the files
+        // that are missing. Skip a base at the start of a chain: everything before it may have been
+        // deleted on purpose.
         let mut ends = Vec::new();
         for row in names.chunk_by(|one, next| next.follows(*one)) {
             let is_oldest = |first: &&FileName| audit.chain_until(**first).count() == 1;
@@ -109,13 +111,14 @@ impl<'f> Audit<'f> {
         Ok(audit)
     }
 
-    /// Returns the store whose records a file has, if that is known.
+    /// Returns the id of the store whose records a file holds, if that is known.
     #[must_use]
     pub fn store_of(&self, name: FileName) -> Option<u128> {
         self.stores.get(&name.chain).copied()
     }
 
-    /// Returns the stores of which the folder has moments, in the order of their first ones.
+    /// Returns the stores of which the folder has restore points, ordered by their first restore
+    /// point.
     #[must_use]
     pub fn stores(&self) -> Vec<Store> {
         let mut stores: Vec<Store> = Vec::new();
@@ -147,10 +150,12 @@ impl<'f> Audit<'f> {
         self.listed.files.range(start..=last).map(|(name, _)| *name)
     }
 
-    /// Notes a head's store, and the files that it names and the folder lacks.
+    /// Records the store that a head names, and rejects the files that it refers to but the folder
+    /// lacks.
     fn note_head(&mut self, needed_by: FileName, head: &Head) {
         self.stores.extend(head.store().map(|store| (head.chain, store)));
-        // The recorder deletes all that lies before a base.
+        // Files before the chain's oldest base are not missing: the recorder deletes everything
+        // before a base.
         let kept_from = self.chain_until(needed_by).next().filter(|first| first.is_base());
         for name in head.previous.map(|link| link.name).into_iter().chain(head.base) {
             if self.listed.files.contains_key(&name) || Some(name) < kept_from {
@@ -165,7 +170,7 @@ impl<'f> Audit<'f> {
         }
     }
 
-    /// Reads a file to its end, unless that has been done. Returns whether it is whole, and
+    /// Reads a file to its end, unless that has been done. Returns whether the file is intact, and
     /// continues the checked files before it.
     pub fn check(&mut self, name: FileName) -> bool {
         if self.checked.contains_key(&name) || self.faults.contains_key(&name) {
@@ -183,8 +188,8 @@ impl<'f> Audit<'f> {
         false
     }
 
-    /// Returns whether a file's link agrees with the checked file before it. That is an increment,
-    /// or a base with the same link.
+    /// Returns whether a file's link agrees with the checked file before it, which is either the
+    /// previous increment or a base with the same link.
     fn continues(&self, name: FileName, previous: Option<Link>) -> bool {
         let before = self.checked.range(..name).next_back().filter(|it| it.0.chain == name.chain);
         match before {
@@ -200,7 +205,7 @@ impl<'f> Audit<'f> {
         }
     }
 
-    /// Checks the files of a moment, and returns how to read it if they are whole.
+    /// Checks the files of a restore point. If they are intact, returns the plan for reading it.
     pub fn plan(&mut self, moment: Moment) -> Option<Plan> {
         let files = self.catalog.files_of(moment);
         self.folder.prefetch(&files);
@@ -217,8 +222,9 @@ impl<'f> Audit<'f> {
         })
     }
 
-    /// Finds the last moment until `time_ms`, or else the newest. If its base has a flaw, an older
-    /// base is tried. It never takes an earlier moment in place of one that is lost.
+    /// Finds the last restore point up to `time_ms`, or the newest one if no time is given. If its
+    /// base has a flaw, an older base is tried. A lost restore point is never replaced with an
+    /// earlier one.
     pub fn search(&mut self, time_ms: Option<u64>) -> Search {
         // The name of a missing increment is known from the file after it.
         let missing = self.faults.keys().copied().filter(|name| !name.is_base());
@@ -258,7 +264,7 @@ impl<'f> Audit<'f> {
         self.catalog.newest_moments().into_iter().rfind(|it| Some(it.increment) <= until)
     }
 
-    /// Returns the moments that a doubtful time may mean.
+    /// Returns the restore points that an ambiguous time may mean.
     fn doubt(&self, increments: &[FileName]) -> Search {
         let moments = increments.iter().filter_map(|it| self.last_moment_until(Some(*it)));
         let mut times_ms: Vec<u64> = moments.map(Moment::time_ms).collect();
@@ -266,8 +272,8 @@ impl<'f> Audit<'f> {
         if times_ms.is_empty() { Search::Outside } else { Search::Doubtful(times_ms) }
     }
 
-    /// Returns the faults that may hide a moment after `found`. The wanted time lies between the
-    /// increments `until` and `next`.
+    /// Returns the faults that may hide a restore point after `found`. The wanted time lies between
+    /// the increments `until` and `next`.
     fn faults_between(
         &self,
         found: Option<FileName>,
@@ -290,7 +296,8 @@ impl<'f> Audit<'f> {
         faults
     }
 
-    /// Returns whether a moment is near enough to a later time, and no chain begins after it.
+    /// Returns whether `moment` is a valid answer for the later time `time_ms`: it is recent
+    /// enough, and no new chain begins after it.
     fn stands_for(&self, moment: Moment, time_ms: u64) -> bool {
         let moments = self.catalog.newest_moments();
         let next = moments.iter().find(|it| it.increment > moment.increment);

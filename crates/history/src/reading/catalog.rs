@@ -1,7 +1,7 @@
-//! What the names of a folder's files tell: chains, gaps and moments.
+//! Derives a history's chains, gaps and restore points from the names of its files.
 //!
-//! A moment can be restored from a base of its chain if the base counts by then (R134), and no
-//! increment between them is missing (R135).
+//! A restore point can be built from a base of its chain if it was taken after the base was
+//! complete (R134), and no increment between the two is missing (R135).
 
 use std::collections::BTreeMap;
 use std::io;
@@ -9,34 +9,35 @@ use std::io;
 use super::timeline::{recorded_ms, runs_on};
 use crate::files::{FileName, Folder, Kind, News};
 
-/// The longest time between two moments that is no gap. An idle source gets a moment each minute.
+/// The longest time between two restore points that does not count as a gap. Even an idle source
+/// gets a restore point each minute.
 pub(super) const GAP_MS: u64 = 90_000;
 
-/// A moment, and a base from which it can be restored.
+/// A restore point, and a base from which it can be built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Moment {
     /// The base.
     pub base: FileName,
-    /// The increment that ends at the moment.
+    /// The increment that ends at the restore point.
     pub increment: FileName,
 }
 
 impl Moment {
-    /// Returns its time in Unix milliseconds.
+    /// Returns the restore point's time in Unix milliseconds.
     #[must_use]
     pub fn time_ms(self) -> u64 {
         self.increment.time_ms()
     }
 }
 
-/// Moments that follow each other without a gap.
+/// A run of restore points without a gap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span {
-    /// The time of the first.
+    /// The time of the first restore point.
     pub first_ms: u64,
-    /// The time of the last.
+    /// The time of the last restore point.
     pub last_ms: u64,
-    /// How many there are.
+    /// The number of restore points.
     pub count: u64,
 }
 
@@ -53,13 +54,13 @@ impl Catalog {
     /// Lists a folder.
     ///
     /// # Errors
-    /// Those of the disk.
+    /// The folder cannot be listed.
     pub fn read(folder: &dyn Folder) -> io::Result<Self> {
         folder.list().map(Self::from_listing)
     }
 
-    /// Takes the names and lengths of files. Of two increments with one number the later counts,
-    /// and the other is foreign.
+    /// Builds a catalog from the names and lengths of files. If two increments have the same
+    /// number, the later one counts, and the other is treated as foreign.
     #[must_use]
     pub fn from_listing(mut listed: Vec<(String, u64)>) -> Self {
         let mut catalog = Self::default();
@@ -94,8 +95,8 @@ impl Catalog {
         self.files.keys().copied().filter(|name| !name.is_base())
     }
 
-    /// Returns the increments from the newest on, each with its age: for how long a recorder has run
-    /// since. No clock of today is asked, and no jump of a clock counts (R134).
+    /// Returns the increments, newest first, each with its age: how long a recorder has run since.
+    /// The age depends neither on the current time nor on clock jumps (R134).
     pub(crate) fn ages_ms(&self) -> impl Iterator<Item = (FileName, u64)> {
         let mut later: Option<FileName> = None;
         let mut age_ms = 0;
@@ -105,8 +106,8 @@ impl Catalog {
         })
     }
 
-    /// Returns each moment once for each base from which it can be restored. They are in the order
-    /// in which they were taken, and then in that of their bases.
+    /// Returns each restore point once for each base from which it can be built. They are sorted by
+    /// the order in which they were taken, and then by base.
     #[must_use]
     pub fn moments(&self) -> Vec<Moment> {
         let mut moments = Vec::new();
@@ -116,7 +117,7 @@ impl Catalog {
         moments
     }
 
-    /// Returns each moment with its newest base, in the order in which they were taken.
+    /// Returns each restore point with its newest base, in the order in which they were taken.
     #[must_use]
     pub fn newest_moments(&self) -> Vec<Moment> {
         let mut moments = Vec::new();
@@ -126,7 +127,8 @@ impl Catalog {
         moments
     }
 
-    /// Shows `visit` each increment that ends at a moment, with the bases that count for it.
+    /// Calls `visit` with each increment that ends at a restore point, and the bases that can
+    /// restore it.
     fn visit_moments(&self, mut visit: impl FnMut(FileName, &[FileName])) {
         let mut bases: Vec<FileName> = Vec::new();
         let mut before: Option<FileName> = None;
@@ -165,7 +167,7 @@ impl Catalog {
         None
     }
 
-    /// Returns whether a base counts for an increment that follows the last file.
+    /// Returns whether some base could restore `increment`, if it were added after the last file.
     pub(crate) fn would_restore(&self, increment: FileName) -> bool {
         let mut next = increment;
         for &name in self.files.keys().rev() {
@@ -180,7 +182,7 @@ impl Catalog {
         false
     }
 
-    /// Returns the times that can be restored.
+    /// Returns the spans of time that can be restored.
     #[must_use]
     pub fn spans(&self) -> Vec<Span> {
         let moments = self.newest_moments();
@@ -201,18 +203,20 @@ impl Catalog {
         moments.chunk_by(is_one_span).filter_map(span).collect()
     }
 
-    /// Returns the base and the increments of a moment, in the order in which they are read.
+    /// Returns the base and the increments of a restore point, in the order in which they are read.
     #[must_use]
     pub fn files_of(&self, moment: Moment) -> Vec<FileName> {
         let between = self.files.range(moment.base..=moment.increment).map(|(name, _)| *name);
         between.filter(|name| *name == moment.base || !name.is_base()).collect()
     }
 
-    /// Returns the files that no moment of the last `keep_ms` needs, the oldest first. They lie before
-    /// a base that restores an older moment, so the last good chain always stays (R134).
+    /// Returns the files that no restore point of the last `keep_ms` needs, oldest first. They all
+    /// precede a base that can restore an older restore point, so the last good chain always stays
+    /// (R134).
     #[must_use]
     pub fn obsolete(&self, keep_ms: u64) -> Vec<FileName> {
-        // A moment for which the clock was behind seems older than those before it, so they decide.
+        // Stop at the first increment that is too young: one recorded while the clock was behind
+        // seems older than those before it.
         let ages_ms: Vec<(FileName, u64)> = self.ages_ms().collect();
         let too_old = ages_ms.into_iter().rev().take_while(|(_, age_ms)| *age_ms >= keep_ms);
         let Some((old, _)) = too_old.last() else { return Vec::new() };

@@ -1,13 +1,13 @@
-//! The rules of reading a history: which moments it has, and which records each of them has.
+//! Reads a history: finds its restore points, and the records of each.
 //!
 //! | where | what it does |
 //! |---|---|
-//! | `catalog` | tells from the files' names which moments exist, and which files are obsolete |
-//! | `audit` | checks files, and finds the moment for a time |
-//! | `timeline` | places a time among the files, although clocks may have jumped |
-//! | `replay` | reads the records of a moment |
+//! | `catalog` | derives from the files' names which restore points exist, and which files are obsolete |
+//! | `audit` | checks files, and finds the restore point for a time |
+//! | `timeline` | locates a time among the files, even if clocks have jumped |
+//! | `replay` | reads the records of a restore point |
 //!
-//! **Owns** what is known of a folder's files.
+//! **Owns** the catalog of a folder's files, and the results of checking them.
 //!
 //! **May call** `files/`.
 

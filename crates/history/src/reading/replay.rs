@@ -1,12 +1,15 @@
-//! Reads the records of a moment (R131).
+//! Reads the records of a restore point (R131).
 //!
-//! A base and its increments may have several records of one name. As in a store, the one with the
-//! highest lsn counts, and a clearing ends the older keys of its database in its slot.
+//! A base and its increments may hold several records with the same name. As in a store, the record
+//! with the highest lsn wins, and a *clearing* (the record that a flush writes) deletes the older
+//! keys of its database in its slot.
 //!
-//! A cache's pages are left out from level 9 on. Their ids name their database, and a `MOVE` copies
-//! them under a new id, or a collection that leaves the cache would lack its pages. A moment has no
-//! key of a database that one of its files leaves out, so a base begins when that database is
-//! wanted again. Otherwise a restore would have some old keys of it, and lack others.
+//! From format level 9 on, a cache's pages are omitted. A page's id names its database, so `MOVE`
+//! copies pages under a new id. Otherwise a collection that leaves the cache would lack its pages.
+//!
+//! If any file of a restore point omits a database, the restore point has none of that database's
+//! keys. So a new base begins when the database is wanted again. Otherwise a restore would have
+//! some of its old keys, and lack others.
 
 use std::collections::BTreeMap;
 
@@ -18,25 +21,27 @@ use super::audit::Fault;
 use super::catalog::Moment;
 use crate::files::{Body, FileName, FileReader, Flaw, Folder};
 
-/// The lsn of a settled change. It follows all records of its slot.
+/// The lsn given to a settled change. It is higher than those of all records of the slot.
 const SETTLED_LSN: Lsn = Lsn(u64::MAX);
 
-/// How to read a moment whose files are checked.
+/// Everything needed to read a restore point whose files have been checked.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// The moment and its base.
+    /// The restore point and its base.
     pub moment: Moment,
     /// The base and the increments.
     pub files: Vec<FileName>,
-    /// The bytes of these files.
+    /// The total size of the files.
     pub len: u64,
-    /// A bit for each database that one of these files leaves out. None of its keys is read.
+    /// A bit mask of the databases that any of the files omits. None of their keys is read.
     pub left_out: u64,
-    /// The forms of the databases at the moment. Keys of another form are not read (R106).
+    /// The placements of the databases at the restore point. Keys of another placement are not read
+    /// (R106).
     pub forms: Forms,
 }
 
-/// The records of a moment, in the order of their files. Each item has some of one slot.
+/// An iterator over the records of a restore point, in file order. Each item holds some records of
+/// one slot.
 pub struct Replay<'a> {
     folder: &'a dyn Folder,
     plan: &'a Plan,
@@ -57,7 +62,7 @@ impl Plan {
         Replay { folder, plan: self, is_wanted, files: &self.files, reader: None }
     }
 
-    /// Returns whether the moment has the records of this name.
+    /// Returns whether the restore point includes records with this name.
     #[must_use]
     pub fn has(&self, name: &[u8]) -> bool {
         !is_left_out(name, self.left_out) && !self.forms.is_left_over(name)
@@ -78,7 +83,7 @@ impl Replay<'_> {
                     records.iter_mut().for_each(|record| record.lsn = SETTLED_LSN);
                     return Ok(Some((slot, records)));
                 }
-                // A later increment has the vote's resolution, or settles it again.
+                // Skip these: a later increment holds the vote's resolution, or settles it again.
                 Body::Settled(..) => {}
                 Body::End(_) => return Ok(None),
             }
@@ -107,8 +112,8 @@ impl Iterator for Replay<'_> {
     }
 }
 
-/// Builds a moment in memory: the records that have a value, expired ones too. It is for the small
-/// histories of tests. A restore lets a temporary store do the same.
+/// Builds a restore point in memory, and returns the records that have a value, including expired
+/// ones. This is for the small histories of tests. A restore does the same with a temporary store.
 ///
 /// # Errors
 /// A file has changed since it was checked.

@@ -1,7 +1,8 @@
-//! The times of a history's increments, which a wrong clock may have given (R134, R136).
+//! Interprets the times of a history's increments, which may come from a wrong clock (R134, R136).
 //!
-//! The order of the files is always right, and their times may not be. A *jump* is a step back, or
-//! one forward that no running recorder makes. A *stretch* is the increments between two jumps.
+//! The order of the files is always right, but their times may not be. A *jump* is a step back in
+//! time, or a step forward that is longer than any that a running recorder makes. A *stretch* is
+//! the run of increments between two jumps.
 //!
 //! ```text
 //!   time
@@ -11,22 +12,24 @@
 //!    └────────────────────▶ files
 //! ```
 //!
-//! A pause or a jump of over 90 seconds does not count for a moment's age, so neither deletes a
-//! moment. A time that the clock has shown twice, or out of order, is refused. The error names the
-//! exact times of the moments that it may mean, and these always work.
+//! A pause or a jump of over 90 seconds does not add to a restore point's age, so neither causes a
+//! restore point to be deleted. A requested time that the clock has shown twice, or out of order,
+//! is refused. The error lists the exact times of the restore points that may be meant, and those
+//! times always work.
 
 use super::catalog::GAP_MS;
 use crate::files::FileName;
 
-/// Returns for how long a recorder ran between two increments. A long jump counts as no time, so a
-/// wrong clock makes no moment old. A short step back takes back a short step forward.
+/// Returns how long a recorder ran between two increments. A long jump counts as zero, so a wrong
+/// clock never makes a restore point old. A short step back is negative, and so cancels a short
+/// step forward.
 pub(super) fn recorded_ms(earlier: FileName, later: FileName) -> i64 {
     let step_ms = later.time_ms().cast_signed() - earlier.time_ms().cast_signed();
     let is_jump = step_ms.unsigned_abs() > GAP_MS;
     if is_jump && !mutant!("a jump of the clock counted as time") { 0 } else { step_ms }
 }
 
-/// Returns whether the time runs on from one increment to the next.
+/// Returns whether time advances from one increment to the next without a jump.
 pub(super) fn runs_on(earlier: FileName, later: FileName) -> bool {
     later.time_ms().checked_sub(earlier.time_ms()).is_some_and(|step_ms| step_ms <= GAP_MS)
 }
@@ -36,16 +39,17 @@ pub(super) fn runs_on(earlier: FileName, later: FileName) -> bool {
 pub(crate) enum Place {
     /// Right after this increment, or in the gap that follows it.
     After(FileName),
-    /// Before all of them.
+    /// Before all increments.
     Before,
     /// The clock has jumped, so the time may mean a later instant than it seems, or two instants.
-    /// These increments are the last until it.
+    /// These are the increments that it may mean.
     Doubtful(Vec<FileName>),
 }
 
-/// Finds a time among increments, which are in the order of their files.
+/// Locates a time among `increments`, which are in file order.
 pub(crate) fn place_of(increments: &[FileName], time_ms: u64) -> Place {
-    // So each moment can be named, whatever its clock has shown.
+    // An exact match always wins, so that each restore point can be named, whatever its clock
+    // showed.
     if let Some(exact) = increments.iter().find(|it| it.time_ms() == time_ms) {
         return Place::After(*exact);
     }
@@ -68,19 +72,19 @@ pub(crate) fn place_of(increments: &[FileName], time_ms: u64) -> Place {
     }
 }
 
-/// Returns the last increment until a time of each stretch that covers the time.
+/// For each stretch that covers `time_ms`, returns its last increment up to that time.
 fn last_until(stretches: &[Stretch<'_>], time_ms: u64) -> impl Iterator<Item = FileName> {
     let covering = stretches.iter().filter(move |it| it.covers(time_ms));
     covering.filter_map(move |it| it.last_until(time_ms))
 }
 
-/// Increments whose times run on.
+/// A run of increments without a jump.
 #[derive(Clone, Copy, Debug)]
 struct Stretch<'a> {
     increments: &'a [FileName],
     first_ms: u64,
     last_ms: u64,
-    /// The last time for which its last increment stands.
+    /// The latest time for which the stretch's last increment is still a valid answer.
     until_ms: u64,
 }
 
@@ -99,8 +103,8 @@ impl<'a> Stretch<'a> {
         self.increments.iter().rfind(|it| it.time_ms() <= time_ms).copied()
     }
 
-    /// Returns whether the clock was wrong for this stretch only: it is out of order, and the next
-    /// one begins about as long after the one before as this one has lasted.
+    /// Returns whether the clock was wrong for this stretch only. Such a stretch is out of order,
+    /// and the gap between its neighbours is about as long as the stretch itself.
     fn is_excursion(&self, before: &Self, next: &Self) -> bool {
         let is_in_order = before.last_ms <= self.first_ms && self.last_ms <= next.first_ms;
         let resumes_at_ms = before.last_ms + (self.last_ms - self.first_ms);
@@ -108,8 +112,8 @@ impl<'a> Stretch<'a> {
     }
 }
 
-/// Returns the stretches that are no excursions. One that an excursion follows ends where the clock
-/// resumes.
+/// Returns the stretches that are not excursions. A stretch that precedes an excursion covers only
+/// the times before the clock resumes.
 fn without_excursions<'a>(stretches: &[Stretch<'a>]) -> Vec<Stretch<'a>> {
     let mut steady: Vec<Stretch<'a>> = Vec::new();
     for (index, stretch) in stretches.iter().enumerate() {

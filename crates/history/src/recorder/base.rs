@@ -1,7 +1,9 @@
-//! Reads a base beside the increments: each slot up to the position at which the base began (R134).
+//! Reads a base concurrently with the increments. Each slot is read up to the position at which the
+//! base began (R134).
 //!
-//! Each slot is read from its primary of the newest moment, so a base goes on through failovers and
-//! moves. A server says how long to rest after each page.
+//! Each slot is read from the server that was its primary at the newest restore point, so a base
+//! continues through failovers and slot moves. With each page, a server says how long to wait
+//! before the next request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -18,17 +20,17 @@ use crate::files::FileWriter;
 #[derive(Debug)]
 pub(super) struct Base {
     pub(super) writer: FileWriter,
-    /// The first increment that it needs.
+    /// The number of the first increment that the base needs.
     pub(super) number: u64,
-    /// The databases that it or an increment since leaves out.
+    /// A bit mask of the databases that the base, or any increment since, omits.
     pub(super) incomplete: u64,
-    /// A request for a page, without its ranges.
+    /// The template for page requests, without ranges.
     read: Read,
-    /// What is still to be read, and has not been asked for.
+    /// The ranges that are still to be read, and have not been requested.
     left: BTreeMap<SlotId, Range>,
-    /// What each server has been asked for.
+    /// The ranges that have been requested from each server.
     asked: BTreeMap<ServerId, Vec<Range>>,
-    /// Until when servers get no request.
+    /// For each resting server, the time until which it gets no request.
     resting: BTreeMap<ServerId, Time>,
 }
 
@@ -53,7 +55,7 @@ impl Base {
         self.left.is_empty() && self.asked.is_empty()
     }
 
-    /// Returns when the next server's rest ends.
+    /// Returns the earliest time at which a server's rest ends.
     pub(super) fn deadline(&self) -> Option<Time> {
         self.resting.values().min().copied()
     }
@@ -80,7 +82,8 @@ impl Base {
         }
     }
 
-    /// Takes back what a server was asked for, and lets it rest.
+    /// Requeues the unread ranges that were requested from `server`, and lets it rest until
+    /// `until`.
     pub(super) fn rest(&mut self, server: ServerId, until: Time) {
         let ranges = self.asked.remove(&server).unwrap_or_default();
         let unread = ranges.into_iter().filter(|range| range.above < range.upto);
@@ -88,7 +91,7 @@ impl Base {
         self.resting.insert(server, until);
     }
 
-    /// Adds a server's page. Returns whether that has brought the base any further.
+    /// Adds a server's page. Returns whether the base has made progress.
     pub(super) fn take_page(
         &mut self,
         server: ServerId,
@@ -102,7 +105,7 @@ impl Base {
                 unreadable = unreadable.or(Some(range.slot));
                 continue;
             }
-            // Nothing comes before a base, so a tombstone has nothing to hide.
+            // Drop tombstones: no file comes before a base, so they have nothing to hide.
             part.records.retain(|record| record.value.is_some() || is_clearing(&record.key));
             self.writer.add_records(part.slot, &part.records)?;
             has_advanced |= part.upto > range.above;

@@ -1,4 +1,4 @@
-//! The end of the chain that a recorder extends.
+//! Tracks the end of the chain that a recorder is extending, and decides when a new base is due.
 
 use std::time::Duration;
 
@@ -8,14 +8,16 @@ use super::interface::Config;
 use crate::files::{FileName, FileReader, Folder, Head, Kind, Link};
 use crate::reading::{Catalog, Fault};
 
-/// What the last increment says.
+/// The state of a chain after its last increment.
 #[derive(Debug)]
 pub(super) struct Chain {
     pub(super) last: Link,
-    /// Its head. `incomplete` is that of the newest base, also if that is newer.
+    /// The last increment's head. Its `incomplete` refers to the newest base, even if that base is
+    /// newer than the increment.
     pub(super) head: Head,
     pub(super) positions: Vec<Position>,
-    /// `incomplete` of the base before the newest, while the next moment still needs that base.
+    /// The `incomplete` mask of the second-newest base, for as long as the next restore point still
+    /// needs that base.
     pub(super) older_incomplete: u64,
 }
 
@@ -24,8 +26,8 @@ pub(super) fn millis(duration: Duration) -> u64 {
 }
 
 impl Chain {
-    /// Reads the last increment of a folder. There is no chain to go on with if the folder has
-    /// none, or if a base needs a later one.
+    /// Reads the last increment of a folder. Returns `None` if there is no chain to continue: the
+    /// folder has no increment, or a base needs a later one.
     pub(super) fn resume(folder: &dyn Folder, catalog: &Catalog) -> Result<Option<Self>, Fault> {
         let Some(&file) = catalog.files.keys().rfind(|name| !name.is_base()) else {
             return Ok(None);
@@ -43,22 +45,24 @@ impl Chain {
         self.last.name.number + 1
     }
 
-    /// Returns whether the newest base has still to get its first moment.
+    /// Returns whether the newest `base` is still waiting for its first restore point.
     pub(super) fn is_awaited_by(&self, base: FileName) -> bool {
         base.kind >= Kind::Base { first: self.next_number() }
     }
 
-    /// Returns whether the files lack keys of a database that is no longer among those `left_out`.
+    /// Returns whether the files lack the keys of a database that is no longer in `left_out`.
     pub(super) fn lacks_wanted_keys(&self, left_out: u64) -> bool {
         self.head.incomplete & !left_out != 0
     }
 
-    /// Returns whether the next moment would lack keys of a database that is not `left_out` (R131).
+    /// Returns whether the next restore point would lack the keys of a database that is not in
+    /// `left_out` (R131).
     pub(super) fn spoils_next_moment(&self, left_out: u64) -> bool {
         self.lacks_wanted_keys(left_out) || self.older_incomplete & !left_out != 0
     }
 
-    /// Returns whether a new base is to begin (R134). `left_out` are the databases that it would lack.
+    /// Returns whether a new base is due (R134). `left_out` are the databases that the new base
+    /// would omit.
     pub(super) fn needs_base(&self, catalog: &Catalog, left_out: u64, config: &Config) -> bool {
         let base = catalog.newest_base().filter(|base| base.chain == self.last.name.chain);
         let Some(base) = base else { return true };

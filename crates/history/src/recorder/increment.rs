@@ -1,6 +1,8 @@
-//! Reads one increment: each slot's records from its position to a moment, from all primaries at once.
+//! Reads one increment from all primaries in parallel: each slot's records from its position up to
+//! a restore point.
 //!
-//! A slot that cannot be read keeps the position that it has reached, and makes the moment void (R130).
+//! A slot that cannot be read keeps the position that it has reached, and makes the restore point
+//! incomplete (R130).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -11,17 +13,18 @@ use cluster::{Lsn, Record, ServerId, SlotId};
 use super::requests::{Purpose, RANGE_COUNT_MAX, Requests};
 use crate::files::FileWriter;
 
-/// What a moment has that the chain lacks.
+/// The changes between the end of the chain and a restore point.
 #[derive(Debug, Default)]
 pub(super) struct Changes {
-    /// The ranges that each primary has still to send.
+    /// The ranges that each primary has yet to send.
     ranges: BTreeMap<ServerId, VecDeque<Range>>,
     /// The slots with open votes at each primary, if any vote may be committed.
     votes: BTreeMap<ServerId, Vec<SlotId>>,
 }
 
 impl Changes {
-    /// Compares a moment with the chain's positions, and raises their epochs to the moment's.
+    /// Compares a restore point with the chain's positions, and raises their epochs to those of the
+    /// restore point.
     pub(super) fn find(moment: &Moment, positions: &mut [Position]) -> Result<Self, ChainEnd> {
         let mut changes = Self::default();
         for point in &moment.slots {
@@ -48,11 +51,11 @@ impl Changes {
 #[derive(Debug)]
 pub(super) struct Increment {
     pub(super) writer: FileWriter,
-    /// How far the file has each slot.
+    /// The position that the file has reached in each slot.
     pub(super) positions: Vec<Position>,
-    /// Whether all records so far are those of the moment.
+    /// Whether all records so far are exactly those of the restore point.
     pub(super) is_exact: bool,
-    /// A request for a page, without its ranges.
+    /// The template for page requests, without ranges.
     read: Read,
     changes: Changes,
 }

@@ -1,4 +1,4 @@
-//! What a recorder and its host say to each other.
+//! The recorder's settings, events and actions.
 
 use std::fmt;
 use std::time::Duration;
@@ -14,32 +14,34 @@ const HOUR: Duration = Duration::from_secs(60 * 60);
 /// The settings and limits of a recorder.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The servers that are asked until one names the others.
+    /// The seed servers, which are asked until one of them lists the others.
     pub servers: Vec<String>,
-    /// The store that an operator has named. Otherwise only that of the newest files is recorded.
+    /// The id of the store to record, if an operator has named one. Otherwise only the store of the
+    /// newest files is recorded.
     pub store: Option<u128>,
-    /// Whether a moment counts for the servers only when a remote has it.
+    /// Whether a restore point is reported to the servers only once a remote has it.
     pub has_remote: bool,
-    /// The time from one moment to the next.
+    /// The time between two restore points.
     pub every: Duration,
-    /// For how long moments can be restored, at least.
+    /// The minimum time for which restore points are kept.
     pub keep: Duration,
     /// How often an idle source gets a file, and the folder is listed again.
     pub idle_every: Duration,
-    /// The shortest time between two bases.
+    /// The minimum time between two bases.
     pub base_every_min: Duration,
-    /// The longest time between them.
+    /// The maximum time between two bases.
     pub base_every_max: Duration,
-    /// After this time a request without an answer has failed.
+    /// The time after which an unanswered request has failed.
     pub timeout: Duration,
-    /// The first pause after a failure. It doubles up to half of `every`, and then begins anew.
+    /// The first pause after a failure. The pause doubles up to half of `every`, and then starts
+    /// over.
     pub retry_after: Duration,
-    /// About the most bytes of records in one answer.
+    /// The approximate maximum size of the records in one answer.
     pub page_len_max: u64,
 }
 
 impl Config {
-    /// Returns the usual limits for these settings.
+    /// Returns a configuration with these settings and the default limits.
     #[must_use]
     pub fn new(servers: Vec<String>, every: Duration, keep: Duration) -> Self {
         Self {
@@ -49,7 +51,8 @@ impl Config {
             every,
             keep,
             idle_every: Duration::from_secs(60),
-            // Only a new base lets old files go, so a short history needs them more often.
+            // Old files can be deleted only after a new base, so a short history needs bases more
+            // often.
             base_every_min: HOUR.min(keep),
             base_every_max: 7 * 24 * HOUR,
             timeout: Duration::from_secs(10),
@@ -59,22 +62,23 @@ impl Config {
     }
 }
 
-/// Names a request, so that its answer finds it.
+/// Identifies a request, so that its answer can be matched to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ticket(pub u64);
 
-/// What has happened.
+/// An input to the recorder.
 #[derive(Clone, Debug)]
 pub enum Event {
     /// Time has passed.
     Tick,
-    /// A server has answered, or the request has failed. A late or second answer is ignored.
+    /// A server has answered, or the request has failed. A late or duplicate answer is ignored.
     Answer(Ticket, Result<Reply, String>),
-    /// These databases, a bit for each, are to be left out from the next moment on.
+    /// The databases in this bit mask are to be omitted from the next restore point on.
     LeaveOut(u64),
-    /// The remote can restore the moment of this increment.
+    /// The remote now holds everything needed to restore this increment's restore point.
     Shipped(FileName),
-    /// No chain up to this one can go on at the remote: it has later files, or those of another key.
+    /// No chain with an id up to this one can be continued at the remote, which has later files or
+    /// files of another key.
     RemoteChain(u64),
 }
 
@@ -83,7 +87,7 @@ pub enum Event {
 pub enum Action {
     /// Sends a request, without waiting for the answers to others.
     Ask {
-        /// The name of its answer.
+        /// The ticket with which the answer must be returned.
         ticket: Ticket,
         /// The server's address.
         server: String,
@@ -94,21 +98,21 @@ pub enum Action {
     Tell(Notice),
 }
 
-/// What the operator is told.
+/// A message for the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
-    /// The servers of this store have given the recorder its first moment.
+    /// The servers of this store have given the recorder its first restore point.
     Store(u128),
-    /// An increment or a base of so many bytes has its name.
+    /// An increment or a base of this many bytes is complete, and has its final name.
     Written(FileName, u64),
-    /// A moment can be restored. The time is that of the last file, which also stands for the later
-    /// moments of an idle source.
+    /// A new restore point is available. The time is that of the last file, which also covers the
+    /// later restore points of an idle source.
     Restorable(u64),
     /// A base has begun.
     BaseBegun,
-    /// So many old files are deleted.
+    /// This many old files were deleted.
     Deleted(usize),
-    /// Something has failed. The recorder goes on.
+    /// Something has failed. The recorder continues.
     Trouble(Trouble),
 }
 
@@ -119,26 +123,27 @@ pub enum Trouble {
     Refused(String, Refusal),
     /// This server has not answered properly, for this reason.
     NoAnswer(String, String),
-    /// A moment cannot be restored, although all servers that were asked have answered.
+    /// A restore point is incomplete, although all servers that were asked have answered.
     Void,
-    /// A database is no cache any more, and no base has its keys yet.
+    /// A database is no longer a cache, and no base has its keys yet.
     FormerCache,
     /// This server cannot read a slot for the base now.
     Unreadable(String, SlotId),
     /// The source cannot continue the chain.
     ChainEnded(ChainEnd),
-    /// A server is of another store than the history.
+    /// A server belongs to a different store than the history.
     OtherStore {
         /// The server.
         server: String,
-        /// The id of its store.
+        /// The id of the server's store.
         store: u128,
     },
-    /// So many bases have begun lately that the next one waits.
+    /// The next base must wait, because too many have begun recently.
     BaseDelayed,
-    /// A restore from the remote would not give this chain's new moments.
+    /// The remote has a later chain, so a restore from there would not yield this chain's new
+    /// restore points.
     LaterChainAtRemote,
-    /// The chain cannot go on from its last file.
+    /// The chain cannot be continued from its last file.
     BadFile(Fault),
     /// The folder cannot be written or listed.
     Disk(String),

@@ -1,4 +1,4 @@
-//! The recorder: a state machine that keeps a history in a folder.
+//! The recorder: a state machine that keeps a history (a continuous backup) in a folder.
 //!
 //! ```text
 //!   a round:  wait ──▶ take a moment ──▶ read its increment ──▶ name the file ──▶ tell all servers
@@ -6,15 +6,15 @@
 //!                                                                     └──▶ delete what is obsolete
 //! ```
 //!
-//! A chain begins with an empty increment, which only has positions. All that the recorder must
-//! remember is in its files, so after a crash it goes on from the last increment. A file that cannot
-//! be written is dropped, and its records are read again in a later round.
+//! A chain begins with an empty increment, which holds only positions. All of the recorder's
+//! persistent state is in its files, so after a crash it resumes from the last increment. A file
+//! that cannot be written is dropped, and its records are read again in a later round.
 //!
-//! It changes nothing in the folder before the servers have given it a moment, because another
-//! recorder may be at work there (R132).
+//! The recorder changes nothing in the folder before the servers have given it a restore point,
+//! because another recorder may be working there (R132).
 //!
-//! While nothing changes, it writes one increment a minute. It records nothing from an address that
-//! is another store's, and goes on with the other servers.
+//! While nothing changes, the recorder writes one increment a minute. It records nothing from an
+//! address that belongs to another store, and continues with the other servers.
 //!
 //! **Owns** the folder's drafts, and the open requests.
 //!
@@ -46,25 +46,27 @@ pub use interface::{Action, Config, Event, Notice, Ticket, Trouble};
 use pace::{BaseBudget, PauseLimit};
 use requests::{Open, Purpose, Requests};
 
-/// A moment that seems older than the last one by less than this gets a later time, because the
-/// servers' clocks differ a little. Beyond that the clock has jumped, and its time is kept.
+/// A restore point that seems older than the previous one by less than this is given a later time,
+/// because the servers' clocks differ a little. A larger difference means that the clock has
+/// jumped, and the reported time is kept.
 const CLOCK_STEP_MS: u64 = 1_000;
 
-/// Keeps a history.
+/// The state machine that records a history.
 #[derive(Debug)]
 pub struct Recorder {
     config: Config,
     id: RecorderId,
-    /// The only store that is recorded, if that is decided.
+    /// The id of the only store that is recorded, once that is decided.
     store: Option<u128>,
-    /// Whether the last answer about a moment was no refusal in favour of another recorder.
+    /// Whether the servers have admitted this recorder: the last request for a restore point was
+    /// not refused in favour of another recorder.
     is_admitted: bool,
     pause_limit: PauseLimit,
     last_moment_id: u64,
     requests: Requests,
-    /// The server that is asked for moments.
+    /// The server that is asked to take restore points.
     taker: String,
-    /// The folder's files, and when it is listed again.
+    /// The folder's files. `list_at` is when the folder is listed again.
     catalog: Catalog,
     list_at: Time,
     /// `None` until a chain has begun.
@@ -72,28 +74,28 @@ pub struct Recorder {
     /// The increment that is being read, with its head.
     increment: Option<(Increment, Head)>,
     base: Option<Base>,
-    /// No base begins before this time, because the last one could not be written.
+    /// No base begins before this time, because the last base could not be written.
     base_at: Time,
     base_budget: BaseBudget,
-    /// When the next round begins, and how long the pause after a failed one is.
+    /// When the next round begins. `retry_after` is the pause after a failed round.
     round_at: Time,
     retry_after: Duration,
-    /// The source, the time and the primaries of the newest moment.
+    /// The source of the newest restore point. The next two fields hold its time and its primaries.
     source: SourceId,
     time_ms: u64,
     primaries: BTreeMap<SlotId, ServerId>,
-    /// A bit for each database whose keys are not wanted.
+    /// A bit mask of the databases whose keys are not wanted.
     left_out: u64,
     restorable_at_ms: Option<u64>,
-    /// The newest moment that the remote has.
+    /// The newest restore point that the remote has.
     shipped: Option<FileName>,
-    /// The lowest id of a chain whose moments are the newest at the remote.
+    /// The lowest id that a chain must have for its restore points to be the newest at the remote.
     chain_min: u64,
 }
 
 impl Recorder {
-    /// Returns a recorder that goes on with the history in `folder`, or begins one. It needs
-    /// another `random` number at each start.
+    /// Returns a recorder that continues the history in `folder`, or begins a new one. `random`
+    /// must be different at each start.
     ///
     /// # Errors
     /// The folder cannot be listed.
@@ -128,7 +130,7 @@ impl Recorder {
         })
     }
 
-    /// Takes the folder over as the recorder before has left it.
+    /// Takes over the folder in the state in which the previous recorder left it.
     fn resume(&mut self, folder: &mut dyn Folder) -> io::Result<()> {
         folder.discard(Draft::Increment);
         folder.discard(Draft::Base);
@@ -143,7 +145,8 @@ impl Recorder {
         Ok(())
     }
 
-    /// Deletes the drafts, unless they may be another recorder's. The host calls this at its end.
+    /// Deletes the drafts, unless they may be another recorder's. The host calls this when it
+    /// stops.
     pub fn close(self, folder: &mut dyn Folder) {
         if self.is_admitted {
             folder.discard(Draft::Increment);
@@ -160,7 +163,7 @@ impl Recorder {
         deadlines.into_iter().flatten().min().unwrap_or(self.round_at)
     }
 
-    /// Handles an event, and appends to `actions` what the host has to do.
+    /// Handles an event, and appends to `actions` what the host must execute.
     pub fn step(
         &mut self,
         now: Time,
@@ -170,7 +173,7 @@ impl Recorder {
     ) {
         self.requests.now = now;
         match event {
-            // Answers may be queued behind a slow disk, so only a tick ends requests.
+            // Only a tick times requests out, because answers may be queued behind a slow disk.
             Event::Tick => {
                 while let Some(open) = self.requests.close_late() {
                     self.take_answer(open, Err("the time is over".to_owned()), folder);
@@ -195,7 +198,8 @@ impl Recorder {
         actions.append(&mut self.requests.actions);
     }
 
-    /// A late `Stored` would end the next moment at its server, so the round lasts until it is answered.
+    /// Returns whether a round is running. A round lasts until `Stored` is answered, because a late
+    /// `Stored` would end the next restore point at its server.
     fn is_in_round(&self) -> bool {
         self.requests.has(|purpose| !purpose.is_of_base())
     }
@@ -209,8 +213,9 @@ impl Recorder {
         self.requests.ask_at(taker, Purpose::Take, Request::Take(take), self.config.timeout);
     }
 
-    /// Lets the next round begin early, because this one gave no moment to restore. The pauses double,
-    /// and then begin anew: only a try that follows another closely finds the moves waiting (R128).
+    /// Schedules the next round early, because this round yielded no usable restore point. The
+    /// pauses double, and then start over: only an attempt that closely follows another finds the
+    /// slot moves still waiting (R128).
     fn retry_soon(&mut self) {
         self.round_at = self.round_at.min(self.requests.now + self.retry_after);
         self.retry_after *= 2;
@@ -219,7 +224,7 @@ impl Recorder {
         }
     }
 
-    /// Asks the next of all known servers from now on.
+    /// Switches to the next known server for taking restore points.
     fn change_taker(&mut self) {
         let known = self.config.servers.iter().chain(self.requests.addresses.values());
         let next = known.clone().filter(|server| **server > self.taker).min();
@@ -232,7 +237,8 @@ impl Recorder {
         let increment = self.increment.as_mut().map(|(increment, _)| increment);
         let written = match (purpose, answer, increment, &mut self.base) {
             (Purpose::Stored, ..) => Ok(()),
-            // Another store may have taken one server's address, so only a moment can tell of that.
+            // `OtherSource` does not end the chain here: another store may have taken just one
+            // server's address, and only a restore point can show that the source has changed.
             (_, Ok(Reply::Refused(Refusal::ChainEnded(end))), ..)
                 if end != ChainEnd::OtherSource =>
             {
@@ -270,7 +276,7 @@ impl Recorder {
 
     fn take_failure(&mut self, purpose: Purpose, server: String, answer: Result<Reply, String>) {
         if answer == Ok(Reply::Refused(Refusal::OtherRecorder)) {
-            // The other one may be writing to this folder, and may be deleting the drafts.
+            // The other recorder may be writing to this folder, and may be deleting the drafts.
             self.requests.cancel(Purpose::is_of_base);
             self.base = None;
             self.is_admitted = false;
@@ -293,7 +299,7 @@ impl Recorder {
         }
     }
 
-    /// Begins to read a moment's increment, unless it needs no file.
+    /// Begins to read a restore point's increment, unless no file is needed.
     fn take_moment(&mut self, moment: &Moment, folder: &mut dyn Folder) -> io::Result<()> {
         if !self.is_admitted {
             self.resume(folder)?;
@@ -342,13 +348,14 @@ impl Recorder {
             Some(..CLOCK_STEP_MS) => self.time_ms + 1,
             _ => moment.at_ms,
         };
-        // Perhaps the server that was asked is the one that is cut off.
+        // Slots are missing. The server that was asked may itself be cut off, so ask another next
+        // time.
         if moment.slots.len() < usize::from(moment.slot_count) {
             self.change_taker();
         }
     }
 
-    /// Returns whether a moment without changes gets a file.
+    /// Returns whether a restore point without changes still needs a file.
     fn needs_file(&self, moment: &Moment) -> bool {
         let Some(chain) = &self.chain else {
             return moment.slots.len() == usize::from(moment.slot_count);
@@ -362,7 +369,8 @@ impl Recorder {
         !is_recent || !is_same || chain.is_awaited_by(base)
     }
 
-    /// Returns the head of the next file, with the level and the forms of the last.
+    /// Returns the head of the next file, with the format level and the placements of the last
+    /// file.
     fn next_head(&self) -> Head {
         match &self.chain {
             Some(chain) => Head {
@@ -386,13 +394,13 @@ impl Recorder {
         }
     }
 
-    /// Returns a request for a page, without its ranges.
+    /// Returns the template for page requests, without ranges.
     fn read(&self, moment: Option<MomentId>) -> Read {
         let len_max = self.config.page_len_max;
         Read { source: self.source, moment, left_out: self.left_out, len_max, ranges: Vec::new() }
     }
 
-    /// Names the increment that has been read, if there is one.
+    /// Finishes the increment that has been read, if there is one, and gives it its final name.
     fn finish_increment(&mut self, folder: &mut dyn Folder) {
         let Some((mut increment, mut head)) = self.increment.take() else { return };
         let Head { chain, number, .. } = head;
@@ -424,18 +432,18 @@ impl Recorder {
         self.end_round(increment.is_exact, folder);
     }
 
-    /// Gives up an increment that cannot be written. The positions stay as they were.
+    /// Abandons an increment that cannot be written. The positions stay as they were.
     fn drop_increment(&mut self, error: &io::Error, folder: &mut dyn Folder) {
         self.increment = None;
         self.requests.cancel(Purpose::is_of_increment);
         folder.discard(Draft::Increment);
-        // Its space may be enough for many increments.
+        // Drop the base too: its disk space may be enough for many increments.
         self.drop_base(error, folder);
         self.tell_servers();
         self.delete_obsolete(folder);
     }
 
-    /// Ends a round whose moment is in the last file, unless it was void.
+    /// Ends a round. The round's restore point is in the last file, unless it was incomplete.
     fn end_round(&mut self, is_exact: bool, folder: &mut dyn Folder) {
         let last = self.chain.as_ref().map(|chain| chain.last.name);
         let base = self.catalog.newest_base();
@@ -456,7 +464,7 @@ impl Recorder {
         }
     }
 
-    /// Tells all servers how far the files have each slot.
+    /// Tells all servers the position that the files have reached in each slot.
     fn tell_servers(&mut self) {
         let Some(chain) = &self.chain else { return };
         let began_at_ms = chain.last.name.chain;
@@ -476,8 +484,9 @@ impl Recorder {
         }
     }
 
-    /// Returns the time of the newest moment that is where it is meant to be. The last file also
-    /// stands for the later moments of an idle source.
+    /// Returns the time of the newest restore point that has reached its destination: the remote if
+    /// there is one, or else the folder. The last file also covers the later restore points of an
+    /// idle source.
     fn safe_at_ms(&self) -> Option<u64> {
         let last = self.chain.as_ref().map(|chain| chain.last.name);
         if self.config.has_remote && self.shipped != last {
@@ -501,8 +510,8 @@ impl Recorder {
         if !chain.needs_base(&self.catalog, self.left_out, &self.config) {
             return Ok(());
         }
-        // Until then all moments are void. Only an operator's command leads there, so such bases
-        // need no limit.
+        // Until this base is read, all restore points are incomplete. Only an operator's command
+        // causes this, so such bases need no rate limit.
         let is_urgent = chain.lacks_wanted_keys(self.left_out);
         if !is_urgent && !self.base_budget.spend(self.requests.now) {
             self.requests.complain(Trouble::BaseDelayed);
@@ -515,13 +524,14 @@ impl Recorder {
         Ok(())
     }
 
-    /// Asks for the base's next pages, or names it if it has all.
+    /// Requests the base's next pages, or finishes the base if all are read.
     fn continue_base(&mut self, folder: &mut dyn Folder) {
         let (Some(base), Some(chain)) = (&mut self.base, &mut self.chain) else { return };
         if !base.is_read() {
             return base.ask(&self.primaries, &mut self.requests);
         }
-        // A moment that has been asked for may be older than the last page (R134).
+        // A restore point that has already been requested may be older than the last page, so the
+        // base cannot restore it (R134).
         let is_taken = self.increment.is_some() || self.requests.has(|it| it == Purpose::Take);
         let mut first = chain.next_number() + u64::from(is_taken);
         if mutant!("a base that counts one moment early") {
@@ -541,13 +551,14 @@ impl Recorder {
         self.round_at = self.requests.now;
     }
 
-    /// Reports a failure of the disk, and gives up the base if one is being read.
+    /// Reports a disk failure, and abandons the base if one is being read.
     fn drop_base(&mut self, error: &io::Error, folder: &mut dyn Folder) {
         self.requests.complain(Trouble::Disk(error.to_string()));
         self.requests.cancel(Purpose::is_of_base);
         folder.discard(Draft::Base);
         if self.base.take().is_some() {
-            // Each try reads much, and takes the increments' space. So it waits if they are of use.
+            // Each attempt reads much data, and takes disk space from the increments. So wait
+            // longer if an existing base keeps the increments usable.
             let pause = match self.catalog.newest_base() {
                 Some(_) => self.config.base_every_min,
                 None => self.config.idle_every.min(self.config.base_every_min),
@@ -556,7 +567,7 @@ impl Recorder {
         }
     }
 
-    /// Lists the folder from time to time, so that the loss of a file leads to a new base or chain.
+    /// Lists the folder periodically, so that a lost file triggers a new base or chain.
     fn list_if_due(&mut self, folder: &mut dyn Folder) -> io::Result<()> {
         if self.requests.now >= self.list_at {
             self.catalog = Catalog::read(folder)?;
@@ -570,13 +581,13 @@ impl Recorder {
         Ok(())
     }
 
-    /// Deletes the files that no moment within `keep` needs.
+    /// Deletes the files that no restore point within `keep` needs.
     fn delete_obsolete(&mut self, folder: &mut dyn Folder) {
         let keep_ms = millis(self.config.keep);
         if self.catalog.obsolete(keep_ms).is_empty() {
             return;
         }
-        // The files that take their place must really be there.
+        // List the folder again first: the files that replace the obsolete ones must really exist.
         let deleted = Catalog::read(folder).and_then(|catalog| {
             self.catalog = catalog;
             let obsolete = self.catalog.obsolete(keep_ms);
