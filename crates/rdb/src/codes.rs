@@ -1,4 +1,4 @@
-//! The numbers of the format: versions, types of values, opcodes and the checksum.
+//! The constants of the RDB format: versions, value encodings, opcodes and the checksum.
 
 use std::ops::RangeInclusive;
 
@@ -9,7 +9,8 @@ pub(crate) static CRC: Crc<u64, Table<16>> = Crc::<u64, Table<16>>::new(&CRC_64_
 /// A checksum that is being computed.
 pub(crate) type Checksum = Digest<'static, u64, Table<16>>;
 
-/// Redis and Valkey give different meanings to the numbers that they added after version 11.
+/// Which server's variant of the format a file uses. Redis and Valkey give different meanings to
+/// the codes that they added after version 11.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Dialect {
     Redis,
@@ -20,7 +21,7 @@ impl Dialect {
     const REDIS_VERSIONS: RangeInclusive<u16> = 6..=17;
     const VALKEY_VERSIONS: RangeInclusive<u16> = 80..=81;
 
-    /// Returns the dialect of a version that can be read.
+    /// Returns the dialect of a format version, or `None` if that version cannot be read.
     pub(crate) fn of(version: u16) -> Option<Self> {
         if Self::REDIS_VERSIONS.contains(&version) {
             return Some(Self::Redis);
@@ -29,7 +30,7 @@ impl Dialect {
     }
 }
 
-/// The versions that are written.
+/// The format versions that this crate writes.
 pub(crate) mod version {
     pub(crate) const PLAIN: u16 = 9;
     pub(crate) const STREAM_COUNTERS: u16 = 10;
@@ -66,13 +67,14 @@ pub(crate) mod encoding {
     pub(crate) const ARRAY: u8 = 28;
 }
 
-/// The numbers in the value of a module's key.
+/// The codes inside the value of a module's key.
 pub(crate) mod module {
-    /// The type `ReJSON-RL` in version 3 of its encoding: one string with the text.
+    /// The id of the type `ReJSON-RL` in version 3 of its encoding, which is one string with the
+    /// JSON text.
     pub(crate) const DOCUMENT: u64 = 0x45e2_5238_df91_2c03;
-    /// Version 2 has the definition of an index behind that.
+    /// Version 2, which adds the definition of an index after the text.
     pub(crate) const OLDER_DOCUMENT: u64 = DOCUMENT - 1;
-    /// Version 4, since Redis 8.8, has CBOR in that string.
+    /// Version 4, used since Redis 8.8, whose string holds CBOR.
     pub(crate) const CBOR_DOCUMENT: u64 = DOCUMENT + 1;
 
     /// The tag before an unsigned integer.
@@ -83,9 +85,9 @@ pub(crate) mod module {
     pub(crate) const END: u64 = 0;
 }
 
-/// The first byte of a record that is no key.
+/// The first byte of a record that is not a key.
 pub(crate) mod opcode {
-    /// No encoding is as high as this.
+    /// The lowest opcode. All value encodings are below it.
     pub(crate) const LOWEST: u8 = 240;
     pub(crate) const KEY_METADATA: u8 = 243;
     pub(crate) const SLOT_SIZES: u8 = 244;
@@ -104,6 +106,6 @@ pub(crate) mod opcode {
 /// The flags of a stream's entry.
 pub(crate) mod entry_flag {
     pub(crate) const DELETED: i64 = 1;
-    /// It has the fields at the head of its node, so only its values are written.
+    /// The entry has the same fields as the head of its node, so only its values are written.
     pub(crate) const SAME_FIELDS: i64 = 2;
 }

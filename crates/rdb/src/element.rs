@@ -1,4 +1,5 @@
-//! What files and payloads hold, whatever their encoding. Times are Unix milliseconds.
+//! The decoded contents of dump files and payloads, independent of their encoding. Times are Unix
+//! milliseconds.
 
 use std::fmt;
 
@@ -12,7 +13,7 @@ pub enum Kind {
     SortedSet,
     Hash,
     Stream,
-    /// A JSON document, as the modules of Redis and Valkey save it. Its one element is its text.
+    /// A JSON document, as the modules of Redis and Valkey save it. Its only element is its text.
     Document,
 }
 
@@ -30,14 +31,14 @@ pub struct Key {
 pub enum Item {
     /// A key, whose elements follow.
     Key(Key, Kind),
-    /// A key whose value was skipped, and the name of its type: a module's, or `array`. A
-    /// document in an unknown encoding has the type `ReJSON-RL`.
+    /// A key whose value was skipped, and the name of its type, which is a module's type or
+    /// `array`. A document in an unknown encoding has the type `ReJSON-RL`.
     ForeignKey(Key, String),
-    /// The source of a library of functions.
+    /// The source code of a function library.
     Functions(Vec<u8>),
     /// How many search indexes the Redis had. Their definitions were skipped.
     Indexes(u64),
-    /// The name of another module's type that has saved state outside of keys.
+    /// The type name of any other module that has saved state outside of keys.
     ModuleState(String),
     /// A module has attached data to the next key.
     KeyMetadata,
@@ -58,9 +59,9 @@ pub enum Element {
     Scored { member: Vec<u8>, score: f64 },
     /// A field of a hash.
     Field { name: Vec<u8>, value: Vec<u8>, expires_at_ms: Option<u64> },
-    /// An entry of a stream, with its fields and values in turn.
+    /// An entry of a stream. `words` alternates between fields and values.
     Entry { id: Id, words: Vec<Vec<u8>> },
-    /// What a stream remembers of its past.
+    /// A stream's counters.
     Counters(Counters),
     /// A consumer group.
     Group(Group),
@@ -68,7 +69,7 @@ pub enum Element {
     Consumer { group: Vec<u8>, name: Vec<u8>, seen_at_ms: u64 },
     /// An entry that was delivered and not acknowledged.
     Pending(Pending),
-    /// The stream has ids by which `XADD IDMP` recognises repetitions. They were skipped.
+    /// The stream has ids with which `XADD IDMP` detects duplicates. They were skipped.
     ProducerIds,
 }
 
@@ -80,25 +81,25 @@ pub struct Id {
     pub sequence: u64,
 }
 
-/// What a stream remembers of its past.
+/// A stream's counters, which also reflect entries that no longer exist.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
-    /// The highest id that it has had.
+    /// The highest id that the stream has ever had.
     pub last_id: Id,
     /// The highest id that `XDEL` has deleted.
     pub deleted_id: Id,
-    /// How many entries it has ever had. Redis counts them since version 7.0.
+    /// How many entries the stream has ever had. Redis counts them since version 7.0.
     pub added_count: Option<u64>,
 }
 
 /// A consumer group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Group {
-    /// Its name.
+    /// The group's name.
     pub name: Vec<u8>,
-    /// The last entry that was delivered.
+    /// The id of the last entry that was delivered.
     pub last_id: Id,
-    /// How many entries were added up to that one, if it is known.
+    /// How many entries were added up to and including `last_id`, if that is known.
     pub read_count: Option<u64>,
 }
 
@@ -115,12 +116,12 @@ pub struct Pending {
 }
 
 impl Id {
-    /// Returns its bytes, which sort as ids do.
+    /// Encodes the id as big-endian bytes, which sort in the same order as ids.
     pub fn to_bytes(self) -> [u8; 16] {
         (u128::from(self.ms) << 64 | u128::from(self.sequence)).to_be_bytes()
     }
 
-    /// Returns the id with these bytes.
+    /// Decodes an id from the bytes that `to_bytes` returns.
     #[allow(clippy::cast_possible_truncation, reason = "the lower half is wanted")]
     pub fn from_bytes(bytes: [u8; 16]) -> Self {
         let number = u128::from_be_bytes(bytes);

@@ -1,10 +1,12 @@
-//! The names of backups, and the one function that decides which stay (R168), in a folder or at a remote.
+//! The naming of backups, and their retention: the single function that decides which backups are
+//! kept (R168), in a folder or at a remote.
 //!
-//! Backups go by their number and not by their age, so weeks of failures delete none.
+//! Retention is by count and not by age, so weeks of failed backups delete nothing.
 //!
-//! The new backup stays, and the others whose names sort last, up to the count. Of the rest, the
-//! newest that is over twice as large as the new one stays too, and likewise the newest that is
-//! over twice as large as that one. The backups of other stores neither count nor go (R194).
+//! The new backup is kept, and so are the others whose names sort last, up to the count. If the new
+//! backup is under half the size of one of the rest, the newest such backup is kept too, and the
+//! same rule is then applied to that one. The backups of other stores are neither counted nor
+//! deleted (R194).
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -14,29 +16,30 @@ use crate::encryption::ENDING;
 use crate::owners::{Shelf, Writer};
 use crate::transport::Listed;
 
-/// How the name of a backup ends, before it is encrypted.
+/// The extension of a backup that is not encrypted.
 pub const PLAIN_ENDING: &str = ".backup";
 
-/// The form of a name that is a time in UTC. `0` stands for any digit.
+/// The pattern of a name that is a time in UTC. `0` stands for any digit.
 const TIME_FORM: &str = "00000000T000000Z";
 
-/// Returns the name of a backup without its endings, or `None` for another file.
+/// Returns the name of a backup without its extensions, or `None` if the file is not named like a
+/// backup.
 #[must_use]
 pub fn stem_of(name: &str) -> Option<&str> {
     name.strip_suffix(ENDING).unwrap_or(name).strip_suffix(PLAIN_ENDING)
 }
 
-/// The backups of one job. Their names sort by age, and no other file is ever deleted.
+/// The backups of one job. Their names sort by age. Files outside the series are never deleted.
 #[derive(Clone, Copy, Debug)]
 pub enum Series<'a> {
-    /// Those that are named by this text and their time, such as `shop-20270104T030000Z`.
+    /// The backups whose names are this prefix and their time, such as `shop-20270104T030000Z`.
     Timed(&'a str),
-    /// Those whose names begin with this text and a digit.
+    /// The backups whose names begin with this prefix and a digit.
     Prefixed(&'a str),
 }
 
 impl Series<'_> {
-    /// Returns whether the backup of this name is one of this series.
+    /// Returns whether the backup with this name belongs to the series.
     #[must_use]
     pub fn has(self, name: &str) -> bool {
         let stem = stem_of(name).unwrap_or(name);
@@ -51,7 +54,8 @@ impl Series<'_> {
     }
 }
 
-/// Returns what orders names by age. Numbers count by their value, so `day10` follows `day9`.
+/// Returns a sort key that orders names by age. Numbers are compared by value, so `day10` follows
+/// `day9`.
 fn rank_of(name: &str) -> Vec<(usize, &[u8])> {
     let runs = name.as_bytes().chunk_by(|one, next| one.is_ascii_digit() && next.is_ascii_digit());
     let ranks = runs.map(|run| {
@@ -62,7 +66,7 @@ fn rank_of(name: &str) -> Vec<(usize, &[u8])> {
     ranks.collect()
 }
 
-/// Returns the backup that a file was to become, if a failure has left it.
+/// If `file` is left over from a failed backup, returns the name that the backup would have had.
 fn unfinished_backup(file: &Listed) -> Option<&str> {
     let name = match file.name.strip_suffix(".inconsistent") {
         Some(name) => name,
@@ -74,25 +78,25 @@ fn unfinished_backup(file: &Listed) -> Option<&str> {
     name.get(..stem.len() + PLAIN_ENDING.len() + ending_len)
 }
 
-/// Something that the retention has found, and that a person should look at.
+/// Something that retention has found, and that a person should look at.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Warning {
     /// This backup sorts after the new one.
     Later(String),
-    /// No backup is of the series, so its prefix may be mistyped.
+    /// No backup belongs to the series, so its prefix may be mistyped.
     EmptySeries,
-    /// Another store has written so many backups of the series, which this store leaves alone.
+    /// Another store has written some backups of the series. This store leaves them alone.
     OtherStore {
-        /// Their number.
+        /// The number of those backups.
         count: usize,
-        /// The option that makes them this store's.
+        /// The command-line option with which this store would own them.
         option: String,
     },
-    /// This backup stays, because the store may have been emptied by mistake.
+    /// An old backup is kept because it is much larger: the store may have been emptied by mistake.
     Larger {
         /// The old backup.
         old: Listed,
-        /// The bytes of the new one.
+        /// The size of the new backup.
         new_len: u64,
     },
 }
@@ -118,20 +122,21 @@ impl fmt::Display for Warning {
     }
 }
 
-/// What the retention has decided.
+/// The decisions of a retention run.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Retention {
-    /// The files to delete, the oldest first.
+    /// The files to delete, oldest first.
     pub obsolete: Vec<String>,
-    /// The labels to delete at a remote once those files are gone, and no earlier.
+    /// The labels to delete at a remote, but only after those files are gone.
     pub labels: Vec<String>,
     /// What to tell the user.
     pub warnings: Vec<Warning>,
 }
 
-/// Decides which files go, now that `new` is stored. `kept_count` backups of the series stay: the
-/// new one, and the newest others. Of the rest, the newest that is over twice as large as the new
-/// one stays too, and so on from that one. What earlier failures have left goes.
+/// Decides which files to delete, now that `new` is stored. `kept_count` backups of the series are
+/// kept: the new one, and the newest others. If the new backup is under half the size of one of the
+/// rest, the newest such backup is kept too, and so on from that one. Leftovers of earlier failures
+/// are deleted.
 #[must_use]
 pub fn retention(
     shelf: &Shelf,
@@ -173,7 +178,8 @@ pub fn retention(
             surplus.push(old);
         }
     }
-    // A later part may be that of a backup which is under way.
+    // Keep an unfinished file that sorts after the new backup: it may belong to a backup that is
+    // still running.
     let is_over = |name: &str| is_alike(name) && !is_later(name) && writer.owns(shelf, name);
     surplus.extend(shelf.files.iter().filter(|file| unfinished_backup(file).is_some_and(is_over)));
     retention.obsolete = surplus.into_iter().map(|file| file.name.clone()).collect();

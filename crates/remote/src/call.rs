@@ -1,4 +1,5 @@
-//! One run of `rclone`. A thread watches it, so an interrupt also ends a read or a write that blocks.
+//! Runs `rclone` once, as a child process. A thread watches the process, so an interrupt also ends
+//! a blocked read or write.
 
 use std::io::{self, BufRead as _, BufReader};
 use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command, Stdio};
@@ -9,7 +10,7 @@ use client::Interrupt;
 use crossbeam_channel::{Receiver, RecvTimeoutError, bounded};
 use rustix::process::{Pid, Signal, kill_process};
 
-/// How often the watcher looks for an interrupt.
+/// How often the watcher checks for an interrupt.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// The time in which `rclone` may cancel an upload after SIGTERM, before it is killed.
@@ -18,11 +19,11 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 /// The exit codes of `rclone` for a folder and for a file that does not exist.
 const NOT_FOUND_CODES: [i32; 2] = [3, 4];
 
-/// The most characters of an error of `rclone` that are shown.
+/// The maximum number of characters shown of an error from `rclone`.
 const SHOWN_CHAR_COUNT_MAX: usize = 500;
 
-/// A running `rclone`. Dropping it ends the process before its input is closed, because `rclone`
-/// takes a closed input for a whole file.
+/// A running `rclone`. Dropping this ends the process before closing its input, because `rclone`
+/// would treat a closed input as the end of a complete file.
 #[derive(Debug)]
 pub(crate) struct Call {
     pub(crate) input: Option<ChildStdin>,
@@ -48,7 +49,7 @@ impl Call {
         Ok(Self { input, output, given_up, watcher: Some(watcher) })
     }
 
-    /// Closes the input, and waits for the end. Only the first call returns an error.
+    /// Closes the input, and waits for the process to exit. Only the first call returns an error.
     pub(crate) fn finish(&mut self) -> io::Result<()> {
         self.input = None;
         self.join()
@@ -67,7 +68,8 @@ impl Drop for Call {
     }
 }
 
-/// Waits for the process, or ends it at an interrupt. `cause` arrives when its log is closed.
+/// Waits for the process to exit, or ends it on an interrupt. `cause` receives the last error
+/// message when the process closes its log.
 fn watch(mut child: Child, cause: &Receiver<String>, interrupts: &[Interrupt]) -> io::Result<()> {
     let cause = loop {
         match cause.recv_timeout(LOOK_EVERY) {
@@ -93,7 +95,7 @@ fn watch(mut child: Child, cause: &Receiver<String>, interrupts: &[Interrupt]) -
     Err(io::Error::new(kind, format!("rclone: {cause}")))
 }
 
-/// Reads a log to its end, and returns the first line of its last message, without the time.
+/// Reads a log to its end, and returns the first line of its last message, without the timestamp.
 fn cause_in(log: ChildStderr) -> String {
     let mut cause = String::new();
     for line in BufReader::new(log).split(b'\n').map_while(Result::ok) {

@@ -1,4 +1,5 @@
-//! The form `.zst.age`: one stream of `zstd` inside one of `age`, as the two programs write it.
+//! Compresses and encrypts files in the format `.zst.age`: a `zstd` stream inside an `age` stream,
+//! as those two programs write them.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read, Write};
@@ -9,10 +10,10 @@ use std::sync::Arc;
 use age::secrecy::ExposeSecret as _;
 use age::{DecryptError, Decryptor, Encryptor, IdentityFile, pq, x25519};
 
-/// What the name of a compressed and encrypted file has added.
+/// The suffix that is added to the name of a compressed and encrypted file.
 pub const ENDING: &str = ".zst.age";
 
-/// The kind of the error for a file that none of the keys opens.
+/// The error kind for a file that none of the keys can decrypt.
 pub(crate) const WRONG_KEY: io::ErrorKind = io::ErrorKind::InvalidInput;
 
 /// The public key for which files are encrypted.
@@ -45,7 +46,7 @@ impl FromStr for Recipient {
 }
 
 impl Recipient {
-    /// Compresses and encrypts what `write` writes, into `output`.
+    /// Compresses and encrypts everything that `write` writes, and sends the result to `output`.
     pub fn encrypt<T>(
         &self,
         output: &mut dyn Write,
@@ -61,7 +62,8 @@ impl Recipient {
     }
 }
 
-/// Returns the text of a file with a new secret key, of the kind that every version of `age` opens.
+/// Returns the text of a key file with a new secret key, of the kind that every version of `age`
+/// supports.
 #[must_use]
 #[expect(deprecated, reason = "age-keygen makes such keys by default")]
 pub fn new_key_file() -> String {
@@ -69,7 +71,7 @@ pub fn new_key_file() -> String {
     format!("# public key: {}\n{}\n", key.to_public(), key.to_string().expose_secret())
 }
 
-/// Returns the public keys of the secret ones in the text of a key file.
+/// Returns the public key for each secret key in the text of a key file.
 pub fn public_keys_in(key_file: &str) -> io::Result<Vec<String>> {
     let mut lines = Vec::new();
     let file = IdentityFile::from_buffer(key_file.as_bytes())?;
@@ -82,7 +84,7 @@ pub fn public_keys_in(key_file: &str) -> io::Result<Vec<String>> {
 pub struct Identities(Vec<Box<dyn age::Identity + Send + Sync>>);
 
 impl Identities {
-    /// Reads a file with one key or more.
+    /// Reads a file with one or more keys.
     pub fn read(path: &Path) -> io::Result<Self> {
         let read = || {
             let file = IdentityFile::from_buffer(BufReader::new(File::open(path)?))?;
@@ -94,7 +96,8 @@ impl Identities {
         })
     }
 
-    /// Returns the plain bytes of `input`. Reading fails if it is damaged or cut off.
+    /// Returns a reader that decrypts and decompresses `input`. Reading fails if `input` is damaged
+    /// or truncated.
     pub fn decrypt<'a>(&self, input: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
         if self.0.is_empty() {
             let why = "it is encrypted; name the file with its key by --identity";

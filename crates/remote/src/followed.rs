@@ -1,5 +1,5 @@
-//! Reads a history at a remote for a standby site's follower. No call but a listing depends on the
-//! number of the history's files (R206).
+//! Reads a history at a remote for a standby site's follower. Only the cost of a listing depends on
+//! the number of the history's files (R206).
 
 use std::fs::{self, File};
 use std::io;
@@ -21,7 +21,7 @@ pub struct FollowedRemote {
 }
 
 impl FollowedRemote {
-    /// Returns the history at a remote, which need not answer.
+    /// Opens the history at a remote. The remote need not be reachable yet.
     ///
     /// # Errors
     /// `rclone` cannot be run, or `identity` has no key.
@@ -31,23 +31,25 @@ impl FollowedRemote {
         Ok(Self { remote, identity: identity.to_owned() })
     }
 
-    /// Returns the history's news, if it has whole ones.
+    /// Returns the history's `News`, or `None` if that file is missing or incomplete.
     pub fn news(&self) -> io::Result<Option<News>> {
         Ok(News::parse(self.remote.read_hint(News::NAME)?.as_bytes()))
     }
 
-    /// Returns all files of the history. An empty object is what a failed upload has left.
+    /// Returns all files of the history. Empty objects are skipped: they are left over from failed
+    /// uploads.
     pub fn list(&self) -> io::Result<Vec<FileName>> {
         let listed = self.remote.list()?;
         Ok(listed.iter().filter(|it| it.len > 0).filter_map(|it| file_of(&it.name)).collect())
     }
 
-    /// Returns the compressed bytes of a file, or 0 if it is missing.
+    /// Returns the compressed size of a file, or 0 if it is missing.
     pub fn len_of(&self, name: FileName) -> io::Result<u64> {
         self.remote.len_of(&remote_name(name))
     }
 
-    /// Decrypts files into the local folder `work`. Returns what has become of each that is not there.
+    /// Downloads and decrypts files into the local folder `work`. Returns the outcome for each file
+    /// that failed.
     pub fn copy(&self, names: &[FileName], work: &Path) -> io::Result<Vec<(FileName, Fetched)>> {
         let keys = Identities::read(&self.identity)?;
         let remote_names: Vec<_> = names.iter().copied().map(remote_name).collect();
@@ -71,7 +73,8 @@ impl FollowedRemote {
 }
 
 impl Identities {
-    /// Replaces the encrypted copy of a history's file in the folder `work` by the plain file.
+    /// Replaces the encrypted copy of a history's file in the folder `work` with the decrypted
+    /// file.
     pub(crate) fn decrypt_in(&self, work: &Path, name: FileName) -> io::Result<()> {
         let copy = work.join(remote_name(name));
         let mut plain = self.decrypt(File::open(&copy)?)?;

@@ -1,8 +1,8 @@
-//! Notices that a history is sent with another public key than before (R167).
+//! Detects that a history is being sent with a different public key than before (R167).
 //!
-//! A moment needs all files of its chain. If the chain went on, the new key alone would restore
-//! nothing. So the history's folder has a hidden file with one line: the key, and the last chain
-//! that had another key, or 0.
+//! A restore point needs all files of its chain. If the chain continued under the new key, that key
+//! alone could restore nothing. So the history's folder holds a hidden file with one line: the key,
+//! and the last chain that used another key, or 0.
 //!
 //! That file is called `.recipient`.
 
@@ -16,8 +16,8 @@ use crate::shipping::files_in;
 const NAME: &str = ".recipient";
 const DRAFT_NAME: &str = ".recipient.part";
 
-/// Notes `recipient` in a history's locked `folder`. Returns the last chain that was sent with
-/// another key, or 0. The recorder must not go on with that chain.
+/// Records `recipient` in a history's locked `folder`. Returns the last chain that was sent with
+/// another key, or 0. The recorder must not continue that chain.
 ///
 /// # Errors
 /// The folder cannot be read or written.

@@ -1,7 +1,7 @@
-//! Keeps backups and histories at a *remote*: a folder in object storage, which `rclone` reaches
-//! (R166 to R169).
+//! Keeps backups and histories at a *remote*: a folder in object storage, which is accessed through
+//! `rclone` (R166 to R169).
 //!
-//! This crate is internal to `kvclient`, and promises nothing.
+//! This crate is internal to `kvclient`, and has no stable API.
 //!
 //! ```text
 //!   a history's folder ──▶ Shipping ──┐                          ┌──▶ RemoteFolder, fetch
@@ -9,19 +9,19 @@
 //!   a backup ──────────────▶ Upload ──┘                          └──▶ Download
 //! ```
 //!
-//! | file | what it has |
+//! | file | what it does |
 //! |---|---|
-//! | `call` | one run of `rclone` |
-//! | `transport` | lists, stores, reads and deletes a remote's files; half a file never gets its name |
-//! | `encryption` | the keys, and the form `.zst.age` |
-//! | `key_change` | notices that a history gets another key |
-//! | `markers` | whose history a remote has |
+//! | `call` | runs `rclone` once |
+//! | `transport` | lists, stores, reads and deletes a remote's files; a partial file never gets its final name |
+//! | `encryption` | the keys, and the format `.zst.age` |
+//! | `key_change` | detects that a history's key has changed |
+//! | `markers` | records which store's history a remote holds |
 //! | `shipper` | the state machine that decides which files of a history are sent and deleted |
-//! | `shipping` | its host, on threads of its own |
+//! | `shipping` | runs the shipper, on separate threads |
 //! | `remote_folder` | reads a history at a remote |
-//! | `followed` | reads it for a standby site, without listings |
+//! | `followed` | reads such a history for a standby site, without listings |
 //! | `backups` | the names of backups, and their retention |
-//! | `owners` | whose backup a file is, and who may replace it |
+//! | `owners` | which store owns a backup, and who may replace it |
 
 pub mod backups;
 mod call;

@@ -1,11 +1,13 @@
-//! The files `.store-ID-N`, which say whose history a remote has (R167).
+//! The marker files `.store-ID-N`, which record which store's history a remote holds (R167).
 //!
-//! A store that takes a remote writes a marker with a higher number than all others. So the owner
-//! is known without any delete. Two stores that do so at once get the same number, and neither owns it.
+//! A store claims a remote by writing a marker with a higher number than all others. So the owner
+//! is known without deleting anything. Two stores that claim a remote at once get the same number,
+//! and neither owns it.
 //!
-//! Another store takes a remote only if an operator names that store, or if its folder has the
-//! remote's last chain. A store that was replaced never takes it back, and sends and deletes
-//! nothing more. This is decided at each listing, and one follows each new marker.
+//! Another store takes over a remote only if an operator names that store, or if its folder has the
+//! remote's last chain. A store that was replaced never takes the remote back, and no longer sends
+//! or deletes anything. Ownership is decided at each listing, and a listing follows each new
+//! marker.
 
 use std::collections::BTreeSet;
 
@@ -48,12 +50,12 @@ impl Markers {
         self.claimants() == [store]
     }
 
-    /// Returns whether another store has taken the remote from this one.
+    /// Returns whether another store has taken the remote over from `store`.
     pub(crate) fn was_replaced(&self, store: u128) -> bool {
         self.0.iter().any(|marker| marker.store == store) && !self.claimants().contains(&store)
     }
 
-    /// Returns the marker by which `store` takes the remote.
+    /// Returns the marker with which `store` would claim the remote.
     pub(crate) fn next(&self, store: u128) -> Marker {
         Marker { number: self.highest_number().saturating_add(1), store }
     }

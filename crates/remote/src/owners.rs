@@ -3,15 +3,16 @@
 //! | a backup | belongs to | may be replaced by |
 //! |---|---|---|
 //! | with a store's id | that store | that store |
-//! | without an id, as 0.1.16 wrote it | the only store that has written beside it since; to an unknown one if several have | a backup of that store with at least half its size |
+//! | without an id, as 0.1.16 wrote it | the only store that has since written to the same folder; an unknown store if several have | a backup of that store with at least half its size |
 //!
-//! The operator lets a new store take the place of a lost one by naming both ids. The option may
-//! then stay in the job: it never reaches the backups of a third store. The id of all zeros
-//! names the backups whose store is not known.
+//! An operator lets a new store replace a lost one by naming both ids. The option may then stay in
+//! the job, because it never affects the backups of a third store. The id of all zeros stands for
+//! the backups whose store is not known.
 //!
-//! A local file has the id in its head. At a remote the head is encrypted, so an empty file
-//! `.NAME.store-ID` *labels* each backup, and a listing shows all owners. The label of one
-//! application's backup ends with `-APPLICATION`. Such a backup replaces and deletes only its like.
+//! A local file has the store's id in its head. At a remote the head is encrypted, so an empty file
+//! `.NAME.store-ID` *labels* each backup, and a listing shows all owners. The label of a single
+//! application's backup ends with `-APPLICATION`. Such a backup replaces and deletes only backups
+//! of the same application.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::{io, iter};
@@ -19,18 +20,18 @@ use std::{io, iter};
 use crate::backups::stem_of;
 use crate::transport::Listed;
 
-/// The kind of the error that refuses a name. No further try can succeed.
+/// The error kind for a refused name. A retry cannot succeed.
 pub const REFUSED: io::ErrorKind = io::ErrorKind::AlreadyExists;
 
 const LABEL_INFIX: &str = ".store-";
 
-/// Stands for the store of a backup that has no id, or whose head cannot be read.
+/// The placeholder id for the store of a backup that has no id, or whose head cannot be read.
 pub const UNKNOWN_STORE: u128 = 0;
 
-/// The hexadecimal digits of a store's id.
+/// The number of hexadecimal digits in a store's id.
 const ID_LEN: usize = 32;
 
-/// What the name of a label says.
+/// The parsed name of a label file.
 struct Label<'a> {
     backup: &'a str,
     store: u128,
@@ -49,19 +50,19 @@ impl<'a> Label<'a> {
 /// The backups in a folder, and the stores that have written them.
 #[derive(Debug, Default)]
 pub struct Shelf {
-    /// The whole backups.
+    /// The complete backups.
     pub backups: Vec<Listed>,
     /// All files of the folder.
     pub files: Vec<Listed>,
-    /// The stores by a backup's name. A name has two if a remote has refused to delete a label,
-    /// and a label outlasts an upload that has failed.
+    /// The owning stores, by backup name. A name has two stores if a remote has refused to delete a
+    /// label. A label also remains after a failed upload.
     pub stores: BTreeMap<String, BTreeSet<u128>>,
-    /// The application by a backup's name, if the backup has only that.
+    /// The application, by backup name, for each backup of a single application.
     pub applications: BTreeMap<String, String>,
 }
 
 impl Shelf {
-    /// Returns the shelf that a remote with these files has.
+    /// Builds the shelf of a remote from its listing.
     #[must_use]
     pub fn at_remote(files: Vec<Listed>) -> Self {
         let mut shelf = Self::default();
@@ -72,7 +73,7 @@ impl Shelf {
         Self { backups, files, ..shelf }
     }
 
-    /// Notes that `store` has written the backup `name`, of one `application` or of everything.
+    /// Records that `store` has written the backup `name`, of one `application` or of everything.
     pub fn add_owner(&mut self, name: &str, store: u128, application: Option<&str>) {
         self.stores.entry(name.to_owned()).or_default().insert(store);
         self.applications.extend(application.map(|it| (name.to_owned(), it.to_owned())));
@@ -98,7 +99,7 @@ impl Shelf {
         self.owners_of(name).and_then(|mut all| all.pop_first()).unwrap_or(UNKNOWN_STORE)
     }
 
-    /// Returns the backup of this name.
+    /// Returns the backup with this name.
     #[must_use]
     pub fn find(&self, name: &str) -> Option<&Listed> {
         self.backups.iter().find(|backup| backup.name == name)
@@ -118,9 +119,9 @@ impl Shelf {
 pub struct Writer<'a> {
     /// The store's id.
     pub store: u128,
-    /// The application, if the backup has only that.
+    /// The application, if the backup holds only that application.
     application: Option<&'a str>,
-    /// The stores that the operator counts as one, if this is among them. Otherwise none.
+    /// The stores that the operator has named as one, if they include this store. Otherwise empty.
     lineage: &'a [u128],
 }
 
@@ -132,21 +133,22 @@ impl<'a> Writer<'a> {
         Self { store, application, lineage: if named.contains(&store) { named } else { &[] } }
     }
 
-    /// Returns the name of the file that says that this writer has made the backup `name`.
+    /// Returns the name of the label file that marks the backup `name` as this writer's.
     #[must_use]
     pub fn label_of(self, name: &str) -> String {
         let suffix = self.application.map(|it| format!("-{it}")).unwrap_or_default();
         format!(".{name}{LABEL_INFIX}{:032x}{suffix}", self.store)
     }
 
-    /// Returns whether the backup of this name is known to be of another part of its store.
+    /// Returns whether the backup with this name is known to cover a different part of its store
+    /// than this writer's backups do.
     #[must_use]
     pub fn has_other_extent(self, shelf: &Shelf, name: &str) -> bool {
         let application = shelf.applications.get(name).map(String::as_str);
         shelf.stores.contains_key(name) && application != self.application
     }
 
-    /// Returns whether the backup of this name is this store's.
+    /// Returns whether this store owns the backup with this name.
     #[must_use]
     pub fn owns(self, shelf: &Shelf, name: &str) -> bool {
         shelf.owners_of(name).is_none_or(|all| all.into_iter().any(|it| self.is_one_with(it)))
@@ -156,7 +158,7 @@ impl<'a> Writer<'a> {
         store == self.store || self.lineage.contains(&store)
     }
 
-    /// Returns the option with which this store also owns the backups of `other`.
+    /// Returns the `--store` option with which this store would also own the backups of `other`.
     #[must_use]
     pub fn option_to_own(self, other: u128) -> String {
         let others = self.lineage.iter().copied().filter(|it| *it != self.store).chain([other]);
@@ -164,10 +166,12 @@ impl<'a> Writer<'a> {
         format!("--store {}", ids.collect::<Vec<_>>().join(","))
     }
 
-    /// Checks that a new backup may get this name, as far as that is known before it is written.
+    /// Checks that a new backup may use this name, as far as that can be known before it is
+    /// written.
     ///
     /// # Errors
-    /// Another store's backup has the name, or one with other contents.
+    /// The name is taken by another store's backup, or by a backup of a different part of this
+    /// store.
     pub fn check_name(self, shelf: &Shelf, name: &str) -> io::Result<()> {
         if shelf.find(name).is_none() {
             return Ok(());
@@ -187,8 +191,8 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Checks a listing that was made after this writer has labelled a name. Of two stores that want
-    /// one name at once, at least one finds the other's label.
+    /// Checks a listing that was made after this writer labelled a name. If two stores claim one
+    /// name at once, at least one finds the other's label.
     ///
     /// # Errors
     /// Another store has labelled the name too.
@@ -201,10 +205,11 @@ impl<'a> Writer<'a> {
         Err(self.refusal(&why, rival))
     }
 
-    /// Checks that a new backup of `len` bytes may get this name.
+    /// Checks that a new backup of `len` bytes may use this name.
     ///
     /// # Errors
-    /// A much larger backup without an id has the name, so this store may be a new and empty one.
+    /// The name is taken by a much larger backup without an id, so this store may be a new and
+    /// empty one.
     pub fn check_len(self, shelf: &Shelf, name: &str, len: u64) -> io::Result<()> {
         let is_much_larger = shelf.find(name).is_some_and(|old| old.len > len.saturating_mul(2));
         if is_much_larger && !shelf.stores.contains_key(name) && !self.is_one_with(UNKNOWN_STORE) {

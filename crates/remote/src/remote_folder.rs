@@ -1,7 +1,8 @@
 //! Reads a history at a remote (R169).
 //!
-//! The files of a moment are read several times, so they are fetched together, and wait in `TMPDIR`
-//! as they came: compressed and encrypted. Any other file is streamed, as far as it is read.
+//! The files of a restore point are read several times, so they are fetched together and cached in
+//! `TMPDIR`, still compressed and encrypted. Any other file is streamed, and only as far as it is
+//! read.
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
@@ -17,7 +18,7 @@ use tempfile::TempDir;
 use crate::encryption::{ENDING, Identities, WRONG_KEY};
 use crate::transport::{Listed, Remote};
 
-/// Returns the history's file that has this name at a remote.
+/// Parses the name that a history's file has at a remote.
 pub(crate) fn file_of(name: &str) -> Option<FileName> {
     FileName::parse(name.strip_suffix(ENDING)?)
 }
@@ -27,7 +28,7 @@ pub(crate) fn remote_name(file: FileName) -> String {
     format!("{file}{ENDING}")
 }
 
-/// The history at a remote, as it was listed once. It is only read.
+/// A read-only view of the history at a remote, based on one listing.
 pub struct RemoteFolder {
     remote: Remote,
     keys: Identities,
@@ -51,24 +52,24 @@ impl RemoteFolder {
         }
     }
 
-    /// Returns whether a remote with these files has a history.
+    /// Returns whether a remote's listing contains a history.
     #[must_use]
     pub fn is_among(listed: &[Listed]) -> bool {
         listed.iter().any(|it| file_of(&it.name).is_some())
     }
 
-    /// Opens the copy of a file in the folder `cache`, if it is there and whole.
+    /// Opens the copy of a file in the folder `cache`, if it exists and is complete.
     fn copy_in(&self, cache: &Path, name: FileName) -> Option<File> {
         let copy = File::open(cache.join(remote_name(name))).ok()?;
         let is_whole = Some(&copy.metadata().ok()?.len()) == self.files.get(&name);
         is_whole.then_some(copy)
     }
 
-    /// Decrypts the files that the local `folder` lacks into it. Returns their count, and a line
-    /// for each that has failed. One failure does not stop the others.
+    /// Downloads and decrypts the files that the local `folder` lacks. Returns the number of
+    /// fetched files, and a line for each failure. One failure does not stop the others.
     pub fn fetch_into(&self, folder: &Path) -> io::Result<(usize, Vec<String>)> {
         DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
-        // Readers of a history pass over hidden names.
+        // Use a hidden name, which the readers of a history ignore.
         let work = tempfile::Builder::new().prefix(".fetched-").tempdir_in(folder)?;
         let path_of = |name: &FileName| folder.join(name.to_string());
         let missing: Vec<_> =
@@ -93,7 +94,7 @@ impl RemoteFolder {
             }
         }
 
-        // A file gets its name when it is synced (R135), and one sync serves all.
+        // A file gets its final name only after it is synced (R135). One sync covers all files.
         let opened = File::open(folder)?;
         rustix::fs::syncfs(&opened)?;
         for name in &decrypted {
@@ -124,9 +125,11 @@ impl Folder for RemoteFolder {
         opened
     }
 
-    /// A file that does not arrive is asked for again when it is opened, which reports the cause.
+    /// Errors are ignored: a file that does not arrive is requested again when it is opened, which
+    /// reports the cause.
     fn prefetch(&self, names: &[FileName]) {
-        // A search with a wrong key tries each base, and would fetch the whole history.
+        // Stop prefetching if the key seems wrong: a search then tries each base, and would fetch
+        // the whole history.
         if self.has_met_other_key.load(Ordering::Relaxed)
             && !self.has_opened.load(Ordering::Relaxed)
         {

@@ -6,26 +6,29 @@
 //! |---|---|
 //! | increments | the marker of the store, and the increments in their order |
 //! | bases | one base after the other, which may take hours |
-//! | news | the file from which followers learn of the files that have arrived (R206) |
+//! | news | the file that tells followers which files have arrived (R206) |
 //! | upkeep | a listing each hour, and deletes |
 //!
-//! A lane whose job has failed pauses, and then decides anew.
+//! After a failed job, a lane pauses and then chooses its next job afresh.
 //!
-//! Increments go one by one, and never before their chain's first base if that is complete.
-//! Otherwise a site that is lost during an upload leaves a gap, which a restore refuses (R135).
-//! Only while over 16 wait do 32 go at a time. Either way one job takes all that wait, because on a
-//! busy machine the start of `rclone` can take longer than the time between two moments.
+//! Increments are sent one by one, and never before their chain's first base if that base is
+//! complete. Otherwise a site that is lost during an upload leaves a gap, which a restore refuses
+//! (R135). Only while more than 16 are waiting are they sent 32 at a time. Either way, one job
+//! takes all waiting increments, because on a busy machine starting `rclone` can take longer than
+//! the time between two restore points.
 //!
-//! A moment counts only if a restore from the remote would take it. If a chain there sorts later,
-//! or has gone on where the folder has not, the recorder begins one above it, and the files of its
-//! own branch are not sent. Otherwise a wrong clock or an older copy of the folder hides moments.
+//! A restore point counts as shipped only if a restore from the remote would choose it. If a chain
+//! at the remote sorts later, or has continued where the folder's has not, the recorder begins a
+//! new chain above it, and the files of the folder's own branch are not sent. Otherwise a wrong
+//! clock or an older copy of the folder would hide restore points.
 //!
-//! A moment also counts only when the news name it, because a promotion trusts them.
+//! A restore point also counts only once the news file names it, because a promotion trusts that
+//! file.
 //!
-//! A remote file stays while the folder has it, and that the folder lacks a file is no reason to
-//! delete it (R168). Otherwise files are sent and deleted in turn, or a new folder empties the
-//! remote. One delete is tried before the others, and after a refusal none for an hour. Otherwise a
-//! locked bucket gets more requests each day.
+//! A remote file is kept while the folder has it, and is not deleted merely because the folder
+//! lacks it (R168). Otherwise files would be sent and deleted in turn, or a new folder would empty
+//! the remote. One delete is tried before the others, and after a refusal none is tried for an
+//! hour. Otherwise a locked bucket would get more requests each day.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -37,21 +40,22 @@ use crate::markers::{Marker, Markers};
 use crate::remote_folder::{file_of, remote_name};
 use crate::transport::{Listed, Order};
 
-/// How often the remote is listed, which finds the files that it has lost. A long listing costs money.
+/// How often the remote is listed, to find files that it has lost. A long listing costs money.
 const LIST_EVERY: Duration = Duration::from_secs(60 * 60);
 
-/// The pause after a failure doubles from the first to the longest.
+/// The pause after a failure starts at `PAUSE_FIRST`, and doubles up to `PAUSE_MAX`.
 const PAUSE_FIRST: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
-/// Up to so many waiting increments go one by one, so that the remote has no gap at any instant.
+/// Up to this many waiting increments are sent one by one, so that the remote never has a gap.
 const ORDERED_COUNT_MAX: usize = 16;
 
-/// For how long failures of the news hold moments back. A bucket may refuse to replace objects for
-/// ever. Followers have by then noticed the silence, and list the remote.
+/// How long failures to replace the news file may keep restore points from counting. A bucket may
+/// refuse forever to replace objects. By this time followers have noticed the silence, and list the
+/// remote.
 const NEWS_TIMEOUT: Duration = SILENCE_MAX.saturating_mul(2);
 
-/// The most increments in one job.
+/// The maximum number of increments in one job.
 const BATCH_COUNT_MAX: usize = 512;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,12 +72,12 @@ pub(crate) enum Job {
     List,
     Mark(Marker),
     Send(Vec<FileName>),
-    /// Replace the news, which then reach up to this increment of the folder.
+    /// Replace the news file, which then covers the folder's files up to this increment.
     Announce(News, FileName),
     Delete(Vec<String>),
 }
 
-/// Returns how the files of one job are sent.
+/// Returns whether the files of one job are sent in order or in parallel.
 pub(crate) fn order_of(files: &[FileName]) -> Order {
     if files.len() <= ORDERED_COUNT_MAX { Order::ByName } else { Order::Any }
 }
@@ -95,14 +99,15 @@ pub(crate) enum Event {
     Folder(BTreeSet<FileName>),
     /// The folder has a new file.
     Written(FileName),
-    /// The newest file of the folder is of this store.
+    /// The folder's newest file belongs to this store.
     Store(u128),
-    /// The listing has succeeded. `abandoned` are the folders of other processes' unfinished files.
+    /// A listing has succeeded. `abandoned` names the folders with other processes' unfinished
+    /// files.
     Listed {
         files: Vec<Listed>,
         abandoned: Vec<String>,
     },
-    /// Another job has succeeded.
+    /// A job other than a listing has succeeded.
     Done(Job),
     Failed(Job, String),
     Tick,
@@ -117,20 +122,20 @@ pub(crate) enum Action {
 /// What has happened at the remote.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Report {
-    /// The remote can restore the moment of this increment, which is its newest.
+    /// This increment is the newest restore point that can be restored from the remote.
     Restorable(FileName),
-    /// The remote has files of this chain that go on where the folder does not: after a wrong clock,
-    /// or because the folder is an older copy. A restore takes them for the newest, so the folder's
-    /// moments do not count.
+    /// The remote has files of this chain that continue where the folder's do not: after a wrong
+    /// clock, or because the folder is an older copy. A restore would treat those files as the
+    /// newest, so the folder's restore points do not count.
     LaterChain(u64),
-    /// So many files were deleted.
+    /// This many files were deleted.
     Deleted(usize),
-    /// The remote lacks files, for this reason. They are sent again.
+    /// Sending files failed for this reason. They will be sent again.
     NotSent(String),
-    /// Old files stay, for this reason. Their deletion is tried again in an hour.
+    /// Deleting old files failed for this reason. It is tried again in an hour.
     NotDeleted(String),
-    /// Nothing is sent, because the remote has another history than the folder. An operator may
-    /// allow this store.
+    /// Nothing is sent, because the remote holds a different history than the folder. The value is
+    /// the id of the store that an operator could allow, if any.
     OtherHistory(Option<u128>),
 }
 
@@ -145,33 +150,35 @@ struct LaneState {
 #[derive(Debug, Default)]
 pub(crate) struct Shipper {
     keep_ms: u64,
-    /// The store that the operator has allowed at a remote with another history.
+    /// The store that the operator has allowed to use a remote that holds another history.
     allowed_store: Option<u128>,
     store: Option<u128>,
     local: BTreeSet<FileName>,
-    /// The remote's files, from its first listing on.
+    /// The remote's files. `None` until the remote is listed.
     remote: Option<Catalog>,
     markers: Markers,
     /// The files that the folder has and the remote lacks.
     waiting: BTreeSet<FileName>,
-    /// The folder's chains that go on differently at the remote. Their files would spoil those.
+    /// The folder's chains that continue differently at the remote. Sending their files would
+    /// corrupt the remote's chains.
     forked: BTreeSet<u64>,
-    /// The files that have arrived since the last listing began, which may lack them.
+    /// The files that have arrived since the last listing began. That listing may lack them.
     sent_lately: Vec<FileName>,
-    /// The unfinished files at the remote, and other processes' folders of such files.
+    /// The unfinished files at the remote. `abandoned` holds other processes' folders of such
+    /// files.
     parts: Vec<String>,
     abandoned: Vec<String>,
     /// Whether the folder's history is known to belong at this remote.
     is_admitted: bool,
-    /// The retention runs when this file and all before it have arrived.
+    /// Retention runs once this file and all earlier ones have arrived.
     retention_after: Option<FileName>,
     refuses_deletes: bool,
     list_at: Duration,
     restorable: Option<FileName>,
-    /// The last increment that this process has announced. An earlier one may have ended between a
-    /// file and its news.
+    /// The last increment that this process has announced. An earlier process may have ended
+    /// between sending a file and announcing it.
     announced: Option<FileName>,
-    /// Since when each try to replace the news has failed.
+    /// The time since which every attempt to replace the news file has failed.
     news_failing_since: Option<Duration>,
     increments: LaneState,
     bases: LaneState,
@@ -189,26 +196,28 @@ impl Shipper {
     pub(crate) fn waiting_count(&self) -> usize {
         let is_lacking =
             |name: &&FileName| self.remote.as_ref().is_none_or(|it| !it.files.contains_key(name));
-        // The moments of a forked chain are made good only by a later chain.
+        // The unsent restore points of a forked chain count as lacking until a later chain replaces
+        // them.
         let last_chain = self.local.last().map(|name| name.chain);
         let forked_end = last_chain.filter(|chain| self.forked.contains(chain));
         let unsent = self.local.iter().rev().take_while(|name| Some(name.chain) == forked_end);
         self.waiting.len() + unsent.filter(is_lacking).count()
     }
 
-    /// Returns whether a job runs.
+    /// Returns whether any job is running.
     pub(crate) fn is_busy(&self) -> bool {
         [self.increments, self.bases, self.news, self.upkeep].iter().any(|lane| lane.is_busy)
     }
 
     pub(crate) fn step(&mut self, now: Duration, event: Event) -> Vec<Action> {
         let mut actions = Vec::new();
-        // The files of a new store follow its event, and the old store's must not vouch for it.
+        // Do not decide admission on a `Store` event: the new store's files come after it, and the
+        // old store's files must not vouch for the new store.
         let is_news = !matches!(event, Event::Tick | Event::Store(_));
         match event {
             Event::Folder(files) => self.take_folder(files),
             Event::Written(name) => {
-                // A reading of the folder may have found it first.
+                // A listing of the folder may have found the file first.
                 if self.local.insert(name) && !self.forked.contains(&name.chain) {
                     self.waiting.insert(name);
                 }
@@ -270,10 +279,12 @@ impl Shipper {
     }
 
     fn take_listing(&mut self, files: &[Listed], abandoned: Vec<String>) {
-        // An empty object is what a failed store has left, and its file is sent again.
+        // Skip empty objects. They are left over from failed uploads, so their files must be sent
+        // again.
         let names = files.iter().filter(|it| it.len > 0).filter_map(|it| file_of(&it.name));
         let names = names.chain(self.sent_lately.drain(..));
-        // The catalog keeps both of two files with one number, or one would be sent again and again.
+        // Build the catalog directly, so that it keeps both of two files with the same number.
+        // Otherwise one would be sent again and again.
         let catalog =
             Catalog { files: names.map(|name| (name, 0)).collect(), ..Catalog::default() };
         self.markers.0.extend(files.iter().filter_map(|it| Marker::parse(&it.name)));
@@ -306,14 +317,15 @@ impl Shipper {
         }
     }
 
-    /// Returns whether the folder's history belongs at the remote. Another store's would make the
-    /// retention delete the good one.
+    /// Returns whether the folder's history belongs at the remote. Sending another store's history
+    /// would make retention delete the good one.
     fn belongs_at_remote(&self) -> bool {
         let Some(remote) = self.remote.as_ref().filter(|_| !self.local.is_empty()) else {
             return false;
         };
         if let Some(store) = self.store {
-            // `--store` may have stayed from an earlier change, so it takes no remote back.
+            // `--store` may be left over from an earlier change of store, so it never takes a
+            // remote back.
             if self.markers.was_replaced(store) {
                 return false;
             }
@@ -337,7 +349,8 @@ impl Shipper {
         match job {
             Job::List => {}
             Job::Mark(marker) => {
-                // Another store may have found the remote empty too, so it is listed and judged again.
+                // Another store may have found the remote empty too, so list the remote and decide
+                // again.
                 self.markers.0.insert(marker);
                 self.remote = None;
                 self.is_admitted = false;
@@ -391,7 +404,8 @@ impl Shipper {
         }));
     }
 
-    /// Reports the moment that a restore from the remote would take, if it is a new one of the folder.
+    /// Reports the restore point that a restore from the remote would choose, if it is new and
+    /// belongs to the folder.
     fn report_moment(&mut self, actions: &mut Vec<Action>) {
         let moments = self.remote.as_ref().map(Catalog::newest_moments).unwrap_or_default();
         let newest = moments.last().map(|it| it.increment);
@@ -432,7 +446,8 @@ impl Shipper {
 
     fn next_increments(&self) -> Option<Job> {
         let remote = self.remote.as_ref()?;
-        // Increments name their chain's first base, and a reader would take that one for lost.
+        // Send a chain's first base before its increments: they refer to it, and a reader would
+        // consider it lost.
         let has_base = |chain| remote.files.keys().any(|it| it.is_base() && it.chain == chain);
         let bases = self.waiting.iter().filter(|it| it.is_base());
         let chains: BTreeSet<u64> = bases.map(|it| it.chain).filter(|it| !has_base(*it)).collect();
@@ -454,11 +469,11 @@ impl Shipper {
             return None;
         }
         self.retention_after = None;
-        // The retention is that of the recorder which has the newest files.
+        // Only the recorder that has the newest files may apply its retention.
         if !self.has_newest_chain() {
             return None;
         }
-        // A file that the folder still has would be sent again.
+        // Keep the files that the folder still has, because they would be sent again.
         let remote = self.remote.as_ref()?;
         let obsolete = remote.obsolete(self.keep_ms).into_iter();
         let obsolete = obsolete.filter(|name| !self.local.contains(name));
@@ -469,7 +484,8 @@ impl Shipper {
     }
 }
 
-/// Returns the chains of a folder in which the remote has an increment after the last one that both have.
+/// Returns the folder's forked chains: those in which the remote has an increment after the last
+/// one that both have.
 fn forked_chains(local: &BTreeSet<FileName>, remote: &Catalog) -> BTreeSet<u64> {
     let increments: Vec<FileName> = local.iter().copied().filter(|it| !it.is_base()).collect();
     let mut forked = BTreeSet::new();
@@ -488,7 +504,8 @@ fn forked_chains(local: &BTreeSet<FileName>, remote: &Catalog) -> BTreeSet<u64> 
     forked
 }
 
-/// Returns whether an unfinished file belongs to one that is whole by now, or older than all whole ones.
+/// Returns whether an unfinished file can be deleted: its complete version has arrived, or it is
+/// older than all complete files.
 fn is_leftover(part: &str, catalog: &Catalog) -> bool {
     let second_dot = part.match_indices('.').nth(1);
     let name = second_dot.and_then(|(offset, _)| FileName::parse(part.get(..offset)?));

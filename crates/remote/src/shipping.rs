@@ -1,5 +1,5 @@
-//! Runs a [`Shipper`] on a thread of its own, and each of its jobs on another. So no state of the
-//! remote holds up the recorder (R132).
+//! Runs a [`Shipper`] on its own thread, and each of its jobs on another thread. So the remote can
+//! never block the recorder (R132).
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -19,18 +19,19 @@ use crate::remote_folder::remote_name;
 use crate::shipper::{Action, Event, Job, Report, Shipper, order_of};
 use crate::transport::{Order, Remote};
 
-/// How often the shipper's pauses are looked at.
+/// How often the shipper gets a tick, which ends its pauses.
 const TICK_EVERY: Duration = Duration::from_millis(250);
 
-/// For how long a recorder that stops still sends its last files.
+/// How long a stopping recorder keeps sending its last files.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The most bytes that wait in `TMPDIR` for one call. A larger file is streamed.
+/// The maximum number of bytes spooled in `TMPDIR` for one call of `rclone`. A larger file is
+/// streamed.
 const SPOOL_LEN_MAX: u64 = 64 << 20;
 
 /// The history that is sent.
 pub struct Source {
-    /// Its folder.
+    /// The path of the history's folder.
     pub path: PathBuf,
     /// The same folder, for reading the heads of files.
     pub folder: Box<dyn Folder + Send>,
@@ -43,9 +44,9 @@ pub struct Destination {
     pub remote: String,
     /// The key for which files are encrypted.
     pub recipient: Recipient,
-    /// For how long moments stay at the remote.
+    /// How long restore points are kept at the remote.
     pub keep: Duration,
-    /// The store that may be sent to a remote with another history.
+    /// The store whose history may be sent even if the remote holds another history.
     pub store: Option<u128>,
 }
 
@@ -56,19 +57,20 @@ enum Message {
     Stop,
 }
 
-/// The shipping of a history beside its recorder.
+/// A handle to the thread that ships a history while its recorder runs.
 #[derive(Debug)]
 pub struct Shipping {
-    /// A message comes for each file, and the host takes it without waiting for the remote.
+    /// The channel to the shipping thread. It carries a message for each file, which the thread
+    /// takes without waiting for the remote.
     messages: Sender<Message>,
     host: JoinHandle<usize>,
 }
 
 impl Shipping {
-    /// Begins to send a folder that this process records into.
+    /// Starts sending the folder that this process records into.
     ///
     /// # Errors
-    /// `rclone` cannot be run, or the folder cannot be read. The remote need not answer.
+    /// `rclone` cannot be run, or the folder cannot be read. An unreachable remote is not an error.
     pub fn start(
         source: Source,
         destination: Destination,
@@ -80,7 +82,7 @@ impl Shipping {
         Ok(Self { messages, host })
     }
 
-    /// Takes note of what the recorder has done. It never waits.
+    /// Passes a notice from the recorder to the shipper. This never blocks.
     pub fn tell(&self, notice: &Notice) {
         let message = match notice {
             Notice::Written(name, _) => Message::Event(Event::Written(*name)),
@@ -90,7 +92,8 @@ impl Shipping {
         drop(self.messages.send(message));
     }
 
-    /// Sends the last files, for some seconds at most. Returns how many the remote still lacks.
+    /// Sends the last files, for a few seconds at most. Returns how many files the remote still
+    /// lacks.
     #[must_use]
     pub fn stop(self) -> usize {
         drop(self.messages.send(Message::Stop));
@@ -102,11 +105,11 @@ struct Host {
     shipper: Shipper,
     source: Source,
     worker: Arc<Worker>,
-    /// Ends the jobs that still run at the end.
+    /// Cancels the jobs that are still running when shipping ends.
     given_up: Interrupt,
     sender: Sender<Message>,
     messages: Receiver<Message>,
-    /// The chain whose store the shipper knows.
+    /// The last chain whose store has been reported to the shipper.
     known_chain: Option<u64>,
 }
 
@@ -130,7 +133,7 @@ impl Host {
         })
     }
 
-    /// Runs to the end, and waits for all jobs. Returns how many files the remote lacks.
+    /// Runs until stopped, and waits for all jobs. Returns how many files the remote lacks.
     fn run(mut self, mut report: impl FnMut(Report)) -> usize {
         thread::scope(|scope| {
             self.serve(scope, &mut report);
@@ -168,13 +171,14 @@ impl Host {
         }
     }
 
-    /// Returns an event after those that the shipper needs before it.
+    /// Returns `event`, preceded by any events that the shipper must see first.
     fn complete(&mut self, event: Event, report: &mut impl FnMut(Report)) -> Vec<Event> {
         let mut events = match &event {
             Event::Written(name) => Vec::from_iter(self.store_of(*name)),
-            // The file may have left the folder.
+            // Read the folder again: the file may have been deleted from it.
             Event::Failed(Job::Send(_), _) => self.read_folder(report),
-            // A new file that the shipper has not heard of would look like another folder's.
+            // Read the folder again: a new file that the shipper does not know yet would look like
+            // another folder's.
             Event::Listed { .. } => self.read_folder(report),
             _ => Vec::new(),
         };
@@ -205,7 +209,7 @@ impl Host {
         }
     }
 
-    /// Returns the store of a file, if it is of a new chain.
+    /// Returns a `Store` event for a file, if the file belongs to a new chain.
     fn store_of(&mut self, name: FileName) -> Option<Event> {
         if self.known_chain == Some(name.chain) {
             return None;
@@ -216,7 +220,7 @@ impl Host {
     }
 }
 
-/// Returns a folder's files by their names alone, which is cheap also for a week of them.
+/// Lists a folder's files by name only, which is cheap even for a week's worth of files.
 pub(crate) fn files_in(folder: &Path) -> io::Result<BTreeSet<FileName>> {
     let mut files = BTreeSet::new();
     for entry in fs::read_dir(folder)? {
@@ -291,7 +295,7 @@ impl Worker {
 struct Spool {
     folder: tempfile::TempDir,
     names: Vec<String>,
-    /// Their bytes before compression.
+    /// The files' total size before compression.
     len: u64,
 }
 
@@ -299,13 +303,14 @@ impl Spool {
     fn new() -> io::Result<Self> {
         let folder = tempfile::Builder::new().prefix("ringcask-ship-").tempdir();
         let folder = folder.map_err(|error| {
-            // The text of the error has a random name, and a log would repeat it at each try.
+            // Show only the error's kind. Its text includes a random name, so the log would repeat
+            // it at each attempt.
             io::Error::other(format!("cannot write to TMPDIR: {}", error.kind()))
         })?;
         Ok(Self { folder, names: Vec::new(), len: 0 })
     }
 
-    /// Returns the path for a further file.
+    /// Adds a file name to the spool, and returns the path at which to write the file.
     fn add(&mut self, name: String) -> PathBuf {
         let path = self.folder.path().join(&name);
         self.names.push(name);

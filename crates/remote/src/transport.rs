@@ -1,12 +1,14 @@
-//! Lists, stores, reads and deletes the files of a remote. Half a file never gets its name (R166).
+//! Lists, stores, reads and deletes the files of a remote. A partial file never gets its final name
+//! (R166).
 //!
 //! | what is stored | in object storage | on a remote that can rename |
 //! |---|---|---|
 //! | whole local files | under their names, because an object appears at once | in `.parts-TOKEN/`, and then moved |
-//! | a stream | as `NAME.TOKEN.part`, and then copied by the remote | as that, and then renamed |
+//! | a stream | as `NAME.TOKEN.part`, and then copied by the remote | as `NAME.TOKEN.part`, and then renamed |
 //!
-//! By way of a `.part`, each increment would take nine requests. No upload needs a delete, or the
-//! permission to create a bucket, because a locked bucket would then store nothing.
+//! Whole files skip the `.part` in object storage, where it would cost nine requests for each
+//! increment. No upload needs a delete, or the permission to create a bucket, because a locked
+//! bucket would then store nothing.
 
 use std::ffi::OsStr;
 use std::io::{self, Read, Write};
@@ -21,46 +23,47 @@ use serde::Deserialize;
 
 use crate::call::Call;
 
-/// How many files one call transfers at a time. Most are small, so they wait for round trips.
+/// The options with which one call transfers 32 files at a time. Most files are small, so round
+/// trips dominate.
 const PARALLEL: [&str; 2] = ["--transfers=32", "--checkers=32"];
 
 /// The options with which one call transfers its files one by one, in the order of their names.
 const ORDERED: [&str; 3] = ["--transfers=1", "--check-first", "--order-by=name"];
 
-/// How many calls rename files at a time. Each is a process and a login, and OpenSSH refuses some
-/// from ten unfinished logins on.
+/// How many calls rename files at a time. Each call is a process and a login, and OpenSSH starts to
+/// refuse logins when ten are unfinished.
 const MOVER_COUNT: usize = 4;
 
 /// The option that makes a call read the names of its files from its input.
 const NAMED_FILES: &str = "--files-from-raw=-";
 
-/// From so many files on, one listing takes fewer requests than a question for each file.
+/// With at least this many files, one listing takes fewer requests than a lookup for each file.
 const LISTING_FILE_COUNT_MIN: usize = 1000;
 
-/// S3 takes a file in at most so many chunks, of at least so many MiB.
+/// S3 accepts a file in at most `CHUNK_COUNT_MAX` chunks, each of at least `CHUNK_MIB_MIN` MiB.
 const CHUNK_COUNT_MAX: u64 = 10_000;
 const CHUNK_MIB_MIN: u64 = 5;
 
-/// How a folder of unfinished files begins.
+/// The name prefix of a folder of unfinished files.
 const PARTS_PREFIX: &str = ".parts-";
 
-/// Settings of `rclone` that hold unless the user's environment has them.
+/// Default settings for `rclone`. The user's environment overrides them.
 const DEFAULTS: [(&str, &str); 4] = [
-    // Otherwise each call probes the server's shell, and tries for seconds to save the result in
-    // settings that a service may only read.
+    // Otherwise each call probes the server's shell, and tries for seconds to save the result in a
+    // configuration file that may be read-only for a service.
     ("RCLONE_SFTP_SHELL_TYPE", "none"),
-    // Otherwise each upload tries to create the bucket, which few keys may.
+    // Otherwise each upload tries to create the bucket, which few access keys permit.
     ("RCLONE_S3_NO_CHECK_BUCKET", "true"),
-    // The callers try again, and report each failure.
+    // The callers retry by themselves, and report each failure.
     ("RCLONE_RETRIES", "1"),
     ("RCLONE_LOW_LEVEL_RETRIES", "3"),
 ];
 
-/// Settings of Go's runtime for a call that moves few bytes. Such calls run each second, and these
-/// save a third of their processor time.
+/// Settings of Go's runtime for a call that transfers few bytes. Such calls run each second, and
+/// these settings save a third of their CPU time.
 const BRIEF_CALL: [(&str, &str); 2] = [("GOGC", "off"), ("GOMAXPROCS", "1")];
 
-/// The order in which files get their names at a remote.
+/// The order in which files get their final names at a remote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Order {
     /// One by one, in the order of their names.
@@ -69,28 +72,29 @@ pub(crate) enum Order {
     Any,
 }
 
-/// A folder as `rclone` names it.
+/// A remote folder, accessed through `rclone`.
 #[derive(Clone, Debug)]
 pub struct Remote {
-    /// It ends in `/` or `:`, which spares each call the request whether it is a file.
+    /// The folder's name in `rclone`'s syntax. It ends in `/` or `:`, which saves each call a
+    /// request to check whether it is a file.
     folder: String,
     interrupt: Interrupt,
     can_rename: Arc<OnceLock<bool>>,
-    /// Tells this process's unfinished files from those of others.
+    /// A random number that distinguishes this process's unfinished files from those of others.
     token: u32,
 }
 
 /// A file at a remote, or a folder, whose name ends in `/`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listed {
-    /// Its name in the remote's folder.
+    /// The name within the remote's folder.
     pub name: String,
-    /// Its bytes.
+    /// The size in bytes.
     pub len: u64,
 }
 
 impl Listed {
-    /// Returns whether an upload has not finished this file.
+    /// Returns whether this is the temporary file of an unfinished upload.
     pub(crate) fn is_part(&self) -> bool {
         self.name.ends_with(".part") || self.name.ends_with(".partial")
     }
@@ -103,7 +107,7 @@ impl fmt::Display for Remote {
 }
 
 impl Remote {
-    /// Returns the remote of this name. Its calls end when `interrupt` is raised.
+    /// Returns the remote with this name. Its calls end when `interrupt` is raised.
     #[must_use]
     pub fn new(folder: &str, interrupt: Interrupt) -> Self {
         let slash = if folder.ends_with(['/', ':']) { "" } else { "/" };
@@ -123,7 +127,7 @@ impl Remote {
         let mut command = Command::new("rclone");
         command.args(words).arg("--").args(paths);
         command.envs(DEFAULTS.into_iter().filter(|(name, _)| env::var_os(name).is_none()));
-        // The login of the servers and the socket of systemd are this process's alone.
+        // Do not pass the servers' credentials or systemd's socket on to `rclone`.
         for (name, _) in env::vars_os() {
             if name.as_encoded_bytes().starts_with(b"RINGCASK_") || name == "NOTIFY_SOCKET" {
                 command.env_remove(name);
@@ -138,7 +142,7 @@ impl Remote {
         let mut input = call.input.take().ok_or(io::ErrorKind::BrokenPipe)?;
         let mut output = Vec::new();
         thread::scope(|scope| {
-            // If the input breaks, the exit code says why.
+            // Ignore a broken pipe: the exit code explains it.
             scope.spawn(move || drop(input.write_all(lines.join("\n").as_bytes())));
             call.output.read_to_end(&mut output)
         })?;
@@ -150,12 +154,13 @@ impl Remote {
         self.run(Self::command(words, paths), &[])
     }
 
-    /// Checks that `rclone` can be run. It asks no remote.
+    /// Checks that `rclone` can be run, without contacting any remote.
     pub fn check_program(&self) -> io::Result<()> {
         self.call(&["version"], &[]).map(drop)
     }
 
-    /// Returns whether the remote renames files. Those that do may also show half a file.
+    /// Returns whether the remote can rename files. Such a remote may also expose a partly written
+    /// file.
     fn can_rename(&self) -> io::Result<bool> {
         #[derive(Deserialize)]
         struct Backend {
@@ -199,7 +204,8 @@ impl Remote {
         }
     }
 
-    /// Stores all files of a local folder, whose `names` are sorted. After an error, any may be there.
+    /// Stores all files of a local folder. `names` must be sorted. After an error, any of the files
+    /// may have been stored.
     pub(crate) fn store_all(&self, local: &Path, names: &[String], order: Order) -> io::Result<()> {
         let (transfers, mover_count) = match order {
             Order::ByName => (&ORDERED[..], 1),
@@ -219,13 +225,13 @@ impl Remote {
         }
         let parts = self.path_of(&format!("{}{:x}/", self.own_parts_prefix(), fastrand::u32(..)));
         let stored = copy_to(&parts).and_then(|()| self.move_all(&parts, names, mover_count));
-        // What stays is deleted with the parts of runs that were killed.
+        // Anything that cannot be deleted now is deleted later, with the leftovers of killed runs.
         drop(self.call(&["purge"], &[&parts]));
         stored
     }
 
-    /// Moves files out of a folder of parts. Each takes a call of its own, because `rclone move`
-    /// refuses a source that lies inside its target.
+    /// Moves files out of a folder of unfinished files. Each file takes its own call, because
+    /// `rclone move` refuses a source that lies inside its target.
     fn move_all(&self, parts: &str, names: &[String], mover_count: usize) -> io::Result<()> {
         let move_one = |name: &String| {
             self.call(&["moveto"], &[&format!("{parts}{name}"), &self.path_of(name)]).map(drop)
@@ -248,18 +254,20 @@ impl Remote {
         format!("{PARTS_PREFIX}{:08x}-", self.token)
     }
 
-    /// Returns whether `name` is a folder of unfinished files that another process has made.
+    /// Returns whether `name` is a folder of unfinished files that another process has created.
     pub(crate) fn is_abandoned_folder(&self, name: &str) -> bool {
         name.starts_with(PARTS_PREFIX) && !name.starts_with(&self.own_parts_prefix())
     }
 
-    /// Begins to store a stream of at most `len_max` bytes, which needs no local disk.
+    /// Starts to upload a stream of at most `len_max` bytes. This needs no local disk space.
     pub fn upload(&self, name: &str, len_max: u64) -> io::Result<Upload<'_>> {
         let can_rename = self.can_rename()?;
         let part = self.part_of(name);
-        // An archived part could not be copied. The copy gets the class that the user has chosen.
+        // Use the standard storage class, because an archived part could not be copied. The copy
+        // gets the class that the user has chosen.
         let mut command = Self::command(&["rcat", "--s3-storage-class=STANDARD"], &[&part]);
-        // A stream cannot be sent again, so each chunk gets all the tries that `rclone` would give it.
+        // A stream cannot be sent again, so give each chunk all the retries that `rclone` would by
+        // default.
         let chunk_mib = len_max.div_ceil(CHUNK_COUNT_MAX << 20).max(CHUNK_MIB_MIN);
         let settings = [
             ("RCLONE_S3_CHUNK_SIZE", format!("{chunk_mib}M")),
@@ -275,7 +283,7 @@ impl Remote {
         self.call(&["touch"], &[&self.path_of(name)]).map(drop)
     }
 
-    /// Replaces a small file whose readers can tell half of it from the whole.
+    /// Replaces a small file, not atomically. Its readers must be able to detect a partial file.
     pub(crate) fn store_hint(&self, name: &str, text: String) -> io::Result<()> {
         let words = ["rcat", "--no-check-dest", "--s3-no-head", "--s3-storage-class=STANDARD"];
         let mut command = Self::command(&words, &[&self.path_of(name)]);
@@ -283,14 +291,15 @@ impl Remote {
         self.run(command, &[text]).map(drop)
     }
 
-    /// Returns the text of a small file, which is empty if the file is missing. It lists nothing.
+    /// Returns the text of a small file, or an empty string if the file is missing. This needs no
+    /// listing.
     pub(crate) fn read_hint(&self, name: &str) -> io::Result<String> {
         let mut command = Self::command(&["cat", NAMED_FILES, "--no-traverse"], &[&self.folder]);
         command.envs(BRIEF_CALL);
         self.run(command, &[name.to_owned()])
     }
 
-    /// Returns the bytes of a file, or 0 if it is missing. It lists nothing.
+    /// Returns the size of a file, or 0 if it is missing. This needs no listing.
     pub(crate) fn len_of(&self, name: &str) -> io::Result<u64> {
         let words = ["lsf", "--format=s", NAMED_FILES, "--no-traverse"];
         let text = self.run(Self::command(&words, &[&self.folder]), &[name.to_owned()])?;
@@ -299,12 +308,13 @@ impl Remote {
 
     /// Begins to read a file.
     pub fn download(&self, name: &str) -> io::Result<Download> {
-        // Without the flag, `rclone` lists the whole folder for each file.
+        // Without `--no-traverse`, `rclone` lists the whole folder for each file.
         let mut command = Self::command(&["cat", "--no-traverse"], &[&self.path_of(name)]);
         Call::start(&mut command, &self.interrupt).map(Download)
     }
 
-    /// Copies files into a local folder, several at a time. After an error, the others are there.
+    /// Copies files into a local folder, several at a time. If one file fails, the others are still
+    /// copied.
     pub(crate) fn download_all(&self, names: &[String], local: &Path) -> io::Result<()> {
         if names.is_empty() {
             return Ok(());
@@ -316,8 +326,8 @@ impl Remote {
         self.run(Self::command(&words, &[&self.folder, &local]), names).map(drop)
     }
 
-    /// Deletes files, and folders of unfinished ones. The first file goes alone, so a remote that
-    /// refuses deletes gets one request and not thousands.
+    /// Deletes files, and folders of unfinished files. The first file is deleted alone, so a remote
+    /// that refuses deletes gets one request instead of thousands.
     pub fn delete(&self, names: &[String]) -> io::Result<()> {
         let (folders, files): (Vec<_>, Vec<_>) =
             names.iter().cloned().partition(|name| name.ends_with('/'));
@@ -333,11 +343,12 @@ impl Remote {
     }
 }
 
-/// A stream on its way to a remote. It gets its name only by [`finish`](Self::finish).
+/// A stream that is being uploaded to a remote. It gets its final name only through
+/// [`finish`](Self::finish).
 #[derive(Debug)]
 pub struct Upload<'r> {
     remote: &'r Remote,
-    /// It is gone when the upload has failed.
+    /// The running `rclone`, or `None` after the upload has failed.
     call: Option<Call>,
     part: String,
     target: String,
@@ -346,21 +357,22 @@ pub struct Upload<'r> {
 }
 
 impl Upload<'_> {
-    /// Returns the bytes that have been written.
+    /// Returns the number of bytes written.
     #[must_use]
     pub fn written_len(&self) -> u64 {
         self.len
     }
 
-    /// Gives the file its name. On a remote that refuses deletes, the part stays beside it.
+    /// Gives the file its final name. On a remote that refuses deletes, the `.part` file stays
+    /// beside it.
     pub fn finish(mut self) -> io::Result<()> {
         self.call.take().ok_or(io::ErrorKind::BrokenPipe)?.finish()?;
         if !self.can_rename {
             let words = ["copyto", "--no-check-dest"];
             return self.remote.call(&words, &[&self.part, &self.target]).map(drop);
         }
-        // `rclone` first deletes an old file of that name, so the part stays if the move fails.
-        // Without the flag it would keep an old file of the same size at WebDAV.
+        // `rclone` first deletes any old file of that name, so keep the `.part` file if the move
+        // fails. Without `--ignore-times`, it would keep an old file of the same size on WebDAV.
         let part = std::mem::take(&mut self.part);
         self.remote.call(&["moveto", "--ignore-times"], &[&part, &self.target]).map(drop)
     }
@@ -370,7 +382,7 @@ impl Write for Upload<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let call = self.call.as_mut().ok_or(io::ErrorKind::BrokenPipe)?;
         match call.input.as_mut().ok_or(io::ErrorKind::BrokenPipe)?.write(bytes) {
-            // `rclone` has ended, and knows why.
+            // `rclone` has exited, so get the real cause from it.
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
                 let cause = call.finish().err();
                 self.call = None;
@@ -389,13 +401,15 @@ impl Drop for Upload<'_> {
     fn drop(&mut self) {
         self.call = None;
         if !self.part.is_empty() {
-            // A part that stays is deleted by a later run's retention, which reports a refusal.
+            // A `.part` file that cannot be deleted now is deleted by a later run's retention,
+            // which reports a refusal.
             drop(self.remote.call(&["deletefile"], &[&self.part]));
         }
     }
 }
 
-/// A file that is being read from a remote. A failure of the transport is an error, and no end.
+/// A file that is being read from a remote. A transport failure is reported as an error, and never
+/// as the end of the file.
 #[derive(Debug)]
 pub struct Download(Call);
 

@@ -1,4 +1,4 @@
-//! The recorder's open requests, and the servers that it knows.
+//! Tracks the recorder's unanswered requests, and the servers that it knows.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,7 +8,8 @@ use cluster::{ServerId, Time};
 
 use super::interface::{Action, Notice, Ticket, Trouble};
 
-/// The most ranges of one request. Those that a page does not reach are sent again.
+/// The maximum number of ranges in one request. Ranges that a page does not reach are requested
+/// again.
 pub(super) const RANGE_COUNT_MAX: usize = 512;
 
 /// What a request is for.
@@ -21,7 +22,7 @@ pub(super) enum Purpose {
     Stored,
 }
 
-/// A request without an answer.
+/// A request that has not been answered yet.
 #[derive(Debug)]
 pub(super) struct Open {
     pub(super) purpose: Purpose,
@@ -38,7 +39,7 @@ pub(super) struct Requests {
     timeout: Duration,
     open: BTreeMap<Ticket, Open>,
     ticket_count: u64,
-    /// The servers of the newest moment.
+    /// The addresses of the servers at the newest restore point.
     pub(super) addresses: BTreeMap<ServerId, String>,
 }
 
@@ -54,16 +55,17 @@ impl Requests {
         }
     }
 
-    /// Notes the servers of a moment that `asked` has taken.
+    /// Records the servers of a restore point that the server `asked` has taken.
     pub(super) fn learn_servers(&mut self, moment: &Moment, asked: &str) {
         self.addresses = moment.servers.iter().cloned().collect();
-        // A standalone server does not know the address under which others reach it.
+        // A standalone server does not know the address at which others reach it.
         if moment.source.is_standalone() {
             self.addresses.values_mut().for_each(|address| asked.clone_into(address));
         }
     }
 
-    /// Sends a request to a server of the newest moment. One to another server fails at once.
+    /// Sends a request to a server of the newest restore point. A request to any other server fails
+    /// at once.
     pub(super) fn ask(&mut self, server: ServerId, purpose: Purpose, request: Request) {
         match self.addresses.get(&server) {
             Some(address) => self.ask_at(address.clone(), purpose, request, self.timeout),
@@ -104,7 +106,7 @@ impl Requests {
         self.open.remove(&ticket)
     }
 
-    /// Closes and returns a request whose time is over.
+    /// Closes and returns one request that has timed out.
     pub(super) fn close_late(&mut self) -> Option<Open> {
         let (&ticket, _) = self.open.iter().find(|(_, open)| open.deadline <= self.now)?;
         self.close(ticket)
@@ -125,7 +127,7 @@ impl Requests {
 }
 
 impl Purpose {
-    /// Returns whether the request reads for an increment.
+    /// Returns whether the request reads data for an increment.
     pub(super) fn is_of_increment(self) -> bool {
         matches!(self, Self::Increment(_) | Self::Settle)
     }
