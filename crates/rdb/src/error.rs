@@ -4,7 +4,7 @@ use std::io;
 
 pub(crate) type Result<T> = std::result::Result<T, Error>;
 
-/// An error. The reader or writer that returned it must not be used again.
+/// An error of reading or writing. The reader or writer that returned it must not be used again.
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs, reason = "the texts say it")]
 pub enum Error {
@@ -28,7 +28,7 @@ pub enum Error {
     Unwritable { expected: &'static str },
 }
 
-/// Returns an error of damage unless a condition holds.
+/// Returns `Error::Damaged` unless `condition` holds.
 pub(crate) fn ensure(condition: bool, expected: &'static str) -> Result<()> {
     if condition { Ok(()) } else { Err(Error::Damaged { expected }) }
 }

@@ -1,4 +1,4 @@
-//! Redis's file format (RDB) and the payloads of `DUMP`, read and written element by element.
+//! Reads and writes Redis's file format (RDB) and the payloads of `DUMP`, one element at a time.
 //!
 //! ```text
 //!   file      REDIS0009 or VALKEY080 │ record … │ ff │ CRC-64
@@ -7,9 +7,9 @@
 //!   payload   type │ value │ version (2 bytes) │ CRC-64
 //! ```
 //!
-//! The readers take the encodings of Redis 5 to 8 and Valkey 7 to 9. They trust no length: memory
-//! is allocated only for bytes that have arrived. The writers choose the oldest of these versions
-//! that holds the data:
+//! The readers accept the encodings of Redis 5 to 8 and Valkey 7 to 9. They trust no length field:
+//! memory is allocated only for bytes that have arrived. The writers choose the oldest of these
+//! format versions that can hold the data:
 //!
 //! | version | loaded by | needed for |
 //! |---|---|---|
@@ -17,8 +17,9 @@
 //! | 10 | Redis 7.0 and later, Valkey | functions; the counters of a stream with groups or removed entries |
 //! | 12 | Redis 7.4 and later | fields that expire |
 //!
-//! A file needs memory for one string, which may be a packed node of elements. What must wait for
-//! later bytes goes to a [`Spool`]. Payloads are in memory, and never touch a disk.
+//! Processing a file needs memory for only one string, which may be a packed node of elements. Data
+//! that must wait for later bytes is buffered in a [`Spool`]. Payloads stay in memory, and never
+//! touch a disk.
 //!
 //! ```
 //! use rdb::{Element, Kind, PayloadReader, PayloadWriter};

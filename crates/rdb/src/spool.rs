@@ -1,4 +1,5 @@
-//! Bytes that wait: the newest in memory, the others in a temporary file.
+//! A byte buffer that spills to disk: the newest bytes are in memory, and the others in a temporary
+//! file.
 //!
 //! The file is in `TMPDIR` and has no name, so it disappears with the process.
 
@@ -6,21 +7,21 @@ use std::fs::File;
 use std::io::{self, Read, Write};
 use std::os::unix::fs::FileExt as _;
 
-/// The most bytes in memory. Most values are shorter, and so need no file.
+/// The maximum number of bytes in memory. Most values are shorter, and so need no file.
 const MEMORY_LEN_MAX: usize = 1024 * 1024;
 
-/// A queue of bytes. Writing appends, and reading goes on where it stopped.
+/// A queue of bytes. Writing appends, and reading continues where it last stopped.
 #[derive(Debug, Default)]
 pub struct Spool {
     storage: Storage,
     file: Option<File>,
     file_len: u64,
-    /// The bytes behind those of the file.
+    /// The newest bytes, which follow those in the file.
     tail: Vec<u8>,
     read_offset: u64,
 }
 
-/// Where a spool keeps many bytes.
+/// Where a spool keeps its bytes when there are many.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Storage {
     #[default]
@@ -38,7 +39,7 @@ impl Spool {
         self.file_len + self.tail.len() as u64
     }
 
-    /// Makes reading go on at `offset`.
+    /// Moves the read position to `offset`.
     pub fn read_from(&mut self, offset: u64) {
         self.read_offset = offset;
     }

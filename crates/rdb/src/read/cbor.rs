@@ -1,16 +1,17 @@
 //! Converts a JSON document from CBOR (RFC 8949) to text.
 //!
-//! RedisJSON saves documents as CBOR from version 4 of its encoding on. All lengths are definite. An
-//! array of numbers of one type is a *typed array* (RFC 8746): a tag for the type, and one string of
-//! bytes with all numbers, each with its lowest byte first.
+//! RedisJSON saves documents as CBOR from version 4 of its encoding on. All lengths are definite.
+//! An array of numbers of one type is a *typed array* (RFC 8746): a tag for the type, and one byte
+//! string with all numbers in little-endian order.
 //!
-//! No tree is built, so the only memory is that of the text.
+//! No tree is built, so memory is needed only for the text.
 
 use ciborium_ll::{Decoder, Header, simple};
 use half::{bf16, f16};
 use serde::Serialize;
 
-/// The most arrays and objects around a value. Neither RedisJSON nor Ringcask stores more.
+/// The maximum nesting depth of arrays and objects. Neither RedisJSON nor Ringcask stores deeper
+/// documents.
 const DEPTH_MAX: usize = 128;
 
 /// The tags of typed arrays.
@@ -30,16 +31,18 @@ mod tag {
     pub(super) const BF16: u64 = 1 << 16;
 }
 
-/// Returns the text of a document, unless the bytes are not exactly one value that JSON can hold.
+/// Converts a document to JSON text. Returns `None` unless `cbor` is exactly one value that JSON
+/// can represent.
 ///
-/// The conversion stops when the text is longer than `len_max`. The caller checks the length.
+/// The conversion stops early once the text is longer than `len_max`, so the caller must check the
+/// length.
 pub(super) fn to_text(cbor: &[u8], len_max: u64) -> Option<Vec<u8>> {
     let mut converter = Converter { rest: cbor, text: Vec::new(), len_max };
     let is_whole = converter.value(0).is_some() && converter.rest.is_empty();
     (is_whole || converter.is_too_long()).then_some(converter.text)
 }
 
-/// A conversion under way. Each of its steps returns `None` to end it.
+/// A conversion in progress. Its methods return `None` to abort it.
 struct Converter<'c> {
     rest: &'c [u8],
     text: Vec<u8>,
@@ -58,7 +61,7 @@ impl Converter<'_> {
         Some(header)
     }
 
-    /// Converts a value that lies within `depth` arrays and objects.
+    /// Converts a value that is nested within `depth` arrays and objects.
     fn value(&mut self, depth: usize) -> Option<()> {
         match self.header()? {
             Header::Simple(simple::NULL) => self.write(()),
@@ -92,7 +95,8 @@ impl Converter<'_> {
         self.write(str::from_utf8(bytes).ok()?)
     }
 
-    /// Short floats get the digits of an `f32`, as in RedisJSON's replies: 0.3 stays 0.3.
+    /// Converts a typed array. 16-bit floats are written with the digits of an `f32`, as in
+    /// RedisJSON's replies: 0.3 stays 0.3.
     fn typed_array(&mut self, tag: u64) -> Option<()> {
         match tag {
             tag::U8 => self.numbers(u8::from_le_bytes),

@@ -1,7 +1,8 @@
-//! The deliveries of a group's pending entries, which wait until their consumers are read.
+//! Buffers the delivery times and counts of a group's pending entries, until the consumers that own
+//! those entries are read.
 //!
-//! They come in the order of their ids, and are spooled in blocks. Memory has the first id of each
-//! block and a bit for each entry: 250 KB for a million entries.
+//! The deliveries arrive sorted by id, and are spooled in blocks. Memory holds only the first id of
+//! each block and one bit for each entry: 250 KB for a million entries.
 
 use std::io::{Read as _, Write as _};
 
@@ -10,7 +11,7 @@ use crate::element::Id;
 use crate::error::{Error, Result, ensure};
 use crate::spool::{Spool, Storage};
 
-/// An id, a time and a count.
+/// A spooled delivery: the two halves of an id, a time and a count.
 type Record = [[u8; 8]; 4];
 
 const RECORDS_PER_BLOCK: usize = u128::BITS as usize;
@@ -28,7 +29,7 @@ pub(super) struct Deliveries {
 struct Block {
     first_id: Id,
     count: usize,
-    /// A bit for each record that has not been taken.
+    /// A bit mask of the records that have not been taken.
     untaken: u128,
 }
 
@@ -45,7 +46,7 @@ impl Deliveries {
             let id = Id::from_bytes(input.array()?);
             ensure(previous_id.replace(id) < Some(id), "pending entries with rising ids")?;
             let at_ms = input.time_ms()?;
-            // Redis shows the count as a signed number.
+            // Cap the count, because Redis shows it as a signed number.
             let count = input.number()?.min(i64::MAX.cast_unsigned());
             let numbers = [id.ms, id.sequence, at_ms, count];
             all.records.write_all(numbers.map(u64::to_be_bytes).as_flattened())?;
@@ -60,7 +61,7 @@ impl Deliveries {
         Ok(all)
     }
 
-    /// Returns the delivery of an entry. Each can be taken once.
+    /// Returns the delivery of the entry `id`. Each delivery can be taken only once.
     pub(super) fn take(&mut self, id: Id) -> Result<Delivery> {
         let missing = || Error::Damaged { expected: "the id of a pending entry" };
         let index = self.blocks.partition_point(|block| block.first_id <= id).saturating_sub(1);

@@ -1,4 +1,4 @@
-//! Reads a file record by record.
+//! Reads an RDB file, one record at a time.
 
 use std::io::Read;
 
@@ -10,13 +10,13 @@ use crate::element::{Element, Item, Key};
 use crate::error::{Error, Result};
 use crate::spool::Storage;
 
-/// The bytes of a file's name of the format and its version.
+/// The length of a file's header, which holds the format's name and version.
 pub const HEADER_LEN: usize = 9;
 
-/// The longest string of a file: the longest that Redis takes by default.
+/// The maximum length of a string in a file. This is Redis's default limit.
 pub const STRING_LEN_MAX: u64 = 512 << 20;
 
-/// Returns whether bytes begin with the header of a file, of any version.
+/// Returns whether `begin` starts with an RDB header of any version.
 pub fn is_file(begin: &[u8]) -> bool {
     version_in(begin).is_some()
 }
@@ -26,7 +26,8 @@ fn version_in(begin: &[u8]) -> Option<u16> {
     header.strip_prefix("REDIS0").or(header.strip_prefix("VALKEY"))?.parse().ok()
 }
 
-/// Reads a file. It reads no byte past the checksum, and in small steps: give it a buffered reader.
+/// Reads an RDB file. It reads no byte past the checksum. It reads in small steps, so give it a
+/// buffered reader.
 pub struct FileReader<R> {
     counted: Counted<R>,
     state: State,
@@ -35,7 +36,7 @@ pub struct FileReader<R> {
 struct State {
     dialect: Dialect,
     database: u64,
-    /// The deadline of the next key.
+    /// The expiry time of the next key.
     expires_at_ms: Option<u64>,
     value: Option<ValueReader>,
     /// The checksum in the file, once its end has been read.
@@ -46,7 +47,7 @@ impl<R: Read> FileReader<R> {
     /// Reads the header.
     ///
     /// # Errors
-    /// The bytes are no file of a supported version, or cannot be read.
+    /// The input is not an RDB file of a supported version, or cannot be read.
     pub fn open(reader: R) -> Result<Self> {
         let mut counted = Counted::new(reader, STRING_LEN_MAX);
         let found = version_in(&counted.input().array::<HEADER_LEN>()?).ok_or(Error::NoHeader)?;
@@ -56,7 +57,7 @@ impl<R: Read> FileReader<R> {
         Ok(Self { counted, state })
     }
 
-    /// Skips the rest of the present key, and returns the next item. `None` means that the file has
+    /// Skips the rest of the current key, and returns the next item. `None` means that the file has
     /// ended and is intact.
     ///
     /// # Errors
@@ -65,7 +66,7 @@ impl<R: Read> FileReader<R> {
         self.state.next_item(self.counted.input())
     }
 
-    /// Returns the next element of the present key.
+    /// Returns the next element of the current key.
     ///
     /// # Errors
     /// The file is cut off or damaged, or cannot be read.
@@ -105,7 +106,7 @@ impl State {
         Ok(None)
     }
 
-    /// Reads a record, and returns it if it is an item.
+    /// Reads a record. Returns it if it is an `Item`, and otherwise only updates the state.
     fn record(&mut self, input: &mut Input<'_>) -> Result<Option<Item>> {
         match input.byte()? {
             code @ ..opcode::LOWEST => return self.key(code, input).map(Some),

@@ -1,5 +1,5 @@
-//! Skips and names what has no [`Kind`](crate::Kind): modules' data and arrays. Of all modules'
-//! values, only a JSON document is read.
+//! Skips the data that has no [`Kind`](crate::Kind), and reports its type: modules' data and
+//! arrays. The only module value that is read is a JSON document.
 
 use super::cbor;
 use super::input::{Input, check_len};
@@ -7,17 +7,19 @@ use crate::codes::module;
 use crate::element::Item;
 use crate::error::{Error, Result, ensure};
 
-/// The letters of a module type's name. Its id has nine of them, and then 10 bits of version.
+/// The alphabet of module type names. A type's id encodes nine of these letters, followed by 10
+/// bits of version.
 const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
-/// The type under which Redis's search saves the definitions of its indexes.
+/// The module type under which Redis's search module saves its index definitions.
 const INDEXES_TYPE: &str = "ft_index0";
 
 /// The value of a module's key.
 pub(super) enum ModuleValue {
     /// The text of a JSON document.
     Document(Vec<u8>),
-    /// The name of another type, or that of a document in an unknown encoding. Its data was skipped.
+    /// The type name of a skipped value, which is of another module type or is a document in an
+    /// unknown encoding.
     Skipped(String),
 }
 
@@ -46,7 +48,8 @@ pub(super) fn read_module_state(input: &mut Input<'_>) -> Result<Item> {
     if type_name(id) != INDEXES_TYPE {
         return skip_behind(id, input).map(Item::ModuleState);
     }
-    // Redis's number says whether the state precedes the keys. The module's first is the count.
+    // Two numbers follow. The first is Redis's, and says whether the state precedes the keys. The
+    // second is the module's count of indexes.
     let mut count = 0;
     for _ in 0..2 {
         ensure(input.number()? == module::UNSIGNED, "the number of search indexes")?;
@@ -56,7 +59,7 @@ pub(super) fn read_module_state(input: &mut Input<'_>) -> Result<Item> {
     Ok(Item::Indexes(count))
 }
 
-/// Skips the data behind a module's id, and returns the name of its type.
+/// Skips the data after a module's id, and returns the name of its type.
 fn skip_behind(id: u64, input: &mut Input<'_>) -> Result<String> {
     skip_module_data(input)?;
     Ok(type_name(id))
@@ -81,7 +84,8 @@ fn skip_module_data(input: &mut Input<'_>) -> Result<()> {
     }
 }
 
-/// Skips what modules have attached to a key. Each part begins with 4 bytes that name its class.
+/// Skips the metadata that modules have attached to a key. Each part begins with 4 bytes that name
+/// its class.
 pub(super) fn skip_key_metadata(input: &mut Input<'_>) -> Result<()> {
     for _ in 0..input.number()? {
         input.array::<4>()?;

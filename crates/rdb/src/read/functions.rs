@@ -4,7 +4,7 @@ use super::payload::open_body;
 use crate::codes::opcode;
 use crate::error::{Result, ensure};
 
-/// Returns the sources of the libraries in a payload. None may be longer than `len_max`.
+/// Returns the source code of the libraries in a payload. No source may be longer than `len_max`.
 ///
 /// # Errors
 /// [`Error::Checksum`](crate::Error::Checksum) or [`Error::Version`](crate::Error::Version) for a

@@ -1,4 +1,5 @@
-//! Reads numbers and strings, and sums up the bytes. It never reads ahead.
+//! Reads RDB's numbers and strings, and computes the checksum of all bytes read. It never reads
+//! ahead.
 //!
 //! | first byte | a number, or the length of the string that follows |
 //! |---|---|
@@ -18,20 +19,21 @@ use crate::codes::{CRC, Checksum};
 use crate::element::Id;
 use crate::error::{Error, Result};
 
-/// A string grows by so many bytes at a time, since its length may be a lie.
+/// A string's buffer grows by this many bytes at a time, because its declared length cannot be
+/// trusted.
 const STEP_LEN: u64 = 64 * 1024;
 
-/// A reader, with the count and the checksum of its bytes.
+/// A reader that counts its bytes and computes their checksum.
 pub(crate) struct Counted<R: ?Sized> {
     pub(crate) offset: u64,
     checksum: Checksum,
     pub(super) string_len_max: u64,
-    /// How many more bytes compressed strings may unpack to.
+    /// The remaining budget for the decompressed size of strings.
     pub(crate) unpacked_len_left: u64,
     pub(crate) reader: R,
 }
 
-/// The same for any reader, so that the parsers are compiled once.
+/// A `Counted` over any reader, so that the parsers are compiled only once.
 pub(crate) type Input<'r> = Counted<dyn Read + 'r>;
 
 impl<R: Read> Counted<R> {

@@ -1,4 +1,4 @@
-//! Unpacks LZF, the compression of strings.
+//! Decompresses LZF, with which RDB compresses strings.
 //!
 //! | bytes | meaning |
 //! |---|---|
@@ -6,7 +6,8 @@
 //! | `LLLddddd dddddddd` | repeat L + 2 bytes from d + 1 bytes back |
 //! | `111ddddd LLLLLLLL dddddddd` | repeat L + 9 bytes from d + 1 bytes back |
 
-/// Returns the unpacked bytes if they are exactly `len`. Nothing is allocated on the word of `len`.
+/// Returns the decompressed bytes if their length is exactly `len`. `len` is not trusted for
+/// allocation.
 pub(super) fn unpack(mut packed: &[u8], len: u64) -> Option<Vec<u8>> {
     let mut bytes = Vec::with_capacity(packed.len());
     while let Some(control) = packed.split_off_first() {
@@ -21,7 +22,7 @@ pub(super) fn unpack(mut packed: &[u8], len: u64) -> Option<Vec<u8>> {
             let distance = (low_bits << 8 | usize::from(*packed.split_off_first()?)) + 1;
             let start = bytes.len().checked_sub(distance)?;
             let end = bytes.len() + repeated_len;
-            // A repetition may include its own output.
+            // A back-reference may overlap its own output.
             while bytes.len() < end {
                 let step_len = (end - bytes.len()).min(bytes.len() - start);
                 bytes.extend_from_within(start..start + step_len);

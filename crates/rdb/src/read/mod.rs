@@ -1,4 +1,4 @@
-//! The readers.
+//! The readers of RDB files and `DUMP` payloads.
 //!
 //! ```text
 //!   file, payload ──▶ value ──┬▶ stream ──▶ stream_node, deliveries
@@ -7,7 +7,7 @@
 //!                             └▶ input ──▶ lzf
 //! ```
 //!
-//! **Owns** the position in a file or a payload, and all checks of its bytes.
+//! **Owns** the position in a file or a payload, and all validation of its bytes.
 //!
 //! **May call** no other folder.
 

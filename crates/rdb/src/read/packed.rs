@@ -1,4 +1,5 @@
-//! Reads the strings into which Redis packs small collections, word by word.
+//! Reads the strings into which Redis packs small collections, one word (a string or an integer) at
+//! a time.
 //!
 //! ```text
 //!   intset     width (4) │ count (4) │ integer …
@@ -6,7 +7,8 @@
 //!   listpack   length (4) │ count (2) │ (tag, bytes, own length) … │ ff
 //! ```
 //!
-//! A tag has a small integer, or says what follows. The count 65,535 stands for any count.
+//! A tag either holds a small integer, or describes what follows. The count 65,535 means that the
+//! count is unknown.
 
 use crate::error::{Error, Result, ensure};
 
@@ -24,9 +26,9 @@ pub(super) struct Packed {
     packing: Packing,
     bytes: Vec<u8>,
     index: usize,
-    /// The bytes of each integer of an intset.
+    /// The size of each integer of an intset, in bytes.
     width: usize,
-    /// How many words are left, if the header tells.
+    /// How many words are left, if the header has a count.
     left_count: Option<usize>,
 }
 
@@ -132,7 +134,7 @@ fn take_from_listpack<'b>(rest: &mut &'b [u8]) -> Option<Word<'b>> {
         0..0x80 => Word::Integer(tag.into()),
         0x80..0xc0 => Word::Bytes(rest.split_off(..usize::from(tag & 0x3f))?),
         0xc0..0xe0 => {
-            // The shifts extend the sign of 13 bits.
+            // The shifts sign-extend the 13-bit number.
             let bits = i16::from_be_bytes([tag, *rest.split_off_first()?]);
             Word::Integer((bits << 3 >> 3).into())
         }
@@ -150,7 +152,8 @@ fn take_from_listpack<'b>(rest: &mut &'b [u8]) -> Option<Word<'b>> {
         0xf4 => take_integer(rest, 8)?,
         _ => return None,
     };
-    // The word's own length follows, 7 bits to a byte, the highest first. Some have a leading zero.
+    // The word's own length follows, 7 bits per byte, most significant first. Some lengths have a
+    // leading zero.
     let len = len_before - rest.len();
     let mut told_len = 0;
     while told_len < len {
@@ -159,12 +162,12 @@ fn take_from_listpack<'b>(rest: &mut &'b [u8]) -> Option<Word<'b>> {
     (told_len == len).then_some(word)
 }
 
-/// Takes an unsigned number of `len` bytes, the lowest first.
+/// Takes an unsigned little-endian number of `len` bytes.
 fn take_length(rest: &mut &[u8], len: usize) -> Option<usize> {
     Some(rest.split_off(..len)?.iter().rfold(0, |number, byte| number << 8 | usize::from(*byte)))
 }
 
-/// Takes a signed number of `len` bytes, the lowest first.
+/// Takes a signed little-endian number of `len` bytes.
 fn take_integer<'b>(rest: &mut &[u8], len: usize) -> Option<Word<'b>> {
     let (highest, others) = rest.split_off(..len)?.split_last()?;
     let highest = i64::from(highest.cast_signed());

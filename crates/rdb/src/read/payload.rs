@@ -7,10 +7,11 @@ use crate::element::{Element, Kind};
 use crate::error::{Error, Result, ensure};
 use crate::spool::Storage;
 
-/// The most bytes that all compressed strings of a payload unpack to. LZF can expand 88 times.
+/// The maximum total size to which a payload's compressed strings may decompress. LZF can expand
+/// its input 88 times.
 const UNPACKED_LEN_MAX: u64 = 512 << 20;
 
-/// Checks the footer of a payload, and returns what is before it.
+/// Checks the footer of a payload, and returns the body before it.
 pub(super) fn open_body(payload: &[u8], string_len_max: u64) -> Result<(Counted<&[u8]>, Dialect)> {
     let (summed, checksum) = payload.split_last_chunk().ok_or(Error::Checksum)?;
     let (body, version) = summed.split_last_chunk().ok_or(Error::Checksum)?;
@@ -24,7 +25,7 @@ pub(super) fn open_body(payload: &[u8], string_len_max: u64) -> Result<(Counted<
     Ok((counted, dialect))
 }
 
-/// Reads a payload.
+/// Reads a `DUMP` payload, one element at a time.
 pub struct PayloadReader<'p> {
     counted: Counted<&'p [u8]>,
     value: ValueReader,
@@ -50,7 +51,7 @@ impl<'p> PayloadReader<'p> {
     /// Returns the next element.
     ///
     /// # Errors
-    /// The value is damaged or beyond a limit.
+    /// The value is damaged, or exceeds a limit.
     pub fn next_element(&mut self) -> Result<Option<Element>> {
         let element = self.value.next(self.counted.input())?;
         ensure(element.is_some() || self.counted.reader.is_empty(), "the end of the payload")?;

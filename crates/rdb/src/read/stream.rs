@@ -1,4 +1,5 @@
-//! Reads a stream. `[…]` stands behind its count. A number names the first encoding with a part.
+//! Reads a stream. In the layout below, `[…]` is a list that is preceded by its count, and `19:`
+//! marks a part that exists from encoding 19 on.
 //!
 //! ```text
 //!   stream     [node] │ length │ last id │ 19: first id, deleted id, added │ [group] │ 26: producers
@@ -15,7 +16,7 @@ use crate::element::{Counters, Element, Group, Id, Pending};
 use crate::error::{Result, ensure};
 use crate::spool::Storage;
 
-/// What is being read.
+/// The section of the stream that is being read.
 #[derive(Clone, Copy, Default)]
 enum Section {
     #[default]
@@ -111,7 +112,7 @@ impl StreamReader {
         let mut counters = Counters { last_id: input.id()?, ..Counters::default() };
         ensure(counters.last_id >= self.highest_id, "a last id behind all entries")?;
         if self.code >= encoding::STREAM_COUNTERS {
-            // The first id follows from the entries.
+            // Skip the first id, which follows from the entries.
             input.id()?;
             counters.deleted_id = input.id()?;
             let count = input.number()?;
@@ -130,7 +131,7 @@ impl StreamReader {
         let last_id = input.id()?;
         let mut read_count = None;
         if self.code >= encoding::STREAM_COUNTERS {
-            // -1 means that it is not known.
+            // -1 means that the read count is not known.
             read_count = input.number()?.cast_signed().try_into().ok();
         }
         self.deliveries = Deliveries::read(self.storage, input)?;
@@ -164,7 +165,7 @@ impl StreamReader {
     }
 }
 
-/// Skips what `XADD IDMP` remembers, and returns the number of producers.
+/// Skips the deduplication state of `XADD IDMP`, and returns the number of producers.
 fn skip_producers(input: &mut Input<'_>) -> Result<u64> {
     input.skip_numbers(2)?;
     let count = input.number()?;

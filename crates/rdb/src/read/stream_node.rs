@@ -6,7 +6,7 @@
 //!           flags │ ms │ sequence │ value … │ word count          if it has the head's fields
 //! ```
 //!
-//! An entry's id is written as its difference from the node's.
+//! An entry's id is stored as its difference from the node's id.
 
 use super::input::Input;
 use super::packed::{Packed, Packing};
@@ -14,14 +14,15 @@ use crate::codes::entry_flag;
 use crate::element::Id;
 use crate::error::{Error, Result, ensure};
 
-/// The most fields of an entry. A field takes some thirty times as much memory as it does packed.
+/// The maximum number of fields in an entry. An unpacked field takes about thirty times as much
+/// memory as a packed one.
 const FIELD_COUNT_MAX: usize = 1 << 19;
 
 pub(super) struct Node {
     base: Id,
     fields: Vec<Vec<u8>>,
     words: Packed,
-    /// The live entries that have not been read.
+    /// The number of live entries that have not been read.
     left_count: i64,
 }
 

@@ -1,7 +1,7 @@
 //! Reads the elements of one value, in any encoding.
 //!
-//! Apart from a stream, a value is a number of *units*. A unit is an element, or a string that has
-//! several packed into it.
+//! Except for a stream, a value is a sequence of *units*. A unit is either one element, or a string
+//! with several elements packed into it.
 
 use super::foreign::{ModuleValue, read_module_value};
 use super::input::Input;
@@ -12,7 +12,7 @@ use crate::element::{Element, Kind};
 use crate::error::{Error, Result, ensure};
 use crate::spool::Storage;
 
-/// The numbers before the nodes of a list.
+/// The tags before the nodes of a list.
 const PLAIN_NODE: u64 = 1;
 const PACKED_NODE: u64 = 2;
 
@@ -27,16 +27,16 @@ pub(super) enum ValueReader {
 pub(super) struct Units {
     code: u8,
     kind: Kind,
-    /// How the units are packed, unless they are elements.
+    /// How the units are packed, or `None` if each unit is one element.
     packing: Option<Packing>,
     left_count: u64,
     node: Option<Packed>,
-    /// The time from which the deadlines of fields count.
+    /// The base time to which the expiry times of fields are relative.
     earliest_ms: u64,
 }
 
 impl ValueReader {
-    /// Begins a value whose encoding is `code`.
+    /// Starts reading a value whose encoding is `code`.
     pub(super) fn open(
         code: u8,
         dialect: Dialect,
@@ -152,7 +152,7 @@ impl Units {
     fn plain_field(&self, input: &mut Input<'_>) -> Result<Element> {
         let mut expires_at_ms = None;
         if self.code == encoding::HASH_EXPIRING {
-            // 0 means no deadline, and 1 the earliest.
+            // 0 means no expiry, and 1 means `earliest_ms`.
             let later_ms = input.number()?.checked_sub(1);
             expires_at_ms = later_ms.map(|ms| ms.wrapping_add(self.earliest_ms));
             ensure(expires_at_ms.is_none_or(|ms| i64::try_from(ms).is_ok()), "a deadline")?;
@@ -160,7 +160,7 @@ impl Units {
         let name = input.string()?;
         let value = input.string()?;
         if self.code == encoding::VALKEY_HASH_EXPIRING {
-            // -1 means no deadline.
+            // -1 means no expiry.
             expires_at_ms = i64::from_le_bytes(input.array()?).try_into().ok();
         }
         Ok(Element::Field { name, value, expires_at_ms })
@@ -182,7 +182,7 @@ fn packed_element(code: u8, kind: Kind, node: &mut Packed) -> Result<Element> {
     }
 }
 
-/// Returns NaN if the text is no number.
+/// Parses a score. Returns NaN if the text is not a number.
 fn parse_score(text: &[u8]) -> f64 {
     str::from_utf8(text).ok().and_then(|text| text.parse().ok()).unwrap_or(f64::NAN)
 }

@@ -1,7 +1,8 @@
-//! Writes a file key by key.
+//! Writes an RDB file, one key at a time.
 //!
-//! The version is known only after the last key, but stands in the header, which the checksum
-//! covers. So the header is written again at the end, and each possible header has a checksum.
+//! The format version is known only after the last key, but it is part of the header, which the
+//! checksum covers. So a checksum is computed for each possible header, and the header is rewritten
+//! at the end.
 
 use std::io::{self, BufWriter, Seek, Write};
 
@@ -13,10 +14,10 @@ use crate::element::{Element, Key, Kind};
 use crate::error::{Error, Result};
 use crate::spool::Storage;
 
-/// How many bytes are collected for one write.
+/// The size of the write buffer, in bytes.
 const WRITE_LEN: usize = 256 * 1024;
 
-/// Writes a file.
+/// Writes an RDB file.
 pub struct FileWriter<W: Write> {
     out: BufWriter<Summed<W>>,
     version: u16,
@@ -52,7 +53,7 @@ impl<W: Write + Seek> FileWriter<W> {
         Ok(Self { out, version: version::PLAIN, form, database: None, value: None })
     }
 
-    /// Writes a library of functions.
+    /// Writes a function library.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -62,15 +63,15 @@ impl<W: Write + Seek> FileWriter<W> {
         Ok(self.out.string(source)?)
     }
 
-    /// Begins a value. One that has not been ended is dropped.
+    /// Begins a value. A previous value that has not been ended is discarded.
     pub fn begin(&mut self, kind: Kind) {
         self.value = Some(ValueWriter::new(kind, Storage::Disk, self.form));
     }
 
-    /// Adds an element to the value. No member or field may come twice.
+    /// Adds an element to the value. No member or field may be added twice.
     ///
-    /// The parts of a stream may be mixed. A group must come before its consumers and pending
-    /// entries. The ids of entries must rise, and so must those of a group's pending entries.
+    /// The parts of a stream may be interleaved. A group must come before its consumers and pending
+    /// entries. The ids of entries must increase, and so must those of a group's pending entries.
     ///
     /// # Errors
     /// The element is out of order or of another type, or a temporary file cannot be written.
@@ -78,10 +79,10 @@ impl<W: Write + Seek> FileWriter<W> {
         self.value.as_mut().ok_or(Error::Unwritable { expected: "its beginning" })?.add(element)
     }
 
-    /// Writes the value under a key. No key may come twice.
+    /// Ends the value, and writes it under `key`. No key may be written twice.
     ///
     /// # Errors
-    /// The value is empty and no stream, or the file cannot be written.
+    /// The value is empty and not a stream, or the file cannot be written.
     pub fn end(&mut self, key: &Key) -> Result<()> {
         let value = self.value.take().ok_or(Error::Unwritable { expected: "its beginning" })?;
         if self.database.replace(key.database) != Some(key.database) {
@@ -98,7 +99,7 @@ impl<W: Write + Seek> FileWriter<W> {
         value.finish(&mut self.out)
     }
 
-    /// Returns which servers load the keys that have been written.
+    /// Describes which servers can load the keys written so far.
     pub fn loaded_by(&self) -> &'static str {
         match self.version {
             version::PLAIN => "Redis 5 or later, or Valkey",
@@ -110,7 +111,7 @@ impl<W: Write + Seek> FileWriter<W> {
     /// Completes the file.
     ///
     /// # Errors
-    /// It cannot be written.
+    /// The file cannot be written.
     pub fn finish(mut self) -> Result<()> {
         self.out.write_all(&[opcode::END])?;
         let Summed { mut file, checksums } = self.out.into_inner().map_err(io::Error::from)?;

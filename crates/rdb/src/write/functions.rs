@@ -4,7 +4,7 @@ use super::output::Output as _;
 use super::payload::with_footer;
 use crate::codes::{opcode, version};
 
-/// Returns the payload with the libraries that have these sources.
+/// Returns a payload that holds the libraries with these sources.
 pub fn write_libraries<'s>(sources: impl IntoIterator<Item = &'s [u8]>) -> Vec<u8> {
     let mut payload = Vec::new();
     for source in sources {

@@ -1,7 +1,8 @@
-//! Collects the groups of a stream.
+//! Collects the consumer groups of a stream, and writes them.
 //!
-//! A pending entry is written twice: in its group's list, and in its consumer's. These lists grow
-//! side by side, so each is a chain of blocks in one spool. Groups and consumers stay in memory.
+//! A pending entry is written twice: in its group's list, and in its consumer's list. These lists
+//! grow concurrently, so each is a chain of blocks in one shared spool. Groups and consumers stay
+//! in memory.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read as _, Write};
@@ -12,7 +13,7 @@ use crate::element::{Group, Id, Pending};
 use crate::error::{Error, Result};
 use crate::spool::{Spool, Storage};
 
-/// A list's bytes go to the spool when they are so many.
+/// A list's buffered bytes are moved to the spool when they reach this size.
 const BLOCK_LEN: usize = 4096;
 
 const NO_GROUP: Error = Error::Unwritable { expected: "a group before its consumers" };

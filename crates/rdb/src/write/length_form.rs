@@ -1,12 +1,14 @@
-//! The length behind a word of a listpack, on which servers disagree.
+//! Encodes the length that follows each word of a listpack. Server versions disagree on this
+//! encoding.
 //!
-//! It has 7 bits to a byte. Older servers put a zero before the highest length that two, three or
-//! four bytes hold, and newer ones do not. The version of a file does not tell which form it has,
-//! and a server can crash when it reads the other one. Only streams need listpacks.
+//! The length has 7 bits per byte. Older servers add a leading zero byte to the largest length that
+//! fits into two, three or four bytes, and newer servers do not. A file's version does not show
+//! which form it uses, and a server can crash when it reads the other form. The writers need
+//! listpacks only for streams.
 
 const DISPUTED_LENS: [usize; 3] = [0x3fff, 0x1f_ffff, 0xfff_ffff];
 
-/// The bytes before a string of such a length.
+/// The length of the tag before a string that has one of the disputed lengths.
 const TAG_LEN: usize = 5;
 
 /// How a stream's fields and values of 16,378, 2,097,146 or 268,435,450 bytes are written.
@@ -20,12 +22,12 @@ pub enum LengthForm {
 }
 
 impl LengthForm {
-    /// Returns whether the forms differ for a field or a value.
+    /// Returns whether the two forms encode this field or value differently.
     pub fn matters_for(word: &[u8]) -> bool {
         DISPUTED_LENS.contains(&(TAG_LEN + word.len()))
     }
 
-    /// Appends the length of a word with its tag.
+    /// Appends `len`, the length of a word including its tag.
     pub(super) fn write(self, len: usize, out: &mut Vec<u8>) {
         let is_padded = self == Self::Padded && DISPUTED_LENS.contains(&len);
         let highest = len.ilog2() / 7 + u32::from(is_padded);

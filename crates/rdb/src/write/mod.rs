@@ -1,4 +1,5 @@
-//! The writers. They use the plainest encodings, which Redis converts when it loads them.
+//! The writers of RDB files and `DUMP` payloads. They use the simplest encodings, which Redis
+//! converts when it loads them.
 //!
 //! ```text
 //!   file, payload ──▶ value ──▶ stream ──▶ stream_node, groups

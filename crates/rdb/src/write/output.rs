@@ -1,4 +1,4 @@
-//! Writes numbers and strings. `read/input.rs` has their formats.
+//! Writes RDB's numbers and strings. `read/input.rs` describes their formats.
 
 use std::io::{self, Write};
 

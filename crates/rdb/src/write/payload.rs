@@ -27,7 +27,7 @@ impl PayloadWriter {
     /// Returns the payload.
     ///
     /// # Errors
-    /// The value is empty, and no stream.
+    /// The value is empty and not a stream.
     pub fn finish(self) -> Result<Vec<u8>> {
         let version = self.0.version();
         let mut payload = vec![self.0.encoding()];

@@ -1,4 +1,4 @@
-//! Collects a stream. `read/stream.rs` has the format.
+//! Collects the elements of a stream, and writes them. `read/stream.rs` describes the format.
 
 use std::io::{self, Write};
 
@@ -64,8 +64,8 @@ impl StreamWriter {
         Ok(())
     }
 
-    /// Returns whether it has counters that do not follow from its entries. Without counters, Redis
-    /// estimates how many entries a group has read.
+    /// Returns whether the stream has counters that cannot be derived from its entries. Without
+    /// counters, Redis estimates how many entries a group has read.
     pub(super) fn needs_counters(&self) -> bool {
         let Counters { added_count, deleted_id, .. } = self.counters;
         added_count.is_some_and(|count| count != self.entry_count || !self.groups.is_empty())

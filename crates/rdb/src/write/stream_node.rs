@@ -1,4 +1,4 @@
-//! Packs entries into one node of a stream. `read/stream_node.rs` has the format.
+//! Packs entries into one node of a stream. `read/stream_node.rs` describes the format.
 
 use std::io::{self, Write};
 
@@ -7,11 +7,12 @@ use super::output::Output as _;
 use crate::codes::entry_flag;
 use crate::element::Id;
 
-/// A node is full with so many entries or bytes, as with Redis's default settings.
+/// A node is full at `ENTRY_COUNT_MAX` entries or `LEN_GOAL` bytes, as with Redis's default
+/// settings.
 const ENTRY_COUNT_MAX: usize = 100;
 const LEN_GOAL: usize = 4096;
 
-/// The bytes of a listpack's length, count and end mark.
+/// The total size of a listpack's length, count and end mark.
 const FRAME_LEN: usize = 7;
 
 pub(super) struct Node {
@@ -21,7 +22,7 @@ pub(super) struct Node {
     entries: Words,
 }
 
-/// Words of a listpack.
+/// The encoded words of a listpack.
 #[derive(Default)]
 struct Words {
     bytes: Vec<u8>,
@@ -30,7 +31,7 @@ struct Words {
 }
 
 impl Node {
-    /// Returns an empty node that suits this entry.
+    /// Returns an empty node whose base id and field names are those of this entry.
     pub(super) fn new(base: Id, words: &[Vec<u8>], form: LengthForm) -> Self {
         let fields = words.iter().step_by(2).cloned().collect();
         Self { base, fields, entry_count: 0, entries: Words { form, ..Words::default() } }

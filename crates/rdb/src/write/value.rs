@@ -1,4 +1,5 @@
-//! Collects the elements of a value. Its count and its encoding come first, and depend on all.
+//! Collects the elements of a value, and then writes it. The value must be buffered because its
+//! count and its encoding come first in the output, and depend on all elements.
 
 use std::io::{self, BufReader, Write};
 
@@ -14,9 +15,9 @@ use crate::spool::{Spool, Storage};
 pub(super) struct ValueWriter {
     kind: Kind,
     count: u64,
-    /// The encoded elements. Each field of a hash has its deadline before it, or 0.
+    /// The encoded elements. Each hash field is preceded by its expiry time, or by 0.
     body: Spool,
-    /// The earliest deadline of a field.
+    /// The earliest expiry time of any field.
     earliest_ms: Option<u64>,
     stream: StreamWriter,
 }
@@ -70,7 +71,7 @@ impl ValueWriter {
         }
     }
 
-    /// Returns the oldest version that has its encoding.
+    /// Returns the oldest format version that supports the value's encoding.
     pub(super) fn version(&self) -> u16 {
         match self.encoding() {
             encoding::HASH_EXPIRING => version::FIELD_EXPIRY,
