@@ -7,7 +7,7 @@
 //! sends.
 //!
 //! ```text
-//!   servers ◀──requests──▶ Recorder ──▶ Folder ──▶ Catalog, Audit ──▶ Plan ──▶ a moment's records
+//!   servers ◀──requests──▶ Recorder ──▶ Folder ──▶ Catalog, Audit ──▶ Plan ──▶ the records
 //!
 //!   a chain:   0   1   2   3   4   5   6   7       increments: what has changed since the last
 //!                └ base ─┘     └── base ───┘       read beside them; each counts from the next moment

@@ -195,7 +195,7 @@ pub fn retention(
 mod tests {
     use super::*;
 
-    /// In `j-1:20`, `j-1.backup` has 20 bytes. A name with a dot has its own ending.
+    /// `j-1:20` means that `j-1.backup` has 20 bytes. A name with a dot keeps its own extension.
     fn file(word: &str) -> Listed {
         let (name, len) = word.split_once(':').unwrap_or((word, "10"));
         let ending = if name.contains('.') { "" } else { PLAIN_ENDING };

@@ -522,8 +522,8 @@ mod tests {
 
     const STORE: u128 = 7;
 
-    /// In `1-4-b5` and `1-4-m`, file 4 of chain 1 is a base that counts from 5, or a moment. Moments
-    /// are ten seconds apart.
+    /// `1-4-b5` means that file 4 of chain 1 is a base that is usable from increment 5, and `1-4-m`
+    /// that it is a restore point. Restore points are ten seconds apart.
     fn names(words: &str) -> Vec<FileName> {
         let name = |word: &str| {
             let [chain, number, kind] = word.split('-').collect::<Vec<_>>()[..] else { panic!() };
@@ -616,7 +616,7 @@ mod tests {
         assert_eq!(failed, [Action::Tell(Report::NotSent("no".into()))]);
         assert_eq!(step(1, Event::Tick), [Action::Start(both())]);
 
-        // A later base holds up no increment, and an idle shipper only lists.
+        // A later base delays no increment, and an idle shipper only lists.
         assert_eq!(step(1, Event::Written(names("1-2-b2")[0])), [Action::Start(send("1-2-b2"))]);
         let news = || announce("1-0-b0 1-0-m 1-1-m");
         assert_eq!(step(1, Event::Done(both())), [Action::Start(news())]);
@@ -720,7 +720,7 @@ mod tests {
         assert_eq!(run(&mut shipper, Event::Written(names("2-0-b0")[0])), [send("2-0-b0")]);
         assert_eq!(run(&mut shipper, listing(&format!("{remote} 2-0-b0"), None)), []);
 
-        // A file that the folder has lost, or has deleted as old, makes no fork.
+        // A file that the folder has lost, or has deleted as old, does not fork the chain.
         for local in ["1-0-b0 1-0-m 1-2-m 1-3-m", "1-3-m"] {
             let jobs = run(&mut self::shipper(local, None), listing(remote, Some(STORE)));
             assert_eq!(jobs, [send("1-3-m")], "{local}");

@@ -1,5 +1,5 @@
-//! Builds a moment in several passes (R136). A real one needs gigabytes for that, so the history
-//! comes from a model of a server.
+//! Builds a restore point in several passes (R136). A real history would need gigabytes for that,
+//! so this one comes from a model of a server.
 
 #![cfg(test)]
 
@@ -115,7 +115,7 @@ fn record(path: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
     live.collect()
 }
 
-/// Restores a moment. Returns the keys with their values, and the part of each.
+/// Reads a restore point. Returns the keys, each with its value and its part number.
 fn restore(path: &Path, plan: &Plan, pass_len: u64) -> Vec<(Vec<u8>, Vec<u8>, u64)> {
     let folder = DiskFolder::at(path);
     let survey = Survey::with_pass_len(&folder, plan, pass_len).unwrap();

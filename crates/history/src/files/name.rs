@@ -1,11 +1,11 @@
-//! The names of a history's files. The names show which restore points exist, so no file must be
-//! opened to find one.
+//! The names of a history's files. The names show which restore points (*moments*) exist, so no
+//! file must be opened to find one.
 //!
-//! | name | what the file holds |
+//! | name | what the file has |
 //! |---|---|
-//! | `CHAIN-NUMBER-TIME.moment` | an increment that ends at a restore point |
-//! | `CHAIN-NUMBER-TIME.void` | an incomplete increment, which cannot be restored by itself |
-//! | `CHAIN-NUMBER-FIRST.base` | all records before increment `NUMBER`; usable from increment `FIRST` on |
+//! | `CHAIN-NUMBER-TIME.moment` | an increment that ends at a moment |
+//! | `CHAIN-NUMBER-TIME.void` | an increment that is no point to restore |
+//! | `CHAIN-NUMBER-FIRST.base` | all records before increment `NUMBER`; it counts from increment `FIRST` on |
 //!
 //! A chain is named by the time at which it began. Times are in Unix milliseconds. All numbers have
 //! 13 digits, so names sort the same as text and as `FileName`s: a base comes before all files that

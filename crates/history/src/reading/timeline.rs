@@ -134,7 +134,7 @@ mod tests {
 
     const DAY: u64 = 86_400;
 
-    /// Returns the indexes of the increments at which a time lies, and whether that is certain.
+    /// Returns the indexes of the increments that a time may mean, and whether that is certain.
     fn find(times_s: &[u64], time_s: u64) -> (Vec<u64>, bool) {
         let name = |(number, time_s): (u64, &u64)| FileName {
             chain: 1,

@@ -20,28 +20,29 @@ const NEWEST: Goal = Goal::Follow { delay: Duration::ZERO };
 struct Standby {
     rng: fastrand::Rng,
     goal: Goal,
-    /// What outlasts a crash.
+    /// The state that survives a crash.
     files: MemoryFolder,
     table: Table,
     applied: Option<Applied>,
     store: Option<u128>,
     is_rotten: bool,
-    /// What does not.
+    /// The state that is lost in a crash.
     follower: Follower,
     elapsed: Duration,
     jobs: Vec<Job>,
     outcome: Option<Result<Progress, Refusal>>,
-    /// Whether the history answers, whether it has news, and how many jobs in 100 go wrong.
+    /// Whether the history answers. The next fields say whether it has a news file, and how many
+    /// jobs in 100 fail.
     is_reachable: bool,
     has_news: bool,
     fault_percent: u8,
-    /// The news that the history has in place of its present ones.
+    /// Outdated news that the history returns instead of its current news.
     old_news: Option<News>,
     listing_count: usize,
     build_count: usize,
     scrub_count: usize,
     troubles: Vec<String>,
-    /// The broken promises.
+    /// The violations of rules found so far.
     violations: Vec<String>,
 }
 
@@ -81,7 +82,7 @@ impl Standby {
         self.outcome = None;
     }
 
-    /// Lets 50 ms pass, in which any one job may end.
+    /// Advances time by 50 ms, in which at most one random job ends.
     fn tick(&mut self, world: &World) {
         if self.outcome.is_some() {
             return;
@@ -175,7 +176,7 @@ impl Standby {
         .unwrap();
     }
 
-    /// Does what a crash leaves of a step. Of a new store that is nothing.
+    /// Simulates a crash in the middle of a step. A step that builds a new store leaves nothing.
     fn apply_part(&mut self, step: &Step) {
         if let Some(applied) = self.applied.as_mut().filter(|_| !step.is_build()) {
             applied.begun = Some(step.progress.last);
@@ -203,7 +204,7 @@ impl Standby {
         self.check(progress, world);
     }
 
-    /// Compares what a promotion would make of the store with the source at that moment.
+    /// Compares the store, as a promotion would complete it, with the source at that restore point.
     fn check(&mut self, progress: Progress, world: &World) {
         let ending = Ending::read(&self.files, progress.last, progress.left_out).unwrap();
         let cleared_at = |slot: SlotId| self.table.get(&(slot, CLEARING.into())).map(|it| it.lsn);
@@ -227,7 +228,8 @@ impl Standby {
         });
     }
 
-    /// Runs a promotion while the source stands still, and returns the time of its moment.
+    /// Runs a promotion while the source is paused, and returns the time of the promoted restore
+    /// point.
     fn finish(&mut self, world: &World, at_ms: Option<u64>) -> Result<u64, Refusal> {
         self.promote(world, Goal::Finish { at_ms, accepts_loss: true })
     }
@@ -249,7 +251,8 @@ fn newest_ms(world: &World) -> u64 {
     Catalog::read(&world.folder).unwrap().newest_moments().last().unwrap().time_ms()
 }
 
-/// Follows through faults of the source, the history and the follower. Returns the broken promises.
+/// Follows a history while injecting faults into the source, the history and the follower. Returns
+/// the violations.
 fn follow_through_faults(seed: u64) -> Vec<String> {
     let mut rng = fastrand::Rng::with_seed(seed);
     let delay = if rng.bool() { Duration::ZERO } else { 6 * SECOND };
@@ -280,7 +283,7 @@ fn follow_through_faults(seed: u64) -> Vec<String> {
         standby.run(&mut world, rng.u64(1..8));
     }
 
-    // Whatever has arrived can be promoted without the history.
+    // Everything that has been fetched can be promoted without the history.
     let fetched_ms = standby.follower.figures().fetched_ms;
     standby.is_reachable = false;
     if standby.finish(&world, None).ok() < fetched_ms {
@@ -338,7 +341,7 @@ fn a_delay_holds_back_steps_and_no_fetch_so_any_later_moment_is_promoted_offline
     let mut world = World::new();
     let mut standby = Standby::new(1, Goal::Follow { delay: 30 * SECOND });
     standby.run(&mut world, 50);
-    // The wanted moment is in a chain that is not built yet.
+    // The wanted restore point is in a chain for which no store is built yet.
     world.life += 1;
     standby.run(&mut world, 10);
     let wanted_ms = newest_ms(&world);

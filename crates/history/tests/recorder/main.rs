@@ -34,22 +34,24 @@ struct World {
     lsn: Lsn,
     store: u128,
     life: u64,
-    /// How far the server's clock is ahead, and how long a round trip between servers takes.
+    /// How far the server's clock is ahead. `round_trip_ms` is the round-trip time between servers.
     clock_ahead_ms: i64,
     round_trip_ms: u64,
     has_other_recorder: bool,
-    /// The longest pause that was asked for last, and the time that the recorder has reported.
+    /// The pause limit of the last request. `reported_ms` is the restorable time that the recorder
+    /// has reported.
     pause_max_ms: u64,
     reported_ms: Option<u64>,
     config: Config,
-    /// Whether moments count, and whether the server answers at all.
+    /// Whether restore points are complete. `is_up` says whether the server answers at all.
     is_exact: bool,
     is_up: bool,
     /// The change of an open vote that is committed.
     vote: Option<Edit>,
-    /// The table at the newest moment, and the live records at each.
+    /// The table as of the newest restore point.
     kept: Table,
-    /// The vote at the newest moment.
+    /// The vote as of the newest restore point. `truth` holds the live records at each restore
+    /// point.
     kept_vote: Option<Edit>,
     truth: BTreeMap<u64, BTreeMap<Bytes, Bytes>>,
     recorder: Recorder,
@@ -214,7 +216,7 @@ impl World {
         Page { slots: vec![part], rest_ms: 100 }
     }
 
-    /// Checks each moment from each base, and returns their times.
+    /// Checks each restore point from each of its bases, and returns the restore points' times.
     fn check(&self) -> Vec<u64> {
         let mut audit = Audit::begin(&self.folder).unwrap();
         for moment in audit.catalog.moments() {
@@ -227,7 +229,7 @@ impl World {
         audit.catalog.newest_moments().iter().map(|moment| moment.time_ms()).collect()
     }
 
-    /// Checks all moments, and that the newest is recent.
+    /// Checks all restore points, and that the newest is recent.
     fn check_recent(&self) {
         assert!(self.check().last().unwrap() + 2_000 >= self.time_ms(), "{:?}", self.notices);
     }
@@ -450,7 +452,7 @@ fn a_lost_file_leads_to_a_new_base_and_a_damaged_last_one_to_a_new_chain_r135() 
 
 #[test]
 fn no_moment_counts_until_a_new_base_has_a_database_that_is_no_longer_left_out_r131() {
-    // With some of these numbers of keys, the base ends while a moment is being read.
+    // With some of these key counts, the base ends while an increment is being read.
     for (key_count, restarts) in (0..60).flat_map(|count| [(count, false), (count, true)]) {
         let mut world = World::new();
         (0..key_count).for_each(|number| world.write(format!("old{number}").as_bytes(), Some("v")));
@@ -611,7 +613,7 @@ fn a_moment_that_is_meant_for_a_remote_is_reported_when_it_is_there_r167() {
     world.run(3, busy);
     assert_eq!(world.reported_ms, Some(shipped.time_ms()));
 
-    // The last file stands for the moments of an idle source.
+    // The last file also covers the later restore points of an idle source.
     world.run(2, idle);
     let last = *world.names().last().unwrap();
     world.step(Event::Shipped(last));

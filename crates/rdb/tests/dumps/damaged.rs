@@ -1,4 +1,4 @@
-//! Cut and changed dumps are refused, and break no reader.
+//! Truncated and corrupted dumps are refused, and crash no reader.
 
 use rdb::{Error, FileReader, STRING_LEN_MAX};
 

@@ -1,7 +1,8 @@
-//! Dumps of real servers, damaged ones, and those that this crate writes.
+//! Tests the crate with dumps from real servers, with damaged dumps, and with dumps that it writes
+//! itself.
 //!
-//! The real ones are in the fuzzer's corpus. Each is what its server saved for
-//! `redis-cli < commands.txt`. Older servers refuse some of these commands.
+//! The real dumps are in the fuzzer's corpus. Each is what its server saved after
+//! `redis-cli < commands.txt`. Older servers refuse some of those commands.
 #![cfg(test)]
 
 #[path = "../../../../tests/fuzz/checks/rdb.rs"]

@@ -1,4 +1,4 @@
-//! What real servers have saved is read as `commands.txt` has stored it.
+//! The dumps of real servers decode to the data that `commands.txt` has stored.
 
 use rdb::{Element, FileReader, Item, Kind};
 

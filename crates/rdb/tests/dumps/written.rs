@@ -1,4 +1,4 @@
-//! What is written has the oldest version that holds it, and is read back.
+//! Written dumps use the oldest format version that holds their data, and can be read back.
 
 use std::io::Cursor;
 

@@ -2,10 +2,10 @@
 //!
 //! | typed | meaning |
 //! |---|---|
-//! | `10m`, `1h30m`, `2d ago`, `now` | that long ago |
-//! | `14:02`, `14:02:50.5` | today; or yesterday, if that time is still to come today and yesterday's was within the last 12 hours |
+//! | `10m`, `1h30m`, `2d ago`, `now` | so long ago |
+//! | `14:02`, `14:02:50.5` | today; or yesterday, if today's is still to come and that was within 12 hours |
 //! | `2027-01-04 14:02:50`, `yesterday 14:02` | on that day |
-//! | either of the last two with `Z`, `UTC`, `+01:00` or `Europe/Berlin` | in that zone instead of the local one |
+//! | any of the last two with `Z`, `UTC`, `+01:00` or `Europe/Berlin` | in that zone, and not in the local one |
 //!
 //! A day without a time is refused, and so is a time that daylight saving has skipped or repeated.
 

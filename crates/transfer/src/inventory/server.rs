@@ -252,7 +252,8 @@ impl ServerInventory {
 
     /// Checks a complete scan of the selected `database` against the server's key count. Returns a
     /// message if the scan found fewer keys than the server counted both before and after the scan.
-    /// Keys with an expiry are not expected, because the server may count them for too long.
+    /// Keys with an expiry time are left out of the first count, because the server may count them
+    /// for too long.
     pub(crate) fn check_scan(
         &self,
         connection: &mut RedisConnection,

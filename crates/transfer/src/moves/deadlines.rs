@@ -2,7 +2,7 @@
 //! may decide that a key has expired, because a command that extends the key's life may still be in
 //! flight.
 //!
-//! | expiry time | is stored |
+//! | deadline | is stored |
 //! |---|---|
 //! | before the year 3084 | 1,115 years later |
 //! | up to the year 4199 | not at all: it would look shifted |

@@ -1,7 +1,7 @@
 //! Reads the types and expiry times of keys, and the values of strings, from Redis or from a Ringcask server.
 //!
 //! ```text
-//!   SCAN ──▶ keys ──▶ MULTI  TYPE  GETRANGE  PTTL  EXEC ──▶ value and time to live of one moment
+//!   SCAN ──▶ keys ──▶ MULTI  TYPE  GETRANGE  PTTL  EXEC ──▶ value and time to live, atomically
 //! ```
 //!
 //! The requests for a flight of keys are sent together. `GETRANGE` returns no more than the

@@ -3,7 +3,7 @@
 //! ```text
 //!   store ──▶ pieces/ ──┐                             all keys of a source
 //!                       ├──▶ transaction ──▶ link
-//!   target ─▶ batches ──┘                             the changes of a move (R74)
+//!   target ─▶ batches ──┘                             the changes of a migration (R74)
 //! ```
 //!
 //! All requests in Redis's protocol go over a `link`, which repeats a transaction at the next

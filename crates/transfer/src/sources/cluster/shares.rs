@@ -65,7 +65,7 @@ mod tests {
         let [a, b, c] = [[6..13, 13..16], [0..8, 13..16], [0..6, 8..13]].map(of_ring);
         for whole in [[&a, &b, &c], [&b, &a, &c], [&c, &a, &b], [&a, &c, &b]] {
             for share in share_out(&whole).unwrap() {
-                // A server goes by the first of the bits that stand for a slot of the ring.
+                // A server checks only the first of the bits that stand for a slot of the ring.
                 let read_count = share.iter().filter(|slot| *slot % 256 == 0).count();
                 assert!((4..=6).contains(&read_count), "{read_count}");
                 assert_eq!(share.len(), read_count * 256);
