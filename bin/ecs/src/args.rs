@@ -231,7 +231,8 @@ pub struct Rebuild {
 impl Args {
     /// Reads a command line, the program's name first.
     ///
-    /// The parser's error, or the requested help. It knows its stream and exit code.
+    /// Returns the parser's error, or the help text if that was requested. The error knows its
+    /// output stream and exit code.
     pub fn parse_from_argv(argv: impl IntoIterator<Item = OsString>) -> Result<Self, clap::Error> {
         let args = Self::try_parse_from(argv.into_iter().map(long_form))?;
         match args.serve.elastic().and_then(|_| args.serve.spawning()) {
@@ -245,7 +246,7 @@ impl Serve {
     /// Returns the settings for automatic scaling.
     ///
     /// # Errors
-    /// What is wrong with them.
+    /// Returns a message that says which setting is invalid.
     pub fn elastic(&self) -> Result<Elastic, &'static str> {
         let limits = match self.scale_up_bytes {
             None => None,
@@ -261,13 +262,15 @@ impl Serve {
         Ok(Elastic { mode, limits, level_by, cool_down, move_rate })
     }
 
-    /// Returns the flags that change decisions, by name, for nodes to compare.
+    /// Returns the flags that affect the coordinator's decisions, by name, so that nodes can
+    /// compare them.
     pub(crate) fn deciding_flags(&self) -> BTreeMap<String, String> {
         let number = |number: Option<u64>| number.map(|number| number.to_string());
         let flags = [
             ("--slots", number(self.slots.map(u64::from))),
             ("--replicas", self.replicas.map(|count| count.to_string())),
-            // Nodes up to 0.1.15 state 1 if they have no such flag, so a given 1 has its own name.
+            // Nodes up to 0.1.15 report 1 when the flag is absent, so an explicit 1 gets a separate
+            // entry.
             ("--min-copies", Some(self.min_copies.unwrap_or(1).to_string())),
             ("--min-copies 1", (self.min_copies == Some(1)).then(String::new)),
             ("--await-data", self.await_data.then(String::new)),
@@ -280,7 +283,7 @@ impl Serve {
             ("--level-by", Some(format!("{:?}", self.level_by))),
             ("--cool-down-s", Some(self.cool_down_s.as_secs_f64().to_string())),
             ("--move-rate", Some(self.move_rate.to_string())),
-            // The command itself may well differ from machine to machine.
+            // Only the flag's presence is compared: the command may differ from machine to machine.
             ("--spawn-command", self.spawn_command.as_ref().map(|_| String::new())),
         ];
         flags.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
@@ -289,7 +292,7 @@ impl Serve {
     /// Returns the command that starts servers, if there is one, and its limits.
     ///
     /// # Errors
-    /// What is missing.
+    /// Returns a message that names the missing flags.
     pub fn spawning(&self) -> Result<Option<(Template, spawn::Settings)>, &'static str> {
         let Some(template) = self.spawn_command.clone() else { return Ok(None) };
         if self.elastic != Mode::On || self.scale_up_bytes.is_none() {
@@ -335,7 +338,7 @@ fn parse_slots(text: &str) -> Result<u16, String> {
     }
 }
 
-/// Longest time of a flag, a week. A longer one is a mistake.
+/// Longest duration that a flag accepts: a week. A longer one is a mistake.
 const TIME_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 
 fn parse_grace(text: &str) -> Result<Duration, DurationError> {

@@ -1,9 +1,9 @@
-//! The machine's clock. It never goes back, and continues while the computer is suspended (`CLOCK_BOOTTIME`).
+//! The ECS's monotonic clock. It keeps running while the computer is suspended (`CLOCK_BOOTTIME`).
 
 use cluster::Time;
 use rustix::time::{ClockId, clock_gettime};
 
-/// Returns the present moment.
+/// Returns the current time.
 pub(crate) fn now() -> Time {
     let at = clock_gettime(ClockId::Boottime);
     let seconds = u64::try_from(at.tv_sec).unwrap_or(0);

@@ -1,4 +1,5 @@
-//! The reasons why the ECS does not start, or ends, each with advice.
+//! Errors that keep the ECS from starting, or that stop it. Their messages tell the operator what
+//! to do.
 
 use std::io;
 use std::net::SocketAddr;
@@ -34,12 +35,12 @@ pub enum Error {
     Damaged {
         /// The file.
         path: PathBuf,
-        /// Its line, from 1.
+        /// The number of the damaged line, counted from 1.
         line: usize,
-        /// What is wrong with it.
+        /// What is wrong with the line.
         what: String,
     },
-    /// The folder of a node that others count on is a copy.
+    /// The folder is a copy, and belongs to a node that other nodes rely on.
     #[error(
         "folder {dir} was copied or moved, and an old copy of a node must not vote; empty it and start with --join, or add --moved if it is the newest and only copy"
     )]
@@ -47,7 +48,7 @@ pub enum Error {
         /// The folder.
         dir: PathBuf,
     },
-    /// The folder is that of a node that has not joined yet, and it is not told where.
+    /// The folder's node has not joined an ECS yet, and `--join` was not given.
     #[error(
         "the node in folder {dir} has not joined an ECS yet; start it with --join, or empty the folder to found a cluster"
     )]
@@ -63,10 +64,10 @@ pub enum Error {
         /// The listening address.
         address: SocketAddr,
     },
-    /// The node cannot go on in its group.
+    /// The node cannot continue as a member of its Raft group.
     #[error(transparent)]
     Node(consensus::Stop),
-    /// A flag contradicts a setting that was fixed when the folder was made.
+    /// A flag contradicts a setting that was fixed when the folder was created.
     #[error(
         "the cluster in folder {dir} has {flag} {kept}, which stays so, but {asked} was requested; omit the flag, or choose another folder"
     )]
@@ -75,7 +76,7 @@ pub enum Error {
         dir: PathBuf,
         /// The flag.
         flag: &'static str,
-        /// The folder's value.
+        /// The value stored in the folder.
         kept: usize,
         /// The requested value.
         asked: usize,
@@ -90,7 +91,7 @@ pub enum Error {
         /// The number of copies of each slot.
         replica_count: usize,
     },
-    /// The new folder is that of a node already.
+    /// The folder for a rebuild already holds a node.
     #[error(
         "folder {dir} has a cluster in it already, or a node that waits for one; choose a new folder"
     )]
@@ -98,15 +99,15 @@ pub enum Error {
         /// The folder.
         dir: PathBuf,
     },
-    /// It cannot listen on the address, or the accept loop cannot be started.
+    /// The ECS cannot listen on its address, or cannot start the accept loop.
     #[error("{0}; {advice}", advice = .0.advice())]
     Net(#[source] net::Error),
-    /// It cannot listen on the address for monitors or browsers.
+    /// The ECS cannot listen on the address for monitors or browsers.
     #[error("{cause}; change --{flag}-port or --{flag}-address")]
     Http {
-        /// The beginning of the flags' names: `metrics` or `page`.
+        /// The prefix of the flags' names: `metrics` or `page`.
         flag: &'static str,
-        /// Why not.
+        /// The listener's error.
         #[source]
         cause: net::Error,
     },
@@ -125,7 +126,7 @@ pub enum Error {
     /// The servers' answers do not suffice to rebuild the folder.
     #[error("{why}")]
     Rebuild {
-        /// Why, and what to do.
+        /// The reason, and advice for the operator.
         why: String,
     },
 }

@@ -1,4 +1,4 @@
-//! A node's folder: how it is locked, read and recognised.
+//! The data folder of an ECS node: locks it, reads it, and detects whether it is a copy.
 //!
 //! ```text
 //! <dir>/ecs.lock   locked by the process that uses the folder; the system unlocks it however that process ends
@@ -8,8 +8,9 @@
 //! <dir>/spawned/   processes started by `--spawn-command`: see `spawn`
 //! ```
 //!
-//! The folder holds a node as soon as its first `snapshot` exists. Both files are a [`journal`]. Any damage but a torn
-//! tail is an error, because a decision that was sent must not be lost: the next decision would get the same number.
+//! The folder holds a node as soon as its first `snapshot` exists. `snapshot` and `log` together
+//! form a [`journal`]. Any damage other than a torn tail is an error. A decision that has been sent
+//! must never be lost, or the next decision would reuse its number.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read as _};
@@ -23,7 +24,7 @@ use process::folder_identity::{self, Origin};
 
 use crate::error::Error;
 
-/// The journal's settings. A snapshot of 4,096 slots has about 1 MiB.
+/// The journal's settings. A snapshot of 4,096 slots takes about 1 MiB.
 pub(crate) const JOURNAL: journal::Options =
     journal::Options { snapshot: "snapshot", log_len_max: 8 << 20, sync: |sync| sync() };
 
@@ -31,12 +32,12 @@ pub(crate) const JOURNAL: journal::Options =
 #[derive(Debug)]
 pub(crate) struct Folder {
     dir: PathBuf,
-    /// Locked while it is open.
+    /// The lock file. The lock is held for as long as the file is open.
     _lock: File,
 }
 
 impl Folder {
-    /// Locks the folder, and creates it for its owner alone if it does not exist.
+    /// Locks the folder. If it does not exist, it is created with permissions for its owner only.
     ///
     /// # Errors
     /// [`Error::Busy`], or [`Error::Io`].
@@ -59,12 +60,13 @@ impl Folder {
         self.path("snapshot").exists()
     }
 
-    /// Returns the path of one of its files.
+    /// Returns the path of the file `name` in the folder.
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.dir.join(name)
     }
 
-    /// Returns the folder's content without a torn tail, and the length of the log's whole lines in bytes.
+    /// Reads the stored state, ignoring a torn tail. Also returns the length in bytes of the log's
+    /// complete lines.
     ///
     /// # Errors
     /// [`Error::Damaged`] or [`Error::Io`].
@@ -78,22 +80,23 @@ impl Folder {
         Ok((stored, log.len))
     }
 
-    /// Makes this the folder of a new node: of a group's first, with its cluster, generation and map, or
-    /// of one that will join.
+    /// Initializes the folder for a new node. For a group's first node, `first` holds the cluster
+    /// id, generation and map. It is `None` for a node that will join a group.
     ///
     /// # Errors
     /// [`Error::Io`].
     pub(crate) fn found(&self, first: Option<(u128, u64, Map)>) -> Result<(), Error> {
         let id = draw_id()?;
-        // The leader puts its real address into the log.
+        // The address is a placeholder. As leader, the node writes its real address to the log.
         let state =
             |(cluster, generation, map)| State::first(cluster, generation, map, id, "-".into());
         self.write_identity()?;
         self.write_snapshot(&Stored::new(id, first.map(state)).snapshot())
     }
 
-    /// Makes sure that no copy of a folder votes in place of the original (R37). A single node only
-    /// gets a new id. `is_moved`: the operator states that this is the only copy.
+    /// Ensures that a copy of a folder never votes in place of the original (R37). A copy of a
+    /// single-node ECS just gets a new id. With `is_moved`, the operator states that this is the
+    /// only copy.
     ///
     /// # Errors
     /// [`Error::Copied`] or [`Error::Io`].
@@ -125,7 +128,7 @@ impl Folder {
         Ok(journal::write_snapshot(&self.dir, snapshot, JOURNAL)?)
     }
 
-    /// Opens the journal for appending, with its log cut to `len` bytes.
+    /// Opens the journal for appending, after truncating its log to `len` bytes.
     ///
     /// # Errors
     /// [`Error::Io`].
@@ -134,7 +137,7 @@ impl Folder {
     }
 }
 
-/// Draws a random number.
+/// Returns `LEN` random bytes from the operating system.
 pub(crate) fn draw<const LEN: usize>() -> Result<[u8; LEN], Error> {
     let mut bytes = [0; LEN];
     let drawn = File::open("/dev/urandom").and_then(|mut file| file.read_exact(&mut bytes));

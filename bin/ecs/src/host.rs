@@ -6,8 +6,9 @@
 //!                                  Stored └─ the thread `store`: append and sync
 //! ```
 //!
-//! The node holds back whatever must wait for a sync, so the host never waits under the lock. If a write
-//! fails, no waiting connection gets a reply, and the process ends.
+//! The node itself holds back any action that must wait for a sync, so the host never waits while
+//! it holds the lock. If a write fails, the waiting connections get no reply, and the process
+//! exits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -30,12 +31,12 @@ use crate::refusing_servers::RefusingServers;
 use crate::server_facts::ServerFacts;
 use crate::server_queries::ServerQueries;
 
-/// The node, and what it is connected to.
+/// The node's state machine, with its connections and the state shared between threads.
 #[derive(Debug)]
 pub(crate) struct Host {
     pub(crate) queries: ServerQueries,
     pub(crate) open_ports: OpenPorts,
-    /// When the page last asked for the status.
+    /// When the web page last requested the status.
     page_seen_at: Mutex<Option<Instant>>,
     server_facts: Mutex<BTreeMap<ServerId, ServerFacts>>,
     refusing_servers: Mutex<RefusingServers>,
@@ -43,7 +44,7 @@ pub(crate) struct Host {
     links: NodeLinks,
     /// Wakes threads that wait for the node's state to change.
     changed: Condvar,
-    /// Reports why the node cannot go on.
+    /// Reports the fatal error that stops the node.
     failed: Channel<Error>,
 }
 
@@ -53,15 +54,15 @@ struct Core {
     connections: BTreeMap<ConnectionId, net::Sender>,
     /// The operators that wait for an answer.
     waiting: BTreeMap<Ticket, Channel<Outcome>>,
-    /// Numbers connections and tickets.
+    /// The counter from which connection ids and tickets are taken.
     count: u64,
-    /// The started processes, if `--spawn-command` is set.
+    /// The status of the spawned processes, if `--spawn-command` is set.
     spawned: Option<Spawned>,
-    /// To the thread that stores. `None` when the host has ended.
+    /// The channel to the `store` thread. `None` once the host has ended.
     writes: Option<Channel<Write>>,
 }
 
-/// What is done after the lock is released.
+/// Work that is deferred until the lock is released.
 enum Effect {
     Flush(net::Sender),
     Close(net::Sender),
@@ -72,11 +73,11 @@ enum Effect {
 /// Why an operator gets no answer.
 #[derive(Debug)]
 pub(crate) enum Unanswered {
-    /// Nothing was done. The text says whom to ask.
+    /// This node is not the leader, so nothing was done. The text says which node to ask.
     NotLeader(String),
     /// The node cannot be removed.
     Refused(&'static str),
-    /// The leadership ended during the command.
+    /// This node lost its leadership during the command.
     Deposed,
     /// The decisions were not stored in time.
     Late,
@@ -85,7 +86,8 @@ pub(crate) enum Unanswered {
 }
 
 impl Host {
-    /// Returns a host for `node`. Each of its `writes` must be answered with [`Host::stored`].
+    /// Returns a host for `node`. The receiver of `writes` must report the outcome of each write
+    /// with [`Host::stored`].
     pub(crate) fn new(
         node: Node,
         writes: Channel<Write>,
@@ -117,7 +119,8 @@ impl Host {
         connection
     }
 
-    /// Handles a server's message. While too many replies wait, its connection is not read.
+    /// Handles a server's message. Blocks while too many replies are queued, so that the server's
+    /// connection is not read meanwhile.
     pub(crate) fn receive(&self, connection: ConnectionId, message: ToEcs) {
         let is_full = |core: &mut Core| core.node.is_backlogged() && core.writes.is_some();
         let core = self.changed.wait_while(self.lock(), is_full);
@@ -137,13 +140,14 @@ impl Host {
         self.handle(Event::FromNode(Box::new(message)));
     }
 
-    /// Tells the node the time.
+    /// Sends the node a timer tick, and closes idle connections to other nodes.
     pub(crate) fn tick(&self) {
         self.links.close_idle();
         self.handle(Event::Tick);
     }
 
-    /// Reports the outcome of a write: whether the log is long now, or why it failed.
+    /// Reports the outcome of a write: whether the log is now long enough for a snapshot, or the
+    /// error.
     pub(crate) fn stored(&self, outcome: Result<bool, Error>) {
         match outcome {
             Ok(is_long) => self.handle(Event::Stored { is_long }),
@@ -156,18 +160,19 @@ impl Host {
         self.step(self.lock(), event);
     }
 
-    /// Returns what `see` finds in the node. It may show decisions that are not committed.
+    /// Calls `see` on the node and returns its result, which may reflect uncommitted decisions.
     pub(crate) fn peek<T>(&self, see: impl FnOnce(&Node, Time) -> T) -> T {
         see(&self.lock().node, clock::now())
     }
 
-    /// Like [`peek`](Self::peek), for the coordinator. `None` if this node does not lead.
+    /// Like [`peek`](Self::peek), but calls `see` on the coordinator. Returns `None` if this node
+    /// is not the leader.
     pub(crate) fn peek_leader<T>(&self, see: impl FnOnce(&Coordinator, Time) -> T) -> Option<T> {
         self.peek(|node, now| node.coordinator().map(|coordinator| see(coordinator, now)))
     }
 
-    /// Returns what `see` finds in the leader, once all of that is committed and the node has proved
-    /// that it led (R36).
+    /// Calls `see` on the leader. Returns the result only after the state that `see` read is
+    /// committed, and the node has confirmed that it was still the leader (R36).
     pub(crate) fn look<T>(
         &self,
         wait_max: Duration,
@@ -197,7 +202,8 @@ impl Host {
         if core.writes.is_none() {
             return Err(Unanswered::Ended);
         }
-        // Questions that were given up stay queued, so they must not pile up behind a hung disk.
+        // Requests that timed out stay queued, so refuse new ones before they pile up behind a hung
+        // disk.
         if core.node.is_backlogged() && core.node.sync_age(clock::now()) > wait_max {
             return Err(Unanswered::Late);
         }
@@ -215,7 +221,7 @@ impl Host {
         }
     }
 
-    /// Returns the redirection of a node that does not lead.
+    /// Returns the redirect that this node sends when it is not the leader.
     pub(crate) fn not_leader(&self) -> Unanswered {
         Unanswered::NotLeader(self.peek(|node, now| {
             let nodes = node.addresses().join(",");
@@ -226,13 +232,13 @@ impl Host {
         }))
     }
 
-    /// Waits until this node leads or has ended, at most for `wait_max`.
+    /// Waits up to `wait_max` until this node is the leader or has ended.
     pub(crate) fn wait_to_lead(&self, wait_max: Duration) {
         let is_early = |core: &mut Core| core.node.coordinator().is_none() && core.writes.is_some();
         drop(self.changed.wait_timeout_while(self.lock(), wait_max, is_early));
     }
 
-    /// Notes that a server refuses this ECS.
+    /// Records that a server refuses this ECS.
     pub(crate) fn note_refusal(&self, server: ServerId, why: &str) {
         if self.refusing_servers().note(server, why.to_owned()) {
             log::error!("server {server} refuses this ECS: {why}; see `ecs rebuild`");
@@ -243,29 +249,29 @@ impl Host {
         self.refusing_servers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns when the page last asked for the status.
+    /// Returns when the web page last requested the status.
     pub(crate) fn page_seen_at(&self) -> MutexGuard<'_, Option<Instant>> {
         self.page_seen_at.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns what the connected servers last answered.
+    /// Returns the latest facts that each connected server reported.
     pub(crate) fn server_facts(&self) -> MutexGuard<'_, BTreeMap<ServerId, ServerFacts>> {
         self.server_facts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the started processes, if `--spawn-command` is set.
+    /// Returns the status of the spawned processes, if `--spawn-command` is set.
     pub(crate) fn spawned(&self) -> Option<Spawned> {
         self.lock().spawned.clone()
     }
 
-    /// Sets the started processes, for the status, and their servers.
+    /// Records the status of the spawned processes, and tells the node which servers they run.
     pub(crate) fn set_spawned(&self, spawned: Spawned, servers: BTreeSet<ServerId>) {
         let mut core = self.lock();
         core.spawned = Some(spawned);
         core.node.set_spawned(servers);
     }
 
-    /// Stops the node, and cuts off all who wait for it.
+    /// Stops the node. Operators that are waiting for an answer get none.
     pub(crate) fn end(&self) {
         self.end_core(&mut self.lock());
     }
@@ -347,7 +353,8 @@ impl Host {
         self.unless_poisoned(self.core.lock())
     }
 
-    /// After a panic in the node its state is unknown, so no more decisions are made.
+    /// Unwraps a lock result. After a panic the node's state is unknown, so a poisoned lock stops
+    /// the node, and no more decisions are made.
     fn unless_poisoned<'a>(
         &self,
         locked: std::sync::LockResult<MutexGuard<'a, Core>>,

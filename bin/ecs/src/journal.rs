@@ -20,22 +20,22 @@ use crate::error::Error;
 use crate::folder::Folder;
 use crate::host::Host;
 
-/// Pause between two attempts on a full disk.
+/// Delay between two write attempts on a full disk.
 const FULL_RETRY: Duration = Duration::from_millis(250);
 
 /// The log in the ECS's folder.
 #[derive(Debug)]
 pub(crate) struct Log<F> {
-    /// Stays locked.
+    /// Held so that the folder stays locked.
     folder: Folder,
     files: journal::Journal<F>,
-    /// Stops waiting for a full disk.
+    /// Set at shutdown, to stop retrying writes on a full disk.
     is_ending: Arc<AtomicBool>,
 }
 
 impl Log<File> {
-    /// Opens the log of `folder`, from whose first `len` bytes `stored` was read, and makes sure that
-    /// all of that is on the disk.
+    /// Opens the log of `folder`. `stored` is the state that was read from the folder, up to byte
+    /// `len` of the log. Ensures that all of this state is durable.
     ///
     /// # Errors
     /// [`Error::Io`].
@@ -54,7 +54,7 @@ impl<F: LogFile> Log<F> {
     /// Makes a write durable, and returns whether a snapshot is due.
     ///
     /// # Errors
-    /// The write may not be durable.
+    /// After an error, the write may not be durable.
     pub(crate) fn write(&mut self, write: &Write) -> Result<bool, Error> {
         let mut is_told = false;
         while let Some(why) = self.try_write(write)? {
@@ -69,7 +69,8 @@ impl<F: LogFile> Log<F> {
         Ok(self.files.is_long())
     }
 
-    /// Returns why the write must be repeated, if it must.
+    /// Attempts the write once. Returns `Some` error if the disk is full and the write must be
+    /// retried.
     fn try_write(&mut self, write: &Write) -> Result<Option<journal::Error>, Error> {
         let len = self.files.log_len();
         let written = match write {
@@ -90,7 +91,7 @@ impl<F: LogFile> Log<F> {
     }
 }
 
-/// Executes the host's writes until it has ended. A panic ends the host too.
+/// Executes the host's writes until the host ends. A panic during a write ends the host.
 pub(crate) fn store(
     host: &Host,
     writes: &Receiver<Write>,

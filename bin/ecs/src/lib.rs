@@ -25,7 +25,7 @@
 //! | `rebuild` | makes a new folder from the servers' maps |
 //! | `server_queries` | sends requests to servers |
 //!
-//! Without users, everyone who can reach the port can give orders.
+//! If no users are configured, anyone who can reach the port can send operators' commands.
 
 mod args;
 mod clock;

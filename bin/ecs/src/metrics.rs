@@ -1,6 +1,7 @@
 //! The state of the cluster as metrics for Prometheus.
 //!
-//! They have the figures of the command `status`. Those of each server are labelled with its id and address.
+//! The metrics report the same values as the `status` command. Per-server metrics are labelled with
+//! the server's id and address.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use cluster::coordinator::{
 };
 use net::MetricsText;
 
-/// A figure of a server.
+/// A per-server metric: its name, value and help text.
 type OfServer = (&'static str, fn(&ServerStatus) -> u64, &'static str);
 
 const SERVERS: [OfServer; 9] = [
@@ -63,11 +64,11 @@ const SERVERS: [OfServer; 9] = [
     ),
 ];
 
-/// A figure of an application.
+/// A per-application metric: its name, value and help text.
 type OfApplication = (&'static str, fn(&ApplicationStatus) -> f64, &'static str);
 
-/// These are no counters, because a sum over servers falls when one of them restarts. The servers
-/// have the counters.
+/// The per-application metrics. None is a counter, because a sum over servers drops when a server
+/// restarts. The servers export the counters themselves.
 const APPLICATIONS: [OfApplication; 9] = [
     ("ringcask_cluster_application_keys", |it| it.keys as f64, "Keys of an application."),
     (
@@ -112,7 +113,7 @@ const APPLICATIONS: [OfApplication; 9] = [
     ),
 ];
 
-/// A figure of a node.
+/// A per-node metric: its name, value and help text.
 type OfNode = (&'static str, fn(&NodeStatus) -> u64, &'static str);
 
 const NODES: [OfNode; 2] = [
@@ -128,7 +129,7 @@ const NODES: [OfNode; 2] = [
     ),
 ];
 
-/// A figure of a zone.
+/// A per-zone metric: its name, value and help text.
 type OfZone = (&'static str, fn(&ZoneStatus) -> usize, &'static str);
 
 const ZONES: [OfZone; 3] = [
@@ -145,7 +146,7 @@ const ZONES: [OfZone; 3] = [
     ),
 ];
 
-/// A number of slots.
+/// A metric that counts slots: its name, value and help text.
 type OfSlots = (&'static str, fn(&Status) -> usize, &'static str);
 
 const SLOTS: [OfSlots; 8] = [
@@ -222,7 +223,7 @@ fn own_metrics(cluster: &str, security: &Security) -> MetricsText {
     text
 }
 
-/// Returns the metrics of a node. `status` is the leader's.
+/// Returns a node's metrics. `status` is set only on the leader.
 pub(crate) fn metrics(
     cluster: &str,
     group: &GroupStatus,
@@ -275,7 +276,8 @@ fn add_pinned(text: &mut MetricsText, status: &Status) {
     }
 }
 
-/// Adds the keys and bytes of each database that is in use, with its form and its policy.
+/// Adds the key count and size of each database in use, labelled with its placement and eviction
+/// policy.
 fn add_databases(text: &mut MetricsText, status: &Status) {
     type Figure = fn(&DatabaseStatus) -> u64;
     let figures: [(_, Figure, _); 2] = [
@@ -306,7 +308,7 @@ fn add_applications(text: &mut MetricsText, status: &Status) {
     }
 }
 
-/// Adds what the leader knows of all nodes.
+/// Adds the leader's metrics about all nodes of the ECS.
 fn add_group(text: &mut MetricsText, group: &GroupStatus) {
     let voter_count = group.nodes.iter().filter(|node| node.role != NodeRole::Learner).count();
     for (name, count, help) in [

@@ -1,12 +1,14 @@
-//! Turns the folder of an ECS before version 0.1.4 into that of a group of one.
+//! Converts the folder of an ECS older than version 0.1.4 into the folder of a single-node group.
+//! The old format is:
 //!
 //! ```text
 //! snapshot   {"cluster":"<32 hexadecimal digits>"}, then the coordinator's snapshot (two lines)
 //! log        one decision each
 //! ```
 //!
-//! First the old log goes into an old snapshot. Then one rename replaces that by the new one. So after a
-//! crash the folder is whole in one of the two formats.
+//! The old log is first folded into a snapshot of the old format. A single rename then replaces
+//! that snapshot with one of the new format. So after a crash the folder is valid in one of the two
+//! formats.
 
 use cluster::Map;
 use cluster::coordinator::{Coordinator, Entry, Settings, snapshot_of};
@@ -21,7 +23,7 @@ struct Head {
     cluster: String,
 }
 
-/// The needed part of its second line.
+/// The fields that are needed from the snapshot's second line.
 #[derive(Deserialize)]
 struct Fixed {
     slot_count: u16,
@@ -31,7 +33,7 @@ struct Fixed {
 /// Migrates the folder if it has the old format, and `check` accepts its map.
 ///
 /// # Errors
-/// [`Error::Damaged`], [`Error::Io`], or that of `check`.
+/// [`Error::Damaged`], [`Error::Io`], or the error that `check` returns.
 pub(crate) fn migrate(
     folder: &Folder,
     check: impl FnOnce(&Map) -> Result<(), Error>,
@@ -59,7 +61,8 @@ pub(crate) fn migrate(
     Ok(())
 }
 
-/// Applies the log's decisions that the map lacks, and returns the length of its whole lines.
+/// Applies the logged decisions that are missing from `map`. Returns the length of the log's
+/// complete lines.
 fn replay(folder: &Folder, map: &mut Map) -> Result<u64, Error> {
     let path = folder.path(journal::LOG);
     let (log, included) = (journal::read_log(&path, false)?, map.version());

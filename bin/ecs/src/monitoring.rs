@@ -1,4 +1,4 @@
-//! What monitors see of the ECS (`--metrics-port`).
+//! The ECS's HTTP endpoints for monitors (`--metrics-port`).
 //!
 //! | path | |
 //! |---|---|
@@ -16,10 +16,11 @@ use crate::host::{Host, Unanswered};
 use crate::metrics::metrics;
 use crate::status::status;
 
-/// How long a reply waits until all decisions are on disk: longer than a working disk takes, and less than monitors wait.
+/// How long a reply waits for all decisions to be durable. This is longer than a working disk
+/// takes, and shorter than a monitor's timeout.
 const DURABLE_WAIT_MAX: Duration = Duration::from_secs(3);
 
-/// The site for monitors.
+/// The HTTP handler for monitors.
 #[derive(Debug)]
 pub(crate) struct Monitoring(pub(crate) Arc<Host>);
 
@@ -43,8 +44,8 @@ impl Site for Monitoring {
     }
 }
 
-/// Returns the reply that `reply` makes of the state of the group and, on the leader, of the cluster. If
-/// the node cannot store, it says that instead.
+/// Calls `reply` with the status of the Raft group and, on the leader, the status of the cluster.
+/// If the node cannot store its decisions, returns an "unavailable" reply instead.
 pub(crate) fn reply_with_status(
     host: &Host,
     reply: impl FnOnce(GroupStatus, Option<Status>) -> HttpReply,

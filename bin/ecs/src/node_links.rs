@@ -1,8 +1,10 @@
-//! The connections on which this node sends to the others. Each node dials every other, so nothing is
-//! answered on them but a refusal. A message for a node that cannot be reached is dropped: Raft repeats it.
+//! This node's outgoing connections to the other nodes of the ECS. Each node dials every other
+//! node, so a connection carries messages in one direction, and the only possible reply is a
+//! refusal. A message for an unreachable node is dropped, because Raft retransmits it.
 //!
-//! A node that comes back with another IP address is heard before a cache of names knows that address.
-//! So after an attempt by name has failed, the next one goes to where its last message came from.
+//! When a node comes back with a new IP address, its messages arrive before DNS caches know that
+//! address. So if connecting by name fails, the next attempt uses the IP address from which the
+//! node's last message came.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -17,24 +19,25 @@ use crate::server_queries::ServerQueries;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Pause between two attempts: less than an election takes.
+/// Delay between two connection attempts. It is shorter than an election.
 const RETRY: Duration = Duration::from_millis(100);
 
-/// The same after a refusal, which the other node logs each time.
+/// Delay before the next connection attempt after a refusal. The other node logs each refusal.
 const RETRY_REFUSED: Duration = Duration::from_secs(2);
 
 /// How long a node may be silent before its connection is replaced. After a partition, TCP would take
 /// many seconds to try again.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 
-/// How long an address that is not used is remembered.
+/// How long an unused address is remembered.
 const UNUSED_MAX: Duration = Duration::from_secs(10);
 
-/// How long a connection lasts that was not made by name. Behind NAT it may lead to another node.
-/// Caches of names last half as long, so the next attempt by name succeeds at once.
+/// Lifetime of a connection that was made by IP address instead of by name. Behind NAT, such a
+/// connection may lead to the wrong node. DNS caches expire in half this time, so the next attempt
+/// by name succeeds at once.
 const BY_IP_MAX: Duration = Duration::from_secs(60);
 
-/// The connections by address. Clones share them.
+/// The outgoing connections, by node address. Clones share the same connections.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeLinks {
     /// The certificates and the secret.
@@ -46,13 +49,13 @@ pub(crate) struct NodeLinks {
 struct Link {
     state: State,
     used_at: Instant,
-    /// When the connection was made, or the node was last heard.
+    /// When the connection was opened, or a message from the node last arrived.
     heard_at: Instant,
-    /// Where the node's last message came from, if its address is a name.
+    /// The IP address of the node's last message, if the node's address is a host name.
     heard_from: Option<IpAddr>,
-    /// Whether the last attempt was by name, and has failed.
+    /// Whether the last attempt connected by name and failed.
     has_name_failed: bool,
-    /// When the last attempt began, if it was not by name.
+    /// When the last attempt began, if it connected by IP address.
     by_ip_since: Option<Instant>,
     /// The last problem that was logged.
     problem: Option<String>,
@@ -60,9 +63,9 @@ struct Link {
 
 #[derive(Debug)]
 enum State {
-    /// The next attempt is due at this time.
+    /// Not connected. The next attempt is due at this time.
     Closed(Instant),
-    /// It has the newest message, to be sent first.
+    /// Connecting. Holds the newest message, which is sent first once the connection is open.
     Dialling(String),
     Open(net::Sender),
 }
@@ -80,7 +83,7 @@ impl Link {
         }
     }
 
-    /// Returns where an attempt that begins now goes.
+    /// Chooses the target of a connection attempt that starts now.
     fn next_remote(&mut self, address: &str, now: Instant) -> Remote {
         let ip = if std::mem::take(&mut self.has_name_failed) { self.heard_from } else { None };
         self.by_ip_since = ip.map(|_| now);
@@ -98,7 +101,8 @@ impl NodeLinks {
         Self { access, links: Arc::default() }
     }
 
-    /// Queues a line for a node, and returns the connection to flush. Without one, it begins to connect.
+    /// Queues a line for a node, and returns the connection to flush. If there is no connection,
+    /// starts to connect.
     pub(crate) fn queue(&self, address: &str, line: String) -> Option<net::Sender> {
         let (mut links, now) = (self.lock(), Instant::now());
         let link = links.entry(address.to_owned()).or_insert_with(|| Link::new(now));
@@ -150,7 +154,7 @@ impl NodeLinks {
         }
     }
 
-    /// Begins to connect. Returns whether a thread does that.
+    /// Starts to connect in the background. Returns whether the connecting thread was started.
     fn dial(&self, remote: Remote) -> bool {
         let dial = Dial { links: self.clone(), address: remote.address.clone() };
         let of_failure = dial.clone();
@@ -179,7 +183,7 @@ struct Dial {
     address: String,
 }
 
-/// A connection that stands.
+/// An established connection.
 #[derive(Debug)]
 struct Session {
     dial: Dial,

@@ -1,14 +1,15 @@
-//! The processes that let in other machines without authentication. `status` and the page warn of them.
+//! Tracks the processes that accept connections from other machines without authentication.
+//! `status` and the web page warn about these *open* processes.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use access::Security;
 
-/// Most addresses that the warning names.
+/// Maximum number of addresses that the warning lists.
 const NAMED_COUNT_MAX: usize = 5;
 
-/// What is known of the ECS and of its servers.
+/// Records whether the ECS and which of its servers are open to unauthenticated clients.
 #[derive(Debug, Default)]
 pub(crate) struct OpenPorts {
     /// The ECS's own address, if other machines can reach it.
@@ -24,12 +25,12 @@ impl OpenPorts {
         Self { own, security: Arc::clone(security), servers: Mutex::default() }
     }
 
-    /// Replaces the addresses of the servers that are open.
+    /// Replaces the list of servers that are open to unauthenticated clients.
     pub(crate) fn set_servers(&self, addresses: Vec<String>) {
         *self.servers.lock().unwrap_or_else(PoisonError::into_inner) = addresses;
     }
 
-    /// Returns the warning, if any process is open.
+    /// Returns a warning if any process is open to unauthenticated clients.
     pub(crate) fn warning(&self) -> Option<String> {
         let own = self.own.iter().filter(|_| !self.security.authenticates());
         let mut names: Vec<_> = own.map(|address| format!("the ECS at {address}")).collect();

@@ -1,8 +1,12 @@
-//! The page that the ECS shows to people (`--page-port`).
+//! The ECS's read-only web page (`--page-port`).
 //!
-//! It is one page with its style and script, and loads nothing from elsewhere. The script asks for `/status.json` every two seconds: the
-//! reply to `status`, with each server's free disk, rate of requests, keys and last backup. A follower shows only the group.
-//! Nothing can be changed through this port. It has no login, so it shows no key and no argument of a command (R124).
+//! It is a single page with its own stylesheet and script, and loads nothing from other hosts. The
+//! script fetches `/status.json` every two seconds. That file holds the reply to `status`, plus
+//! each server's free disk space, request rate, key counts and last backup. A Raft follower shows
+//! only the state of the Raft group.
+//!
+//! Nothing can be changed through this port. It requires no login, so it never shows a key or a
+//! command's arguments (R124).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,19 +19,19 @@ use serde::Serialize;
 use crate::host::Host;
 use crate::monitoring::reply_with_status;
 
-/// The site for browsers.
+/// The HTTP handler for browsers.
 #[derive(Debug)]
 pub(crate) struct Page(pub(crate) Arc<Host>);
 
-/// What the script shows.
+/// The content of `/status.json`, which the page's script displays.
 #[derive(Serialize)]
 struct Shown {
     #[serde(flatten)]
     status: Status,
-    /// By the server's id. A server that was not asked yet is missing.
+    /// Free disk space by server id. A server that has not been queried yet is missing.
     free_disk_bytes: BTreeMap<String, u64>,
     requests_a_second: BTreeMap<String, u64>,
-    /// The keys of each database in the slots that the server leads.
+    /// For each server, the key count of each database in the slots of which it is the primary.
     key_counts: BTreeMap<String, Vec<u64>>,
     last_backup_at_s: BTreeMap<String, Option<u64>>,
 }

@@ -1,17 +1,25 @@
-//! Makes a new folder for an ECS whose folder is lost, from the newest map that any server has received.
+//! `ecs rebuild`: replaces a lost ECS folder with a new one, built from the newest map that any
+//! server has received.
 //!
-//! Each server is asked with the verb `map` ([`WholeMap`]). It returns the newest map that it has *received*, even if
-//! it has not stored it yet. A map contains durable decisions in order, so the newest map includes all older ones. A
-//! decision that no server received had no effect and may be lost. But if only a server that was not asked knows a
-//! decision, it would be made again in another way. So all servers of the newest map must answer, except those that
-//! the operator declares gone for good (`--accept-loss`). A server that refuses the request is not gone.
+//! The command `map` ([`WholeMap`]) is sent to each server. A server returns the newest map that it
+//! has *received*, even if it has not stored that map yet. A map contains durable decisions in
+//! order, so the newest map includes all older ones.
 //!
-//! The old ECS's last messages may be unread in a server's socket. A server reads a connection to its end before it
-//! reports it as closed. So a server that is still connected to an ECS is asked again until it is not, or until
-//! [`END_WAIT_MAX`]: then the old ECS is alive, and no folder is made. After that, no server can receive a newer map.
+//! A decision that no server received had no effect, and can safely be lost. But if a decision is
+//! known only to a server that was not queried, the new ECS would make it again, differently. So
+//! every server in the newest map must answer, except those that the operator declares permanently
+//! gone (`--accept-loss`). A server that refuses the request does not count as gone.
 //!
-//! An old ECS may be alive but cut off. So each server then promises to ignore it (R39), and is asked once more. The
-//! servers find an ECS of the same cluster and the next generation, with a map that they have already.
+//! The old ECS's last messages may still be unread in a server's socket. A server reads a
+//! connection to its end before it reports the connection as closed. So a server that is still
+//! connected to an ECS is polled until it disconnects. After that, it cannot receive a newer map.
+//! If a server is still connected after [`END_WAIT_MAX`], the old ECS is alive, and no folder is
+//! created.
+//!
+//! The old ECS may also be alive but partitioned from the servers. So each server then promises to
+//! ignore the old ECS (R39), and is asked for its map once more. To the servers, the new ECS
+//! belongs to the same cluster, has the next generation, and starts with a map that they already
+//! know.
 
 use std::io::Write;
 use std::time::{Duration, Instant};
@@ -27,17 +35,18 @@ use crate::error::Error;
 use crate::folder::Folder;
 use crate::server_queries::{Cause, QueryError, ServerQueries};
 
-/// Time that a server may need to notice that its ECS is gone. It sends something every second, and gives a
-/// connection up after 10 s without an acknowledgement.
+/// How long a server may need to notice that its ECS is gone. A server sends a message every
+/// second, and drops a connection after 10 s without an acknowledgement.
 const END_WAIT_MAX: Duration = Duration::from_secs(20);
 
-/// Pause between two requests to a server that is still connected.
+/// Interval for polling a server that is still connected to an ECS.
 const END_LOOK: Duration = Duration::from_millis(200);
 
-/// Makes the folder, and reports the progress to `out`.
+/// Builds the new folder, and reports progress to `out`.
 ///
 /// # Errors
-/// [`Error::Rebuild`] says why it failed. No folder is left on which an ECS would begin a new cluster.
+/// [`Error::Rebuild`] gives the reason. A failure never leaves a folder behind on which an ECS
+/// would found a new cluster.
 pub(crate) fn rebuild(args: &Rebuild, out: &mut dyn Write) -> Result<(), Error> {
     let is_there = args.dir.exists();
     if ["snapshot", "log"].iter().any(|name| args.dir.join(name).exists()) {
@@ -70,7 +79,7 @@ pub(crate) fn rebuild(args: &Rebuild, out: &mut dyn Write) -> Result<(), Error> 
             }
         }
     }
-    // Promises cannot be taken back, so they come after all checks that can be made without them.
+    // Promises cannot be revoked, so first run every check that does not need them.
     check_asked(&newest(&maps)?.1, &maps, args.accept_loss)?;
     let folder = Folder::take(&args.dir)?;
     if folder.is_founded() {
@@ -99,7 +108,8 @@ pub(crate) fn rebuild(args: &Rebuild, out: &mut dyn Write) -> Result<(), Error> 
     Ok(())
 }
 
-/// Returns whether a server that is gone can fail in this way. Another program may have its address.
+/// Returns whether this failure could come from a server that is gone. An unexpected answer could,
+/// because another program may now use the server's address.
 fn may_be_gone(cause: Cause) -> bool {
     matches!(cause, Cause::Unreachable | Cause::Answer)
 }
@@ -120,8 +130,8 @@ fn advice(cause: Cause) -> &'static str {
     }
 }
 
-/// Has every server that can promise to ignore the old group, and replaces its map by the one that it
-/// has then. Returns the new group's generation.
+/// Asks every server that supports promises to ignore the old group, and then fetches that server's
+/// map again. Returns the new group's generation.
 fn take_promises(
     queries: &ServerQueries,
     maps: &mut [(&str, WholeMap)],
@@ -154,8 +164,8 @@ fn say(out: &mut dyn Write, line: &str) {
     writeln!(out, "{line}").unwrap_or_default();
 }
 
-/// Returns the newest map that the server at `address` received, as soon as it is disconnected from its ECS. If that
-/// does not happen in time, it returns the map with `has_ecs` set.
+/// Waits until the server at `address` is disconnected from its ECS, and returns the newest map
+/// that the server received. After a timeout, returns the map with `has_ecs` set.
 fn query_when_disconnected(
     queries: &ServerQueries,
     address: &str,
@@ -177,7 +187,7 @@ fn query_when_disconnected(
     }
 }
 
-/// Returns the newest of the maps. All must be of one cluster.
+/// Returns the cluster id and the newest of the maps. All maps must belong to the same cluster.
 fn newest(maps: &[(&str, WholeMap)]) -> Result<(u128, Map), Error> {
     let refused = |why: String| Error::Rebuild { why };
     let by_version = |(_, whole): &&(&str, WholeMap)| whole.delta.to;
@@ -206,7 +216,8 @@ fn newest(maps: &[(&str, WholeMap)]) -> Result<(u128, Map), Error> {
     Ok((cluster, map))
 }
 
-/// Checks that every server of the map was asked, except those that left: they did not receive later decisions.
+/// Checks that every server in the map was queried. Servers that have left are exempt, because they
+/// received no later decisions.
 fn check_asked(map: &Map, maps: &[(&str, WholeMap)], is_loss_accepted: bool) -> Result<(), Error> {
     let is_asked = |address: &str| maps.iter().any(|(asked, _)| *asked == address);
     let left_out: Vec<_> = map

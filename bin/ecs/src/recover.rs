@@ -1,5 +1,6 @@
-//! The verb `recover`, for slots whose members are all lost or wait for lost servers. It asks every connected server for its copies, and lets
-//! the machine compute or carry out what happens to these slots.
+//! The command `recover`, for slots whose members are all lost or are waiting for lost servers. It
+//! asks every connected server which copies it holds. The coordinator then previews or executes the
+//! recovery of these slots.
 //!
 //! ```text
 //! recover [<server> ...]                      shows the result without these servers: JSON with a number
@@ -14,10 +15,10 @@ use cluster::{ServerId, Time};
 use crate::host::Host;
 use crate::reply::{Reply, WAIT_MAX, find_server, json_reply, printable};
 
-/// Without this word nothing is changed.
+/// The confirmation word. Without it, `recover` changes nothing.
 const CONSENT: &str = "lose_data";
 
-/// Answers the verb, with its arguments.
+/// Returns the reply to `recover` with the arguments `words`.
 pub(crate) fn answer(host: &Host, words: &[&str]) -> Reply {
     let (number, lost) = match words {
         [CONSENT, number, lost @ ..] => (Some(*number), lost),
@@ -67,7 +68,7 @@ fn find_servers(
     names.iter().map(find).collect()
 }
 
-/// Returns the copies of each of these servers that answers.
+/// Asks each of `servers` for its slot copies. Servers that do not answer are omitted.
 fn copies(
     host: &Host,
     servers: Vec<(ServerId, String)>,

@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 use cluster::ServerId;
 use cluster::coordinator::Status;
 
-/// How long a server is reported after its last attempt.
+/// How long a server is still reported after its last refusal.
 const KEPT_FOR: Duration = Duration::from_secs(15);
 
-/// Most servers to remember.
+/// Maximum number of servers to remember.
 const COUNT_MAX: usize = 4096;
 
 /// Servers that refuse this ECS, with the time and reason of the last refusal.
@@ -30,7 +30,8 @@ impl RefusingServers {
         is_news
     }
 
-    /// Adds a hint to a status, before the hints that the map leads to.
+    /// Adds a warning about the refusing servers to `status`, ahead of the warnings derived from
+    /// the map.
     pub(crate) fn tell(&mut self, status: &mut Status) {
         self.forget();
         let Some((_, why)) = self.0.values().next() else { return };

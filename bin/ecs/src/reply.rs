@@ -9,17 +9,18 @@ use serde::Serialize;
 
 use crate::host::Unanswered;
 
-/// How long an operator waits for decisions to be committed: longer than any client does.
+/// How long an operator's command waits for decisions to be committed. This is longer than any
+/// client's timeout.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// Bytes of a word that a reply repeats.
+/// Maximum length of a word that a reply echoes.
 const ECHO_LEN_MAX: usize = 64;
 
-/// A reply without its line end, or why there is none.
+/// A reply without its line ending, or the reason why there is no reply.
 pub(crate) type Reply = Result<String, Unanswered>;
 
-/// Returns the server called `name`: an id, an unambiguous beginning of one, or an address
-/// with its IP address or its host name.
+/// Finds the server that `name` refers to: an id, a unique prefix of an id, or an address with
+/// either the IP address or the host name.
 pub(crate) fn find_server(
     coordinator: &Coordinator,
     now: Time,
@@ -46,7 +47,7 @@ pub(crate) fn json_reply(verb: &str, value: &impl Serialize) -> String {
     )
 }
 
-/// Returns a word in a form that is safe in a reply: printable, and not too long.
+/// Sanitizes a word for use in a reply: removes control characters, and limits the length.
 pub(crate) fn printable(word: &str) -> String {
     let mut text = String::new();
     for c in word.chars().filter(|c| !c.is_control()).take(ECHO_LEN_MAX) {

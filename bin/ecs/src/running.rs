@@ -1,8 +1,9 @@
-//! Starts and stops the ECS, without the process around it.
+//! Starts and stops the ECS. Process-level setup, such as signals and logging, is left to the
+//! caller.
 //!
-//! Start: it binds the address first, so that a busy port is found before any file is read or made. Then it locks the
-//! folder, reads it or makes a new node, starts the timer, and accepts connections. Stop: it ends the node, and waits for
-//! connections and threads.
+//! Startup binds the address first, so that a busy port is detected before any file is read or
+//! created. It then locks the folder, reads it or creates a new node, starts the timer, and accepts
+//! connections. Shutdown ends the node, and waits for connections and threads.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -33,25 +34,26 @@ use crate::service::{self, Service};
 use crate::spawn::Spawning;
 use crate::{clock, server_survey};
 
-/// How long the start of a single node waits until it leads. That takes one sync, unless its disk is full.
+/// How long a single-node ECS waits at startup to become the leader. The election takes one sync,
+/// unless the disk is full.
 const ELECTION_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// How long the first server of a new cluster waits for others. This suffices for servers that are started together,
-/// and is short for a single one.
+/// How long the first server of a new cluster waits for more servers. This is enough for servers
+/// that are started together, and only a short delay for a single server.
 const GATHER_MAX: Duration = Duration::from_secs(1);
 
-/// Time that connections have to finish at the end.
+/// How long connections get to finish at shutdown.
 const DRAIN: Duration = Duration::from_secs(1);
 
 /// A running ECS.
 #[derive(Debug)]
 pub struct Running {
     server: Server,
-    /// The ports for monitors and browsers.
+    /// The HTTP servers for monitors and browsers.
     sites: Vec<HttpServer>,
-    /// The timer, and the thread that stores, which unlocks the folder when it ends.
+    /// The timer thread and the `store` thread. The latter unlocks the folder when it ends.
     threads: [JoinHandle<()>; 2],
-    /// Dropping it stops the timer.
+    /// Dropping this sender stops the timer.
     end_ticks: Sender<()>,
     spawning: Option<Spawning>,
     is_ending: Arc<AtomicBool>,
@@ -60,10 +62,10 @@ pub struct Running {
 }
 
 impl Running {
-    /// Starts an ECS. It answers requests when this returns.
+    /// Starts an ECS, which is ready for requests when this function returns.
     ///
     /// # Errors
-    /// Returns what failed. Only the folder is left behind.
+    /// Returns the error of the step that failed. Nothing but the folder is left behind.
     pub fn start(args: &Serve) -> Result<Self, Error> {
         let secret =
             args.secret_file.as_deref().map(|path| read_secret(path, Secret::new)).transpose()?;
@@ -94,7 +96,7 @@ impl Running {
             while ending.recv_timeout(Node::TICK).is_err_and(|error| error.is_timeout()) {
                 host.tick();
             }
-            // If the start fails, this frees the folder.
+            // If startup fails, ending the host here unlocks the folder.
             host.end();
         })?;
         let threads = [storing, ticks];
@@ -103,7 +105,7 @@ impl Running {
             host.wait_to_lead(ELECTION_WAIT_MAX);
         }
         server_survey::start(&host)?;
-        // Checked with the command line.
+        // Already validated when the command line was parsed.
         let spawning = args.spawning().unwrap_or_default();
         let start = |how| Spawning::start(how, &args.dir, address, Arc::clone(&host));
         let spawning = spawning.map(start).transpose()?;
@@ -126,7 +128,7 @@ impl Running {
         self.failed.clone()
     }
 
-    /// Stops the ECS. Everything that it sent is durable already.
+    /// Stops the ECS. Every decision that it has sent is already durable.
     pub fn stop(self) {
         let Self { server, sites, threads, end_ticks, spawning, is_ending, failed: _, host } = self;
         is_ending.store(true, Ordering::Relaxed);
@@ -146,7 +148,7 @@ impl Running {
     }
 }
 
-/// Opens the ports for monitors and browsers, if there are to be any.
+/// Opens the HTTP ports for monitors and browsers, if they are configured.
 fn start_sites(
     args: &Serve,
     security: &Security,
@@ -197,7 +199,7 @@ fn node_settings(args: &Serve, address: SocketAddr) -> Result<consensus::Setting
         grace: args.grace_ms,
         rejoin_grace: args.rejoin_grace_ms,
         min_copies: args.min_copies,
-        // Checked with the command line.
+        // Already validated when the command line was parsed.
         elastic: args.elastic().unwrap_or_default(),
         level_max: args.max_format_level.map(cluster::Level),
         // A promoted folder brings its own pinned databases (R210).
@@ -219,7 +221,8 @@ fn node_settings(args: &Serve, address: SocketAddr) -> Result<consensus::Setting
     })
 }
 
-/// Reads the folder, after it has made a new node in an empty one. Also returns the length of the log.
+/// Reads the folder, first creating a new node if the folder is empty. Also returns the length of
+/// the log.
 fn open_node(folder: &Folder, args: &Serve) -> Result<(Stored, u64), Error> {
     let log = folder.path(journal::LOG);
     if folder.is_founded() {

@@ -12,14 +12,15 @@ use cluster::lines::{DELTA_LEN_MAX, Secret};
 use protocol::{AUTH_REQUIRED, TLS_REQUIRED, TOO_MANY_CONNECTIONS};
 use serde::de::DeserializeOwned;
 
-/// How long a server may take to accept a connection, and for all of a request.
+/// Timeouts for connecting to a server, and for a whole request.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Longest answer in bytes: a map, with its verb and the cluster's number.
+/// Maximum length of an answer in bytes. The longest is a map, with the command's name and the
+/// cluster id.
 const ANSWER_LEN_MAX: usize = DELTA_LEN_MAX + 1024;
 
-/// Why a server did not give the answer.
+/// The reason why a query to a server failed.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
 pub(crate) struct QueryError {
@@ -34,11 +35,11 @@ pub(crate) enum Cause {
     Address,
     /// Nothing answers at the address.
     Unreachable,
-    /// It runs, and its TLS settings do not fit ours.
+    /// The server is running, but its TLS settings do not match ours.
     Tls,
-    /// It runs, and refuses us with or without the secret.
+    /// The server is running, but refuses us both with and without the secret.
     Login,
-    /// It runs, and has no free connection.
+    /// The server is running, but has no free connection.
     Busy,
     /// Something accepts connections, but does not answer as a server of a cluster.
     Answer,
@@ -78,12 +79,12 @@ impl From<client::Error> for QueryError {
     }
 }
 
-/// What the ECS needs to get in at servers.
+/// Sends queries to servers, using the ECS's TLS settings and secret.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ServerQueries {
     pub(crate) tls: Option<Tls>,
     pub(crate) secret: Option<Secret>,
-    /// The host names that the certificates at some addresses must have.
+    /// The host name that a server's certificate must carry, by the server's address.
     hosts: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
@@ -126,8 +127,8 @@ impl ServerQueries {
         Ok(std::iter::from_fn(|| words.next().zip(words.next())).collect())
     }
 
-    /// Has the server at `address` promise to ignore the ECS's groups below a generation. Returns whether
-    /// it has stored that.
+    /// Asks the server at `address` to promise that it ignores ECS groups older than `generation`.
+    /// Returns whether the server stored the promise.
     pub(crate) fn promise(&self, address: &str, generation: u64) -> Result<bool, QueryError> {
         self.text(address, &format!("promise {generation}")).map(|how| how == "stored")
     }
@@ -138,7 +139,7 @@ impl ServerQueries {
             let verb = verb.split(' ').next()?;
             word.eq_ignore_ascii_case(&format!("{verb}_success")).then(|| text.to_owned())
         };
-        // A server without users refuses a login, so the first try has none.
+        // A server without users refuses a login, so try without credentials first.
         let mut answer = self.ask(address, verb, None)?;
         if let Some(secret) = self.secret.as_ref().filter(|_| answer.ends_with(AUTH_REQUIRED)) {
             let credentials = Credentials::new(CLUSTER_USER, secret.as_bytes());

@@ -1,4 +1,5 @@
-//! The leader asks all connected servers for their `info`, in a thread of its own, so that a slow one delays no decision.
+//! Polls all connected servers for their `info` while this node is the leader. The polling has its
+//! own thread, so that a slow server never delays a decision.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -13,26 +14,28 @@ use crate::host::Host;
 use crate::server_facts::{ServerFacts, room};
 use crate::server_queries::{Cause, ServerQueries};
 
-/// How often the thread looks for servers that have started.
+/// How often the thread checks for newly started servers.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-/// How often a server is asked again, at most.
+/// Minimum interval between two polls of the same server.
 const ASK_EVERY_MIN: Duration = Duration::from_secs(2);
 
-/// In a large cluster, the time between two questions to any servers.
+/// Average time between two polls across all servers. It sets the polling interval in a large
+/// cluster.
 const ASK_STEP: Duration = Duration::from_millis(50);
 
-/// How long servers count their keys after the page has last asked. Counting may look at all keys.
+/// How long after the web page's last request the servers are still asked for key counts. Counting
+/// may scan all keys.
 const COUNT_FOR: Duration = Duration::from_secs(30);
 
-/// How long a server's first copies wait for its free space to be known. That usually takes one look,
-/// but a server that hangs holds up the questions to the others.
+/// How long a server's first copies wait until its free space is known. One polling round is
+/// usually enough, but a server that hangs delays the queries to the others.
 pub(crate) const SPACE_WAIT: Duration = Duration::from_secs(3);
 
-/// A process of a server, with its address.
+/// One incarnation of a server, with its address.
 type Run = (ServerId, Incarnation, String);
 
-/// Starts the thread. It ends after the host.
+/// Starts the polling thread, which exits after the host is dropped.
 pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
     let (queries, host) = (host.queries.clone(), Arc::downgrade(host));
     let mut answers: BTreeMap<Run, ServerFacts> = BTreeMap::new();
@@ -79,7 +82,8 @@ pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
     started.map(drop).map_err(|cause| Error::System { what: "start a thread", cause })
 }
 
-/// Asks a server for its facts. If it has no connection left, that is noted in the `old` ones.
+/// Queries a server for its facts. If the server has no free connection, records the refusal in
+/// `old`.
 fn ask_facts(
     queries: &ServerQueries,
     address: &str,
@@ -102,8 +106,9 @@ fn ask_facts(
     Some(facts)
 }
 
-/// Asks the servers that lack copies for their space, and tells the coordinator (R115). Each is asked
-/// at once, and then from time to time. Returns `None` if the host has ended.
+/// Asks the servers that lack copies for their free space, and reports it to the coordinator
+/// (R115). Each server is asked immediately, and then periodically. Returns `None` if the host has
+/// ended.
 fn report_spaces(queries: &ServerQueries, host: &Weak<Host>, asked_at: &mut Instant) -> Option<()> {
     let (runs, receivers) = host.upgrade().map(|host| {
         let receivers = host.peek_leader(|it, _| it.receivers().collect::<BTreeMap<_, _>>());
@@ -123,12 +128,14 @@ fn report_spaces(queries: &ServerQueries, host: &Weak<Host>, asked_at: &mut Inst
 }
 
 fn ask_space(queries: &ServerQueries, address: &str) -> Option<Space> {
-    // The free space comes first. A copy that grows between the answers would otherwise count twice.
+    // Query the free space first. Otherwise a copy that grows between the two answers would count
+    // twice.
     let space = ServerFacts::new(address, &queries.info(address).ok()?, None).space()?;
     Some(Space { copies: queries.json(address, "copies").ok()?, ..space })
 }
 
-/// Returns the free space of these servers, as they last told it. One that has just started is asked.
+/// Returns the free space that each of `servers` last reported. A server that has just started is
+/// queried now.
 pub(crate) fn spaces_of(
     host: &Host,
     servers: Vec<(ServerId, String)>,
@@ -140,7 +147,7 @@ pub(crate) fn spaces_of(
     servers.into_iter().filter_map(space_of).collect()
 }
 
-/// Returns how often each of so many servers is asked.
+/// Returns the polling interval of each server when there are `server_count` of them.
 fn ask_every(server_count: usize) -> Duration {
     ASK_EVERY_MIN.max(ASK_STEP * u32::try_from(server_count).unwrap_or(u32::MAX))
 }

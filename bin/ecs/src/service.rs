@@ -1,4 +1,5 @@
-//! Connections of servers, other nodes, operators and clients. The first line shows which kind it is.
+//! Handles the ECS's incoming connections from servers, other nodes, operators and clients. The
+//! first line tells which kind of peer has connected.
 //!
 //! | | a server | another node | an operator, a client |
 //! |---|---|---|---|
@@ -24,31 +25,34 @@ use net::{Next, Peer, Refusal, Replies, refuse_http};
 use crate::host::Host;
 use crate::verbs;
 
-/// Longest line in bytes of an operator, and of a server's first line.
+/// Maximum length in bytes of an operator's line, and of a server's first line.
 const LINE_LEN_MAX: usize = 4096;
 
 /// How long an operator's or client's connection may be idle.
 const IDLE: Duration = Duration::from_secs(60);
 
-/// How long a server or node may be silent. It sends something every second, or renews the connection every 20 s.
+/// How long a server or node may be silent. Such a peer sends a message every second, or renews its
+/// connection every 20 s.
 const SERVER_IDLE: Duration = Duration::from_secs(30);
 
 /// How long a line may take from its first byte to its end.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a peer may read nothing of a reply.
+/// How long a peer may go without reading any of a pending reply.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Places for servers and nodes only, whatever the number of other connections: enough for 1,000 servers.
+/// Connections reserved for servers and nodes, however many other connections there are. Enough for
+/// 1,000 servers.
 const RESERVED_COUNT: usize = 1024;
 
-/// Outstanding replies of one connection. An operator sends one command after the other, and a map is a megabyte.
+/// Maximum number of outstanding replies per connection. An operator sends one command at a time,
+/// and a map takes a megabyte.
 const TICKET_COUNT_MAX: usize = 2;
 
-/// Bytes of unsent replies from which on a connection is not read.
+/// A connection is not read while this many bytes of its replies are unsent.
 const OUTBOX_LEN_MAX: usize = 64 * 1024;
 
-/// What a browser is told.
+/// The reply to a browser that connects to this port.
 const NOT_HTTP: &str =
     "this port is for servers and operators; `ecs --page-port` opens one for browsers";
 
@@ -79,7 +83,7 @@ enum Kind {
     Node,
 }
 
-/// Who has sent a first line with the right secret.
+/// A server or node that has presented the right secret in its first line.
 enum Member {
     Server(ServerId),
     Node,
@@ -180,7 +184,7 @@ impl Session {
         }
     }
 
-    /// Handles a further line of a server.
+    /// Handles any line of a server after the first.
     fn handle_server_line(
         &self,
         connection: ConnectionId,
@@ -224,7 +228,7 @@ impl Session {
         Next::Continue
     }
 
-    /// Handles a further line of another node.
+    /// Handles any line of another node after the first.
     fn handle_node_line(&self, line: &[u8], replies: &mut Replies) -> Next {
         match Message::from_line(line) {
             Ok(message) => self.host.receive_from_node(message, self.peer.remote.ip()),
@@ -246,7 +250,8 @@ impl Drop for Session {
     }
 }
 
-/// Returns who has sent a first line, or why it is refused; `None` if the line is from neither a server nor a node.
+/// Identifies the server or node that sent a first line, or returns why it is refused. Returns
+/// `None` if the line is from neither a server nor a node.
 fn read_member(line: &[u8], secret: Option<&Secret>) -> Option<Result<Member, String>> {
     let read = match GroupOpening::read(line) {
         Some(opening) => opening.map(|opening| match opening {

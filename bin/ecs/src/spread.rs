@@ -1,5 +1,5 @@
-//! The verb `spread`, which has copies placed by the servers' zones, and its plan. Both ask the
-//! servers for their free space first.
+//! The commands `spread` and `plan spread`. `spread` makes the coordinator place copies according
+//! to the servers' zones. Both commands first ask the servers for their free space.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ pub(crate) fn plan(host: &Host) -> Reply {
     Ok(json_reply("plan", &Plan { refusal, ..plan }))
 }
 
-/// Returns the bytes that each connected server has room for, if it answers.
+/// Returns the free space in bytes of each connected server that answers.
 fn free_space(host: &Host) -> Result<BTreeMap<ServerId, u64>, Unanswered> {
     let servers = host.look(WAIT_MAX, |_, it, now| it.witnesses(now))?;
     let facts = servers.into_iter().filter_map(|(id, address)| {

@@ -1,4 +1,5 @@
-//! The state of the cluster for operators and monitors: the coordinator's, and what only the host knows.
+//! Builds the cluster's status for operators and monitors, from the coordinator's status and from
+//! facts that only the host knows.
 
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use crate::server_facts::{certificate_warning, room};
 
 const SITE_CLOSED: &str = "this site is closed to all clients: promote the standby site, or else run `kvclient cluster open`";
 
-/// Returns the state of the cluster, if this node leads.
+/// Returns the cluster's status, if this node is the leader.
 pub(crate) fn status(host: &Host, wait_max: Duration) -> Result<Status, Unanswered> {
     let (mut status, group) = host.look(wait_max, |node, coordinator, now| {
         let mut status = coordinator.status(now, node.state().map_or(0, |it| it.cluster));

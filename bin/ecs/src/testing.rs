@@ -1,4 +1,5 @@
-//! Helpers for this crate's tests: the first decisions of a cluster, and the writes that a node makes of them.
+//! Helpers for this crate's tests: the first decisions of a cluster, and the writes with which a
+//! node stores them.
 
 use cluster::coordinator::{Action, ConnectionId, Coordinator, Entry, Event, Settings};
 use cluster::{Level, ServerId, Time, ToEcs, Version};
@@ -23,7 +24,7 @@ pub(crate) fn register(name: u128, life: u64) -> ToEcs {
     }
 }
 
-/// Returns a coordinator after this many servers have registered, and its decisions.
+/// Returns a coordinator with which `server_count` servers have registered, and its decisions.
 pub(crate) fn decided(server_count: u64) -> (Coordinator, Vec<Entry>) {
     let (mut machine, mut entries) = (Coordinator::new(small()), Vec::new());
     for number in 1..=server_count {
@@ -59,7 +60,7 @@ pub(crate) fn node(now: Time, stored: Stored) -> Node {
     )
 }
 
-/// Returns the writes of a single node at which three servers register, and the node.
+/// Registers three servers with a single-node ECS. Returns the node's writes, and the node.
 pub(crate) fn writes_of(stored: Stored) -> (Vec<Write>, Node) {
     let (mut node, mut writes) = (node(Time(0), stored), Vec::new());
     let registrations = (1..=3).flat_map(|number| {

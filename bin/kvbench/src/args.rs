@@ -1,4 +1,4 @@
-//! The command line.
+//! The command line of `kvbench`.
 
 use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::ops::RangeInclusive;

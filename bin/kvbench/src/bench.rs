@@ -1,7 +1,9 @@
-//! Runs a whole benchmark: load, runs in turn over all targets, report, cleaning, verdict.
+//! Runs a whole benchmark: loads the keys, measures each target in turn, writes the report, deletes
+//! the keys, and fails if any reply was bad.
 //!
-//! With several targets the runs alternate (A B C A B C …). So whatever else happens on the machine (heat,
-//! neighbours, clock rates) affects all of them, and each ratio is computed within one round.
+//! With several targets, the runs alternate (A B C A B C …). Noise on the machine (heat, other
+//! processes, clock rates) then affects all targets alike, and each ratio is computed within one
+//! round.
 
 use std::io::Write;
 use std::sync::Arc;
@@ -47,7 +49,7 @@ pub(crate) fn run(plan: &Plan, out: &mut dyn Write) -> Result<()> {
     verdict(total)
 }
 
-/// Makes all runs, adds their counts to `total`, and returns the report.
+/// Performs all runs, adds their counts to `total`, and returns the report.
 fn measure(plan: &Plan, benches: &mut [TargetBench<'_>], total: &mut Stats) -> Result<String> {
     let workload = &plan.workload;
     let mut all: Vec<Series> =
@@ -69,7 +71,7 @@ fn measure(plan: &Plan, benches: &mut [TargetBench<'_>], total: &mut Stats) -> R
     })
 }
 
-/// Writes hints to standard error, because a row has no place for them.
+/// Writes hints to standard error, because a table row has no place for them.
 fn note_hints(plan: &Plan, all: &[Series]) {
     for series in all {
         for hint in report::hints(&plan.workload, series) {

@@ -1,13 +1,13 @@
-//! A connection to a server, with buffers and time limits.
+//! A buffered connection to a server, with timeouts.
 //!
 //! ```text
 //!   input  [ consumed | received, not parsed | room ]
 //!                     start               end
 //! ```
 //!
-//! A batch is sent with one write. A read takes everything that has arrived, into a buffer large enough for the
-//! replies to a whole batch. When all replies are parsed, the buffer starts again at its beginning, so that its first
-//! pages stay in the processor's cache.
+//! A batch is sent with one write. A read takes everything that has arrived, into a buffer large
+//! enough for the replies to a whole batch. Once all replies are parsed, the buffer is reused from
+//! its start, so that its first pages stay in the CPU cache.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::SocketAddr;
@@ -19,8 +19,9 @@ use crate::dial::dial;
 use crate::error::{Error, Result};
 use crate::target::Target;
 
-/// How long a server may send or accept nothing while replies are outstanding: far above any stall that a figure
-/// should include, far below a person's patience.
+/// How long a server may neither send nor accept bytes while replies are outstanding. This is far
+/// longer than any stall that a measurement should include, and far shorter than a person is
+/// willing to wait.
 pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(30);
 
 /// Initial size of the buffer in bytes. It grows for a longer reply.
@@ -35,7 +36,7 @@ pub(crate) struct Connection {
     input: Vec<u8>,
     start: usize,
     end: usize,
-    /// Limit for a reply, so that a faulty server cannot fill our memory.
+    /// Maximum length of a reply, so that a faulty server cannot exhaust our memory.
     reply_len_max: usize,
 }
 
@@ -73,7 +74,8 @@ impl Connection {
         }
     }
 
-    /// Waits for bytes and appends them to the received ones. Returns false if the first reply is longer than the limit.
+    /// Waits for bytes and appends them to the input buffer. Returns false if the first reply
+    /// exceeds the length limit.
     ///
     /// # Errors
     /// If the server is gone or sends nothing for too long.
@@ -112,7 +114,8 @@ impl Connection {
         }
     }
 
-    /// Makes room for a read. Returns false if that would need too much memory.
+    /// Frees or allocates buffer space for a read. Returns false if that would need too much
+    /// memory.
     fn make_room(&mut self) -> bool {
         if self.end < self.input.len() {
             return true;

@@ -1,4 +1,4 @@
-//! Opens a connection to a server: TCP, then TLS and the login if its target has them.
+//! Opens a connection to a server: TCP first, then TLS and a login if the target uses them.
 
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -9,13 +9,14 @@ use tls::Socket;
 
 use crate::target::{Protocol, Target};
 
-/// How long connecting may take, and the handshake.
+/// Timeout for connecting, and for the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Bytes that are read of the answer to a login.
+/// Maximum number of bytes read of the reply to a login.
 const ANSWER_LEN_MAX: u64 = 1024;
 
-/// Connects to the server of `target` at `address`. Each read and write may then wait for `patience`.
+/// Connects to the server of `target` at `address`. `patience` is the timeout of each later read
+/// and write.
 pub(crate) fn dial(target: &Target, address: SocketAddr, patience: Duration) -> io::Result<Socket> {
     let mut socket = Socket::from(TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?);
     socket.tcp().set_nodelay(true)?;

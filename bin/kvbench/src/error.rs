@@ -10,7 +10,7 @@ use crate::target::{Protocol, Target};
 /// A result with this crate's error.
 pub(crate) type Result<T> = std::result::Result<T, Error>;
 
-/// Why a measurement has no result, or a doubtful one.
+/// Why a measurement failed, or why its result is unreliable.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     /// The arguments contradict each other or need a feature that the protocol lacks.
@@ -33,7 +33,7 @@ pub(crate) enum Error {
         "{address} does not speak {protocol}: it answered \"{found}\"; check -s, --proto and the server's --dialect"
     )]
     Nonsense { address: SocketAddr, protocol: Protocol, found: String },
-    /// No server of a cluster returned the owners of the keys.
+    /// No server of the cluster reported which server owns which keys.
     #[error("cannot find out which server of {} at {} has which keys: {what}", target.protocol, target.addresses())]
     Routes { target: Target, what: String },
     /// The client library failed.
@@ -44,7 +44,7 @@ pub(crate) enum Error {
         "{lost} acknowledged writes lost, {stale} stale reads, {failed} requests refused, unknown or failed"
     )]
     Outage { lost: u64, stale: u64, failed: u64 },
-    /// The model of a server cannot use its file, its port or a replica.
+    /// `kvbench floor` cannot use its file, its port or a replica.
     #[error("the model with the file {} failed: {source}", path.display())]
     Floor { path: PathBuf, source: io::Error },
     /// A thread for a connection could not be started.

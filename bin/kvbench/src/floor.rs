@@ -1,8 +1,8 @@
 //! `kvbench floor`: a model of a server that does only what a replicated, synced write needs.
 //!
-//! The model has Ringcask's frame and its promise: a blocking thread for each connection, and a sync
-//! at every copy before a reply. It executes nothing and can read nothing back. So its rate is an
-//! upper bound for that frame on a machine.
+//! The model has Ringcask's architecture and durability guarantee: a blocking thread for each
+//! connection, and a sync at every copy before a reply. It executes no commands and cannot read
+//! anything back. So its throughput is an upper bound for that architecture on a given machine.
 //!
 //! ```text
 //!   connections ──requests──▶ committer ──batch──▶ replicas: append, sync
@@ -10,8 +10,8 @@
 //!        └─────── +OK ────────────┘
 //! ```
 //!
-//! The requests that arrive during one commit are the next batch. A batch is its length in four
-//! bytes and the requests as they were received. An acknowledgement is one byte.
+//! The requests that arrive during one commit form the next batch. On the wire, a batch is a
+//! four-byte length followed by the requests as they were received. An acknowledgement is one byte.
 //!
 //! The model trusts its clients and its primary, so it listens only on 127.0.0.1.
 
@@ -29,14 +29,14 @@ use resp::{Limits, RequestReader};
 
 use crate::error::{Error, Result};
 
-/// The most bytes of one read from a socket. The benchmark's pipelines are shorter.
+/// Maximum number of bytes in one read from a socket. The benchmark's pipelines are shorter.
 const READ_LEN: usize = 1 << 16;
 
 /// Limits of a command. The benchmark's commands are far below them.
 const LIMITS: Limits = Limits { arg_count_max: 1024, arg_len_max: 1 << 20 };
 
-/// The most reads that wait for the committer, and that share a batch. The benchmark has fewer
-/// connections.
+/// Maximum number of socket reads that can wait for the committer, or share a batch. The benchmark
+/// has fewer connections than this.
 const BATCH_COUNT_MAX: usize = 1024;
 
 /// The length of a batch's header.
@@ -62,7 +62,7 @@ pub(crate) struct FloorArgs {
     replicas: Vec<SocketAddr>,
 }
 
-/// The whole commands that one read of a connection has brought.
+/// The complete commands from one read of a connection.
 struct Commands {
     bytes: Vec<u8>,
     count: usize,
@@ -132,7 +132,7 @@ fn read_commands(client: &Arc<TcpStream>, committer: &SyncSender<Commands>) -> i
     }
 }
 
-/// Commits all waiting commands as one batch, again and again.
+/// The committer's loop: commits all waiting commands as one batch, and repeats.
 fn commit_batches(
     waiting: &Receiver<Commands>,
     file: &File,

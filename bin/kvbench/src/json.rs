@@ -1,4 +1,4 @@
-//! The report for programs: one JSON object on one line.
+//! The machine-readable report (`--json`): one JSON object on one line.
 //!
 //! ```text
 //!   { "kvbench": version, "workload": {…},

@@ -1,10 +1,12 @@
-//! The server of each key, for connections that use one server only (`--pin`).
+//! Maps each key to its server, for connections that use only one server (`--pin`).
 //!
-//! A cluster's client has a socket to each server, so of a batch of 16 requests each of three servers gets five or
-//! six. A *pinned* connection is one socket to one server, as in `redis-benchmark --cluster`. It requests only that
-//! server's keys, so "50 connections, 16 requests at once" means the same for a cluster and a single server.
+//! A cluster client has a socket to each server, so with three servers each gets only five or six
+//! requests of a batch of 16. A *pinned* connection is one socket to one server, as in
+//! `redis-benchmark --cluster`. It requests only that server's keys, so "50 connections, 16
+//! requests at once" means the same load for a cluster as for a single server.
 //!
-//! The owners of all keys are computed before the run. They take two bytes a key, and no request needs a hash.
+//! The owners of all keys are computed before the run. The table takes two bytes per key, and saves
+//! hashing the key of each request.
 
 use crate::keys::Key;
 use crate::routes::Routes;
@@ -12,9 +14,10 @@ use crate::routes::Routes;
 /// The server of each key.
 #[derive(Debug)]
 pub(crate) struct KeyOwners {
-    /// Index of each key's server. There are at most [`SERVERS_MAX`](crate::routes::SERVERS_MAX).
+    /// The index of each key's server. There are at most
+    /// [`SERVERS_MAX`](crate::routes::SERVERS_MAX) servers.
     of_keys: Vec<u16>,
-    /// The servers that have keys.
+    /// The servers that own at least one key.
     servers: Vec<u16>,
 }
 
@@ -36,7 +39,7 @@ impl KeyOwners {
         server.copied().unwrap_or_default().into()
     }
 
-    /// Returns whether `server` has the key.
+    /// Returns whether `server` owns the key.
     pub(crate) fn has(&self, server: usize, key: u32) -> bool {
         self.of_keys.get(key as usize).is_some_and(|owner| usize::from(*owner) == server)
     }

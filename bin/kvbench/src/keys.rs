@@ -1,19 +1,20 @@
-//! Keys: an index written as text of a fixed length.
+//! Renders the benchmark's keys. A key is an index, written as text of a fixed length.
 //!
 //! ```text
 //!   ringcask0000a3f1      16 bytes: a prefix, then the index in 8 hexadecimal digits
 //!       └ prefix ┘└ index, with as many of its last digits as fit
 //! ```
 //!
-//! The prefix is written once, so each key costs eight bytes. No protocol needs to escape anything in a key.
+//! The prefix is written only once, so rendering a key writes just eight bytes. Keys need no
+//! escaping in any protocol.
 
-/// Digits of an index. Keys of this length or more can hold every index.
+/// Number of digits in an index. Keys at least this long can represent every index.
 pub(crate) const DIGITS: usize = 8;
 
 /// Longest key in bytes that memcached accepts.
 pub(crate) const KEY_LEN_MAX_MEMCACHED: usize = 250;
 
-/// Repeated to fill the key.
+/// The text that is repeated to fill the part of a key before the digits.
 const PREFIX: &[u8] = b"ringcask";
 
 /// A key whose digits are overwritten for each request.
@@ -41,7 +42,8 @@ impl Key {
     }
 }
 
-/// Returns the index of a key, if this program made it and it has all digits of its index.
+/// Returns the index of a key, if this program generated the key and it contains all digits of the
+/// index.
 pub(crate) fn index_of(key: &[u8]) -> Option<u32> {
     let (prefix, digits) = key.split_last_chunk::<DIGITS>()?;
     let is_ours = prefix.iter().zip(PREFIX.iter().cycle()).all(|(found, ours)| found == ours);
@@ -56,8 +58,8 @@ pub(crate) fn capacity(len: usize) -> u64 {
     }
 }
 
-/// Returns `n` as eight lower-case hexadecimal digits, without a loop: it spreads nibbles over the bytes of one word,
-/// and moves those above nine up to the letters.
+/// Returns `n` as eight lower-case hexadecimal digits. To avoid a loop, it spreads the nibbles over
+/// the bytes of one word, and shifts nibbles above nine into the range of letters.
 pub(crate) fn hex(n: u32) -> [u8; DIGITS] {
     let mut x = u64::from(n);
     x = ((x << 16) & 0x0000_FFFF_0000_0000) | (x & 0xFFFF);

@@ -1,7 +1,8 @@
 //! A load generator for Ringcask, Redis and memcached, as single servers and as clusters.
 //!
-//! A figure is useful next to another one from the same machine, minutes and client. So the three protocols differ
-//! only in how requests are written and replies are parsed ([`proto`]). Keys, values, checks, clocks and counters are shared.
+//! A result is only meaningful next to another one from the same machine, the same minutes and the
+//! same client. So the three protocols differ only in how requests are written and replies are
+//! parsed ([`proto`]). Keys, values, checks, clocks and counters are shared.
 //!
 //! ```text
 //!   args ─▶ plan ─▶ bench ─┬─▶ load     fills the key space
@@ -12,17 +13,19 @@
 //!          values (what to put)    └─▶ stats (counters, histograms) ─▶ report, json
 //! ```
 //!
-//! Each connection has one blocking thread. It writes a batch of `--depth` requests with one call, reads until every
-//! reply has arrived, checks them, and repeats. With `--rate` each request has a due time, and its latency counts
-//! from then even if it is sent later, so a server that stalls cannot hide it.
+//! Each connection has one blocking thread. The thread writes a batch of `--depth` requests with
+//! one call, reads until every reply has arrived, checks the replies, and repeats. With `--rate`
+//! each request has a due time. Its latency is measured from that time even if the request is sent
+//! later, so a server cannot hide a stall.
 //!
 //! Every value contains its key and a version, and the rest is computed from them ([`values`]), so a wrong value is
 //! noticed when it is read. Whether a value is the *newest* is not checked; the linearizability tests do that.
 //!
-//! In a cluster each request goes to the server of its key ([`routes`]). `kvbench outage` measures how long writes
-//! wait when a cluster loses servers, and whether any acknowledged write is lost ([`outage`]).
-//! `kvbench queues` does the work of job queues in Redis's protocol ([`queues`]).
-//! `kvbench floor` is a model of a server that only replicates and syncs, to compare with ([`floor`]).
+//! In a cluster each request goes to the server that owns its key ([`routes`]). `kvbench outage`
+//! measures how long writes wait when a cluster loses servers, and whether any acknowledged write
+//! is lost ([`outage`]). `kvbench queues` runs job-queue workloads over Redis's protocol
+//! ([`queues`]). `kvbench floor` is a baseline for comparison: a model of a server that only
+//! replicates and syncs ([`floor`]).
 
 mod args;
 mod bench;

@@ -1,12 +1,12 @@
-//! Mixes: the shares of gets, sets and inserts.
+//! Request mixes: the proportions of gets, sets and inserts in a workload.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// Shares of the kinds of requests in percent. The rest up to 100 are sets of existing keys.
+/// The percentage of each kind of request. The remainder up to 100 is sets of existing keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Mix {
-    /// Its name on the command line.
+    /// The mix's name on the command line.
     pub(crate) name: MixName,
     pub(crate) gets: u8,
     pub(crate) inserts: u8,

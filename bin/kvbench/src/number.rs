@@ -46,7 +46,7 @@ pub(crate) fn range(text: &str) -> Result<RangeInclusive<usize>, String> {
     Ok(from..=to)
 }
 
-/// Parses a time. A bare number is seconds.
+/// Parses a duration. A number without a unit means seconds.
 ///
 /// # Errors
 /// Says what is wrong with `text`.
@@ -64,7 +64,7 @@ pub(crate) fn rate(per_second: f64) -> String {
     grouped(format!("{per_second:.0}").parse().unwrap_or(0))
 }
 
-/// Returns a length with a unit: `100 B`, `100 KiB`, `1.5 MiB`.
+/// Formats a length with a unit: `100 B`, `100 KiB`, `1.5 MiB`.
 pub(crate) fn size(len: usize) -> String {
     let units = [(1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];
     match units.into_iter().find(|&(unit, _)| len >= unit) {

@@ -7,11 +7,14 @@
 //!   at the end: every acknowledged key is read and compared
 //! ```
 //!
-//! The user changes the cluster meanwhile: kills or stops a server, adds one, or does nothing. Writers and readers
-//! use the client library with its retries, request ids and deadlines, so refusals and unknown outcomes count after
-//! the deadline. A *gap* is the time between two successive acknowledgements, or between one and the beginning or
-//! end. The gap of an initial primary covers the slots that it had at the beginning: the outage that its loss causes.
-//! The gap of a single slot means little unless there are many writers.
+//! Meanwhile the user changes the cluster: kills or stops a server, adds one, or does nothing.
+//! Writers and readers use the client library with its retries, request ids and deadlines, so a
+//! refusal or an unknown outcome is counted only after the deadline.
+//!
+//! A *gap* is the time between two successive acknowledgements, or between an acknowledgement and
+//! the start or end of the run. An initial primary's gap is measured over the slots that it had at
+//! the start, so it shows the outage that the loss of this server causes. The gap of a single slot
+//! means little unless there are many writers.
 //!
 //! Limits: acknowledgements are kept in memory, 16 bytes each.
 
@@ -31,22 +34,22 @@ use crate::error::{Error, Result};
 use crate::number;
 use crate::schedule::RATE_MAX;
 
-/// Most writers, and most readers. Each has a thread, and a socket to each server.
+/// Maximum number of writers, and of readers. Each has a thread, and a socket to each server.
 const THREADS_MAX: u64 = 1_000;
 
-/// Longest measurement, because acknowledgements are kept in memory.
+/// Maximum length of a measurement. It is limited because acknowledgements are kept in memory.
 const DURATION_MAX: Duration = Duration::from_secs(3600);
 
 /// Largest value in bytes.
 const VALUE_LEN_MAX: u64 = 1 << 20;
 
-/// Keys that are compared in one batch at the end.
+/// Number of keys in one batch of the final check.
 const CHECK_COUNT: u64 = 1_000;
 
-/// Time limit for such a batch. The cluster may still be recovering.
+/// Timeout for one batch of the final check. The cluster may still be recovering.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Latency limits in microseconds, and significant digits.
+/// The latency histogram's upper bound in microseconds, and its significant digits.
 const LATENCY_MAX: u64 = 3_600_000_000;
 const DIGITS: u8 = 3;
 
@@ -103,7 +106,7 @@ struct WriterResult {
     /// The time of each acknowledgement since the beginning, and its slot.
     acknowledged: Vec<(Duration, SlotId)>,
     latency: Histogram<u64>,
-    /// Numbers below `count` of writes that were not acknowledged.
+    /// The sequence numbers, all below `count`, of the writes that were not acknowledged.
     missing: BTreeSet<u64>,
     count: u64,
     refused: u64,
@@ -115,7 +118,7 @@ struct WriterResult {
 struct Shared {
     args: OutageArgs,
     access: ClientAccess,
-    /// Distinguishes this run's keys from those of others.
+    /// Distinguishes this run's keys from those of other runs.
     run: u64,
     began_at: Instant,
     /// For each writer, the number of its last acknowledged write plus one.
@@ -194,7 +197,7 @@ fn client_of(args: &OutageArgs, access: &ClientAccess, timeout: Duration) -> Cli
     Client::new(args.server.clone(), Config { timeout, tls, credentials, ..Config::default() })
 }
 
-/// Returns the present primary of each slot.
+/// Returns the current primary of each slot.
 fn groups(client: &mut Client) -> Result<Vec<String>> {
     let ranges = client.keyrange().map_err(|source| Error::Client { source })?;
     let of = |slot: SlotId| {
@@ -223,7 +226,7 @@ impl Shared {
     }
 }
 
-/// Puts new keys until the time is over.
+/// Puts new keys until the measurement ends.
 fn write(shared: &Shared, writer: usize) -> WriterResult {
     let mut client = client_of(&shared.args, &shared.access, shared.args.timeout);
     let mut written = WriterResult {
@@ -271,7 +274,7 @@ fn write(shared: &Shared, writer: usize) -> WriterResult {
     }
 }
 
-/// Reads the keys that were acknowledged last until the writers have finished.
+/// Keeps reading the most recently acknowledged keys until the writers have finished.
 fn read(shared: &Shared) {
     let mut client = client_of(&shared.args, &shared.access, shared.args.timeout);
     while !shared.has_ended.load(Ordering::Relaxed) {
@@ -322,7 +325,7 @@ struct Gap {
 fn longest_gap(moments: impl Iterator<Item = Duration>, end: Duration) -> Gap {
     let mut before = Duration::ZERO;
     let mut longest = Gap::default();
-    // After the end only outstanding requests are answered: too few to measure gaps.
+    // After `end`, only outstanding requests are answered, which are too few to measure gaps.
     for moment in moments.take_while(|moment| *moment < end).chain([end]) {
         let len = moment.saturating_sub(before);
         if len > longest.len {
@@ -341,7 +344,7 @@ struct Report {
     first_error: Option<String>,
     elapsed: Duration,
     gap: Gap,
-    /// By initial primary, with the number of its slots.
+    /// For each initial primary, its number of slots and its longest gap.
     by_primary: BTreeMap<String, (usize, Gap)>,
     /// The longest gap of any slot that was written at least once.
     by_slot: Option<(SlotId, Gap)>,

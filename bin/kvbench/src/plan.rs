@@ -14,16 +14,17 @@ use crate::number::grouped;
 use crate::schedule::RATE_MAX;
 use crate::target::{Protocol, Target};
 
-/// Most connections. Each costs a thread and a descriptor in this program and in the server.
+/// Maximum number of connections. Each costs a thread and a descriptor, both in this program and in
+/// the server.
 pub(crate) const CONNECTIONS_MAX: u64 = 20_000;
 
-/// Most requests in a batch. Each outstanding one takes memory.
+/// Maximum number of requests in a batch. Each outstanding request takes memory.
 pub(crate) const DEPTH_MAX: u64 = 10_000;
 
-/// Most keys. Indexes above this are for inserts.
+/// Maximum number of keys. Higher indexes are reserved for inserts.
 pub(crate) const KEYS_MAX: u64 = 1 << 31;
 
-/// Most runs. Their results are kept until the end.
+/// Maximum number of runs. Their results are kept until the end.
 pub(crate) const RUNS_MAX: u64 = 10_000;
 
 /// Longest warm-up and measurement: a day.
@@ -56,7 +57,7 @@ pub(crate) enum Until {
     Ops(u64),
 }
 
-/// The load, the same for every target.
+/// The workload, which is the same for every target.
 #[derive(Clone, Debug)]
 pub(crate) struct Workload {
     pub(crate) connections: usize,
@@ -72,7 +73,7 @@ pub(crate) struct Workload {
     pub(crate) is_pinned: bool,
     /// Number of replicas that Redis must confirm before a batch with sets counts as answered.
     pub(crate) redis_wait: u32,
-    /// The keys that each set stores in a transaction; 0 means plain sets.
+    /// Number of keys that each set stores in a transaction; 0 means plain sets.
     pub(crate) transaction_keys: u16,
     /// Requests a second over all connections.
     pub(crate) rate: Option<u64>,
@@ -89,10 +90,11 @@ pub(crate) enum Format {
     Row(String),
 }
 
-/// Everything that this call of the program does.
+/// Everything that this invocation of `kvbench` will do.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
-    /// At least one. Ratios compare the first one with each other one.
+    /// The targets to measure, at least one. Ratios compare the first target with each of the
+    /// others.
     pub(crate) targets: Vec<Target>,
     pub(crate) workload: Workload,
     pub(crate) load: bool,

@@ -1,4 +1,4 @@
-//! The report for people: tables, medians and ratios.
+//! The human-readable report: tables, medians and ratios.
 //!
 //! The median of each column is computed separately. A ratio is the median of the ratios of all rounds, not the ratio
 //! of the medians, because a disturbance affects both sides of a round.
@@ -39,12 +39,12 @@ impl Latency {
     }
 }
 
-/// The figures of one run.
+/// The metrics of one run.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Summary {
     pub(crate) seconds: f64,
     pub(crate) ops_per_second: f64,
-    /// Values only, in 10⁶ bytes a second.
+    /// Throughput of values alone, in 10⁶ bytes a second.
     pub(crate) mb_per_second: f64,
     pub(crate) latency: Latency,
     pub(crate) get: Latency,
@@ -53,7 +53,7 @@ pub(crate) struct Summary {
 }
 
 impl Summary {
-    /// Returns the figures for the result of a run.
+    /// Computes the metrics from the result of a run.
     pub(crate) fn new(found: &RunResult) -> Self {
         let seconds = found.elapsed.as_secs_f64();
         let per_second = |n: u64| if seconds > 0.0 { n as f64 / seconds } else { 0.0 };
@@ -82,7 +82,7 @@ impl Series {
         Self { target, runs: Vec::new() }
     }
 
-    /// Returns the median of each figure over all runs, and the sums of the counts.
+    /// Returns the median of each metric over all runs, and the sums of the counts.
     pub(crate) fn medians(&self) -> Summary {
         let of = |figure: &dyn Fn(&Summary) -> f64| median(self.runs.iter().map(figure).collect());
         let latency = |kind: fn(&Summary) -> Latency| Latency {
@@ -106,14 +106,14 @@ impl Series {
         }
     }
 
-    /// Returns, for each round, the ratio of operations a second to another server's.
+    /// Returns, for each round, this server's throughput divided by that of `other`.
     pub(crate) fn ratios(&self, other: &Self) -> Vec<f64> {
         let pairs = self.runs.iter().zip(&other.runs);
         pairs.map(|(ours, theirs)| ours.ops_per_second / theirs.ops_per_second).collect()
     }
 }
 
-/// Returns the middle figure, or the mean of the middle two; 0 if there are none.
+/// Returns the middle value, or the mean of the middle two; 0 if there are none.
 pub(crate) fn median(mut figures: Vec<f64>) -> f64 {
     figures.sort_by(f64::total_cmp);
     let (lower, upper) = (figures.len().saturating_sub(1) / 2, figures.len() / 2);
@@ -123,7 +123,7 @@ pub(crate) fn median(mut figures: Vec<f64>) -> f64 {
     }
 }
 
-/// Returns a line that sums up a load.
+/// Returns a line that summarizes the loading of the keys.
 pub(crate) fn loaded(target: &Target, found: &RunResult) -> String {
     let summary = Summary::new(found);
     format!(
@@ -150,8 +150,9 @@ pub(crate) fn tables(workload: &Workload, all: &[Series]) -> String {
     out
 }
 
-/// Returns one row of a Markdown table: title, operations a second and p99 of each protocol in a fixed order, and the
-/// first target's ratios to redis and memcached, with `–` for missing figures.
+/// Returns one row of a Markdown table. It holds the title, the throughput and p99 of each protocol
+/// in a fixed order, and the first target's ratios to Redis and memcached. A missing value is shown
+/// as `–`.
 pub(crate) fn row(title: &str, all: &[Series]) -> String {
     let of = |protocol| all.iter().find(|series| series.target.protocol == protocol);
     let mut out = format!("| {title} |");
@@ -254,7 +255,7 @@ fn latencies(out: &mut String, name: &str, l: Latency) {
     line(out, &format!("{name:>6} {:>12} {:>9} {p50:>9} {p99:>9} {p999:>9} {max:>9}", "", ""));
 }
 
-/// Returns microseconds, with a decimal below 100.
+/// Formats microseconds, with one decimal place for values below 100.
 fn micros(micros: f64) -> String {
     if micros < 100.0 { format!("{micros:.1}") } else { rate(micros) }
 }

@@ -5,9 +5,10 @@
 //! | Ringcask | `keyrange_read` | first 12 bits of its MD5 | the primary | the primary, or each member in turn (`--spread-reads`) |
 //! | Redis Cluster | `CLUSTER SLOTS` | CRC-16 (XMODEM) modulo 16,384 | the primary | the primary |
 //!
-//! Every connection of a run consists of one socket to each server, as for a client of a cluster. A batch is divided
-//! among them. All parts are sent before the first reply is awaited, and the batch is complete when all replies have
-//! arrived. So all servers work in parallel, each with as many batches at once as there are connections.
+//! As in a cluster client, every connection of a run consists of one socket to each server. A batch
+//! is split among the sockets. All parts are sent before the first reply is awaited, and the batch
+//! is complete when all replies have arrived. So all servers work in parallel, and each has as many
+//! batches in flight as there are connections.
 //!
 //! The map is read once before each run. If it changes during a run, redirected requests count as refused. Use
 //! `kvbench outage` for clusters that change.
@@ -26,16 +27,16 @@ use crate::error::{Error, Result};
 use crate::stats::shortened;
 use crate::target::{Protocol, Target};
 
-/// Time limit for the request for the map.
+/// Timeout for fetching the map.
 const LEARN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Longest accepted answer to it, in bytes.
+/// Maximum length in bytes of the reply that holds the map.
 const ANSWER_LEN_MAX: u64 = 64 << 20;
 
 /// Slots of a Redis Cluster.
 const REDIS_SLOT_COUNT: u16 = 16_384;
 
-/// Most servers. Each connection has a socket to each.
+/// Maximum number of servers. Each connection has a socket to every server.
 pub(crate) const SERVERS_MAX: usize = 1_000;
 
 /// How keys are mapped to slots.
@@ -62,7 +63,8 @@ impl Routes {
         Self { servers: vec![server], slots: Slots::One, members: Vec::new() }
     }
 
-    /// Reads the routes of `target`. A single server gets all keys, unless it is a Ringcask server that names others.
+    /// Fetches the routes of `target`. A single server gets all keys, unless it is a Ringcask
+    /// server whose map names other servers.
     ///
     /// # Errors
     /// If no server of a cluster returns its map, or a slot has no server.
@@ -174,7 +176,7 @@ fn ringcask(target: &Target, address: SocketAddr) -> std::io::Result<Routes> {
     let ranges = protocol::parse_ranges(list).map_err(std::io::Error::other)?;
     let mut routes = Routes::empty(Slots::Ringcask, SLOT_COUNT);
     for range in ranges {
-        // A slot is never divided, so its first position suffices.
+        // A range never splits a slot, so checking the slot's first token is enough.
         let has = |slot: &SlotId| range.arc.contains(slot.first_token());
         routes.add(SlotId::all().filter(has).map(SlotId::index), range.server);
     }

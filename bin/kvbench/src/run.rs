@@ -29,10 +29,11 @@ use crate::values::Values;
 use crate::worker::{FRAME_LEN_MAX, Progress, Shared, Window, Worker, WorkerSetup};
 use crate::zipf::Zipf;
 
-/// A worker's stack: its buffers are on the heap.
+/// Stack size of a worker. It is small, because the worker's buffers are on the heap.
 const STACK_LEN: usize = 128 << 10;
 
-/// Connections and batches for the load: enough to keep any server busy.
+/// Limits on connections and batches while loading the keys. They are enough to keep any server
+/// busy.
 const LOAD_CONNECTIONS_MAX: usize = 50;
 const LOAD_DEPTH_MAX: usize = 64;
 const LOAD_BATCH_LEN_MAX: usize = 256 << 10;
@@ -44,7 +45,7 @@ const BAR_PERIOD: Duration = Duration::from_millis(200);
 #[derive(Debug)]
 pub(crate) struct RunResult {
     pub(crate) stats: Stats,
-    /// From the beginning of the window to its end or the last reply.
+    /// The time from the start of the measured window to its end, or to the last reply.
     pub(crate) elapsed: Duration,
 }
 
@@ -78,12 +79,13 @@ impl<'a> TargetBench<'a> {
         self.sweep(Kind::Set, u64::from(self.workload.keys), "loading")
     }
 
-    /// Deletes the keys of the load, and those that the runs have inserted.
+    /// Deletes the loaded keys, and the keys that the runs inserted.
     ///
     /// # Errors
     /// If the server cannot be reached or closes a connection.
     pub(crate) fn clean(&mut self) -> Result<RunResult> {
-        // The connections insert in turns, so the busiest one has the highest index.
+        // The connections' inserts are interleaved, so the busiest connection sets the highest
+        // index.
         let turn_count = self.inserted.iter().copied().max().unwrap_or(0);
         let keys = u64::from(self.workload.keys) + turn_count * self.workload.connections as u64;
         self.sweep(Kind::Delete, keys, "deleting")
@@ -114,7 +116,7 @@ impl<'a> TargetBench<'a> {
         self.run_workers((&routes, None), setups.collect(), depth, &bar, |ops, _| ops)
     }
 
-    /// Makes one measurement. Runs with the same `number` choose the same keys.
+    /// Performs one measured run. Runs with the same `number` choose the same keys.
     ///
     /// # Errors
     /// If the server cannot be reached, closes a connection or speaks another protocol.
@@ -169,7 +171,8 @@ impl<'a> TargetBench<'a> {
         Ok(found)
     }
 
-    /// Makes a connection for each of `pinned_servers`: a socket to that server, or one to every server.
+    /// Opens a connection for each entry of `pinned_servers`: one socket to the given server, or
+    /// for `None` a socket to every server.
     fn connect(
         &self,
         routes: &Routes,

@@ -6,9 +6,9 @@
 //!   latency       ├─────────┤                   and their latency counts from the due time
 //! ```
 //!
-//! A closed loop waits for a reply before it sends again, so it leaves out the requests that a stall would have
-//! delayed ("coordinated omission", G. Tene). Here the times are fixed in advance. Each connection has its share of
-//! the rate, and the connections are staggered.
+//! A closed loop waits for a reply before it sends again, so it omits the requests that a stall
+//! would have delayed ("coordinated omission", G. Tene). Here the due times are fixed in advance.
+//! Each connection sends an equal part of the rate, and the connections are staggered.
 
 use std::time::{Duration, Instant};
 
@@ -26,7 +26,8 @@ pub(crate) struct Schedule {
 }
 
 impl Schedule {
-    /// Returns the times of connection `index` of `connections`, which share `rate` requests a second.
+    /// Returns the schedule of connection `index` of `connections`, which together send `rate`
+    /// requests a second.
     pub(crate) fn new(start: Instant, rate: u64, index: usize, connections: usize) -> Self {
         let origin = start + Duration::from_secs_f64(index as f64 / rate as f64);
         Self { origin, rate: rate as f64 / connections as f64, taken: 0 }

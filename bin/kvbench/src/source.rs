@@ -1,9 +1,11 @@
 //! Chooses the next request of a connection: its kind and its key.
 //!
-//! `--load` fills the keys `0..keys`. Inserts (YCSB D) use indexes above them: connection *w* of *c* inserts `keys +
-//! w`, `keys + w + c`, …, so connections need no coordination, and none reads a key that does not exist yet. *Latest*
-//! draws an age by Zipf: first the connection's own inserts, newest first, then the key space from the top down. YCSB
-//! itself uses one counter for all threads instead.
+//! `--load` fills the keys `0..keys`. Inserts (YCSB D) use higher indexes: connection *w* of *c*
+//! inserts `keys + w`, `keys + w + c`, …. So connections need no coordination, and none reads a key
+//! that does not exist yet. YCSB itself uses one counter for all threads instead.
+//!
+//! The *latest* distribution draws a key's age from a Zipf distribution. The connection's own
+//! inserts count as youngest, newest first, followed by the loaded keys from the top down.
 
 use std::sync::Arc;
 
@@ -11,14 +13,14 @@ use crate::plan::{Choice, Workload};
 use crate::proto::Kind;
 use crate::zipf::Zipf;
 
-/// Most entries of a scan, as in YCSB E.
+/// Maximum number of entries in a scan, as in YCSB E.
 pub(crate) const SCAN_COUNT_MAX: u32 = 100;
 
 /// A request to be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Op {
     pub(crate) kind: Kind,
-    /// The index of its key, or for a scan the number of entries.
+    /// The index of the request's key, or for a scan the number of entries.
     pub(crate) key: u32,
     /// Whether the same key is set after this get: a read-modify-write.
     pub(crate) is_modify: bool,
@@ -59,7 +61,7 @@ impl Source {
 #[derive(Clone, Debug)]
 pub(crate) struct RequestGenerator {
     rng: fastrand::Rng,
-    /// Cumulative shares of gets, read-modify-writes and inserts, in percent.
+    /// Cumulative percentages of gets, read-modify-writes and inserts.
     gets_below: u8,
     modifies_below: u8,
     inserts_below: u8,
@@ -68,14 +70,15 @@ pub(crate) struct RequestGenerator {
     choice: Choice,
     zipf: Option<Arc<Zipf>>,
     keys: u32,
-    /// This connection's index and the number of connections: the first insert and the stride.
+    /// This connection's index and the number of connections. They give the offset and the stride
+    /// of its inserts.
     index: u64,
     stride: u64,
     inserted: u64,
 }
 
 impl RequestGenerator {
-    /// Returns the requests of connection `index`, which has inserted this many keys before.
+    /// Returns the generator for connection `index`, which has already inserted `inserted` keys.
     pub(crate) fn new(
         load: &Workload,
         zipf: Option<Arc<Zipf>>,
@@ -122,8 +125,8 @@ impl RequestGenerator {
         Op { kind: Kind::Set, key, is_modify: false }
     }
 
-    /// Returns the key of this connection's insert `number`. Beyond the last index, the last key is overwritten:
-    /// nobody makes 2³¹ inserts.
+    /// Returns the key of this connection's insert `number`. Past the highest index, the last key
+    /// is overwritten, but no real run makes 2³¹ inserts.
     fn insert_key(&self, number: u64) -> u32 {
         let index = u64::from(self.keys) + self.index + number * self.stride;
         u32::try_from(index).unwrap_or(u32::MAX)

@@ -1,7 +1,9 @@
-//! The counts of a run. Each thread has its own, and they are merged at the end.
+//! The counters and latency histograms of a run. Each thread has its own, and they are merged at
+//! the end.
 //!
-//! Latencies go into histograms with a resolution of 0.1 %, but not finer than half a microsecond. They go up to 60
-//! s, and longer ones count as 60 s. A connection fails after half of that without a reply.
+//! The histograms have a resolution of 0.1 %, but no finer than half a microsecond. They cover
+//! latencies up to 60 s, and longer ones count as 60 s. A connection fails after 30 s without a
+//! reply.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +11,7 @@ use hdrhistogram::Histogram;
 
 use crate::proto::{Kind, Outcome};
 
-/// Latency limits in nanoseconds, and significant digits.
+/// The latency histograms' bounds in nanoseconds, and their significant digits.
 const LATENCY_MIN: u64 = 1_000;
 const LATENCY_MAX: u64 = 60_000_000_000;
 const DIGITS: u8 = 3;
@@ -28,7 +30,7 @@ pub(crate) struct Counts {
     pub(crate) not_found: u64,
     pub(crate) refused: u64,
     pub(crate) unknown: u64,
-    /// Values that no put of their key stored, and replies to another key.
+    /// Number of values that no put of their key stored, plus replies for a different key.
     pub(crate) wrong: u64,
 }
 
@@ -63,7 +65,7 @@ pub(crate) struct Stats {
 }
 
 impl Stats {
-    /// Returns an empty tally.
+    /// Returns empty statistics.
     pub(crate) fn new() -> Self {
         Self {
             counts: Counts::default(),
@@ -85,8 +87,8 @@ impl Stats {
         histogram.saturating_record_n(nanos, count);
     }
 
-    /// Counts a reply that is neither a right value nor a stored one. It also counts outside the measured window,
-    /// because a wrong value always matters.
+    /// Counts any reply other than a correct value or a successful write. Such replies are counted
+    /// outside the measured window too, because a wrong value always matters.
     pub(crate) fn record_bad(&mut self, key: &[u8], outcome: Outcome<'_>) {
         let (what, words) = match outcome {
             Outcome::Stored | Outcome::Scanned { .. } => return,

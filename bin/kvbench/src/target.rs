@@ -38,7 +38,8 @@ impl fmt::Display for Protocol {
 #[derive(Clone, Debug)]
 pub(crate) struct Target {
     pub(crate) protocol: Protocol,
-    /// At least one. Several belong to one cluster, and lead to all its servers.
+    /// At least one address. Several addresses belong to one cluster, whose other servers are
+    /// discovered through them.
     pub(crate) addresses: Vec<SocketAddr>,
     pub(crate) access: Box<ClientAccess>,
 }

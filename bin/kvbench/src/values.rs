@@ -8,22 +8,26 @@
 //!   └ index of the key, 8 hexadecimal digits
 //! ```
 //!
-//! A value is right if it has the requested key, and its filler matches key, version and length. This detects another
-//! key's value, a mix of two values, truncation, shifts and flipped bytes with a single comparison of memory. The
-//! text is the same in every run, so a run can read values of another, even with another `--value-bytes`.
+//! A value is correct if it contains the requested key, and its filler matches its key, version and
+//! length. A single memory comparison thus detects another key's value, a mix of two values,
+//! truncation, shifts and flipped bytes. The filler text is the same in every run, so a run can
+//! check values from another run, even one with a different `--value-bytes`.
 //!
-//! Values shorter than the header consist of filler for version 0. Those of one or two bytes prove little. No
-//! protocol needs to escape anything in a value. It is not checked whether a value is the newest.
+//! Values shorter than the header consist only of filler for version 0. Checking a value of one or
+//! two bytes proves little. Values need no escaping in any protocol. The check does not tell
+//! whether a value is the newest.
 
 use crate::keys::{DIGITS, hex, unhex};
 
 /// Length of the header, in bytes.
 const HEADER_LEN: usize = 2 * DIGITS;
 
-/// Length of the text in bytes. It is a prime, so that swapped blocks of a value do not match again.
+/// Length of the filler text in bytes. It is prime, so that a value with swapped blocks does not
+/// match by accident.
 const TEXT_LEN: usize = 65_521;
 
-/// Bits of the place in the text. Small values then use only 4 KiB of it, which stay in the processor's cache.
+/// Number of bits in the filler's start position. Small values thus use only 4 KiB of the text,
+/// which stay in the CPU cache.
 const PLACE_BITS: u32 = 12;
 
 /// 2⁶⁴ / golden ratio. Any odd number with well-mixed bits would do.
@@ -36,7 +40,7 @@ pub(crate) struct Values {
 }
 
 impl Values {
-    /// Returns the values, which are always the same.
+    /// Builds the filler text, which is the same in every run.
     pub(crate) fn new() -> Self {
         let mut rng = fastrand::Rng::with_seed(MULTIPLIER);
         let text = std::iter::repeat_with(|| rng.alphanumeric()).take(TEXT_LEN);

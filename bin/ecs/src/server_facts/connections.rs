@@ -6,21 +6,21 @@ use cluster::coordinator::{Activity, ServerUse};
 
 use super::{Info, number};
 
-/// A server counts as refusing for so long after it has refused a connection.
+/// How long a server counts as refusing connections after its last refusal.
 const REFUSING_FOR: Duration = Duration::from_secs(Activity::RECENT_S);
 
 /// A server's connections and memory.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Connections {
     usage: Option<ServerUse>,
-    /// The connections that it has refused since its start.
+    /// Number of connections that the server has refused since it started.
     refused_count: Option<u64>,
-    /// When the ECS has last learned of a refusal.
+    /// When the ECS last learned of a refusal.
     refused_at: Option<Instant>,
 }
 
 impl Connections {
-    /// Reads a server's answer. `before` is of the last one of the same process.
+    /// Parses a server's `info`. `before` comes from the previous answer of the same process.
     pub(super) fn new(info: &Info, before: Self) -> Self {
         let usage = number(info, "connections").map(|connections| ServerUse {
             memory_bytes: number(info, "memory_bytes"),
@@ -35,14 +35,14 @@ impl Connections {
         Self { usage, refused_count, refused_at }
     }
 
-    /// Notes that the server has had no connection left for the ECS's question.
+    /// Records that the server refused the ECS's own query because it had no free connection.
     pub(crate) fn note_refusal(&mut self) {
         self.refused_at = Some(Instant::now());
         let usage = self.usage.get_or_insert_default();
         usage.connections = usage.connections.max(usage.max_connections);
     }
 
-    /// Returns the figures for the status.
+    /// Returns the server's connection and memory usage, for the status.
     pub(crate) fn usage(&self) -> Option<ServerUse> {
         let is_refusing = self.refused_at.is_some_and(|at| at.elapsed() < REFUSING_FOR);
         Some(ServerUse { is_refusing, ..self.usage? })

@@ -1,4 +1,5 @@
-//! What a server's `info` says about its memory (R78), and how much data that leaves room for.
+//! A server's memory usage according to its `info` (R78), and an estimate of how much more data the
+//! server can hold.
 
 use std::collections::BTreeMap;
 
@@ -6,16 +7,16 @@ use cluster::ServerId;
 
 use super::ServerFacts;
 
-/// `status` warns from so many hundredths of a full server on.
+/// `status` warns once a server's keys use this percentage of their memory limit.
 const WARNING_PERCENT: u64 = 80;
 
-/// The memory of a server's keys, in bytes.
+/// The memory that a server's keys use, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ServerMemory {
     pub(crate) keys_len: u64,
-    /// The keys at which the server is full.
+    /// The value of `keys_len` at which the server is full.
     pub(crate) keys_len_max: u64,
-    /// The records of these keys on its disk.
+    /// The size of these keys' records on the server's disk.
     pub(crate) records_len: u64,
     pub(crate) is_full: bool,
 }
@@ -33,13 +34,13 @@ impl ServerMemory {
     }
 }
 
-/// Returns the bytes of records that each server has room for, on its disk and in its memory. Records
-/// are taken to need as much memory as the cluster's do on average.
+/// Returns how many more bytes of records each server can hold, given its free disk space and
+/// memory. New records are assumed to need as much memory as the cluster's records do on average.
 pub(crate) fn room(servers: &BTreeMap<ServerId, ServerFacts>) -> BTreeMap<ServerId, u64> {
     let memories = servers.values().filter_map(|facts| facts.memory);
     let keys_len: u128 = memories.clone().map(|it| u128::from(it.keys_len)).sum();
     let records_len: u128 = memories.map(|it| u128::from(it.records_len)).sum();
-    // An emptied cluster has tombstones but no live records, and would seem to have no room.
+    // An emptied cluster has tombstones but no live records, and would seem to have no free space.
     let records_len = records_len.max(keys_len);
     let in_memory = |memory: ServerMemory| {
         let free_len = u128::from(memory.keys_len_max.saturating_sub(memory.keys_len));

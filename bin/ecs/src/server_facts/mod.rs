@@ -1,4 +1,5 @@
-//! What a server's `info` tells the ECS: its version, free space and load, and what `status` must warn of.
+//! Parses a server's `info` into the facts that the ECS needs: version, free space, load, and the
+//! warnings for `status`.
 //!
 //! **Owns** no state.
 //!
@@ -21,48 +22,50 @@ use connections::Connections;
 use memory::ServerMemory;
 pub(crate) use memory::room;
 
-/// A server's figures by name.
+/// A server's `info` fields, by name.
 type Info = BTreeMap<String, String>;
 
-/// The last answer of a server.
+/// The facts from a server's latest answer.
 #[derive(Clone, Debug)]
 pub(crate) struct ServerFacts {
     pub(crate) answered_at: Instant,
-    /// Its version, in the form of `--version`.
+    /// The server's version, formatted as by `--version`.
     pub(crate) program: Option<String>,
     pub(crate) free_len: Option<u64>,
     pub(crate) has_full_disk: bool,
     /// `None` until the server has answered.
     pub(crate) memory: Option<ServerMemory>,
-    /// Gets, puts and deletes that clients sent it each second since the answer before.
+    /// Clients' gets, puts and deletes per second since the server's previous answer.
     pub(crate) request_rate: u64,
     request_count: u64,
-    /// Whether other machines can use it without authentication.
+    /// Whether other machines can use the server without authentication.
     pub(crate) is_open: bool,
-    /// Whether it keeps all clients out, for a switch to another site.
+    /// Whether the server refuses all clients, during a switch to another site.
     pub(crate) is_site_closed: bool,
-    /// Whether damage has taken records from its copies.
+    /// Whether the server's copies have lost records through damage.
     pub(crate) lacks_records: bool,
     pub(crate) warnings: Vec<String>,
     pub(crate) aside: Vec<AsideFolder>,
     pub(crate) last_backup_at_s: Option<u64>,
     /// The state of the history at the time of the answer.
     pub(crate) history: Option<HistoryStatus>,
-    /// The keys of each database in the slots that it leads, if it was asked for them.
+    /// The key count of each database in the slots of which the server is the primary. `None`
+    /// unless the counts were requested.
     pub(crate) key_counts: Option<Vec<u64>>,
-    /// Its share of the databases, if it has answered that request.
+    /// The server's part of each database, if it answered the request `databases`.
     pub(crate) databases: Option<Vec<DatabaseStatus>>,
-    /// Its part of the applications.
+    /// The server's part of each application.
     pub(crate) applications: Vec<ApplicationStatus>,
     pub(crate) connections: Connections,
 }
 
 impl ServerFacts {
-    /// Reads the answer of the server at `address`. `before` is the last one of the same process.
+    /// Parses the `info` of the server at `address`. `before` is the previous answer of the same
+    /// process.
     pub(crate) fn new(address: &str, info: &Info, before: Option<&Self>) -> Self {
         let counts = ["gets", "puts", "deletes"].map(|name| number(info, name).unwrap_or(0));
         let request_count = counts.into_iter().fold(0, u64::saturating_add);
-        // A server that has only refused the ECS so far has told no count.
+        // A server that has refused every query so far has not reported a count to compare with.
         let request_rate = before.filter(|it| it.program.is_some()).map_or(0, |before| {
             let ms = u64::try_from(before.answered_at.elapsed().as_millis()).unwrap_or(u64::MAX);
             request_count.saturating_sub(before.request_count).saturating_mul(1000) / ms.max(1)
@@ -94,7 +97,8 @@ impl ServerFacts {
         }
     }
 
-    /// Returns the server's free space, if it knows it. `info` does not list its copies.
+    /// Returns the server's free space, if reported. `copies` is empty, because `info` does not
+    /// list them.
     pub(crate) fn space(&self) -> Option<Space> {
         let is_memory_full = self.memory.is_some_and(|memory| memory.is_full);
         Some(Space { free_len: self.free_len?, is_memory_full, copies: Vec::new() })
@@ -140,7 +144,8 @@ fn program(info: &Info) -> Option<String> {
     Some(commit.map_or_else(|| version.clone(), |commit| format!("{version} ({commit})")))
 }
 
-/// Returns the warnings about a server's disk, memory, damage, clock, certificate, votes and folders aside.
+/// Returns the warnings about a server's disk, memory, damage, clock, certificate, votes and
+/// set-aside folders.
 fn warnings(address: &str, info: &Info) -> Vec<String> {
     let ms = |name: &str| number(info, name).unwrap_or(0_i64) / 1000;
     let slow = is_yes(info, "disk_slow").then(|| {
@@ -175,7 +180,7 @@ fn lacks_records(info: &Info) -> bool {
     number(info, "damaged_records").unwrap_or(0_u64) > 0 || is_yes(info, "damage_unnamed")
 }
 
-/// Returns a warning if the server has damage, or has had some since its start.
+/// Returns a warning if the server has damaged data, or has found any since it started.
 fn damage(address: &str, info: &Info) -> Option<String> {
     let count = |name| number(info, name).unwrap_or(0_u64);
     let files = count("damaged_files");
@@ -198,7 +203,7 @@ fn damage(address: &str, info: &Info) -> Option<String> {
     }
 }
 
-/// Returns a warning if the server has votes that stay open.
+/// Returns a warning if the server has transaction votes that are stuck open.
 fn stuck_votes(address: &str, info: &Info) -> Option<String> {
     let count: u64 = number(info, "votes_stuck")?;
     let mut oldest = info.get("oldest_stuck_vote")?.split(':').map(|it| it.parse::<u64>().ok());

@@ -8,8 +8,8 @@ use eviction::Policy;
 
 use super::ServerFacts;
 
-/// Returns an advice for each pinned cache that evicts for lack of room which other servers have.
-/// `room` has the free bytes of each server.
+/// Returns advice for each pinned cache that evicts keys for lack of space while other servers have
+/// free space. `room` holds the free bytes of each server.
 pub(crate) fn advice_to_spread(status: &Status, room: &BTreeMap<ServerId, u64>) -> Vec<String> {
     let serving = status.servers.iter().filter(|it| it.standing == Standing::Serving && it.is_seen);
     let is_crowded = |members: &[ServerId]| {
@@ -19,7 +19,8 @@ pub(crate) fn advice_to_spread(status: &Status, room: &BTreeMap<ServerId, u64>) 
         let free_len =
             |server: &ServerStatus| room.get(&server.id).filter(|it| **it > server.bytes);
         let other_len = others.filter_map(free_len).max();
-        // A cache leaves 40 % of its room, so an equal server without it has over twice as much.
+        // A cache leaves 40 % of its space free, so an equal server without the cache has over
+        // twice as much free space.
         own_len.zip(other_len).is_some_and(|(own_len, other_len)| *own_len < other_len / 2)
     };
     let needs_spreading = |application: &&ApplicationStatus| {
@@ -37,19 +38,21 @@ pub(crate) fn advice_to_spread(status: &Status, room: &BTreeMap<ServerId, u64>) 
     status.applications.iter().filter(needs_spreading).map(advice).collect()
 }
 
-/// Returns the commands that spread a cache whose servers have no room for a copy of it.
+/// Returns advice on how to spread a cache whose servers have no space for a copy of it.
 fn way_to_spread(application: &ApplicationStatus) -> String {
     let set = format!("kvclient app set {}", application.name);
     if Policy::parse(application.policy.as_bytes()).is_ok_and(Policy::evicts_any_key) {
         return format!("`{set} --spread --empty` uses all servers");
     }
-    // It keeps its keys without an expiry time, so it needs a copy. A lower limit is no safe way to
-    // make room: evicted keys hold their memory for a while, and the other keys may be over it.
+    // This policy keeps keys without an expiry time, so spreading needs a copy of the data.
+    // Lowering the limit is not a safe way to free space: evicted keys hold their memory for a
+    // while, and the remaining keys may exceed the lower limit.
     format!("give its servers room for a copy of it, and then `{set} --spread` uses all servers")
 }
 
-/// Returns a warning if a pinned database with records of `len` bytes has half of a member's disk or
-/// memory. Its keys are taken to need as much memory as that server's do on average.
+/// Returns a warning if a pinned database with `len` bytes of records uses at least half of a
+/// member's disk or memory. The database's keys are assumed to need as much memory as that server's
+/// keys do on average.
 pub(crate) fn size_warning(
     database: u8,
     len: u64,

@@ -1,5 +1,5 @@
-//! Starts servers when the cluster needs them. One thread watches the processes, asks the machine, and carries out
-//! its orders.
+//! Starts servers when the cluster needs them. One thread watches the processes, steps the
+//! `Spawner` state machine, and executes its orders.
 //!
 //! ```text
 //!   processes (folders, pids) ──news──▶ [ Spawner ] ──orders──▶ start, end, kill
@@ -12,9 +12,9 @@
 //! | `template` | the command, and its placeholders |
 //! | `processes` | folders, and the processes in them |
 //!
-//! Only this thread starts processes and uses their folders. It holds the coordinator's lock only to read its state.
-//! When the ECS ends, the processes continue, because reads and writes do not need it. The next ECS finds them by
-//! their folders.
+//! Only this thread starts processes and uses their folders. It holds the coordinator's lock only
+//! to read the coordinator's state. When the ECS exits, the processes keep running, because reads
+//! and writes do not need the ECS. The next ECS finds them by their folders.
 //!
 //! **Owns** the processes that this node has started, and their folders.
 //!
@@ -45,11 +45,11 @@ use processes::Processes;
 /// How often the processes are checked.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// The running thread.
+/// A handle to the thread that starts and watches servers.
 #[derive(Debug)]
 pub(crate) struct Spawning {
     thread: JoinHandle<()>,
-    /// Dropping it ends the thread.
+    /// Dropping this sender ends the thread.
     end: Sender<()>,
 }
 
@@ -90,7 +90,8 @@ fn run(host: &Host, mut processes: Processes, mut spawner: Spawner, ending: &Rec
     let mut events = processes.find();
     loop {
         events.extend(processes.check());
-        // Only the leader orders. What happens to a follower's processes waits until it leads.
+        // Only the leader steps the spawner. A follower keeps its process events until it becomes
+        // the leader.
         let view = host.peek_leader(Coordinator::spawn_view);
         if let Some(view) = &view {
             for order in spawner.step(clock::now(), std::mem::take(&mut events), view) {
@@ -105,7 +106,7 @@ fn run(host: &Host, mut processes: Processes, mut spawner: Spawner, ending: &Rec
     }
 }
 
-/// Carries out an order of the machine, and returns the result.
+/// Executes one of the spawner's orders, and returns the resulting event, if any.
 fn carry_out(host: &Host, processes: &mut Processes, order: Order) -> Option<ProcessEvent> {
     match order {
         Order::Start(number) => Some(match processes.start(number) {
@@ -134,7 +135,8 @@ fn carry_out(host: &Host, processes: &mut Processes, order: Order) -> Option<Pro
     }
 }
 
-/// Asks the coordinator to release a server that holds nothing. Returns whether it does.
+/// Asks the coordinator to release a server that holds no data. Returns whether the server is
+/// released.
 fn retire(host: &Host, server: ServerId) -> bool {
     matches!(decide(host, Command::Retire(server)), Ok(Answer::Done | Answer::Already))
 }

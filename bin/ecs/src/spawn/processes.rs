@@ -11,9 +11,9 @@
 //! group, so that Ctrl-C at the ECS's terminal does not reach it. Signals go to the whole group, because the command
 //! may be a shell's.
 //!
-//! Process ids are reused. So a process counts as the one in the file `pid` only if it started at the time in that
-//! file, in the same boot. No other process ever gets a signal. Without `/proc` no process is found again, and the
-//! operator must end them.
+//! Process ids are reused. So a process matches the file `pid` only if it started at the recorded
+//! time, in the same boot. No other process is ever signalled. Without `/proc`, the processes of an
+//! earlier ECS are not found, and the operator must stop them.
 //!
 //! If the ECS is killed after it started a process and before it wrote `pid`, the server registers and is used like
 //! any other, but the ECS never ends it.
@@ -32,7 +32,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::template::Template;
 
-/// Bytes that are read of a process's output. Its line `listening` comes first.
+/// How many bytes of a process's output are read. The line `listening` comes first.
 const SAID_LEN_MAX: u64 = 4096;
 
 /// The processes by number.
@@ -47,9 +47,9 @@ pub(super) struct Processes {
 #[derive(Debug)]
 struct Running {
     pid: u32,
-    /// `None` if an earlier ECS started it.
+    /// `None` if an earlier ECS started the process.
     child: Option<Child>,
-    /// Distinguishes it from other processes with the same id.
+    /// The start time and boot id, which distinguish the process from others with the same pid.
     birth: String,
     has_said: bool,
 }
@@ -84,7 +84,7 @@ impl Processes {
     /// Starts a process and returns its id.
     ///
     /// # Errors
-    /// The reason as text for people.
+    /// Returns a human-readable reason.
     pub(super) fn start(&mut self, number: u16) -> Result<u32, String> {
         let dir = self.dir.join(number.to_string());
         let shown = dir.display();
@@ -116,7 +116,7 @@ impl Processes {
         Ok(pid)
     }
 
-    /// Stores which server a process is.
+    /// Stores the id of the server that process `number` runs.
     pub(super) fn remember(&self, number: u16, server: ServerId) {
         if let Err(error) = fs::write(self.path(number, "server"), format!("{server}\n")) {
             log::warn!("the next ECS will not know which server process {number} is: {error}");
@@ -142,7 +142,8 @@ impl Processes {
         for one in &events {
             if let ProcessEvent::Ended { number, .. } = one {
                 self.running.remove(number);
-                // If the file stays, nothing happens: its process has ended, so the entry no longer matches.
+                // A failed removal is harmless: the process has ended, so the file matches no
+                // process.
                 fs::remove_file(self.path(*number, "pid")).unwrap_or_default();
             }
         }
@@ -161,7 +162,8 @@ impl Processes {
 
     fn signal(&self, number: u16, signal: Signal, how: &str) {
         let Some(process) = self.running.get(&number) else { return };
-        // Signal only a process that was not reaped yet, or was there at the last check, so that the id is still its own.
+        // Signal only a child that is not reaped yet, or a process whose start time still matches,
+        // so that the pid cannot belong to another process.
         let pid = i32::try_from(process.pid).ok().and_then(Pid::from_raw);
         let is_it =
             process.child.is_some() || birth_of(process.pid).as_ref() == Some(&process.birth);
@@ -178,7 +180,7 @@ impl Processes {
 }
 
 impl Running {
-    /// Returns how it ended, if it did.
+    /// Returns a description of how the process ended, or `None` if it still runs.
     fn ended(&mut self) -> Option<String> {
         match &mut self.child {
             Some(child) => match child.try_wait() {
@@ -207,7 +209,8 @@ fn printed_address(out: &std::path::Path) -> Option<String> {
 fn birth_of(pid: u32) -> Option<String> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
-    // The name, in brackets, may hold any characters. After it follow the state and, as the 20th word, the start time.
+    // The name, in parentheses, may contain any character. The first word after it is the state,
+    // and the 20th is the start time.
     let (_, rest) = stat.rsplit_once(") ")?;
     let mut words = rest.split(' ');
     let state = words.next()?;

@@ -31,7 +31,7 @@ impl Template {
     /// Parses a template.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// Returns a message that says why the template is invalid.
     pub fn parse(text: &str) -> Result<Self, String> {
         let mut words = words(text)?.into_iter();
         let program = words.next().filter(|word| !word.is_empty());

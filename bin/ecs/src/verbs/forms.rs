@@ -1,4 +1,5 @@
-//! `pin` and `unpin`: has the coordinator change a database's form, and waits for the outcome (R106).
+//! The commands `pin` and `unpin`. They ask the coordinator to change a database's placement, and
+//! wait for the outcome (R106).
 
 use std::thread;
 use std::time::Duration;
@@ -10,10 +11,10 @@ use super::decide;
 use crate::host::{Host, Unanswered};
 use crate::reply::{Reply, WAIT_MAX, printable};
 
-/// The pause between two looks at a closed database. The coordinator reopens it within seconds.
+/// Interval for polling a closed database. The coordinator reopens the database within seconds.
 const LOOK_EVERY: Duration = Duration::from_millis(5);
 
-/// Returns the reply to the command that gives the database in `word` a form.
+/// Returns the reply to a command that sets the placement of the database numbered `word`.
 pub(super) fn answer(host: &Host, verb: &str, word: &str, form: Form) -> Reply {
     let Some(database) = word.parse().ok().filter(|number| *number < STORED_DATABASE_COUNT) else {
         let last = STORED_DATABASE_COUNT - 1;
@@ -25,7 +26,7 @@ pub(super) fn answer(host: &Host, verb: &str, word: &str, form: Form) -> Reply {
     })
 }
 
-/// Changes the form. Returns why the database keeps its old one, if it does.
+/// Changes a database's placement. Returns `Some` reason if the change is refused.
 fn change(host: &Host, database: u8, form: Form) -> Result<Option<String>, Unanswered> {
     let (forms, servers) =
         host.look(WAIT_MAX, |_, it, now| (it.map().forms(), it.witnesses(now)))?;
@@ -33,7 +34,8 @@ fn change(host: &Host, database: u8, form: Form) -> Result<Option<String>, Unans
         return Ok(None);
     }
 
-    // Closing would hold up the application of a database in use, so a rough count comes first.
+    // Closing a database that is in use would stall its application, so take a rough key count
+    // first.
     let count_at = |(_, address): &(_, String)| {
         let counts: Vec<u64> = host.queries.json(address, "keycounts").ok()?;
         counts.get(usize::from(database)).copied()
@@ -62,7 +64,8 @@ fn change(host: &Host, database: u8, form: Form) -> Result<Option<String>, Unans
 
 fn refusal_text(database: u8, refusal: FormRefusal) -> String {
     match refusal {
-        // The commands that move keys name an application, and none of its stored numbers.
+        // The commands that move keys take an application's name, not its stored database numbers,
+        // so they are not suggested here.
         FormRefusal::HasKeys(count) if database >= DATABASE_COUNT => {
             format!("only an empty database changes its form, and this one has keys ({count})")
         }

@@ -1,4 +1,5 @@
-//! `leave`, which needs the word `lose_data` if the server has the last whole copy of a slot (R114).
+//! The command `leave`. It requires the word `lose_data` if the server holds the last complete copy
+//! of a slot (R114).
 
 use std::thread;
 use std::time::Duration;
@@ -9,14 +10,15 @@ use super::command;
 use crate::host::Host;
 use crate::reply::{Reply, find_server};
 
-/// The pause between two looks for the reports of restarted servers.
+/// Interval for checking whether restarted servers have reported.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// The most such pauses. A server that restarts again and again must not hold up the command.
+/// Maximum number of checks for those reports. A server that keeps restarting must not block the
+/// command.
 const LOOK_COUNT_MAX: usize = 40;
 
-/// Returns the reply to a `leave` without that word. If the only other members of a slot have just
-/// restarted, they first get time to report whether their copies lack writes.
+/// Returns the reply to a `leave` without `lose_data`. If the only other members of a slot have
+/// just restarted, they first get time to report whether their copies lack writes.
 pub(super) fn answer(host: &Host, name: &str) -> Reply {
     for _ in 0..LOOK_COUNT_MAX {
         let is_early = host.peek_leader(|coordinator, now| {

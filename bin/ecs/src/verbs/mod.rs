@@ -195,18 +195,18 @@ pub(crate) fn answer(
     next
 }
 
-/// The verbs that change nothing. Every user may give them.
+/// The read-only commands, which every user may send.
 const LOOKING: [&str; 8] =
     ["status", "ring", "plan", "map", "keyrange", "keyrange_read", "ecs", "nodes"];
 
-/// Logs who has changed the cluster, or may have (R190).
+/// Logs which user changed the cluster, or may have changed it (R190).
 fn log_order(login: &Login, verb: &str, words: &[&str], reply: &str) {
     let is_preview = verb == "recover" && !words.contains(&"lose_data");
     let is_done = reply.strip_prefix(verb).is_some_and(|rest| rest.starts_with("_success"));
     if LOOKING.contains(&verb) || is_preview || !(is_done || reply.starts_with(UNKNOWN_OUTCOME)) {
         return;
     }
-    // Only a known verb gets such a reply, so the verb is no free text.
+    // Only a known command gets such a reply, so `verb` is never arbitrary text from the client.
     let mut act = Act::new(format_args!("order {verb}"));
     if !words.is_empty() {
         act = act.quoting(words.join(" ").as_bytes());
@@ -214,10 +214,10 @@ fn log_order(login: &Login, verb: &str, words: &[&str], reply: &str) {
     login.log(if words.contains(&"lose_data") { act.then("with loss").deleting() } else { act });
 }
 
-/// Begins the reply to a command that may or may not have taken effect.
+/// The prefix of the reply to a command that may or may not have taken effect.
 const UNKNOWN_OUTCOME: &str = "error unknown outcome";
 
-/// The verbs that an outdated cluster refuses (R155).
+/// The commands that are refused while the cluster's format level is outdated (R155).
 const NEED_SERVING: [&str; 7] =
     ["rebalance", "spread", "pin", "unpin", "recover", "force_complete", "discard"];
 
@@ -264,7 +264,8 @@ fn execute(host: &Host, at: SocketAddr, verb: &str, words: &[&str]) -> Reply {
     })
 }
 
-/// Returns the reply in place of an answer, or nothing if the connection is to be cut off.
+/// Returns the error reply for a command that got no answer, or `Err` if the connection must be
+/// closed without a reply.
 fn excuse(why: Unanswered) -> Result<String, ()> {
     Ok(match why {
         Unanswered::NotLeader(whom) => format!("error {whom}"),
@@ -277,7 +278,8 @@ fn excuse(why: Unanswered) -> Result<String, ()> {
     })
 }
 
-/// Returns the reply to an `auth`, or to a line for which the connection lacks the right. Every user may look, and admins may change.
+/// Handles `auth`, and checks the permissions for other commands. Returns the reply if the line is
+/// an `auth` or is denied. Every user may read the cluster's state, but only admins may change it.
 fn check_access(
     login: &mut Login,
     verb: &str,
@@ -302,7 +304,7 @@ fn check_access(
     login.check(need).err().map(|denial| (format!("error {denial}"), Next::Continue))
 }
 
-/// Returns whether to level shares of bytes or operations.
+/// Parses what `rebalance` evens out: stored bytes, or operations.
 fn parse_level_by(words: &[&str]) -> Option<By> {
     match words {
         [] | ["bytes"] => Some(By::Bytes),
@@ -311,7 +313,8 @@ fn parse_level_by(words: &[&str]) -> Option<By> {
     }
 }
 
-/// Returns the usage of a verb, or the list of verbs.
+/// Returns an error reply with the command's usage, or with the list of commands if `verb` is
+/// unknown.
 fn usage_error(verb: &str) -> String {
     let usage = match verb {
         "put" | "get" | "delete" | "read" | "scan" => {
@@ -339,12 +342,12 @@ fn usage_error(verb: &str) -> String {
     format!("error usage: {verb} {usage}").trim_end().to_owned()
 }
 
-/// Has the coordinator execute a command.
+/// Sends a command to the coordinator, and waits for the answer.
 pub(crate) fn decide(host: &Host, command: Command) -> Result<Answer, Unanswered> {
     host.command(WAIT_MAX, |ticket| consensus::Event::Coordinator(Event::Command(ticket, command)))
 }
 
-/// Executes a command about a server.
+/// Executes a command that names a server.
 fn command(host: &Host, verb: &str, server: &str, what: fn(ServerId) -> Command) -> Reply {
     let found = host.look(WAIT_MAX, |_, it, now| {
         (find_server(it, now, server, Preference::Running), it.unserved_count(now))
@@ -468,8 +471,8 @@ impl Ring {
     }
 }
 
-/// Returns which server serves which keys, in the format of a server's reply. Any node answers from the
-/// committed map: a client that gets an old one is redirected by the servers.
+/// Returns which server serves which keys, in the same format as a server does. Any node answers
+/// from its committed map. An old map is harmless, because servers redirect the client.
 fn ranges(host: &Host, verb: &str) -> Reply {
     let ranges = host.peek(|node, _| {
         let map = &node.state()?.map;

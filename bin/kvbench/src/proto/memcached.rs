@@ -57,7 +57,8 @@ impl Wire for Memcached {
     }
 }
 
-/// Parses a value. `rest` follows `VALUE ` in the header, whose `header_len` bytes begin `input`.
+/// Parses a reply that holds a value. The header takes the first `header_len` bytes of `input`, and
+/// `rest` is its part after `VALUE `.
 fn value<'a>(key: &[u8], rest: &'a [u8], input: &'a [u8], header_len: usize) -> Step<'a> {
     const END: &[u8] = b"\r\nEND\r\n";
     let mut words = rest.split(|&byte| byte == b' ');

@@ -1,8 +1,9 @@
 //! The differences between the three protocols: how requests are written, and how replies are parsed.
 //!
-//! A [`Wire`] appends requests to one buffer and parses replies at the front of another. It gets all bytes received
-//! so far, in any chunks, and returns [`Step::More`] until a reply is complete. The worker's loop is compiled once
-//! for each protocol, with its `Wire` inlined.
+//! A [`Wire`] appends requests to one buffer and parses replies from the front of another. The
+//! parser gets all bytes received so far, however they were split, and returns [`Step::More`] until
+//! a reply is complete. The worker's loop is compiled once for each protocol, with its `Wire`
+//! inlined.
 //!
 //! **Owns** no state.
 //!
@@ -18,7 +19,7 @@ pub(crate) enum Kind {
     Get,
     Set,
     Delete,
-    /// Some successive entries (Ringcask only).
+    /// Reads several successive entries (Ringcask only).
     Scan,
 }
 
@@ -37,7 +38,7 @@ pub(crate) enum Outcome<'a> {
     Refused(&'a [u8]),
     /// A write that may or may not take effect, with the server's message.
     Unknown(&'a [u8]),
-    /// A reply for another key than the requested one, with its first bytes.
+    /// A reply for a different key than the requested one. Holds the reply's first bytes.
     OtherKey(&'a [u8]),
 }
 
@@ -48,7 +49,7 @@ pub(crate) enum Step<'a> {
     More,
     /// The reply has `len` bytes.
     Reply { len: usize, outcome: Outcome<'a> },
-    /// No reply of this protocol begins like this.
+    /// The bytes are not the start of any reply in this protocol.
     Nonsense,
 }
 

@@ -1,4 +1,4 @@
-//! Redis: requests as arrays of bulk strings, with `crates/resp`.
+//! Redis's protocol. Requests are arrays of bulk strings, written with `crates/resp`.
 
 use resp::{Protocol, Reply, Writer, read_reply, write_request};
 
@@ -7,12 +7,12 @@ use super::{Kind, Outcome, Step, Wire};
 /// Redis's protocol.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Redis {
-    /// The keys that each set stores in a transaction; 0 means plain sets.
+    /// Number of keys that each set stores in a transaction; 0 means plain sets.
     pub(crate) transaction_keys: u16,
 }
 
 impl Redis {
-    /// Parses the replies to a transaction. That to `EXEC` tells its outcome.
+    /// Parses the replies to a transaction. The reply to `EXEC` gives the outcome.
     fn transaction_reply(self, input: &[u8]) -> Step<'_> {
         let (mut len, mut last) = (0, Reply::Null);
         for _ in 0..u32::from(self.transaction_keys) + 2 {

@@ -15,7 +15,7 @@ use std::io::Write as _;
 
 use super::{Kind, Outcome, Step, Wire, line};
 
-/// Our protocol.
+/// Ringcask's line protocol.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Ringcask;
 
@@ -54,7 +54,8 @@ impl Wire for Ringcask {
     }
 
     fn reply<'a>(self, kind: Kind, key: &[u8], input: &'a [u8], searched: usize) -> Step<'a> {
-        // Otherwise a long line of another protocol would be read to its end.
+        // Reject a wrong first byte at once, or a long line of another protocol would be read to
+        // its end.
         if !matches!(input.first(), None | Some(b'g' | b'p' | b'd' | b's' | b'e')) {
             return Step::Nonsense;
         }
@@ -123,7 +124,7 @@ pub(crate) fn items(lines: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     })
 }
 
-/// Returns what follows ` key`, if `rest` begins with that.
+/// Strips a leading space and `key` from `rest`. Returns `None` if `rest` does not begin with them.
 fn about<'a>(key: &[u8], rest: &'a [u8]) -> Option<&'a [u8]> {
     rest.strip_prefix(b" ")?.strip_prefix(key)
 }

@@ -9,11 +9,11 @@ use clap::{Args, value_parser};
 use super::workload::Workload;
 use crate::number;
 
-/// Most connections. Each has a thread.
+/// Maximum number of connections. Each has a thread.
 const CONNECTION_COUNT_MAX: i64 = 1_000;
 
-/// Deepest pipeline. It is written before any reply is read, so one of the two must fit into the
-/// sockets' buffers.
+/// Maximum pipeline depth. A pipeline is written before any reply is read, so either the requests
+/// or the replies must fit into the socket buffers.
 const DEPTH_MAX: i64 = 1_000;
 
 /// The arguments of `kvbench queues`.

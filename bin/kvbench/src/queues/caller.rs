@@ -1,4 +1,4 @@
-//! A connection that sends pipelines, and compares each reply with what is expected of it.
+//! A connection that sends pipelines, and checks each reply against the expected one.
 
 use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -14,10 +14,10 @@ use crate::error::{Error, Result};
 use crate::stats::shortened;
 use crate::target::{Protocol, Target};
 
-/// How long a server may be silent. It may answer a deep pipeline only at its end.
+/// How long a server may be silent. It may answer a deep pipeline only after executing all of it.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Bytes that are read with one call.
+/// Maximum number of bytes in one read.
 const READ_LEN: usize = 4096;
 
 /// A connection.
@@ -26,7 +26,7 @@ pub(super) struct Caller {
     socket: Socket,
     /// The requests of the next pipeline.
     output: Vec<u8>,
-    /// Their replies.
+    /// The expected replies to the queued requests.
     expected: Vec<Expected>,
     input: Vec<u8>,
     pub(super) tally: Tally,
@@ -54,7 +54,8 @@ impl Caller {
         Ok(caller)
     }
 
-    /// Lets reads wait without a limit. Returns a handle that ends them when it is shut down.
+    /// Removes the read timeout. Returns a handle to the socket; shutting it down ends a blocked
+    /// read.
     pub(super) fn remove_timeout(&self) -> Result<TcpStream> {
         let tcp = self.socket.tcp();
         tcp.set_read_timeout(None).and_then(|()| tcp.try_clone()).map_err(|it| self.failure(it))
@@ -66,7 +67,8 @@ impl Caller {
         self.expected.push(expected);
     }
 
-    /// Sends the pipeline. Returns whether all replies were right; the tally counts the others.
+    /// Sends the pipeline and checks the replies. Returns whether all were right. Bad replies are
+    /// counted in the tally.
     pub(super) fn exchange(&mut self) -> Result<bool> {
         self.send()?;
         let mut is_right = true;
@@ -76,7 +78,7 @@ impl Caller {
         Ok(is_right)
     }
 
-    /// Sends one request. Returns the last string in its reply, however deeply that is nested.
+    /// Sends one request. Returns the last string in its reply, at any depth of nesting.
     pub(super) fn ask_for_string(&mut self, words: &[String]) -> Result<String> {
         write_request(&mut self.output, words.iter().map(String::as_bytes));
         self.send()?;

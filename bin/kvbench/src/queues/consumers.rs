@@ -1,4 +1,5 @@
-//! Idle consumers: connections that block until a job comes, and tell the producer what they got.
+//! Idle consumers: connections that block until a job arrives, and then report the job to the
+//! producer.
 
 use std::net::{Shutdown, TcpStream};
 use std::sync::mpsc::{self, Receiver, SyncSender};
@@ -11,7 +12,7 @@ use super::caller::{Caller, TIMEOUT};
 use super::workload;
 use crate::error::{Error, Result};
 
-/// How long servers get to block the consumers before the measurement.
+/// How long to wait before the measurement, so that the servers have blocked all consumers.
 const SETTLING_TIME: Duration = Duration::from_millis(300);
 
 /// The consumers. Their threads end when this is dropped.
@@ -21,7 +22,7 @@ pub(super) struct Consumers {
 }
 
 impl Consumers {
-    /// Connects the consumers, and lets them block.
+    /// Connects the consumers, and waits for them to block.
     pub(super) fn start(args: &QueuesArgs) -> Result<Self> {
         let (sender, jobs) = mpsc::sync_channel(1);
         let mut consumers = Self { sockets: Vec::new(), jobs: Mutex::new(jobs) };
@@ -48,7 +49,7 @@ impl Consumers {
 impl Drop for Consumers {
     fn drop(&mut self) {
         for socket in &self.sockets {
-            // It fails only if the connection has ended already.
+            // Shutdown fails only if the connection has already ended.
             socket.shutdown(Shutdown::Both).ok();
         }
     }

@@ -1,8 +1,9 @@
-//! `kvbench queues`: the work of job queues in Redis's protocol, from many connections that share keys.
+//! `kvbench queues`: job-queue workloads over Redis's protocol, from many connections that share
+//! keys.
 //!
 //! Each connection has a thread, which repeats one [operation](workload). The clock starts when all
-//! are connected, and stops when every operation that was begun has ended. Only operations with
-//! right replies count. The report is one JSON object.
+//! connections are open, and stops when every started operation has finished. Only operations with
+//! correct replies are counted. The report is one JSON object.
 //!
 //! Limits: the ids of all jobs are kept in memory, 8 bytes each.
 //!
@@ -51,9 +52,9 @@ pub(crate) fn run(args: &QueuesArgs, out: &mut dyn Write) -> Result<()> {
     tally.verdict()
 }
 
-/// Lets all clients begin together. Returns the time until the last has ended.
+/// Starts all clients at the same time. Returns the time until the last one has finished.
 fn measure(args: &QueuesArgs, clients: &mut [Client<'_>], out: &mut dyn Write) -> Result<Duration> {
-    // `None` calls the measurement off.
+    // `None` cancels the measurement.
     let start = OnceLock::<Option<Instant>>::new();
     thread::scope(|scope| {
         let spawn = |client| {
@@ -76,7 +77,8 @@ fn measure(args: &QueuesArgs, clients: &mut [Client<'_>], out: &mut dyn Write) -
     })
 }
 
-/// Repeats a client's operation, at least once. Returns the time from `began_at` to its end.
+/// Repeats a client's operation, at least once. Returns the time from `began_at` until the client
+/// finished.
 fn repeat(args: &QueuesArgs, client: &mut Client<'_>, began_at: Instant) -> Result<Duration> {
     loop {
         let sent_at = Instant::now();

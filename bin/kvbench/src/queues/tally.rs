@@ -9,13 +9,13 @@ use serde_json::{Value, json};
 use crate::error::{Error, Result};
 use crate::stats::{histogram, shortened};
 
-/// Bytes of a job.
+/// Length of a job in bytes.
 pub(super) const JOB_LEN: usize = 400;
 
-/// How the errors begin that say that nothing was done.
+/// Prefixes of the errors which mean that the command was not executed.
 const REFUSALS: [&str; 4] = ["TRYAGAIN", "OOM", "NOREPLICAS", "ERR the command was not executed"];
 
-/// How the other errors begin that a failure explains.
+/// Prefix of the other errors that a failure can cause. They count as unknown outcomes.
 const UNKNOWN: &str = "ERR the command ";
 
 /// Returns a value of `len` bytes that begins with `id`.
@@ -36,13 +36,13 @@ pub(super) enum Expected {
     EntryId,
     /// 0 or 1.
     Flag,
-    /// A number from 1.
+    /// A positive number.
     Positive,
-    /// A number from 1 that no other such reply has.
+    /// A positive number that occurs in no other `Unique` reply.
     Unique,
-    /// A job that no other reply has.
+    /// A job that occurs in no other reply.
     Job,
-    /// An array of these.
+    /// An array with these elements.
     Array(&'static [Expected]),
 }
 
@@ -53,7 +53,7 @@ impl Expected {
 
 /// The results of one connection, or of all.
 pub(super) struct Tally {
-    /// Nanoseconds of each operation that succeeded.
+    /// The latency of each successful operation, in nanoseconds.
     latency: Histogram<u32>,
     /// The ids that must be unique.
     ids: Vec<i64>,
@@ -94,7 +94,7 @@ impl Tally {
         self.latency.saturating_record(u64::try_from(latency.as_nanos()).unwrap_or(u64::MAX));
     }
 
-    /// Returns whether the reply is as expected, and counts it if not.
+    /// Returns whether the reply is as expected. If it is not, counts it as bad.
     pub(super) fn check(&mut self, expected: &Expected, reply: &Reply<'_>) -> bool {
         let is_right = match (expected, reply) {
             (Expected::Status(text), Reply::Simple(found)) => text.as_bytes() == *found,
@@ -138,7 +138,7 @@ impl Tally {
         self.first_bad.get_or_insert_with(|| shortened(text));
     }
 
-    /// Counts a result that no failure explains.
+    /// Counts a wrong result: one that no failure of the cluster explains.
     pub(super) fn record_wrong(&mut self, what: &str) {
         self.wrong += 1;
         self.first_bad.get_or_insert_with(|| shortened(what.as_bytes()));

@@ -10,13 +10,13 @@ use super::consumers::Consumers;
 use super::tally::{Expected, JOB_LEN, Tally, padded};
 use crate::error::Result;
 
-/// Bytes of a value that is no job.
+/// Length in bytes of a value that is not a job.
 const VALUE_LEN: usize = 100;
 
-/// Random keys and members are drawn from so many.
+/// Number of distinct random keys and members.
 const RANDOM_COUNT: i64 = 100_000;
 
-/// Keys that `get` reads. They are stored before each run.
+/// Number of keys that `get` reads. They are stored before each run.
 const STORED_COUNT: i64 = 1_000;
 
 const ADD_JOB: &str = "
@@ -77,7 +77,7 @@ pub(super) struct Scripts {
     increment: String,
 }
 
-/// Gives the servers the scripts and keys that the workload needs.
+/// Loads the scripts and creates the keys that the workload needs.
 pub(super) fn prepare(args: &QueuesArgs) -> Result<Scripts> {
     let prefix = &args.prefix;
     let mut scripts = Scripts::default();
@@ -123,13 +123,13 @@ pub(super) fn blocking_request(args: &QueuesArgs, number: u32) -> Vec<String> {
     words
 }
 
-/// A connection that does operations.
+/// A connection that performs the workload's operations.
 pub(super) struct Client<'a> {
     args: &'a QueuesArgs,
     caller: Caller,
     scripts: &'a Scripts,
     consumers: Option<&'a Consumers>,
-    /// The id of its last job. The upper half is the client's number.
+    /// The id of the client's last job. The upper 32 bits are the client's number.
     job_id: i64,
 }
 
@@ -148,7 +148,7 @@ impl<'a> Client<'a> {
         &mut self.caller.tally
     }
 
-    /// Does one operation. Returns whether it succeeded.
+    /// Performs one operation. Returns whether it succeeded.
     pub(super) fn operate(&mut self) -> Result<bool> {
         for _ in 0..self.args.depth {
             self.queue_first_requests();
