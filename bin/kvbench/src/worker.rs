@@ -1,4 +1,5 @@
-//! The worker's loop: one thread and one connection (in a cluster, a *lane* to each server) send batch after batch.
+//! The loop of a worker thread, which sends one batch of requests after another on its connection.
+//! In a cluster, the connection consists of one *lane* to each server.
 //!
 //! ```text
 //!   source ─▶ fill ─┬▶ lane: out ──send──▶ server ──receive──▶ take_replies ─▶ stats
@@ -6,17 +7,20 @@
 //!                   └▶ lane …
 //! ```
 //!
-//! The client shares the machine with the server, so the loop allocates no memory and reads the clock once for each
-//! read. All requests of a batch begin when it is written (or, at a fixed rate, when each was due), and end with the
-//! read that completes them. Equal latencies are recorded together.
+//! The client shares the machine with the server, so the loop allocates no memory and reads the
+//! clock once per socket read. A request's latency starts when its batch is written (or, at a fixed
+//! rate, when the request was due), and ends with the read that completes its reply. Equal
+//! latencies are recorded together.
 //!
-//! A batch ends before both its requests and its replies exceed [`EITHER_LEN_MAX`]. Otherwise a server that answers
-//! while it reads could wait for us to read while we wait for it. The sets of read-modify-writes are sent in a
-//! separate batch when their gets are answered.
+//! A batch is cut short before both its requests and its replies exceed [`EITHER_LEN_MAX`].
+//! Otherwise a server that answers while it reads could deadlock with us, each side waiting for the
+//! other to read. The sets of read-modify-writes are sent in a separate batch, once their gets are
+//! answered.
 //!
-//! With several lanes, all parts of a batch are sent before the first reply is awaited. Then the lanes are read one
-//! after another. A reply on a later lane may arrive a little before it is read, so latencies over several servers
-//! are upper bounds if the depth is above 1. With `--redis-wait`, a batch with sets counts as answered when its `WAIT` is.
+//! With several lanes, all parts of a batch are sent before the first reply is awaited. Then the
+//! lanes are read one after another. A reply on a later lane may arrive a little before it is read,
+//! so with several servers and a depth above 1, latencies are upper bounds. With `--redis-wait`, a
+//! batch with sets counts as answered when the reply to its `WAIT` arrives.
 
 use std::num::NonZeroU64;
 use std::ops::RangeInclusive;
@@ -35,14 +39,14 @@ use crate::stats::{Stats, shortened};
 use crate::target::Protocol;
 use crate::values::Values;
 
-/// Limit in bytes that a batch's requests and replies may not both exceed: the capacity of both sides' socket buffers
-/// with the system's default settings.
+/// Either a batch's requests or its replies must fit into this many bytes. It is the capacity of
+/// both sides' socket buffers with the system's default settings.
 pub(crate) const EITHER_LEN_MAX: usize = 64 << 10;
 
-/// Most bytes of a request or reply besides key and value.
+/// Maximum number of bytes in a request or reply, apart from key and value.
 pub(crate) const FRAME_LEN_MAX: usize = 64;
 
-/// Longest sleep at a low rate, so that this thread also notices the failure of another.
+/// Maximum length of one sleep at a low rate, so that a thread notices when another has failed.
 const SLEEP_MAX: Duration = Duration::from_millis(100);
 
 /// The measured period of a run.
@@ -50,9 +54,9 @@ const SLEEP_MAX: Duration = Duration::from_millis(100);
 pub(crate) struct Window {
     /// Replies are counted from this time on.
     pub(crate) measure_from: Instant,
-    /// No request begins after this.
+    /// No request is started after this time.
     pub(crate) end: Option<Instant>,
-    /// Most requests to count.
+    /// Maximum number of requests to count.
     pub(crate) ops_max: u64,
 }
 
@@ -62,7 +66,7 @@ pub(crate) struct Window {
 pub(crate) struct Progress(AtomicU64);
 
 impl Progress {
-    /// Returns the requests answered so far.
+    /// Returns the number of requests answered so far.
     pub(crate) fn ops(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
@@ -99,9 +103,9 @@ struct Lane {
     connection: Connection,
     out: Vec<u8>,
     pending: Vec<Pending>,
-    /// Whether a reply to `WAIT` follows those of the requests.
+    /// Whether a reply to `WAIT` follows the replies to the requests.
     has_wait: bool,
-    /// Received bytes that are known to hold no complete reply.
+    /// Number of received bytes that are known to hold no complete reply.
     searched: usize,
     /// The cursor of the next scan; empty at the beginning.
     cursor: Vec<u8>,
@@ -117,9 +121,9 @@ impl Lane {
 
 /// The requests, pace and connections of one thread.
 pub(crate) struct WorkerSetup {
-    /// One for each server of the routes, in their order, or only one if it is pinned.
+    /// One connection to each server, in the order of the routes. A pinned worker has only one.
     pub(crate) connections: Vec<Connection>,
-    /// Index of the server to which it is pinned.
+    /// Index of the server to which the worker is pinned.
     pub(crate) pinned_server: Option<usize>,
     pub(crate) source: Source,
     pub(crate) window: Window,
@@ -136,7 +140,7 @@ pub(crate) struct Worker<'a, W> {
     pinned_server: Option<usize>,
     /// Number of requests written for the next exchange, on all lanes.
     rendered: usize,
-    /// Selects one of the servers that may serve a read.
+    /// A round-robin counter that selects among the servers that may serve a read.
     turn: usize,
     source: Source,
     window: Window,
@@ -144,7 +148,7 @@ pub(crate) struct Worker<'a, W> {
     key: Key,
     /// Draws versions and lengths of values.
     rng: fastrand::Rng,
-    /// Keys whose gets were answered and that are set next.
+    /// Keys of read-modify-writes whose gets were answered, and whose sets are sent next.
     modifies: Vec<u32>,
     /// An operation from the source that is not sent yet.
     held: Option<Op>,
@@ -187,8 +191,8 @@ impl<'a, W: Wire> Worker<'a, W> {
         }
     }
 
-    /// Runs until the end of the window or source, a failure, or another thread's failure. Returns the counts and the
-    /// number of inserted keys.
+    /// Runs until the window ends, the source is exhausted, or this or another thread fails.
+    /// Returns the statistics and the number of inserted keys.
     ///
     /// # Errors
     /// If the connection fails or the server speaks another protocol.
@@ -340,7 +344,8 @@ impl<'a, W: Wire> Worker<'a, W> {
         Ok(now)
     }
 
-    /// Reads all replies on one lane. Returns the time of the last one; `None` if it had no requests.
+    /// Reads all replies on one lane. Returns the time of the last reply, or `None` if the lane had
+    /// no requests.
     fn collect(&mut self, index: usize) -> Result<Option<Instant>> {
         let mut answered = 0;
         loop {
@@ -370,7 +375,8 @@ impl<'a, W: Wire> Worker<'a, W> {
         }
     }
 
-    /// Handles all complete replies received. The first belongs to pending request `answered`. Returns the index of the next.
+    /// Handles all complete replies that have arrived, starting with the reply to pending request
+    /// `answered`. Returns the index of the first request that is still unanswered.
     fn take_replies(&mut self, index: usize, mut answered: usize, now: Instant) -> Result<usize> {
         let Self { wire, shared, lanes, key, stats, window, modifies, .. } = self;
         let Some(lane) = lanes.get_mut(index) else { return Ok(answered) };
@@ -470,7 +476,8 @@ impl Shared<'_> {
     }
 }
 
-/// Successive replies that are recorded together: same kind, same start, same end.
+/// A run of successive replies that are recorded together, because they have the same kind, start
+/// time and end time.
 #[derive(Default)]
 struct Streak {
     first: Option<(Kind, Instant)>,
@@ -498,11 +505,12 @@ impl Streak {
 
 /// Asks the system to end this thread's sleeps on time. By default they may end 50 µs late, which would count as latency.
 fn wake_precisely() {
-    // If it fails, the figures are only a little higher.
+    // If this fails, the measured latencies are only a little higher.
     rustix::thread::set_current_timer_slack(NonZeroU64::new(1)).ok();
 }
 
-/// Sleeps until `at`, but not beyond `end` nor longer than [`SLEEP_MAX`]. Returns the present time.
+/// Sleeps until `at`, but not past `end`, and no longer than [`SLEEP_MAX`]. Returns the current
+/// time.
 fn sleep_until(at: Instant, end: Option<Instant>) -> Instant {
     let until = end.map_or(at, |end| at.min(end));
     std::thread::sleep(until.saturating_duration_since(Instant::now()).min(SLEEP_MAX));

@@ -10,10 +10,11 @@
 /// YCSB's skew.
 const THETA: f64 = 0.99;
 
-/// Terms of the sum that are added one by one. An integral approximates the rest (error < 10⁻⁹).
+/// Number of terms of the zeta sum that are added exactly. An integral approximates the rest (error
+/// < 10⁻⁹).
 const EXACT_TERMS: u64 = 1_000_000;
 
-/// A prime above every number of keys, so they have no common factor.
+/// A prime larger than any key count, and so coprime to every key count.
 const SPREAD: u64 = 0x1FFF_FFFF_FFFF_FFFF;
 
 /// Draws ranks from `0..count`.
@@ -23,7 +24,8 @@ pub(crate) struct Zipf {
     zeta: f64,
     alpha: f64,
     eta: f64,
-    /// Below this the rank is 1, and below 1 it is 0.
+    /// The threshold for rank 1: a scaled draw below 1 gives rank 0, and a larger one below this
+    /// value gives rank 1.
     second: f64,
     /// The factor that spreads ranks, modulo `count`.
     spread: u64,
@@ -64,7 +66,7 @@ impl Zipf {
     }
 }
 
-/// Returns a stride near the golden section of `count` without a common factor.
+/// Returns a stride that is near the golden section of `count`, and coprime to `count`.
 fn spread_coprime(count: u64) -> u64 {
     let from = (count / 1000 * 618 + count % 1000 * 618 / 1000).max(1);
     (from..).find(|&stride| gcd(stride, count) == 1).unwrap_or(1)

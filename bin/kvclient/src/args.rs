@@ -1,4 +1,4 @@
-//! The command line.
+//! The command line of `kvclient`.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -300,8 +300,8 @@ impl OneShot {
 }
 
 impl Args {
-    /// Checks that a command line without a login does not override an application's address in the
-    /// environment. The command's keys would then go to the shared database 0.
+    /// Fails if the environment holds an application's address, which a command line without a
+    /// login would override. The command's keys would then go to the shared database 0.
     pub(crate) fn check_no_login_is_dropped() -> Result<(), String> {
         if std::env::var(SERVERS).is_ok_and(|listed| is_address(&listed)) {
             return Err(format!(

@@ -1,4 +1,4 @@
-//! Sends the user's requests to servers, and formats their answers as text.
+//! Sends the user's requests to servers, and formats the answers as text.
 
 use std::borrow::Cow;
 use std::time::{Duration, Instant};
@@ -52,7 +52,7 @@ pub(crate) enum Ask<'l> {
 const LOOK: &str = "`get` shows whether it did";
 
 impl Ask<'_> {
-    /// Returns whether the request can be made inside an application.
+    /// Returns whether the request can run inside an application.
     pub(crate) fn takes_application(&self) -> bool {
         !matches!(self, Self::Keyrange | Self::KeyrangeRead | Self::Info | Self::Backup(_))
     }
@@ -62,7 +62,7 @@ impl Ask<'_> {
         self.send(session).unwrap_or_else(|answer| answer)
     }
 
-    /// Returns the result, or the message of a failure.
+    /// Sends the request. Returns the formatted result, or the failure's message as `Err`.
     fn send(&self, session: &mut Session) -> Result<Answer, Answer> {
         Ok(match self {
             Self::Put { key, value, ttl } => match put(session, key, value, *ttl)? {
@@ -124,7 +124,8 @@ pub(crate) fn get(session: &mut Session, key: &[u8]) -> Result<Option<Vec<u8>>, 
     Ok(client.get(key)?)
 }
 
-/// Returns the result of a write. `advice` says how to find out an unknown outcome.
+/// Converts a write's outcome into a result. If the outcome is unknown, `advice` tells the user how
+/// to find it out.
 pub(crate) fn done<T>(outcome: Outcome<T>, advice: &str) -> Result<T, Answer> {
     match outcome {
         Outcome::Done(result) => Ok(result),

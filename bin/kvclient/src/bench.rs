@@ -1,4 +1,5 @@
-//! `bench`: measures the servers under load, with the program `kvbench` from the same folder.
+//! `bench`: measures the servers under load, by running the program `kvbench` from the folder of
+//! `kvclient`.
 //!
 //! At the prompt and on the command line, the table of `kvbench` is shown as it arrives. In a pipe,
 //! the answer is the line that `kvbench --json` prints.

@@ -41,7 +41,7 @@ impl Authority {
         Self { params, key }
     }
 
-    /// Returns the CA's self-signed certificate, which others trust, as PEM.
+    /// Returns the CA's self-signed root certificate, as PEM.
     pub(crate) fn own_certificate(&self, lifetime: Duration) -> Result<String, Error> {
         Ok(from_now(self.params.clone(), lifetime).self_signed(&self.key)?.pem())
     }

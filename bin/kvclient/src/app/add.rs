@@ -1,4 +1,4 @@
-//! `app add` and `app apply`.
+//! `app add` and `app apply`: create an application, or with `apply` update one that exists.
 
 use applications::{Description, Stage};
 use client::Client;
@@ -20,7 +20,7 @@ pub(super) fn run_add(admin: &mut Admin<'_>, args: &AddArgs) -> Result<Report, A
     let given = args.password_file.as_deref().map(passwords::read_file).transpose()?;
     let present = admin.find(&args.name)?;
     let options = args.options();
-    // The same command may have stored its password before it was killed.
+    // An earlier run of the same command may have stored the password before it was killed.
     if let Some((present, given)) = present.as_ref().zip(given.as_ref())
         && present.agrees_with(&options)
         && has_passwords(admin.client, present, given)

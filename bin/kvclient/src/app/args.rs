@@ -252,7 +252,7 @@ impl AddArgs {
     }
 }
 
-/// Returns a group that requires at least one of these flags.
+/// Returns an argument group that requires at least one of these flags.
 fn any_of(flags: &[&'static str]) -> ArgGroup {
     ArgGroup::new("needed").args(flags.iter().copied()).multiple(true).required(true)
 }

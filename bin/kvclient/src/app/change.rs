@@ -1,4 +1,4 @@
-//! `app set` and `app remove`.
+//! `app set` and `app remove`: change an application's settings, or delete it with its keys.
 
 use applications::{Description, Options};
 use terminal::answer::Answer;

@@ -92,7 +92,7 @@ pub(super) fn swap(
     Ok(Report { worker: Some(worker), ..report })
 }
 
-/// Lists the risks of a swap for an open `taker`: evicting the keys of `giver`, or losing
+/// Lists the risks that a swap poses if `taker` is open: it may evict the keys of `giver`, or lose
 /// databases.
 fn risks_for(taker: &Description, giver: &Description) -> Vec<String> {
     let mut risks = Vec::new();
@@ -107,7 +107,7 @@ fn risks_for(taker: &Description, giver: &Description) -> Vec<String> {
             giver.name
         ));
     }
-    // An application keeps its extra databases in a swap with one that has no clients (R185).
+    // An application keeps its extra databases if the other application has no clients (R185).
     if giver.databases.len() < taker.databases.len() && giver.password_count > 0 {
         risks.push(format!(
             "{name} will have only {} of its {} databases",

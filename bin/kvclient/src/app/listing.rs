@@ -20,15 +20,16 @@ use transfer::admin::report::{Report, extend, fields, relaxed_legend, settings, 
 
 use crate::cluster::table::{add_part, table};
 
-/// Most slow commands in the text of `show`. The JSON lists all.
+/// Maximum number of slow commands in the text output of `show`. The JSON lists all of them.
 const SLOW_SHOWN_MAX: usize = 10;
 
-/// The most characters of one argument of a slow command, and of all of them, in that text.
+/// Maximum number of characters that `show` prints of one argument of a slow command, and of the
+/// whole command.
 const ARG_SHOWN_MAX: usize = 40;
 const COMMAND_SHOWN_MAX: usize = 80;
 
-/// Sends a subcommand to gather items from the servers. Returns `None` if it fails, and adds a note
-/// about anything that is missing.
+/// Sends an `APP` subcommand that gathers items from all servers. Returns `None` if it fails. Adds
+/// a note to `notes` if any items are missing.
 fn items<T: DeserializeOwned>(
     admin: &mut Admin<'_>,
     words: &[&str],
@@ -140,7 +141,8 @@ fn overview<'a>(
     table(&heads.split(' ').collect::<Vec<_>>(), rows)
 }
 
-/// Formats a recent count as a rate. Small rates get a decimal, so that a single event shows.
+/// Formats a recent count as a rate per second. Small rates get a decimal place, so that a single
+/// event is visible.
 fn rate(count: u64) -> String {
     match count.saturating_mul(10).div_ceil(Activity::RECENT_S) {
         tenths @ 1..100 => format!("{}.{}", tenths / 10, tenths % 10),
@@ -153,7 +155,7 @@ fn warnings(application: &Description, status: Option<&ApplicationStatus>) -> Ve
     unfinished(application).into_iter().chain(states(application)).chain(of_servers).collect()
 }
 
-/// Returns what is unusual about an application, with what an operator can do about that.
+/// Returns a line for each unusual state of an application, with advice for the operator.
 fn states(application: &Description) -> Vec<String> {
     let name = &application.name;
     let mut lines = Vec::new();

@@ -1,7 +1,8 @@
 //! `app …`: adds, shows, changes, closes, swaps and removes applications.
 //!
-//! The servers store the applications, and their `APP` command changes them. The ECS only pins.
-//! Every request is idempotent, so repeating a command finishes it after a crash (R126).
+//! The servers store the applications, and their `APP` command changes them. The ECS is only
+//! involved in pinning databases. Every request is idempotent, so a command that crashed is
+//! finished by repeating it (R126).
 //!
 //! ```text
 //!   add, apply   APP RESERVE ──▶ pin or unpin ──▶ APP ADDPASSWORD or SETPASSWORDS

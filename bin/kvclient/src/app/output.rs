@@ -8,8 +8,8 @@ use terminal::exit_status::{Status, complain};
 use transfer::admin::connection::Admin;
 use transfer::admin::report::Report;
 
-/// Prints a command's result, and only then ends its task. So an operator who has not seen the
-/// result can repeat the command, and nothing is swapped twice (R160).
+/// Prints a command's result, and only then marks the command's task as ended. So an operator who
+/// has not seen the result can safely repeat the command: nothing is swapped twice (R160).
 pub(crate) fn conclude(
     admin: &mut Admin<'_>,
     outcome: Result<Report, Answer>,
@@ -47,8 +47,8 @@ fn write(report: &Report, is_json: bool) -> io::Result<Status> {
     }
 }
 
-/// Encodes JSON with all control characters escaped. JSON allows those from 127 on, but a terminal
-/// may interpret them.
+/// Encodes JSON with all control characters escaped. JSON allows the control characters from 127 up
+/// unescaped, but a terminal may interpret them.
 fn escaped(json: &Value) -> String {
     let escape = |letter: char| {
         if letter.is_control() { format!("\\u{:04x}", u32::from(letter)) } else { letter.into() }

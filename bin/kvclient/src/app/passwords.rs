@@ -1,4 +1,4 @@
-//! `app password`, and files of passwords.
+//! The command `app password`, and the parsing of password files.
 //!
 //! A file may contain blank lines, CRLF or a byte-order mark, and may be UTF-16. If the password
 //! comes from a file, the printed address shows the placeholder `PASSWORD`.
@@ -31,7 +31,7 @@ pub(super) fn log_in(client: &Client, name: &str, password: &str) -> io::Result<
     RedisConnection::to(client.server().unwrap_or_default(), &config).map(drop)
 }
 
-/// Returns the one or two passwords in a file. An error never repeats a line.
+/// Returns the one or two passwords in a file. Error messages never quote the file's lines.
 pub(super) fn read_file(path: &Path) -> Result<Vec<String>, Answer> {
     let text = access::read_text_file(path).map_err(|error| refused(error.to_string()))?;
     let file = path.display();
@@ -105,7 +105,7 @@ pub(super) fn run(admin: &mut Admin<'_>, args: &PasswordArgs) -> Result<Report, 
     Ok(Report { failure: stored.failure, ..report })
 }
 
-/// Runs `app password --check`. The check passes if the application is not added yet.
+/// Runs `app password --check`. The check also passes if the application has not been added yet.
 fn check(admin: &mut Admin<'_>, name: &str, passwords: &[String]) -> Result<Report, Answer> {
     let json = json!({ "name": name });
     if admin.find(name)?.is_none_or(|it| it.stage != Stage::Ready) {
@@ -158,7 +158,7 @@ fn drop_one(
 ) -> Result<Report, Answer> {
     let name = args.name.as_str();
     let (line, failure) = if password_count < PASSWORD_COUNT_MAX {
-        // An earlier try may have ended before all servers had confirmed.
+        // An earlier attempt may have ended before all servers confirmed the change.
         let line = format!("{name} has only one password, and keeps it");
         (line, admin.change(&["SET", name, "{}"])?)
     } else {

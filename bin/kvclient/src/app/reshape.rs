@@ -27,16 +27,16 @@ use transfer::writer::store::{Rules, store_all};
 
 use super::args::Copying;
 
-/// About how many keys, and how many bytes, are copied and compared in a second.
+/// Rough rates at which keys and bytes are copied and compared, per second.
 const KEY_COUNT_PER_S: u64 = 20_000;
 const LEN_PER_S: u64 = 10 << 20;
 
-/// A busy cache is usually less than a quarter, or 8 MiB, over its limit.
+/// A busy cache usually exceeds its limit by less than a quarter, or by less than 8 MiB.
 const SLACK_DIVISOR: u64 = 4;
 const SLACK_LEN_MIN: u64 = 8 << 20;
 
-/// Copies an application into the placement that `options` ask for, if it holds keys in the other
-/// one. Returns the application's new state.
+/// If the application holds keys and `options` ask for the other placement, copies it into that
+/// placement. Returns the application's new description.
 pub(super) fn run_if_needed(
     admin: &mut Admin<'_>,
     present: &Description,
@@ -61,8 +61,8 @@ pub(super) fn run_if_needed(
         ask(admin, present, &task, copying)?;
     }
 
-    // Which servers get the copy is known only once the sibling has its databases. Clients notice
-    // nothing yet.
+    // The servers that will hold the copy are known only once the sibling has its databases.
+    // Clients notice nothing yet.
     let worker = Worker::begin(admin, name, &task)?;
     if !was_swapped && !copying.empty {
         room::check_copy(admin, &worker, other_way(present))
@@ -92,7 +92,7 @@ fn other_way(present: &Description) -> &'static str {
     if may_begin_empty(present) { "add --empty, or " } else { "" }
 }
 
-/// Says how long the clients will wait, and asks the operator.
+/// Tells the operator how long the clients will wait, and asks for confirmation.
 fn ask(
     admin: &mut Admin<'_>,
     present: &Description,
@@ -137,14 +137,15 @@ fn ask(
 }
 
 /// Returns whether a cache is still evicting, and exceeds its limit by more than its writes
-/// explain. A copy stops eviction, so a limit that was just lowered would then free no space.
+/// explain. Copying stops eviction, so a limit that was just lowered would then free no space.
 fn is_shrinking(cache: &ApplicationStatus) -> bool {
     let slack_len = (cache.max_bytes / SLACK_DIVISOR).max(SLACK_LEN_MIN);
     let is_far_over = cache.bytes.saturating_sub(cache.max_bytes) > slack_len;
     cache.recent.evictions > 0 && cache.max_bytes > 0 && is_far_over
 }
 
-/// Copies the keys, libraries and indexes of a closed application to its sibling, and compares keys.
+/// Copies the keys, libraries and indexes of a closed application to its sibling, and then verifies
+/// the copied keys.
 fn copy(client: &mut Client, worker: &Worker, copying: Copying) -> Result<(), Answer> {
     let failed = |error: io::Error| refused(format!("cannot copy the keys: {error}"));
     server_info::adopt_limits(client).map_err(refused)?;
@@ -152,7 +153,7 @@ fn copy(client: &mut Client, worker: &Worker, copying: Copying) -> Result<(), An
     let sibling = Scope::from(worker.target().clone());
     let mut connection = original.beside(client).map_err(failed)?;
     let mut sources = connection.libraries().map_err(failed)?;
-    // The application keeps the databases that a short sibling lacks (R185).
+    // If the sibling has fewer databases, the application keeps the remaining ones (R185).
     for database in 0..sibling.database_count() {
         let indexes = connection.indexes_of(database).map_err(failed)?;
         sources.extend(indexes.iter().map(|index| index.to_source()));
@@ -166,7 +167,8 @@ fn copy(client: &mut Client, worker: &Worker, copying: Copying) -> Result<(), An
         Err(it) if !it.is_all_stored => {
             return Err(Answer::failed(it.status, "not all keys and indexes could be copied"));
         }
-        // An index may not fit twice, and the original's is about to be removed.
+        // Ignore a failure after all keys are stored: there may be no memory for a second copy of
+        // an index, and the original's index is about to be removed.
         _ => {}
     }
     if copying.empty {

@@ -14,14 +14,14 @@ use terminal::show;
 use transfer::admin::connection::Admin;
 use transfer::admin::report::size;
 
-/// From this percentage of a limit on, the data nearly fills it. The status and the alerts warn at
+/// The data nearly fills a limit once it reaches this percentage. The status and the alerts warn at
 /// the same level.
 const NEARLY_FULL_PERCENT: u128 = 80;
 
 /// Removes the harmful changes from `options`, and returns a note for each.
 ///
 /// # Errors
-/// The new policy would refuse writes, or the data cannot be counted.
+/// Fails if the new policy would soon refuse writes, or if the data cannot be counted.
 pub(super) fn leave_out_harm(
     admin: &mut Admin<'_>,
     present: &Description,
@@ -45,8 +45,8 @@ pub(super) fn leave_out_harm(
     Ok(notes)
 }
 
-/// Removes a lower limit from `options` if writes would soon be refused under it, and then returns
-/// a note.
+/// Removes a lowered limit from `options` if that limit would soon make the application refuse
+/// writes. Returns a note if the limit was removed.
 fn keep_limit(
     admin: &mut Admin<'_>,
     present: &Description,

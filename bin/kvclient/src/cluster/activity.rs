@@ -2,22 +2,23 @@
 //! databases.
 //!
 //! The metrics lag while millions of keys expire. `errors/s` omits harmless probes, and errors
-//! inside the reply to `EXEC`. All clients of an adopted database count for its application, and
-//! logins count for database 0.
+//! inside the reply to `EXEC`. All clients of an adopted database are attributed to its
+//! application, and logins are attributed to database 0.
 //!
-//! The ECS gives an application a hint (R165):
+//! The ECS warns about an application in these cases (R165):
 //!
-//! * from 80 % of its data limit on, unless its policy evicts;
-//! * from 80 % of a quota on at any server, except for the memory of replies;
-//! * if in the last ten seconds a quota refused a login or `SCRIPT LOAD`, or a command was refused
+//! * it uses at least 80 % of its data limit, unless its policy evicts;
+//! * it uses at least 80 % of a quota at any server, other than the quota for the memory of
+//!   replies;
+//! * in the last ten seconds a quota refused a login or `SCRIPT LOAD`, or a command was refused
 //!   with `OOM`;
-//! * if in that time at least five and over half of its requests have failed, without handshakes
-//!   such as `HELLO` and `PING`;
-//! * if in that time its slow commands took 0.2 s on average, and five seconds together;
-//! * if it has a password, and a server has seen it closed for a minute since its own start.
+//! * in the last ten seconds at least five of its requests failed, and over half of them, not
+//!   counting handshakes such as `HELLO` and `PING`;
+//! * in the last ten seconds its slow commands took 0.2 s on average, and five seconds in total;
+//! * it has a password, and a server has seen it closed for a minute since that server started.
 //!
-//! A server gets a hint from 80 % of its limit of connections on, and for ten seconds after it has
-//! refused one at that limit.
+//! The ECS warns about a server that uses at least 80 % of its connection limit, and for ten
+//! seconds after the server has refused a connection at that limit.
 
 use cluster::coordinator::{Activity, Status};
 use terminal::show::number;
@@ -29,7 +30,8 @@ use super::table::{bytes, table};
 const ACTIVITY_HEADS: [&str; 5] =
     [">connections", ">requests/s", ">errors/s", ">slow/s", ">evictions/s"];
 
-/// Formats a recent count as a rate. Low rates get a decimal, so that a single command shows.
+/// Formats a recent count as a rate per second. Low rates get a decimal place, so that a single
+/// command is visible.
 fn rate(recent_count: u64) -> String {
     if (1..10 * Activity::RECENT_S).contains(&recent_count) {
         format!("{:.1}", Activity::per_second(recent_count))

@@ -51,12 +51,12 @@ pub(crate) fn parse_durability(text: &str) -> Result<Durability, &'static str> {
     Durability::parse(text.as_bytes())
 }
 
-/// Returns the command for the change of durability that the arguments ask for, if any.
+/// Returns the Redis command that changes the durability, if the arguments ask for that.
 fn durability_change_of(args: &CacheArgs) -> Option<String> {
     Some(format!("CACHE DURABILITY {} {}", args.database?, args.durability?.name()))
 }
 
-/// Returns the command for the change of a rule that the arguments ask for, if any.
+/// Returns the Redis command that changes a limit or policy, if the arguments ask for that.
 fn rule_change_of(args: &CacheArgs, report: &CacheStatus) -> Option<String> {
     let CacheArgs { database, maxmemory, policy, reset, .. } = *args;
     let line = match database {
@@ -129,8 +129,8 @@ fn change_and_show(client: &mut Client, args: &CacheArgs) -> Answer {
     }
 }
 
-/// Returns a line for each key that takes most of a server's requests. Returns none if no server
-/// answers.
+/// Returns a line for each key that receives most of a server's requests. Returns no lines if no
+/// server answers.
 pub(super) fn hot_key_lines(status: &Status, config: &Config) -> Vec<String> {
     let Some(server) = status.servers.iter().find(|server| server.is_seen) else {
         return Vec::new();

@@ -29,7 +29,7 @@ struct Compaction {
     link: Coordinator,
     /// The server's reply to `compact start`.
     first: CompactionReport,
-    /// The server's last report, or why it has dropped out.
+    /// The server's latest report, or the reason why the server can no longer be polled.
     report: Result<CompactionReport, String>,
 }
 
@@ -57,7 +57,7 @@ pub(super) fn run(args: &ClusterArgs, session: &mut Session) -> Result<Answer, A
     Ok(conclude(&results))
 }
 
-/// Takes a step at a server.
+/// Sends `compact` with the subcommand `step` to a server, and returns the server's report.
 fn ask(link: &mut Coordinator, step: &str) -> Result<CompactionReport, String> {
     let reply = link.ask(&format!("compact {step}")).map_err(|error| explain(&error))?;
     let json = reply.strip_prefix("compact_success ");
@@ -114,7 +114,7 @@ fn activity(all: &[Compaction]) -> String {
     }
 }
 
-/// Returns the answer for the servers' addresses and problems.
+/// Builds the command's answer from each server's address and problems.
 fn conclude(results: &[(&str, Vec<String>)]) -> Answer {
     let mut lines = Vec::new();
     for (address, problems) in results {

@@ -1,11 +1,12 @@
-//! `cluster discard`: where copies differ, discards those of the server that the operator names as
-//! wrong.
+//! `cluster discard`: resolves differing copies by discarding those of the server that the operator
+//! names as wrong.
 //!
 //! ```text
 //! discard SERVER   who differs from whom, and what the server will do ──▶ yes? ──▶ done
 //! ```
 //!
-//! The request names the shown server by its id, because its address might pass to another server.
+//! The request identifies the server by its id, because after the preview its address might pass to
+//! another server.
 //!
 //! If the named server is the primary, a server that differs from it takes over first. The exit
 //! code is 1, and nothing is done, if the ECS does not see that primary, or sees none of the
@@ -20,7 +21,7 @@ use terminal::exit_status::Status;
 use super::status::difference_line;
 use super::{ask, printable, request_json};
 
-/// Shows where the server called `name` differs, and discards those copies if the operator agrees.
+/// Shows which copies of the server called `name` differ, and discards them if the operator agrees.
 pub(super) fn run(
     coordinator: &mut Coordinator,
     name: &str,

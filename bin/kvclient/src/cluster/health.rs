@@ -1,4 +1,5 @@
-//! `cluster health`: whether a cluster is healthy, in one line and as an exit code, for scripts and monitoring.
+//! `cluster health`: reports whether a cluster is healthy, in one line and as an exit code, for
+//! scripts and monitoring.
 //!
 //! | exit code | means |
 //! |---|---|
@@ -6,7 +7,7 @@
 //! | 1 | every slot is served, but copies or voters of the ECS are missing, or copies differ or are not in their zones yet: another failure may do more harm. With `--settled` also: slots are moving |
 //! | 2 | some slots cannot be read or written, or the state is unknown because the ECS cannot be reached |
 //!
-//! A standalone server has all its copies while it takes writes.
+//! A standalone server counts as having all its copies as long as it accepts writes.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -45,9 +46,9 @@ pub(super) fn answer(
         let waited = start.elapsed();
         let found = find(args, session)
             .and_then(|mut ecs| request_json::<coordinator::Status>(&mut ecs, "status"));
-        // A machine that died just before this command still counts as seen. So the cluster is
-        // healthy only once each voter, and each server with copies, has been heard since the
-        // command began.
+        // A machine that died just before this command still counts as seen. So report the cluster
+        // as healthy only after the ECS has heard from each voter, and each server with copies,
+        // since the command began.
         let is_confirmed =
             waited >= NOTICE_MAX || found.iter().all(|status| were_heard_within(status, waited));
         let (answer, patience) = match found {
@@ -78,7 +79,7 @@ fn judged(found: &coordinator::Status, must_be_settled: bool) -> Answer {
     Answer { status: of(found).max(unsettled), ..Answer::done(verdict(found)) }
 }
 
-/// Returns the status's summary of the slots, and what else is wrong.
+/// Returns the one-line summary of the slots, followed by any other problems.
 fn verdict(found: &coordinator::Status) -> String {
     let mut line = status::verdict(found);
     for server in &found.servers {
@@ -137,7 +138,8 @@ fn were_heard_within(found: &coordinator::Status, time: Duration) -> bool {
     })
 }
 
-/// Returns whether every slot is where it belongs, and no server waits for its share.
+/// Returns whether every slot is where it belongs, and no server is still waiting for its part of
+/// the ring.
 fn is_settled(found: &coordinator::Status) -> bool {
     let mut serving = found.servers.iter().filter(|server| server.standing == Standing::Serving);
     found.slots.complete == usize::from(found.slot_count)
@@ -145,7 +147,7 @@ fn is_settled(found: &coordinator::Status) -> bool {
         && serving.all(|server| server.owned > 0)
 }
 
-/// Returns the health of the session's server, if it belongs to no cluster.
+/// Returns the health of the session's server, if that server is standalone.
 fn of_standalone(session: &mut Session) -> Option<Answer> {
     let client = session.connected()?;
     if !matches!(client.ecs(), Err(Error::Rejected { .. } | Error::Complaint { .. })) {

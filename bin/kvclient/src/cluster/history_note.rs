@@ -1,7 +1,8 @@
 //! Prints a note when a command excludes databases from a running history (R131).
 //!
-//! A history omits the databases that are relaxed and may evict any key. Many commands can cause
-//! that, so this file compares the store's settings before and after any command.
+//! A history (continuous backup) omits the databases that are relaxed and may evict any key. Many
+//! commands can put a database into that state, so this file compares the store's settings before
+//! and after a command.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -20,13 +21,14 @@ enum LeftOut {
     Database(u8),
 }
 
-/// Runs a command that may change policies or durability, and then prints the notes. It does so
-/// after a failure too, because the change may have been made.
+/// Runs a command that may change policies or durability, and then prints a note for each
+/// application or database that the history now omits. The notes are printed after a failure too,
+/// because the change may have taken effect.
 pub(crate) fn around<T>(client: &mut Client, command: impl FnOnce(&mut Client) -> T) -> T {
     if !has_history(client) {
         return command(client);
     }
-    // If the earlier settings cannot be read, a note too many is better than one too few.
+    // If the earlier settings cannot be read, an unnecessary note is better than a missing one.
     let before = left_out(client).unwrap_or_default();
     let outcome = command(client);
     for new in left_out(client).unwrap_or_default().difference(&before) {
@@ -45,7 +47,7 @@ fn has_history(client: &mut Client) -> bool {
     client.info().is_ok_and(|info| server_info::figure::<u64>(&info, "history_age_s").is_some())
 }
 
-/// Returns a bit for each database that a history leaves out (R131).
+/// Returns a bit mask of the databases that a history omits (R131).
 pub(crate) fn databases_of_caches(connection: &mut RedisConnection) -> io::Result<u64> {
     let databases = read_left_out(connection)?.into_iter().flat_map(|left_out| match left_out {
         LeftOut::Application { databases, .. } => databases,
@@ -70,7 +72,7 @@ fn read_left_out(connection: &mut RedisConnection) -> io::Result<BTreeSet<LeftOu
                 databases: application.databases,
             });
         } else if application.durability == Durability::Relaxed {
-            // The databases that it has adopted may have different policies.
+            // The application's adopted databases may have different policies.
             relaxed.extend(application.adopted());
         }
     }

@@ -1,11 +1,13 @@
-//! `cluster leave`: takes a server off the ring. It asks first only if that loses data.
+//! `cluster leave`: takes a server off the ring. It asks for confirmation only if data would be
+//! lost.
 //!
 //! ```text
 //! leave SERVER ──▶ done
 //!      └── refused, because slots wait for its whole copies ──▶ the loss ──▶ yes? ──▶ done
 //! ```
 //!
-//! The request names the shown server by its id, because its address might pass to another server.
+//! The request identifies the server by its id, because after the preview its address might pass to
+//! another server.
 //!
 //! If a slot's only members have just restarted, the command first waits up to 4 s for their
 //! reports.

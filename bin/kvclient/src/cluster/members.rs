@@ -1,4 +1,5 @@
-//! How one server sees the others, by gossip. This also works while the ECS cannot be reached.
+//! `cluster members`: shows what one server knows about the others from gossip. It works even while
+//! the ECS is unreachable.
 
 use serde::Deserialize;
 
@@ -6,7 +7,7 @@ use super::printable;
 use super::table::{bytes, table};
 use terminal::show::number;
 
-/// A server, as another sees it.
+/// What one server knows about another.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub(super) struct Member {
     server: String,
@@ -20,7 +21,7 @@ pub(super) struct Member {
     told_ms_ago: u64,
 }
 
-/// Returns a table, under a line that names the server whose view it is.
+/// Returns a table of `members`, under a line that names the server `by` whose view it shows.
 pub(super) fn lines(by: &str, members: &[Member]) -> Vec<String> {
     let heads =
         ["<server", "<address", "<seen", ">map", ">life", ">keys", ">data", ">ops/s", "<told"];

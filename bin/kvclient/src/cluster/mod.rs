@@ -1,7 +1,9 @@
-//! `cluster …`: operators' commands about a cluster, which go to its coordinator, the ECS.
+//! `cluster …`: the commands with which operators manage a cluster. They are sent to the cluster's
+//! coordinator, the ECS.
 //!
-//! `--ecs` names nodes of the ECS. Otherwise any server is asked for them. Each answer of the ECS is one line of JSON. `--json`
-//! prints it unchanged. Otherwise [`status`], [`plan`] and [`ring`] show it as tables, and [`watch()`] repeats the first of them.
+//! `--ecs` names nodes of the ECS. Without it, a server is asked for their addresses. Each answer
+//! of the ECS is one line of JSON, which `--json` prints unchanged. Without `--json`, [`status`],
+//! [`plan`] and [`ring`] format it as tables, and [`watch()`] shows the status repeatedly.
 //!
 //! **Owns** no state.
 //!
@@ -214,16 +216,18 @@ pub(crate) fn answer(args: &ClusterArgs, session: &mut Session) -> Answer {
     carry_out(args, session).unwrap_or_else(|answer| answer)
 }
 
-/// Returns the result of a command, or the message of a failure.
+/// Executes a command. Returns its result, or the failure's message as `Err`.
 fn carry_out(args: &ClusterArgs, session: &mut Session) -> Result<Answer, Answer> {
     match &args.verb {
         Verb::Members { json } => members(*json, session),
         Verb::Health { wait, settled } => Ok(health::answer(args, *wait, *settled, session)),
-        // `watch` has no single answer: see `watch`.
+        // `watch` has no single answer, so show the status once. The module `watch` does the
+        // repeating.
         Verb::Status { json: false } | Verb::Watch => {
             let mut ecs = find(args, session)?;
             match ecs.ask("ping") {
-                // Moves and shares are known only to the ECS, but any server knows which others are alive.
+                // Only the ECS knows the moves and each server's part of the ring, but any server
+                // knows which others are alive.
                 Err(error @ Error::Interrupted { .. }) => Err(error.into()),
                 Err(error) if args.ecs.is_none() => Ok(instead(&error, members(false, session))),
                 _ => status_or_nodes(&mut ecs, session.config()),
@@ -303,8 +307,8 @@ fn show_plan<'w>(
 fn members(json: bool, session: &mut Session) -> Result<Answer, Answer> {
     let config = session.config().clone();
     let client = session.client()?;
-    // This finds a server that answers, and the client keeps using it. A hung server would use up
-    // the whole timeout.
+    // Find a server that answers, which the client then keeps using. A hung server would use up the
+    // whole timeout.
     match client.ecs() {
         Ok(_) | Err(Error::Rejected { .. }) => {}
         Err(error) => return Err(error.into()),
@@ -329,7 +333,8 @@ fn status_or_nodes(ecs: &mut Coordinator, config: &client::Config) -> Result<Ans
     }
 }
 
-/// Reports that the ECS cannot be reached, and shows what is `known` anyway.
+/// Reports that the ECS is unreachable, and shows the fallback information in `known`, if there is
+/// any.
 fn instead(error: &Error, known: Result<Answer, Answer>) -> Answer {
     let away = unreachable_ecs(error);
     match known {
@@ -341,7 +346,7 @@ fn instead(error: &Error, known: Result<Answer, Answer>) -> Answer {
     }
 }
 
-/// Returns the ECS that was named, or the one that a server knows.
+/// Returns a client for the ECS that `--ecs` names, or else for the ECS that a server knows.
 fn find(args: &ClusterArgs, session: &mut Session) -> Result<Coordinator, Answer> {
     match &args.ecs {
         Some(address) => Ok(Coordinator::new(address.clone(), session.config().clone())),
@@ -349,7 +354,7 @@ fn find(args: &ClusterArgs, session: &mut Session) -> Result<Coordinator, Answer
     }
 }
 
-/// Answers with a table, or in a pipe with the JSON itself.
+/// Sends `line` to the ECS, and answers with a table, or in a pipe with the raw JSON.
 fn show<T: DeserializeOwned>(
     coordinator: &mut Coordinator,
     line: &str,
@@ -359,7 +364,7 @@ fn show<T: DeserializeOwned>(
     table_of(coordinator, &text, lines)
 }
 
-/// Answers with a table of the JSON in `text`, or in a pipe with the JSON itself.
+/// Answers with a table of the JSON in `text`, or in a pipe with the raw JSON.
 fn table_of<T: DeserializeOwned>(
     coordinator: &Coordinator,
     text: &str,
@@ -368,7 +373,7 @@ fn table_of<T: DeserializeOwned>(
     Ok(Answer::table(lines(&parse_json(coordinator, text)?), Some(printable(text))))
 }
 
-/// Answers with the JSON itself.
+/// Sends `line` to the ECS, and answers with the raw JSON.
 fn raw(coordinator: &mut Coordinator, line: &str) -> Result<Answer, Answer> {
     Ok(Answer::done(printable(&ask(coordinator, line)?)))
 }

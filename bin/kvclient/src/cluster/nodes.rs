@@ -1,4 +1,4 @@
-//! Shows the nodes of the ECS: who leads, who lags and who is away.
+//! `cluster nodes`: shows the nodes of the ECS, and which of them leads, lags or is away.
 
 use cluster::coordinator::{GroupStatus, NodeRole, NodeStatus};
 
@@ -6,7 +6,7 @@ use super::printable;
 use super::table::{add_part, seen, table};
 use terminal::show::{count, number};
 
-/// Returns one node's view: the table, its hints, and a summary line.
+/// Formats one node's view of the ECS: the table of nodes, the hints, and a summary line.
 pub(super) fn lines(group: &GroupStatus) -> Vec<String> {
     let node = printable(&format!("{:.8}", group.node));
     if group.nodes.is_empty() {
@@ -48,7 +48,7 @@ fn row(node: &NodeStatus) -> Vec<String> {
     ]
 }
 
-/// Returns one line that names the leader, and how many node failures the ECS can tolerate.
+/// Returns one line that names the leader, and says how many node failures the ECS can tolerate.
 pub(super) fn verdict(group: &GroupStatus) -> String {
     let voter_count = group.nodes.iter().filter(|node| node.role != NodeRole::Learner).count();
     let voters = count(voter_count, "voter");

@@ -1,4 +1,5 @@
-//! Shows a plan: shares before and after, and which server would copy which slots from which others.
+//! `cluster plan`: shows each server's part of the ring before and after a change, and which slots
+//! each server would copy from which others.
 
 use cluster::coordinator::elastic::Mode;
 use cluster::coordinator::spawn::Spawned;
@@ -34,7 +35,7 @@ pub(super) fn lines(plan: &Plan, status: &Status) -> Vec<String> {
     lines
 }
 
-/// Returns a number of copies.
+/// Formats a number of copies, such as "1 copy" or "3 copies".
 pub(super) fn copies(count: usize) -> String {
     if count == 1 { "1 copy".to_owned() } else { format!("{} copies", number(count)) }
 }
@@ -51,7 +52,7 @@ fn move_lines(moved: &Move, names: &Names) -> Vec<String> {
     copies.chain(hand_overs).collect()
 }
 
-/// Returns the next automatic decision, in two lines at most.
+/// Describes the next automatic decision, in at most two lines.
 pub(super) fn next_lines(next: &Next, spawned: Option<&Spawned>) -> Vec<String> {
     let mode = match next.mode {
         Mode::Off => "off",
@@ -77,7 +78,7 @@ pub(super) fn next_lines(next: &Next, spawned: Option<&Spawned>) -> Vec<String> 
     lines
 }
 
-/// Returns the processes that the ECS started, one line for each, and why one failed.
+/// Returns a line for each process that the ECS started, and the reason for any failed start.
 pub(super) fn spawned_lines(spawned: &Spawned) -> Vec<String> {
     let mut lines =
         vec![format!("spawned: {} of at most {}", spawned.processes.len(), spawned.max)];
@@ -100,7 +101,7 @@ pub(super) fn spawned_lines(spawned: &Spawned) -> Vec<String> {
     lines
 }
 
-/// Returns the last automatic decision in one line.
+/// Describes the last automatic decision in one line.
 pub(super) fn decided_line(decided: &Decided) -> String {
     format!("elastic, {} s ago: {}", decided.ago_ms / 1000, printable(&decided.why))
 }

@@ -1,12 +1,13 @@
-//! `cluster recover`: shows which data is lost with servers that will never come back. If the operator accepts this, every slot is
-//! served again.
+//! `cluster recover`: shows which data is lost if certain servers never come back. If the operator
+//! accepts the loss, every slot is served again.
 //!
 //! ```text
 //! recover                  which servers are missing, and which slots only they have
 //! recover SERVER ...       what happens without these servers ──▶ yes? ──▶ done
 //! ```
 //!
-//! The ECS numbers the outcome that it shows, and executes exactly that one or nothing.
+//! The ECS gives each previewed outcome a number. It then executes exactly that outcome, or
+//! nothing.
 
 use client::Coordinator;
 use cluster::coordinator::{Holder, Recovery};

@@ -1,4 +1,4 @@
-//! Shows the ring: its arcs, and each server's share.
+//! `cluster ring`: shows the ring's arcs, and how much of the ring each server owns.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ struct Token {
     token: String,
     server: String,
     address: String,
-    /// Slots of the arc.
+    /// Number of slots in the arc.
     slots: u16,
 }
 
@@ -38,7 +38,7 @@ impl Ring {
     }
 }
 
-/// Returns the lines of a ring.
+/// Formats the ring as lines of text.
 pub(super) fn lines(ring: &Ring) -> Vec<String> {
     if ring.tokens.is_empty() {
         return vec!["no server is on the ring".to_owned()];

@@ -48,7 +48,7 @@ pub(super) fn run(
     loop {
         // A surplus server may register while the others leave.
         let status: coordinator::Status = match request_json(ecs, "status") {
-            // An election must not end a long hand-over.
+            // An election at the ECS must not abort the wait for a long hand-over.
             Err(_) if has_any && start.elapsed() < wait && !interrupt.is_raised() => {
                 sleep(LOOK_EVERY);
                 continue;

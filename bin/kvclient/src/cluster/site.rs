@@ -1,11 +1,12 @@
-//! `cluster close` and `cluster open`: a planned switch to a standby site, and its end (R213, R215).
+//! `cluster close` and `cluster open`: close a site for a planned switch to a standby site, and
+//! reopen it (R213, R215).
 //!
 //! ```text
 //! await a new restore point ─▶ APP SITE CLOSE ─▶ await a restore point from after the closing
 //! ```
 //!
-//! The first wait finds a recorder that does not work, before any client is disturbed. The servers
-//! hear of a restore point only when the recorder's remote has it (R167).
+//! The first wait detects a broken recorder before any client is disturbed. The servers learn of a
+//! restore point only after it has been uploaded to the recorder's remote (R167).
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -21,10 +22,10 @@ use crate::session::Session;
 use terminal::answer::Answer;
 use transfer::admin::connection::Admin;
 
-/// The time between two questions to the servers.
+/// Interval for polling the servers.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// How long a server may take to answer. One that is down must not prolong the outage.
+/// How long a server may take to answer. A server that is down must not prolong the outage.
 const ANSWER_WAIT_MAX: Duration = Duration::from_secs(2);
 
 const NO_HISTORY: &str = "no recorder keeps a history, so no standby site has this site's data. \
@@ -32,13 +33,13 @@ const NO_HISTORY: &str = "no recorder keeps a history, so no standby site has th
 const CHECK_RECORDER: &str = "read the recorder's log";
 const REOPEN: &str = "`kvclient cluster open` lets the clients in again";
 
-/// What the servers that answer say of the history and of the closing.
+/// The state of the history and of the site's closing, according to the servers that answered.
 #[derive(Debug, Default)]
 struct Progress {
     has_history: bool,
     /// The time of the newest restore point.
     restorable_at_ms: Option<u64>,
-    /// For each server, the time on its clock at which it read that no client is left.
+    /// For each server, the time on its own clock at which it learned that no client is left.
     closed_at_ms: Vec<Option<u64>>,
 }
 
@@ -47,8 +48,8 @@ impl Progress {
         self.closed_at_ms.iter().any(Option::is_some)
     }
 
-    /// Returns whether the newest restore point is from after the closing. Any server's clock may
-    /// have given the restore point its time.
+    /// Returns whether the newest restore point is later than the closing at every server. All are
+    /// compared, because the restore point's time may come from any server's clock.
     fn has_last_write(&self) -> bool {
         let is_earlier =
             |closed_at: &Option<u64>| closed_at.is_some() && *closed_at < self.restorable_at_ms;
@@ -81,7 +82,8 @@ impl Watch {
         progress
     }
 
-    /// Returns whether `is_done` holds within `limit`, and before Ctrl-C.
+    /// Polls until `is_done` holds. Returns `false` if `limit` passes or the user presses Ctrl-C
+    /// first.
     fn awaits(
         &mut self,
         what: &'static str,
@@ -100,7 +102,7 @@ impl Watch {
     }
 }
 
-/// Runs `cluster close`, and waits for the history for up to `limit` at a time.
+/// Runs `cluster close`. Each wait for the history takes up to `limit`.
 pub(super) fn close(
     args: &ClusterArgs,
     limit: Duration,
@@ -142,8 +144,8 @@ pub(super) fn open(session: &mut Session) -> Result<Answer, Answer> {
     unconfirmed.map_or_else(|| Ok(Answer::done("the site is open")), Err)
 }
 
-/// Closes the site. A server confirms that only when its last replies are sent, so the request is
-/// repeated for up to `limit`.
+/// Closes the site. A server confirms the closing only after it has sent its last replies, so the
+/// request is repeated for up to `limit`.
 fn close_to_clients(limit: Duration, session: &mut Session) -> Result<(), Answer> {
     let begun_at = Instant::now();
     while let Some(mut unconfirmed) = Admin::new(session.client()?).change(&["SITE", "CLOSE"])? {

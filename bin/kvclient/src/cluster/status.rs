@@ -1,4 +1,5 @@
-//! Shows the state of a cluster: tables of servers and of the ECS's nodes, progress bars for moves, hints, and a summary line.
+//! `cluster status`: formats the state of a cluster as tables of servers and ECS nodes, progress
+//! bars for moves, hints, and a summary line.
 
 use std::collections::BTreeMap;
 
@@ -10,13 +11,15 @@ use super::table::{Names, add_part, bar, bytes, percent, seen, table};
 use super::{activity, nodes, printable};
 use terminal::show::{count, number};
 
-/// Most pairs of differing servers that the summary line names. The hints list all.
+/// Maximum number of pairs of differing servers that the summary line names. The hints list all of
+/// them.
 const SHOWN_DIFFERENCE_COUNT_MAX: usize = 3;
 
-/// Most absent servers that the summary line names. The hints list all.
+/// Maximum number of absent servers that the summary line names. The hints list all of them.
 const SHOWN_ABSENT_COUNT_MAX: usize = 3;
 
-/// Explains the two columns whose headings are not the usual words. Scripts rely on the headings.
+/// Explains the two columns with unusual headings. The headings cannot change, because scripts rely
+/// on them.
 const LEGEND: &str =
     "backup: slots of which the server is a replica; life: how often it has started";
 
@@ -133,7 +136,7 @@ fn versions(status: &Status) -> Vec<String> {
     lines.filter(|_| by_version.len() > 1).collect()
 }
 
-/// Returns what keeps the format level from rising, if anything does.
+/// Lists the obstacles that keep the format level from rising, if there are any.
 fn level_obstacles(status: &Status) -> Vec<String> {
     if status.level_obstacles.is_empty() {
         return Vec::new();
@@ -211,7 +214,7 @@ fn absence_clause(status: &Status) -> String {
     }
 }
 
-/// Returns what the summary says about the slots.
+/// Returns the part of the summary line that describes the slots.
 fn slots_line(status: &Status) -> String {
     let all = usize::from(status.slot_count);
     let slots = &status.slots;
@@ -277,7 +280,7 @@ fn slots_line(status: &Status) -> String {
     line + &zones_clause(status)
 }
 
-/// Returns what the summary says about the zone whose loss would do the most harm.
+/// Returns the summary's clause about the zone whose loss would do the most harm.
 fn zones_clause(status: &Status) -> String {
     let riskiest = status.zones.iter().max_by_key(|zone| zone.slots_at_risk);
     if let Some(zone) = riskiest.filter(|zone| zone.slots_at_risk > 0) {
@@ -303,7 +306,7 @@ pub(super) fn difference_line(difference: &Difference) -> String {
     )
 }
 
-/// Returns what the summary says about copies that differ, if any do.
+/// Returns the summary's clause about differing copies, if there are any.
 fn differences_clause(differences: &[Difference]) -> String {
     if differences.is_empty() {
         return String::new();
@@ -316,7 +319,7 @@ fn differences_clause(differences: &[Difference]) -> String {
     format!("; but {}: name the wrong server with `cluster discard`", parts.join(", "))
 }
 
-/// Returns how many slots have as many copies as `--replicas` asks for.
+/// Returns a sentence that says how many slots have all the copies that `--replicas` asks for.
 fn copies_line(status: &Status) -> String {
     let (slots, wanted) = (&status.slots, copies(status.replica_count));
     let (all, server_count) = (count(status.slot_count, "slot"), status.ring_server_count());

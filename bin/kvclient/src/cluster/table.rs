@@ -1,17 +1,19 @@
-//! Tables, bars and short names.
+//! Formatting helpers for the `cluster` commands: tables, progress bars, and short names for
+//! servers.
 
 use cluster::ServerId;
 use cluster::coordinator::ServerStatus;
 use indicatif::HumanBytes;
 
-/// The fewest letters of an id that are shown. They are enough to tell servers apart at a glance.
+/// Minimum number of characters shown of a server's id. They are enough to tell servers apart at a
+/// glance.
 const SHORT_LEN: usize = 8;
 
-/// Columns of a bar.
+/// Width of a progress bar, in columns.
 const BAR_WIDTH: usize = 24;
 
-/// Returns rows as lines under their headings, with two spaces between columns. A heading begins with `<` or `>`, the side to which
-/// its column is aligned.
+/// Formats rows as a table under their headings, with two spaces between columns. Each heading
+/// begins with `<` or `>`, which aligns its column left or right.
 pub(crate) fn table(heads: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> Vec<String> {
     let names = heads.iter().map(|head| head.trim_start_matches(['<', '>']).to_owned()).collect();
     let rows: Vec<Vec<String>> = std::iter::once(names).chain(rows).collect();
@@ -33,7 +35,7 @@ pub(crate) fn table(heads: &[&str], rows: impl IntoIterator<Item = Vec<String>>)
     rows.iter().map(line).collect()
 }
 
-/// Adds lines under a blank one, if there are any.
+/// Appends a blank line and then `part` to `lines`, unless `part` is empty.
 pub(crate) fn add_part(lines: &mut Vec<String>, part: impl IntoIterator<Item = String>) {
     let mut part = part.into_iter().peekable();
     if part.peek().is_some() {
@@ -42,7 +44,7 @@ pub(crate) fn add_part(lines: &mut Vec<String>, part: impl IntoIterator<Item = S
     }
 }
 
-/// Returns a bar for `done` of `all`.
+/// Returns a progress bar that shows `done` out of `all`.
 pub(super) fn bar(done: usize, all: usize) -> String {
     let filled = (done * BAR_WIDTH).checked_div(all).unwrap_or(BAR_WIDTH).min(BAR_WIDTH);
     let head = if filled < BAR_WIDTH { ">" } else { "" };
@@ -50,18 +52,18 @@ pub(super) fn bar(done: usize, all: usize) -> String {
     format!("[{}{head}{}]", "=".repeat(filled), " ".repeat(rest))
 }
 
-/// Returns `part` of `whole` in per cent.
+/// Formats `part` as a percentage of `whole`.
 pub(crate) fn percent(part: usize, whole: usize) -> String {
     let tenths = (part * 1000 + whole / 2).checked_div(whole).unwrap_or_default();
     format!("{}.{} %", tenths / 10, tenths % 10)
 }
 
-/// Returns a length in bytes.
+/// Formats a length in bytes with a unit.
 pub(super) fn bytes(len: u64) -> String {
     HumanBytes(len).to_string()
 }
 
-/// Returns when a server or a node was last heard.
+/// Formats how long ago a server or a node was last heard from.
 pub(super) fn seen(is_seen: bool, silent_ms: Option<u64>) -> String {
     match silent_ms {
         _ if is_seen => "now".to_owned(),
@@ -70,10 +72,10 @@ pub(super) fn seen(is_seen: bool, silent_ms: Option<u64>) -> String {
     }
 }
 
-/// Short names of servers: the beginning of their ids, long enough to tell them apart.
+/// Short names for servers: prefixes of their ids, long enough to be unique.
 #[derive(Debug)]
 pub(super) struct Names {
-    /// How many letters a name has.
+    /// The number of characters in a name.
     len: usize,
 }
 

@@ -3,11 +3,11 @@
 //!
 //! The exit code is 0 if all copies end up intact and equal, even if they needed repairs. It is 1
 //! if damage remains, slots differ, or a part of the cluster could not be checked. A copy that the
-//! map marks as differing counts too, because no comparison covers a server that is not a member of
-//! the slot.
+//! map marks as differing also counts as a problem, because no comparison covers a server that is
+//! not a member of the slot.
 //!
-//! The command's two requests need `admin`, and are answered by `verify_success <json>` or
-//! `error <why>`:
+//! The command sends two requests. Both need the permission `admin`, and are answered with
+//! `verify_success <json>` or `error <why>`:
 //!
 //! * `verify start` begins a scrub, and compares the server's replicas with their primaries. The
 //!   JSON shows the server's state before the scrub.
@@ -42,11 +42,11 @@ const STANDSTILL_MAX: Duration = Duration::from_secs(15);
 /// How long the map may still mark a copy as differing after a comparison has found it equal.
 const UNMARK_MAX: Duration = Duration::from_secs(3);
 
-/// What to do about copies that differ.
+/// Advice for the operator when copies differ.
 const ADVICE: &str =
     "where copies differ, name the wrong server with `kvclient cluster discard SERVER`";
 
-/// The most slots that a line names.
+/// Maximum number of slots that one line lists.
 const SHOWN_COUNT_MAX: usize = 100;
 
 /// The check of one server.
@@ -54,7 +54,7 @@ struct Check {
     link: Coordinator,
     /// The server's state before the check.
     before: VerifyReport,
-    /// The server's last report, or why it has dropped out.
+    /// The server's latest report, or the reason why the server can no longer be polled.
     report: Result<VerifyReport, String>,
     changed_at: Instant,
 }
@@ -89,7 +89,7 @@ pub(super) fn run(args: &ClusterArgs, session: &mut Session) -> Result<Answer, A
     Ok(conclude(&checks, marked))
 }
 
-/// Returns the address of the session's server, if it belongs to no cluster.
+/// Returns the address of the session's server, if that server is standalone.
 fn standalone(args: &ClusterArgs, session: &mut Session) -> Result<Option<String>, Answer> {
     if args.ecs.is_none() {
         let client = session.client()?;
@@ -111,7 +111,7 @@ fn holders(args: &ClusterArgs, session: &mut Session) -> Result<Vec<String>, Ans
     Ok(holders.map(|server| server.address).collect())
 }
 
-/// Returns the differences that the map marks, and that the `checks` have not found.
+/// Returns the differences that are marked in the map, but that the `checks` did not find.
 fn marked(
     args: &ClusterArgs,
     session: &mut Session,
@@ -197,7 +197,7 @@ impl Check {
     }
 }
 
-/// Returns what is wrong at a server, or was not checked.
+/// Returns a line for each problem at a server, and for anything that could not be checked.
 fn problems(report: &VerifyReport) -> Vec<String> {
     let mut lines = Vec::new();
     if report.damaged_files + report.damaged_records > 0 {
@@ -241,7 +241,7 @@ fn slot_list(slots: impl Iterator<Item = u16>) -> String {
     format!("{noun} {}{more}", shown.join(", "))
 }
 
-/// Returns what the checks have found, and the further differences that are `marked` in the map.
+/// Reports the findings of the checks, plus any further differences that are `marked` in the map.
 fn conclude(checks: &[Check], marked: Result<Vec<Difference>, Answer>) -> Answer {
     let mut lines = Vec::new();
     let mut problem_count = 0;

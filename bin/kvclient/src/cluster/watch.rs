@@ -1,8 +1,8 @@
-//! `cluster watch`: shows the status again and again until Ctrl-C or q.
+//! `cluster watch`: keeps refreshing the status until the user presses Ctrl-C or q.
 //!
-//! On a terminal it uses a separate screen, and restores the old one at the end. Elsewhere it writes each status below the one
-//! before, and ends when the reader closes the pipe. If the ECS does not answer, it shows that and asks again. It also asks the
-//! servers again for the address of the ECS.
+//! On a terminal it uses the alternate screen, and restores the old screen at the end. Otherwise it
+//! prints one status after another, and ends when the reader closes the pipe. If the ECS does not
+//! answer, it shows the error, asks the servers for the ECS's address again, and retries.
 
 use std::io::{self, IsTerminal as _, Read as _, Write as _};
 use std::time::Duration;
@@ -18,19 +18,19 @@ use terminal::exit_status::Status;
 use super::{ClusterArgs, find, status_or_nodes};
 use crate::session::Session;
 
-/// The time between two statuses. Movement is visible, and the load on the ECS is negligible.
+/// The refresh interval. It is short enough to show progress, and puts negligible load on the ECS.
 const PERIOD: Duration = Duration::from_millis(500);
 
-/// What Ctrl-C types on a terminal that does not turn it into a signal.
+/// The byte that Ctrl-C produces when the terminal does not turn it into a signal.
 const CTRL_C: u8 = 3;
 
-/// Switches to a separate screen, and hides the cursor.
+/// Switches to the alternate screen, and hides the cursor.
 const SCREEN_ON: &str = "\x1b[?1049h\x1b[?25l";
 
 /// Shows the cursor, and restores the old screen.
 const SCREEN_OFF: &str = "\x1b[?25h\x1b[?1049l";
 
-/// Moves to the top without clearing the screen, which would flicker.
+/// Moves the cursor to the top. Clearing the screen instead would flicker.
 const TOP: &str = "\x1b[H";
 
 /// Clears the rest of a line, and of the screen.
@@ -54,7 +54,7 @@ pub(crate) fn run(args: &ClusterArgs, session: &mut Session) -> io::Result<Statu
     }
 }
 
-/// Returns the lines to show now. After a failure the ECS is looked for again.
+/// Returns the lines to show now. After a failure, the next call looks up the ECS again.
 fn status_lines(
     args: &ClusterArgs,
     session: &mut Session,
@@ -64,7 +64,7 @@ fn status_lines(
         Some(known) => known,
         None => {
             let address = find(args, session)?.nodes().join(",");
-            // A person is waiting.
+            // Use a short timeout, because a person is watching.
             let timeout = session.config().timeout.min(PERIOD * 4);
             Coordinator::new(address, Config { timeout, ..session.config().clone() })
         }
@@ -74,7 +74,7 @@ fn status_lines(
     Ok(found.lines.into_iter().chain(found.complaint).collect())
 }
 
-/// Waits until the next status is due. Returns whether the user has ended it.
+/// Waits until the next status is due. Returns whether the user wants to quit.
 fn is_enough(has_keys: bool) -> io::Result<bool> {
     if !has_keys {
         std::thread::sleep(PERIOD);
@@ -94,13 +94,14 @@ fn is_enough(has_keys: bool) -> io::Result<bool> {
     Ok(len == 0 || typed.iter().any(|key| matches!(key, b'q' | b'Q' | &CTRL_C)))
 }
 
-/// A terminal that reports each key at once. Dropping this restores the old screen.
+/// A terminal in raw mode, which reports each key press at once. Dropping this value restores the
+/// old screen.
 struct Screen {
     before: Termios,
 }
 
 impl Screen {
-    /// Takes over the terminal. Returns `None` if there is none.
+    /// Takes over the terminal. Returns `None` if standard input or output is not a terminal.
     fn take() -> io::Result<Option<Self>> {
         let stdin = io::stdin();
         if !(stdin.is_terminal() && io::stdout().is_terminal()) {

@@ -1,7 +1,9 @@
-//! `compare`: names the keys, libraries, indexes and settings that differ between a Redis and Ringcask.
+//! `compare`: lists the keys, libraries, indexes and settings that differ between a Redis and
+//! Ringcask.
 //!
 //! For each database it scans the Redis, and compares a `summary` of each key on both sides. Then
-//! it scans Ringcask for keys that the Redis lacks. `audit` checks an import by `SCAN`.
+//! it scans Ringcask for keys that the Redis lacks. A separate module, `audit`, checks an import
+//! that used `SCAN`.
 
 use std::io::{self, Write as _};
 use std::path::PathBuf;
@@ -36,7 +38,7 @@ pub(crate) struct CompareArgs {
     without: Without,
 }
 
-/// Compares all keys. The status is [`Status::Done`] only if all were read, and are equal.
+/// Compares all keys. Returns [`Status::Done`] only if all keys could be read and are equal.
 pub(crate) fn run(client: &mut Client, args: &CompareArgs) -> Status {
     let redis = Redis::parse(&args.address, &args.redis, client.config().timeout);
     let Ok(redis) = redis.inspect_err(|why| complain(why)) else { return Status::Usage };

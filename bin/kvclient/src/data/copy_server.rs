@@ -29,7 +29,7 @@ pub(crate) fn run(client: &mut Client, folder: &str) -> Result<Answer, Answer> {
     }
 }
 
-/// Makes a server of a cluster copy a snapshot of its data.
+/// Makes a cluster member copy a snapshot of its data.
 fn copy_member(client: &mut Client, folder: &str) -> Result<Answer, Answer> {
     let failed = |why: &str| {
         let advice = "`backup --cluster` and `backup --to` make a backup of all servers";

@@ -1,4 +1,5 @@
-//! `import --dry-run`: reads everything as an import would, shows the first entries, and names every line that cannot be read.
+//! `import --dry-run`: reads the whole source as an import would, but stores nothing. It shows the
+//! first entries, and reports the lines that cannot be read.
 
 use std::io::{self, Write};
 
@@ -14,7 +15,7 @@ use transfer::sources::source::Source;
 /// How many entries are shown.
 const SHOWN_COUNT: u64 = 10;
 
-/// How many bad lines are named. More than these probably have one cause.
+/// How many bad lines are reported. If there are more, they probably share one cause.
 const NAMED_COUNT: u64 = 20;
 
 /// How many bytes of a value are shown.
@@ -101,7 +102,8 @@ pub(crate) fn run(
     Ok(if is_clean { Status::Done } else { Status::Refused })
 }
 
-/// Returns why the client would not send an entry or a piece.
+/// Checks an entry or a piece as the client would before sending it. Returns the reason for a
+/// refusal.
 fn check(found: &Found, limits: Limits, scope: &Scope) -> Result<(), String> {
     match found {
         Found::Entry(entry) => piece::check_lengths(&entry.key, entry.value.len(), limits),

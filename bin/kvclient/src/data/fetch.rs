@@ -1,6 +1,6 @@
 //! `fetch`: copies a history from a remote into a folder, without a server.
 //!
-//! The command names each file that fails, fetches the others, and then exits with 1.
+//! If a file fails, the command reports it, fetches the other files, and then exits with 1.
 
 use std::io::{self, Write as _};
 use std::path::PathBuf;

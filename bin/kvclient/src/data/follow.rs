@@ -1,4 +1,4 @@
-//! `import --follow` and `--finish`: copies a Redis that stays in use.
+//! `import --follow` and `--finish`: migrate from a Redis that stays in use.
 
 use std::path::Path;
 
@@ -35,13 +35,13 @@ pub(crate) struct FollowArgs {
 }
 
 impl FollowArgs {
-    /// Returns whether the import is one that [`run`] executes.
+    /// Returns whether `--follow` or `--finish` is given, so that [`run`] handles the import.
     pub(crate) fn is_given(&self) -> bool {
         self.follow || self.finish
     }
 }
 
-/// Follows the Redis at `address`, or finishes doing so.
+/// Follows the Redis at `address`, or with `--finish` completes the migration.
 pub(crate) fn run(
     client: &mut Client,
     address: &Path,

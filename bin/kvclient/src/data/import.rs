@@ -1,7 +1,8 @@
 //! `import`: stores every entry of a file or of a running Redis.
 //!
-//! The import refuses a Redis or a dump before the first write, if any of its data would be left
-//! out (R113). It names databases that hold keys but were not selected, and the exit code stays 0.
+//! If any data of a Redis or a dump would be left out, the import is refused before the first write
+//! (R113). Databases that hold keys but were not selected are only reported, and the exit code
+//! stays 0.
 
 use std::io;
 use std::path::PathBuf;
@@ -54,7 +55,7 @@ pub(crate) struct ImportArgs {
     pub(crate) without: Without,
 }
 
-/// Shows what an import would store. With a `client`, the limits in `config` are its server's.
+/// Runs `import --dry-run`. If there is a `client`, `config` holds the limits of its server.
 pub(crate) fn show(
     args: &ImportArgs,
     config: &client::Config,
@@ -153,7 +154,7 @@ pub(crate) fn run(client: &mut Client, args: &ImportArgs) -> io::Result<Status> 
     }
 }
 
-/// Returns the inventory of a source that is a running Redis.
+/// Takes an inventory of the source if it is a running Redis. Returns `None` for a file.
 fn inventory_of(args: &ImportArgs, config: &client::Config) -> Result<Option<Inventory>, String> {
     if !is_address(&args.file) {
         return Ok(None);
@@ -203,8 +204,8 @@ fn refuse_gaps_of_dump(
     args.without.refuse(&gaps)
 }
 
-/// Compares the source with the target's limits. Returns `None` after it has reported
-/// why the source cannot be read.
+/// Measures the source, to compare it with the target's limits. If the source cannot be read,
+/// reports why and returns `None`.
 fn examine(
     client: &mut Client,
     admission: &mut Admission,

@@ -1,9 +1,10 @@
-//! `backup --to FOLDER --follow`: keeps a history, and writes what happens to standard error.
+//! `backup --to FOLDER --follow`: runs the recorder, which keeps a history (a continuous backup)
+//! and logs to standard error.
 //!
 //! SIGTERM and Ctrl-C stop the recorder with exit code 0, or 1 if the remote still lacks files. The
-//! recorder exits with 1 at its start if the folder or the store has another recorder, the login is
-//! refused or lacks a permission, or the servers are too old. It logs each chain, base and failure,
-//! and otherwise one line an hour.
+//! recorder exits with 1 at startup if the folder or the store has another recorder, the login is
+//! refused or lacks a permission, or the servers are too old. It logs each new chain, each base and
+//! each failure, and otherwise one line an hour.
 
 use std::io::{self, Write as _};
 use std::path::Path;
@@ -26,17 +27,17 @@ use super::remote_backup::RemoteArgs;
 use crate::cluster::history_note::databases_of_caches;
 use crate::timed_log::TimedLog;
 
-/// The range of `--every`. With a longer interval, servers could not keep a restore point's records
-/// (R130), or its age would raise the alert.
+/// The allowed range of `--every`. With a longer interval, the servers could not retain a restore
+/// point's records (R130), or the newest restore point would get old enough to raise the alert.
 const EVERY_MIN: Duration = Duration::from_secs(1);
 const EVERY_MAX: Duration = Duration::from_secs(10);
 
 const KEEP_USUAL: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
-/// The longest `--keep`. A longer one is a mistake.
+/// Maximum value of `--keep`. A longer time is a mistake.
 const KEEP_MAX: Duration = YEAR.saturating_mul(100);
 
-/// How often the log sums up the increments.
+/// How often the log prints a summary of the increments.
 const SUMMARY_EVERY: Duration = Duration::from_secs(60 * 60);
 
 /// The options of a recorder.
@@ -74,7 +75,7 @@ fn parse_keep(text: &str) -> Result<Duration, DurationError> {
     parse_duration_within(text, Bare::Refused, EVERY_MIN..=KEEP_MAX)
 }
 
-/// Keeps a history in `path` until a signal comes.
+/// Records a history in `path` until a signal stops the recorder.
 pub(crate) fn run(
     servers: Vec<String>,
     config: &Config,
@@ -181,10 +182,11 @@ pub(crate) fn end(client: &mut Client) -> Status {
 /// Turns the recorder's notices into log lines. While all is well, it writes one line an hour.
 struct Log {
     lines: TimedLog,
-    /// The newest moment of this run, and whether a trouble has been written since.
+    /// The time of this run's newest restore point, and whether a problem has been logged since.
     newest_ms: Option<u64>,
     has_trouble: bool,
-    /// The increments since the last summary, their bytes, and its time.
+    /// The number and total size of the increments since the last summary, and the time of that
+    /// summary.
     increment_count: u64,
     increments_len: u64,
     summed_at: Instant,
@@ -244,8 +246,8 @@ impl Log {
         }
     }
 
-    /// Logs an event at the remote. Only the first restore point is logged, and the first after a
-    /// problem.
+    /// Logs a report about the remote. Of the uploaded restore points, only the first is logged,
+    /// and the first after each problem.
     fn tell_of_remote(&mut self, report: &Report) {
         match report {
             Report::Restorable(increment) => {

@@ -1,7 +1,8 @@
-//! `backup --remote`: streams a backup to a remote, and applies the retention there (R166, R168).
+//! `backup --remote`: streams a backup to a remote (a folder in object storage), and deletes old
+//! backups there (R166, R168).
 //!
-//! A failed backup is tried twice more, after five seconds each. The servers learn of a backup when
-//! the remote lists it.
+//! A failed backup is retried twice, each time after five seconds. The servers are told about a
+//! backup once it appears in the remote's listing.
 
 use std::io::{self, Write};
 use std::thread;
@@ -21,12 +22,12 @@ use transfer::sources::cluster::pulled_copy::{Extent, PulledCopy};
 
 use super::retention::KeepArgs;
 
-/// An upload's chunk size is chosen for a file of this size, or of four times the largest backup so
-/// far, whichever is more.
+/// An upload's chunk size is chosen to fit a file of this size, or of four times the largest backup
+/// so far, whichever is more.
 const EXPECTED_LEN_MIN: u64 = 625 << 30;
 
-/// How often a backup tries to reserve a timestamp as its name, and the longest pause between two
-/// tries. The pause is random, so that jobs with the same schedule drift apart.
+/// How many times a backup tries to reserve a timestamp as its name, and the longest pause between
+/// two tries. The pause is random, so that jobs with the same schedule drift apart.
 const NAME_TRY_COUNT: usize = 16;
 const NAME_PAUSE_MAX: Duration = Duration::from_secs(4);
 
@@ -115,17 +116,17 @@ pub(crate) fn run(
     })
 }
 
-/// The file that a backup becomes.
+/// The destination of a backup at a remote.
 struct Target<'a> {
     remote: &'a Remote,
     args: &'a RemoteArgs,
-    /// What precedes the time in a name.
+    /// The prefix before the timestamp in the backup's name.
     own_prefix: &'a str,
-    /// The ids that the operator has given with `--store`.
+    /// The store ids that the operator has given with `--store`.
     named_stores: &'a [u128],
 }
 
-/// A backup that the remote lists, and the listing of all files there.
+/// An uploaded backup, with the listing of all files at the remote.
 struct Stored {
     pulled: Pulled,
     contents: Contents,
@@ -148,7 +149,8 @@ impl Target<'_> {
             Some(recipient) => recipient.encrypt(&mut upload, write)?,
             None => write(&mut upload)?,
         };
-        // Label an existing backup as this store's only once the new one is allowed to replace it.
+        // Claim an existing backup's name for this store only after checking that the new backup
+        // may replace it.
         if shelf.find(&name).is_some() {
             writer.check_len(&shelf, &name, upload.written_len())?;
             self.claim(&shelf, &name, writer)?;
@@ -171,7 +173,8 @@ impl Target<'_> {
         if let Some(stem) = &self.args.name {
             return self.reserve(shelf, stem, writer);
         }
-        // The names decide which backup is the newest, so they come from the store's clock.
+        // The names decide which backup is the newest, so their timestamps come from the store's
+        // clock.
         let clock = Clock::beside(client);
         let reserve_now = || {
             let stem = format!("{}{}", self.own_prefix, Now::local().by(clock).basic_utc());
@@ -187,8 +190,8 @@ impl Target<'_> {
         reserve_now()
     }
 
-    /// Returns the name with this stem, if the writer may use it. A new name is labelled at once,
-    /// so that no other store takes it, or deletes the partial upload.
+    /// Returns the file name for `stem`, if the writer may use it. A new name is labelled as this
+    /// store's at once, so that no other store takes the name or deletes the partial upload.
     fn reserve(&self, shelf: &Shelf, stem: &str, writer: Writer<'_>) -> io::Result<String> {
         let ending = if self.args.recipient.is_some() { ENDING } else { "" };
         let name = format!("{stem}{PLAIN_ENDING}{ending}");
@@ -199,7 +202,7 @@ impl Target<'_> {
         Ok(name)
     }
 
-    /// Labels a name as this store's. Fails if another store claims it too.
+    /// Labels a name as belonging to this store. Fails if another store claims it too.
     fn claim(&self, shelf: &Shelf, name: &str, writer: Writer<'_>) -> io::Result<()> {
         let label = writer.label_of(name);
         if shelf.find(name).is_some() && shelf.labels_of(name).contains(&label) {

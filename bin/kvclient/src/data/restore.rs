@@ -1,4 +1,5 @@
-//! `restore` into running servers. The crate `transfer` drives the restore or the rewind.
+//! `restore`: restores a backup into running servers. The crate `transfer` drives the restore or
+//! the rewind.
 
 use std::ffi::OsString;
 use std::io;
@@ -15,7 +16,8 @@ use crate::announcement::announce;
 use crate::app::output::conclude;
 use crate::cluster::history_note;
 
-/// Joins the day and the time of day after `--at`, which people type without quotes.
+/// Joins the date and the time of day after `--at` into one argument, because people type them
+/// without quotes.
 pub(crate) fn join_time(words: &mut Vec<OsString>) {
     let is_split = |words: &[OsString]| {
         let [option, day, clock] = words else { return false };

@@ -1,4 +1,5 @@
-//! `backup --keep-count`: deletes old backups after a good one, in a folder or at a remote (R168).
+//! `backup --keep-count`: deletes old backups after a successful one, in a folder or at a remote
+//! (R168).
 
 use std::fs::{self, File};
 use std::io;
@@ -25,9 +26,8 @@ pub(crate) struct KeepArgs {
 }
 
 impl KeepArgs {
-    /// Deletes the obsolete backups among those that `shelf`, the listing of a backup folder,
-    /// names. Returns the labels that are no longer needed. The new backup is already saved, so a
-    /// failure is only a warning.
+    /// Deletes the obsolete backups in `shelf`, the listing of a backup folder. Returns the labels
+    /// that are no longer needed. The new backup is already saved, so a failure is only a warning.
     pub(super) fn apply(
         &self,
         shelf: &Shelf,

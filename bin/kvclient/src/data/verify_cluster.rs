@@ -1,11 +1,11 @@
-//! `verify`. For a cluster's backup, checks each copy that is present, and that the intact copies
-//! cover all slots.
+//! `verify`: checks a backup, a history or a server's folder. For a cluster's backup, it checks
+//! each copy that is present, and that the intact copies cover all slots.
 //!
 //! Collections are read only in the slots that a copy holds completely. In other slots their pages
 //! may be missing.
 //!
-//! The command names each key with a missing or inconsistent page. It also checks a stopped
-//! server's folder, but may then report the collections of a slot that the server was receiving.
+//! The command reports each key with a missing or inconsistent page. In a stopped server's folder,
+//! it may also report the collections of a slot that the server was still receiving.
 
 use std::io::{self, Write};
 use std::path::Path;

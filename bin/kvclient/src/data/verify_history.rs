@@ -18,7 +18,8 @@ use transfer::restores::history_point::{
     foreign_files, lacking, left_out_caches, shown_span, shown_store,
 };
 
-/// Most tries of a check, if the recorder deletes old files meanwhile.
+/// Maximum number of attempts at a check. A check is repeated if the recorder deleted old files
+/// meanwhile.
 const TRY_COUNT: usize = 3;
 
 /// Which files of a history are checked.
@@ -29,13 +30,13 @@ pub(crate) enum Extent {
     Newest,
 }
 
-/// A history that is checked.
+/// The history to check.
 pub(super) struct History<'a, F> {
     pub(super) folder: F,
     /// Lists the history's files again, if possible.
     pub(super) reopen: &'a dyn Fn() -> Option<F>,
-    /// Whether the history is at a remote, where a base arrives later than the increments that name
-    /// it.
+    /// Whether the history is at a remote, where a base arrives later than the increments that
+    /// refer to it.
     pub(super) is_remote: bool,
 }
 
@@ -86,7 +87,7 @@ fn report(
     Ok(if problems.is_empty() { Status::Done } else { Status::Refused })
 }
 
-/// A check that is under way.
+/// A check in progress.
 struct Check<'f> {
     folder: &'f dyn Folder,
     is_remote: bool,
@@ -121,7 +122,8 @@ impl<'f> Check<'f> {
 
     /// Checks the files of the newest restore point. Returns the report's lines, and the problems.
     fn run_for_newest(mut self) -> io::Result<(Vec<String>, Vec<String>)> {
-        // Only what prevents that restore is a problem. Old files may be archived.
+        // Count as problems only the faults that prevent restoring the newest point. Old files may
+        // have been archived.
         let (newest, files) = if let Search::Found(plan) = self.audit.search(None) {
             let unneeded = |fault| format!("{fault}. The newest moment does not need it");
             self.lines.extend(self.audit.faults().into_iter().map(unneeded));
@@ -170,7 +172,8 @@ impl<'f> Check<'f> {
         Ok(self.conclude(&format!("the history, {files}, {}", HumanBytes(len)), newest))
     }
 
-    /// Adds the stores, and the verdict on what was `checked`.
+    /// Adds the list of stores to the report, and the verdict on the files that `checked`
+    /// describes.
     fn conclude(mut self, checked: &str, newest: Option<Moment>) -> (Vec<String>, Vec<String>) {
         let stores = self.audit.stores();
         if stores.len() > 1 {
@@ -219,7 +222,8 @@ impl<'f> Check<'f> {
         }
     }
 
-    /// Returns whether a fault is only that the newest base has not arrived at the remote.
+    /// Returns whether a fault only means that the newest base has not been uploaded to the remote
+    /// yet.
     fn is_under_way(&self, Fault { file, flaw }: &Fault) -> bool {
         let mut later = self.audit.catalog.files.range(file..).map(|(name, _)| name);
         self.is_remote
@@ -252,7 +256,8 @@ impl<'f> Check<'f> {
         Ok(())
     }
 
-    /// Builds one restore point from two bases, and reports whether the results agree.
+    /// Builds the same restore point from two different bases, and reports whether the results
+    /// agree.
     fn compare(&mut self, moments: [Moment; 2]) -> io::Result<()> {
         let [Some(old), Some(new)] = moments.map(|moment| self.audit.plan(moment)) else {
             return Ok(());

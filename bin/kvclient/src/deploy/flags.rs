@@ -1,8 +1,8 @@
-//! Checks the operator's own flags as the services will at their next start.
+//! Validates the operator's custom flags in a deployment, as the services will at their next start.
 //!
-//! The recorder is this program, so its command line is parsed here. `kvserver` and `ecs` are asked
-//! with `--check-flags`, because only they know their flags. What depends on a machine, such as its
-//! files and ports, still shows only there.
+//! The recorder is `kvclient` itself, so its command line is parsed here. `kvserver` and `ecs` are
+//! run with `--check-flags`, because only they know their flags. Errors that depend on a machine,
+//! such as its files and ports, still appear only on that machine.
 
 use std::ffi::OsString;
 use std::process::{Command, Stdio};
@@ -15,13 +15,15 @@ use crate::args::Args;
 use crate::local::binaries;
 use crate::options;
 
-/// What the package's service puts between the recorder's `CLIENT_FLAGS` and its `FLAGS`.
+/// The arguments that the package's service puts between the recorder's `CLIENT_FLAGS` and its
+/// `FLAGS`.
 const RECORDER_COMMAND: &str = "backup --to /var/lib/ringcask-history --follow";
 
 /// Checks that each kind of service would start with its flags.
 pub(super) fn check(plan: &Plan) -> Result<(), String> {
     let refused = |service| move |why| format!("flags.{service}: {why}");
-    // The machines' command lines differ only in their hosts and zones, which are checked already.
+    // Checking one machine is enough: the command lines differ only in their hosts and zones, which
+    // are already validated.
     let Some(machine) = plan.machines.first() else { return Ok(()) };
     if !plan.flags.server.is_empty() {
         ask("kvserver", &settings::server_flags(plan, machine)).map_err(refused("server"))?;
@@ -47,13 +49,14 @@ fn check_recorder(plan: &Plan) -> Result<(), String> {
     }
 }
 
-/// Has a program check its `flags`.
+/// Runs `program` with `--check-flags` to validate `flags`.
 fn ask(program: &str, flags: &str) -> Result<(), String> {
     let folder = binaries::find_installed()
         .map_err(|why| format!("only {program} can check them: {why}"))?;
     let path = folder.join(program);
     let mut command = Command::new(&path);
-    // The service will not have this shell's variables, which would count as flags.
+    // Clear the environment: its variables would count as flags, and the service will not have
+    // them.
     command.env_clear().stdin(Stdio::null()).arg(process::CHECK_FLAGS).args(split(flags)?);
     let output =
         command.output().map_err(|error| format!("cannot start {}: {error}", path.display()))?;
@@ -71,7 +74,8 @@ fn cause_in(error: &str) -> String {
     lines.flat_map(str::split_whitespace).collect::<Vec<_>>().join(" ")
 }
 
-/// Splits flags into words as systemd does. Of its special letters, a plan may have only `'`.
+/// Splits flags into words as systemd does. `'` is the only one of systemd's special characters
+/// that a plan may contain.
 fn split(flags: &str) -> Result<Vec<OsString>, String> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;

@@ -1,7 +1,8 @@
-//! Reads and writes the folder of a deployment. Each file gets its name when it is complete.
+//! Reads and writes the folder of a deployment. Each file gets its final name only when it is
+//! complete.
 //!
-//! The plan and the originals at the top decide all other files. A machine's key and its copy of the
-//! secret are never replaced.
+//! All other files are derived from the plan and from the original files at the top of the folder.
+//! A machine's key and its copy of the secret are never replaced.
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write as _};
@@ -23,26 +24,29 @@ use crate::certificates::{Authority, Holder, LOOPBACK_NAMES};
 const PLAN: &str = "deployment.json";
 const OPERATOR: &str = "operator.env";
 
-/// The authority's name. Certificates name their issuer by it, so it must never change.
+/// The CA's name. Certificates identify their issuer by this name, so it must never change.
 const AUTHORITY_NAME: &str = "Ringcask authority";
 
-/// Twenty years with their leap days. A new authority would need a change at every client.
+/// Twenty years, including leap days. Replacing the CA would require a change at every client.
 const AUTHORITY_LIFETIME: Duration = Duration::from_hours((20 * 365 + 5) * 24);
 
-/// The users of a new cluster. Restores run where the history is, so the recorder's user writes too.
+/// The users of a new cluster. Restores run on the machine that holds the history, so the
+/// recorder's user may write too.
 const USERS: [&str; 2] = ["admin", "recorder"];
 const RIGHTS: [&str; 3] = ["read", "write", "admin"];
 
-/// The description of remotes. If the operator has one, the recorder's machine gets it.
+/// The rclone configuration, which describes the remotes. If the folder has this file, it is copied
+/// to the recorder's machine.
 const RCLONE: &str = "rclone.conf";
 
-/// The secret key of the history. Of all machines, only the standby site's follower gets it (R216).
+/// The history's secret key. The only machine that gets a copy is the standby site's follower
+/// (R216).
 const HISTORY_KEY: &str = "backup.key";
 
 /// The files that a machine has only while its site is a standby.
 const STANDBY_FILES: [&str; 3] = ["standby.conf", "promote.sh", HISTORY_KEY];
 
-/// The names of some files, with their texts.
+/// A list of files, each with its name and content.
 type Files = Vec<(&'static str, String)>;
 
 /// Who may read a file.
@@ -52,7 +56,7 @@ enum Readers {
     All,
 }
 
-/// The folder of a deployment, which no other command changes meanwhile.
+/// The folder of a deployment, locked so that no other command changes it meanwhile.
 pub(super) struct Folder {
     root: PathBuf,
     authority: Authority,
@@ -60,7 +64,7 @@ pub(super) struct Folder {
 }
 
 impl Folder {
-    /// Fills an empty folder with an authority, a secret and users.
+    /// Fills an empty folder with a CA, a cluster secret and users.
     pub(super) fn create(root: &Path) -> Result<Self, String> {
         let key = KeyPair::generate().map_err(cannot_certify)?;
         write(&root.join("authority.key"), &key.serialize_pem(), Readers::Owner)?;
@@ -79,14 +83,15 @@ impl Folder {
         Self::open(root)
     }
 
-    /// Opens a folder that has an authority.
+    /// Opens and locks a folder that already has a CA.
     pub(super) fn open(root: &Path) -> Result<Self, String> {
         let lock = File::open(root).map_err(cannot("open", root))?;
         lock.lock().map_err(cannot("lock", root))?;
         let key = read_key(&root.join("authority.key"))
             .map_err(|why| format!("{why}; give the folder that `deploy new` has made"))?;
 
-        // Servers would take certificates from another key, and then nobody would trust them.
+        // Check that the key matches the CA's certificate. Servers would load certificates signed
+        // with another key, but nobody would trust them.
         let path = root.join("ca.pem");
         let certificate = CertificateDer::from_pem_file(&path)
             .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
@@ -98,7 +103,7 @@ impl Folder {
         Ok(Self { root: root.to_owned(), authority, _lock: lock })
     }
 
-    /// Returns the plan, if the services would start with it.
+    /// Reads the plan, and checks that the services would start with it.
     pub(super) fn read_plan(&self) -> Result<Plan, String> {
         let path = self.root.join(PLAN);
         let plan = serde_json::from_str(&read(&path)?).map_err(|error| error.to_string());
@@ -107,8 +112,9 @@ impl Folder {
         plan.map_err(|why| format!("{}: {why}", path.display()))
     }
 
-    /// Returns the history at `remote`, for the key that the `plan` or the folder has, or else for
-    /// a new one. `rclone_config` replaces the folder's description of remotes.
+    /// Returns the settings for a history at `remote`, and the original files to store for it. The
+    /// history is encrypted for the key in `plan` or in the folder, or else for a new key.
+    /// `rclone_config` replaces the folder's rclone configuration.
     pub(super) fn provide_history(
         &self,
         plan: &Plan,
@@ -145,7 +151,8 @@ impl Folder {
         files.iter().try_for_each(|(name, text)| write(&self.root.join(name), text, Readers::Owner))
     }
 
-    /// Returns the history's secret key, if it opens what the recorder sends.
+    /// Returns the history's secret key, after checking that it can decrypt what the recorder
+    /// uploads.
     fn read_history_key(&self, plan: &Plan) -> Result<String, String> {
         let path = self.root.join(HISTORY_KEY);
         let key =
@@ -157,7 +164,7 @@ impl Folder {
         Ok(key)
     }
 
-    /// Writes the files that list all machines, and then the plan. `home` is the full path under
+    /// Writes the files that list all machines, and then the plan. `home` is the absolute path at
     /// which the operator will find the folder.
     pub(super) fn write_plan(&self, plan: &Plan, home: &Path) -> Result<(), String> {
         let authority = read(&self.root.join("ca.pem"))?;
@@ -178,8 +185,8 @@ impl Folder {
         files.iter().try_for_each(|(name, text)| write(&self.root.join(name), text, Readers::All))
     }
 
-    /// Checks that the servers would take the file of users, and let the operator and the recorder
-    /// in. A server with an invalid file runs on, but does not start again.
+    /// Checks that the servers would accept the users file, and that the operator and the recorder
+    /// could log in. A server with an invalid users file keeps running, but cannot restart.
     pub(super) fn check_users(&self) -> Result<(), String> {
         for name in USERS {
             let file = format!("{name}.password");
@@ -190,19 +197,20 @@ impl Folder {
         Ok(())
     }
 
-    /// Returns whether `operator.env` is as it should be for a folder with the full path `home`.
+    /// Returns whether `operator.env` is up to date for a folder with the absolute path `home`.
     pub(super) fn has_operator_file(&self, plan: &Plan, home: &Path) -> bool {
         read(&self.root.join(OPERATOR)).is_ok_and(|text| text == settings::operator(plan, home))
     }
 
-    /// Returns the key of a machine that may run already. A new key would not fit its certificate.
+    /// Reads the key of a machine that may already be running. It is never regenerated, because a
+    /// new key would not match the machine's certificate.
     pub(super) fn read_key(&self, machine: &Machine) -> Result<KeyPair, String> {
         read_key(&self.file_of(machine, "server.key")).map_err(|why| {
             format!("{why}; fetch it from the machine, or remove the machine from {PLAN}")
         })
     }
 
-    /// Returns the key of a new machine, which gets one unless its folder has it.
+    /// Returns the key of a new machine, first generating one if the machine's folder has none.
     pub(super) fn provide_key(&self, machine: &Machine) -> Result<KeyPair, String> {
         let path = self.file_of(machine, "server.key");
         if !path.try_exists().map_err(cannot("read", &path))? {
@@ -212,7 +220,8 @@ impl Folder {
         read_key(&path)
     }
 
-    /// Returns what a machine's folder should have, besides its key and its certificate.
+    /// Returns the files that a machine's folder should contain, apart from its key and its
+    /// certificate.
     pub(super) fn files_for(&self, plan: &Plan, machine: &Machine) -> Result<Files, String> {
         let copy = |name: &'static str| read(&self.root.join(name)).map(|text| (name, text));
         let (_, secret) = copy("secret")?;
@@ -246,14 +255,15 @@ impl Folder {
         Ok(files)
     }
 
-    /// Returns whether a machine's folder has these `files` as they are.
+    /// Returns whether a machine's folder contains all these `files` with exactly this content.
     pub(super) fn has(&self, machine: &Machine, files: &[(&'static str, String)]) -> bool {
         files
             .iter()
             .all(|(name, text)| read(&self.file_of(machine, name)).is_ok_and(|it| it == *text))
     }
 
-    /// Writes `files` into a machine's folder, and deletes those of a standby that it is no more.
+    /// Writes `files` into a machine's folder, and deletes the standby files that the machine no
+    /// longer needs.
     pub(super) fn update(
         &self,
         machine: &Machine,
@@ -287,7 +297,7 @@ impl Folder {
     }
 }
 
-/// Returns a function that puts the failure of `verb` at `path` into words.
+/// Returns a function that formats an I/O error as "cannot `verb` `path`", followed by the cause.
 pub(super) fn cannot(verb: &str, path: &Path) -> impl FnOnce(io::Error) -> String {
     move |error| format!("cannot {verb} {}: {error}", path.display())
 }

@@ -1,15 +1,17 @@
-//! Where a deployment's history is kept off the site, and where each promoted site keeps its own.
+//! The off-site location of a deployment's history, and the separate location that each promoted
+//! site records into.
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// What stands between the first history's folder and the number of a later one. A bare number
-/// could name another cluster's folder, as `shard-2` beside `shard-1`.
+/// The separator between the first history's folder name and the number of a later history. A bare
+/// number could collide with another cluster's folder, such as `shard-2` beside `shard-1`.
 const SITE_SUFFIX: &str = "-site";
 
-/// A folder in object storage, as rclone names it. It is safe as a word of a shell or of systemd.
+/// A folder in object storage, as rclone names it. It is safe to use unquoted in a shell or in
+/// systemd.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String")]
 pub(super) struct RemoteName(String);
@@ -24,12 +26,12 @@ pub(super) struct History {
 }
 
 impl RemoteName {
-    /// Returns the name of its section in `rclone.conf`.
+    /// Returns the name of the remote's section in `rclone.conf`.
     pub(super) fn section(&self) -> &str {
         self.0.split(':').next().unwrap_or_default()
     }
 
-    /// Returns the folder beside this one, for the history of the site that is promoted next (R216).
+    /// Returns the sibling folder for the history of the site that is promoted next (R216).
     pub(super) fn successor(&self) -> Result<Self, String> {
         if !self.0.contains('/') {
             return Err(format!(

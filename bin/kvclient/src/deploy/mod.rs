@@ -1,4 +1,5 @@
-//! `deploy`: writes all that the machines of a cluster need into a folder, and connects to nothing.
+//! `deploy`: generates all the files that the machines of a cluster need, in one folder. It
+//! connects to no machine.
 //!
 //! ```text
 //!   FOLDER/
@@ -12,8 +13,9 @@
 //!     machines/HOST/                   the files for /etc/ringcask, and the script that puts them there
 //! ```
 //!
-//! `new` gives the folder its name when it is complete. The others store the plan last, so the same
-//! command finishes what a crash has left.
+//! `deploy new` gives the folder its final name only when the folder is complete. The other
+//! commands write the plan last, so after a crash the same command can be repeated to finish the
+//! work.
 //!
 //! **Owns** the flags of these commands, and the folder.
 //!
@@ -119,7 +121,7 @@ struct RemoteArgs {
     rclone_config: Option<PathBuf>,
 }
 
-/// Runs the command, and returns the steps that are left.
+/// Runs the command, and returns the steps that the operator still has to take.
 pub(crate) fn run(args: &DeployArgs) -> Answer {
     let steps = match &args.verb {
         Verb::New { folder, machines, one_address, remote } => {
@@ -168,7 +170,8 @@ fn create(
     Ok(format!("Wrote {}. {warning}\n\n{}", path.display(), steps::for_all(path, &plan)))
 }
 
-/// Returns the plan with the remote that the operator has named, and stores what that needs.
+/// Adds the remote that the operator has named to the plan, and stores the files that the remote
+/// needs.
 fn with_remote(folder: &Folder, plan: Plan, args: &RemoteArgs) -> Result<Plan, String> {
     let Some(remote) = &args.remote else { return Ok(plan) };
     let (history, originals) =
@@ -256,11 +259,11 @@ fn write_machines(
 ) -> Result<(), String> {
     folder.check_users()?;
     let sites = plan.sites()?;
-    // The other machines have the cluster's secret, so they are checked too.
+    // Check the machines that are not chosen too, because they hold the cluster's secret.
     for (site, machine) in machines_of(&sites) {
         folder.files_for(site, machine)?;
     }
-    // Get all keys first, so that a missing one changes nothing.
+    // Get all keys first, so that nothing is changed if one is missing.
     let chosen: Vec<_> = machines_of(&sites).filter(|(_, it)| is_chosen(&it.host)).collect();
     let keys = chosen.iter().map(|(_, machine)| key_of(folder, machine));
     let keys = keys.collect::<Result<Vec<KeyPair>, String>>()?;

@@ -1,5 +1,5 @@
-//! What a deployment consists of: its machines, their roles, its one address, its remote, and its
-//! standby site.
+//! The plan of a deployment: its machines and their roles, its load balancer's address, its remote,
+//! and its standby site.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -14,7 +14,8 @@ use terminal::server_address::join;
 use super::history::{History, RemoteName};
 use crate::standby::parse_delay;
 
-/// The nodes of the ECS: the fewest that outlive the loss of one. So many machines are needed too.
+/// Number of ECS nodes: the fewest that survive the loss of one. It is also the minimum number of
+/// machines.
 const NODE_COUNT: usize = 3;
 
 pub(super) const ECS_PORT: u16 = 5152;
@@ -26,13 +27,13 @@ pub(super) const STANDBY_METRICS_PORT: u16 = 9154;
 const PORTS: [u16; 6] =
     [ECS_PORT, SERVER_PORT, PAGE_PORT, ECS_METRICS_PORT, SERVER_METRICS_PORT, STANDBY_METRICS_PORT];
 
-/// An IP address or a host name, in its usual spelling. It is safe as a file's name, and as a word
-/// of a shell or of any settings.
+/// An IP address or a host name, in canonical form. It is safe to use as a file name, and unquoted
+/// in a shell or in any configuration file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String")]
 pub(super) struct Host(String);
 
-/// A machine with a server.
+/// A machine that runs a server.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Machine {
@@ -41,8 +42,8 @@ pub(super) struct Machine {
     pub(super) zone: Option<Zone>,
 }
 
-/// The content of `deployment.json`, which operators may edit. Its first fields describe the site
-/// that serves.
+/// The content of `deployment.json`, which operators may edit. Its first fields describe the active
+/// site.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Plan {
@@ -52,20 +53,21 @@ pub(super) struct Plan {
     /// The machine that also runs the recorder.
     pub(super) recorder: Host,
     pub(super) one_address: Option<Endpoint>,
-    /// The hosts that every certificate has besides its own. A one address stays here when it is
-    /// replaced, because clients may still use it.
+    /// The hosts that every certificate names besides the machine's own. A load balancer's address
+    /// stays in this list after it is replaced, because clients may still use it.
     pub(super) certified_hosts: Vec<Host>,
     pub(super) flags: Flags,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) history: Option<History>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) standby: Option<Standby>,
-    /// Set in the plan that [`standby_site`](Self::standby_site) returns, which is never stored.
+    /// Set only in the plan that [`standby_site`](Self::standby_site) returns, which is never
+    /// stored.
     #[serde(skip)]
     pub(super) following: Option<Following>,
 }
 
-/// The second site. The fields are those of a [`Plan`].
+/// The standby site. Its fields mean the same as those of a [`Plan`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Standby {
@@ -74,11 +76,11 @@ pub(super) struct Standby {
     /// The machine that follows the history, and runs the recorder after a promotion.
     recorder: Host,
     one_address: Option<Endpoint>,
-    /// The `--delay` of the following.
+    /// The follower's `--delay`.
     delay: Option<String>,
 }
 
-/// What a standby site follows until it is promoted.
+/// The history that a standby site follows until it is promoted.
 #[derive(Clone, Debug)]
 pub(super) struct Following {
     pub(super) remote: RemoteName,
@@ -144,7 +146,8 @@ impl fmt::Display for Host {
 }
 
 impl Machine {
-    /// Returns its zone's name. A machine without one is a zone by itself.
+    /// Returns the name of the machine's zone. A machine without a zone counts as a zone of its
+    /// own.
     fn zone_name(&self) -> &str {
         self.zone.as_ref().map_or(&*self.host.0, Zone::as_str)
     }
@@ -164,7 +167,8 @@ impl FromStr for Machine {
 }
 
 impl Plan {
-    /// Gives the machines their roles. The nodes lie in different zones, as far as there are any.
+    /// Assigns roles to the machines. The ECS nodes are placed in different zones as far as
+    /// possible.
     pub(super) fn new(machines: &[Machine], one_address: Option<Endpoint>) -> Result<Self, String> {
         let Some(last) = machines.last().filter(|_| machines.len() >= NODE_COUNT) else {
             return Err(format!(
@@ -189,14 +193,14 @@ impl Plan {
         plan.checked()
     }
 
-    /// Returns this plan's site as the standby of another.
+    /// Converts this plan's site into the standby of another site.
     fn into_standby(self, delay: Option<String>) -> Standby {
         let Self { machines, nodes, recorder, one_address, .. } = self;
         Standby { machines, nodes, recorder, one_address, delay }
     }
 
-    /// Returns the plan with `site` as its standby. A standby site that exists keeps its nodes and
-    /// its follower, because these machines have data and the history's secret key.
+    /// Returns the plan with `site` as its standby. An existing standby site keeps its ECS nodes
+    /// and its follower, because these machines hold data and the history's secret key.
     pub(super) fn with_standby(self, site: Self, delay: Option<String>) -> Result<Self, String> {
         let mut standby = site.into_standby(delay);
         if let Some(old) = &self.standby {
@@ -212,8 +216,8 @@ impl Plan {
         Self { standby: Some(standby), ..self }.checked()
     }
 
-    /// Returns the plan by which the standby site's files are written. These files also hold after
-    /// a promotion, so their recorder has a remote folder of its own (R216).
+    /// Returns the plan from which the standby site's files are generated. These files stay valid
+    /// after a promotion, so the site's recorder gets its own remote folder (R216).
     pub(super) fn standby_site(&self) -> Result<Option<Self>, String> {
         let Some(Standby { machines, nodes, recorder, one_address, delay }) = self.standby.clone()
         else {
@@ -235,12 +239,12 @@ impl Plan {
         }))
     }
 
-    /// Returns the plans of the site that serves, and of the standby site if there is one.
+    /// Returns the plans of the active site, and of the standby site if there is one.
     pub(super) fn sites(&self) -> Result<Vec<Self>, String> {
         Ok([self.clone()].into_iter().chain(self.standby_site()?).collect())
     }
 
-    /// Returns the plan in which the site of `host` serves, and the other site is its standby.
+    /// Returns the plan in which the site of `host` is active, and the other site is its standby.
     pub(super) fn promoted_at(self, host: &Host) -> Result<Self, String> {
         let standby = self.standby_site()?.ok_or("the deployment has no standby site")?;
         if self.has(host) {
@@ -253,7 +257,7 @@ impl Plan {
         Self { standby: Some(self.into_standby(delay)), following: None, ..standby }.checked()
     }
 
-    /// Returns the plan with its one addresses among the certified hosts, if its files would work.
+    /// Validates the plan, and adds its load balancers' addresses to the certified hosts.
     pub(super) fn checked(self) -> Result<Self, String> {
         let mut plan = self.checked_site()?;
         if let Some(history) = &plan.history {
@@ -293,7 +297,8 @@ impl Plan {
         }
         self.check_nodes()?;
 
-        // A shell and systemd must read the same words from the files of flags.
+        // Refuse special characters, so that a shell and systemd read the same words from the files
+        // of flags.
         let Flags { server, ecs, recorder } = &self.flags;
         let is_special = |letter: char| letter.is_control() || "\"\\$`".contains(letter);
         if let Some(flags) = [server, ecs, recorder].iter().find(|it| it.contains(is_special)) {
@@ -343,7 +348,7 @@ impl Plan {
         self.hosts().any(|own| own == host)
     }
 
-    /// Returns whether a machine follows the other site's history in place of running a server.
+    /// Returns whether a machine follows the other site's history instead of running a server.
     pub(super) fn is_follower(&self, host: &Host) -> bool {
         self.following.is_some() && self.recorder == *host
     }

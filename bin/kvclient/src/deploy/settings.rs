@@ -1,5 +1,5 @@
-//! The texts of a deployment's settings: for the package's services, HAProxy, Prometheus and the
-//! operator's shell.
+//! Generates a deployment's configuration files: for the package's services, HAProxy, Prometheus
+//! and the operator's shell.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -11,17 +11,18 @@ use super::plan::{
 };
 use super::steps::quoted;
 
-/// Prometheus's alerts. The file is a link to the manual's.
+/// The alert rules for Prometheus. `alerts.yml` is a link to the file in the manual.
 pub(super) const ALERTS: &str = include_str!("alerts.yml");
 
-/// Where HAProxy listens without a one address: beside an application, as its Redis did.
+/// Where HAProxy listens if the plan has no load balancer's address: on the application's own
+/// machine, where its Redis used to listen.
 pub(super) const LOCAL_PROXY: &str = "127.0.0.1:6379";
 
 /// The flags with which servers and nodes find their files.
 const SECURITY_FLAGS: &str = "--secret-file /etc/ringcask/secret --users /etc/ringcask/users \
     --tls-ca /etc/ringcask/ca.pem --tls-cert /etc/ringcask/server.pem --tls-key /etc/ringcask/server.key";
 
-/// The first line of each file.
+/// The first line of each generated file.
 const GENERATED: &str = "# `kvclient deploy` writes this file anew. Make changes in deployment.json, and run `deploy renew`.";
 
 /// Returns `server-main.conf`.
@@ -65,7 +66,7 @@ pub(super) fn recorder(plan: &Plan) -> String {
     )
 }
 
-/// Returns the flags that follow the recorder's command.
+/// Returns the flags that come after the recorder's subcommand.
 pub(super) fn recorder_flags(plan: &Plan) -> String {
     let own = &plan.flags.recorder;
     match &plan.history {
@@ -76,11 +77,13 @@ pub(super) fn recorder_flags(plan: &Plan) -> String {
     }
 }
 
-/// Returns `standby.conf`. Every machine of a standby site has it, because `install.sh` goes by it.
+/// Returns `standby.conf`. Every machine of a standby site gets this file, because `install.sh`
+/// recognizes a standby machine by it.
 pub(super) fn standby(plan: &Plan, following: &Following) -> String {
     let Following { remote, delay } = following;
     let follower = &plan.recorder;
-    // The follower refuses data that would not fit into the server's memory (R212).
+    // Pass on the servers' `--max-memory`, so that the follower refuses data that would not fit
+    // into a server's memory (R212).
     let words = plan.flags.server.split([' ', '=', '\'']).filter(|word| !word.is_empty());
     let memory = words.skip_while(|word| *word != "--max-memory").nth(1);
     let memory = memory.map(|len| format!(" --max-memory {len}")).unwrap_or_default();
@@ -95,7 +98,7 @@ pub(super) fn standby(plan: &Plan, following: &Following) -> String {
 
 /// Returns the flags with which the recorder reaches the servers.
 pub(super) fn recorder_login_flags(plan: &Plan) -> String {
-    // It learns of all other servers, so a new machine does not change its file.
+    // The recorder discovers all other servers, so adding a machine does not change its file.
     let servers = list(&plan.nodes, SERVER_PORT);
     format!(
         "--servers {servers} --tls-ca /etc/ringcask/ca.pem --user recorder \
@@ -103,7 +106,8 @@ pub(super) fn recorder_login_flags(plan: &Plan) -> String {
     )
 }
 
-/// Returns the variables for `kvclient`, for a deployment whose folder has the full path `home`.
+/// Returns the environment variables for `kvclient`, for a deployment whose folder has the absolute
+/// path `home`.
 pub(super) fn operator(plan: &Plan, home: &Path) -> String {
     let servers = list(plan.hosts(), SERVER_PORT);
     let authority = quoted(&home.join("ca.pem"));
@@ -122,14 +126,15 @@ pub(super) fn operator(plan: &Plan, home: &Path) -> String {
     )
 }
 
-/// Returns HAProxy's settings. Clients' TLS passes through it.
+/// Returns HAProxy's configuration. HAProxy passes the clients' TLS through to the servers.
 pub(super) fn haproxy(plan: &Plan) -> String {
     let bind = match &plan.one_address {
         None => LOCAL_PROXY.to_owned(),
         Some(address) => match address.host.parse::<IpAddr>() {
             Ok(ip) if ip.is_loopback() => address.to_string(),
             _ if address.host == "localhost" => format!("127.0.0.1:{}", address.port),
-            // The address may be one that moves between machines, or that a router translates.
+            // Bind all interfaces: the address may float between machines, or be translated by a
+            // router.
             Ok(IpAddr::V6(_)) => format!(":::{}", address.port),
             _ => format!(":{}", address.port),
         },
@@ -167,10 +172,11 @@ listen ringcask
     text
 }
 
-/// Returns Prometheus's settings. Its paths are relative to the file.
+/// Returns Prometheus's configuration. Its paths are relative to the file.
 pub(super) fn prometheus(plan: &Plan, standby: Option<&Plan>) -> String {
     const TLS: &str = "    scheme: https\n    tls_config: {ca_file: ringcask-ca.pem}\n";
-    // A cluster that is not founded would set off the other alerts, so only `up` is kept of it.
+    // A standby cluster that is not founded yet would trigger the other alerts, so keep only its
+    // metric `up`.
     const ONLY_UP: &str =
         "    metric_relabel_configs: [{source_labels: [__name__], regex: .*, action: drop}]\n";
 
@@ -194,19 +200,19 @@ fn job(name: &str, options: &str, targets: impl IntoIterator<Item = String>) -> 
     text
 }
 
-/// Returns where a site's nodes and running servers have their metrics.
+/// Returns the metrics addresses of a site's ECS nodes and running servers.
 fn metrics_addresses(plan: &Plan) -> impl Iterator<Item = String> {
     let nodes = plan.nodes.iter().map(|host| host.at(ECS_METRICS_PORT));
     let servers = plan.hosts().filter(|host| !plan.is_follower(host));
     nodes.chain(servers.map(|host| host.at(SERVER_METRICS_PORT)))
 }
 
-/// Returns the flags that say where a process of this machine is.
+/// Returns the address and zone flags for a process on this machine.
 fn own_flags(Machine { host, zone }: &Machine, port: u16, metrics_port: u16) -> String {
     let mut flags =
         format!("--address {host} --metrics-address {host} --metrics-port {metrics_port}");
     if host.is_name() {
-        // Its certificate has only the name, so others must know it by that.
+        // The machine's certificate contains only its name, so others must address it by that name.
         flags += &format!(" --advertise {}", host.at(port));
     }
     if let Some(zone) = zone {

@@ -24,7 +24,7 @@ impl Expiries {
         connect(client).map(Self)
     }
 
-    /// Returns the entries of those `keys` that are still strings.
+    /// Returns the entries of those `keys` that still hold strings.
     pub(super) fn read(
         &mut self,
         client: &mut Client,

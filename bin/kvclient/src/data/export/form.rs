@@ -1,4 +1,4 @@
-//! What an export writes, as its options select it.
+//! The options of an export: which data it writes, and in which format.
 
 use std::os::unix::ffi::OsStrExt as _;
 
@@ -11,7 +11,7 @@ use transfer::sinks::rdb_sink::Loader;
 
 use super::ExportArgs;
 
-/// What is written.
+/// The data and the format that the user has selected for an export.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Form<'a> {
     pub(super) scope: &'a Scope,
@@ -39,7 +39,7 @@ impl<'a> Form<'a> {
     }
 
     pub(super) fn wants(self, kind: Kind) -> bool {
-        // A prefix asks only for keys.
+        // With a prefix, the user wants only keys.
         if !self.prefix.is_empty() && matches!(kind, Kind::Functions | Kind::Indexes | Kind::Events)
         {
             return false;
@@ -48,7 +48,7 @@ impl<'a> Form<'a> {
         !(self.without.contains(&kind) || self.is_put_named && is_content)
     }
 
-    /// Returns what the inventory must look for.
+    /// Returns the selection of data that the inventory must check.
     pub(super) fn selection(self) -> Selection<'a> {
         Selection {
             scope: self.scope,

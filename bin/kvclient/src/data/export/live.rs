@@ -1,11 +1,11 @@
-//! Reads the keys of an export one by one, when there is no snapshot. Each key is consistent in
-//! itself, as of some time. An unchanged key always appears, and appears twice only if its slot
-//! moved.
+//! Exports keys one by one from the live store, when no snapshot is available. Each key is
+//! consistent in itself, but different keys may be read at different times. An unchanged key always
+//! appears, and appears twice only if its slot moved.
 //!
 //! The strings of the shared database 0 come from the line protocol's scan, which can skip a lost
 //! slot. Each page's record count is derived from the previous page, so that a page holds about
-//! [`PAGE_LEN_GOAL`] bytes whatever the length of the values. All other keys follow over Redis's
-//! protocol.
+//! [`PAGE_LEN_GOAL`] bytes whatever the length of the values. All other keys are then read over
+//! Redis's protocol.
 
 use std::io;
 
@@ -32,7 +32,7 @@ const PAGE_LEN_GOAL: usize = 4 * 1024 * 1024;
 /// The record count of the first page. That many fit into memory even with the longest values.
 const PAGE_COUNT_FIRST: u32 = 16;
 
-/// The most records of a page: as many as a server returns.
+/// Maximum number of records in a page. A server returns no more than this.
 const PAGE_COUNT_MAX: u32 = protocol::SCAN_COUNT_MAX;
 
 /// An export that reads key by key.
@@ -42,7 +42,7 @@ struct LiveExport<'a> {
     form: Form<'a>,
     moves: Unfinished,
     progress: ProgressBar,
-    /// What could not be read.
+    /// Descriptions of the data that could not be read.
     unread: Vec<String>,
 }
 
@@ -159,7 +159,7 @@ fn next_count(count: u32, entry_count: usize, page_len: usize) -> u32 {
     }
     let mean_len = page_len.div_ceil(entry_count).max(1);
     let goal = u32::try_from(PAGE_LEN_GOAL.div_ceil(mean_len)).unwrap_or(u32::MAX);
-    // The number grows in steps, because short records may be followed by long ones.
+    // Grow the count gradually, because short records may be followed by long ones.
     goal.min(count.saturating_mul(4)).clamp(1, PAGE_COUNT_MAX)
 }
 

@@ -1,5 +1,5 @@
-//! `export`: writes keys to a file, for `import`, for other programs, or for people to read.
-//! `transfer::formats` has the formats.
+//! `export`: writes keys to a file, for `import`, for other programs, or for people to read. The
+//! formats are implemented in `transfer::formats`.
 //!
 //! ```text
 //!   snapshot   one moment, if the user may make backups ─┬─▶ dump
@@ -7,8 +7,8 @@
 //!   live       otherwise key by key, with `expiries` ──────▶ text
 //! ```
 //!
-//! `form` describes what to export, and `report` the result. The output file gets its final name
-//! only when it is complete and synced.
+//! The module `form` describes what to export, and `report` describes the result. The output file
+//! gets its final name only when it is complete and synced.
 //!
 //! An incomplete export never replaces the file (R153):
 //!
@@ -87,13 +87,13 @@ impl ExportArgs {
     }
 }
 
-/// Parses the words after `export` at the prompt. Returns `None` if they are wrong.
+/// Parses the words after `export` at the prompt. Returns `None` if they are invalid.
 pub(crate) fn parse(words: &[String]) -> Option<ExportArgs> {
     let words = std::iter::once("export").chain(words.iter().map(String::as_str));
     ExportArgs::try_parse_from(words).ok().filter(|args| args.file != Path::new("-"))
 }
 
-/// Exports, and returns the outcome for the prompt or a pipe.
+/// Runs an export, and returns the outcome as an answer for the prompt or a pipe.
 pub(crate) fn answer(client: &mut Client, args: &ExportArgs, application: Option<&str>) -> Answer {
     let exported = run(client, args, application);
     let lines: Vec<String> = exported.summary.into_iter().chain(exported.remarks).collect();
@@ -137,7 +137,7 @@ pub(crate) fn run(client: &mut Client, args: &ExportArgs, application: Option<&s
     }
 }
 
-/// Returns why an export to `name` has failed.
+/// Returns the message for a failed export to `name`.
 fn explain(error: io::Error, name: &str) -> String {
     let error = match error.downcast::<Error>() {
         Ok(error) => return format!("{}; nothing was exported", answer::explain(&error)),
@@ -180,7 +180,7 @@ fn to_path(
     form: Form<'_>,
     foreseen: &Foreseen,
 ) -> io::Result<Written> {
-    // A symbolic link stays, and its target is replaced.
+    // Keep a symbolic link, and replace its target.
     let path = fs::canonicalize(named).unwrap_or_else(|_| named.to_owned());
     if path.is_dir() {
         return Err(io::ErrorKind::IsADirectory.into());
@@ -217,7 +217,7 @@ fn replace_file(
     if written.unread.is_empty() {
         part.finish()?;
     } else {
-        // Keep the keys that could be read: they may be the last copy that anybody gets.
+        // Keep the keys that could be read: they may be the last copy that anyone can get.
         let aside = incomplete_name(path);
         fs::rename(&part.path, &aside)?;
         written.outcome = Outcome::SetAside(aside);

@@ -1,4 +1,4 @@
-//! What an export has written and left out, and how the user is told.
+//! Collects what an export has written and what it has left out, and reports both to the user.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write as _};
@@ -15,9 +15,9 @@ use super::form::Form;
 #[derive(Debug, Default)]
 pub(crate) struct Exported {
     pub(super) status: Status,
-    /// Errors, and what the user should know.
+    /// Error messages, and notes for the user.
     pub(super) remarks: Vec<String>,
-    /// The last line, if something was written.
+    /// The report's last line, if something was written.
     pub(super) summary: Option<String>,
 }
 
@@ -38,21 +38,21 @@ impl Exported {
 #[derive(Debug, Default)]
 pub(super) struct Written {
     pub(super) count: u64,
-    /// What the export cannot hold, and the user has not asked to leave out.
+    /// Data that the export cannot hold, and that the user has not asked to leave out.
     pub(super) gaps: Vec<Gap>,
-    /// What could not be read.
+    /// Descriptions of the data that could not be read.
     pub(super) unread: Vec<String>,
     pub(super) notes: Vec<String>,
     pub(super) outcome: Outcome,
 }
 
-/// Where the written keys are.
+/// Where the exported keys ended up.
 #[derive(Debug, Default)]
 pub(super) enum Outcome {
     /// In the file or pipe that the user has named.
     #[default]
     Delivered,
-    /// In this file, because the export is not complete.
+    /// In this separate file, because the export is incomplete.
     SetAside(PathBuf),
     Withheld,
 }

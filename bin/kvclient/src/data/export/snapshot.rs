@@ -1,4 +1,5 @@
-//! Reads the keys of an export from the snapshot that a backup pulls.
+//! Reads the keys of an export from a snapshot, pulled from the servers in the same way as for a
+//! backup.
 
 use std::{error, fmt, io};
 
@@ -23,8 +24,8 @@ pub(super) struct Snapshot {
     moves: Unfinished,
 }
 
-/// Why the servers deliver no snapshot, or only a part. It is wrapped in an [`io::Error`], so that
-/// it is not mistaken for an output error.
+/// Why the servers delivered no snapshot, or only part of one. This type is wrapped in an
+/// [`io::Error`], where it distinguishes the failure from an output error.
 #[derive(Debug)]
 pub(super) struct NoSnapshot(String);
 
@@ -44,7 +45,7 @@ impl Snapshot {
         self.copy.cut_at
     }
 
-    /// Returns the sources of the libraries of functions.
+    /// Returns the source code of the function libraries.
     pub(super) fn functions(&self) -> Vec<Vec<u8>> {
         self.libraries().into_iter().filter(|it| SavedIndex::in_source(it).is_none()).collect()
     }
@@ -62,7 +63,7 @@ impl Snapshot {
         Ok(Written { count, unread, notes, ..Written::default() })
     }
 
-    /// Translates a key's stored database number into its application's own.
+    /// Translates a key's stored database number into the number that its application uses.
     fn with_own_number(&self, found: Found) -> Found {
         let Some(((stored, _), application)) = found.key().zip(self.application.as_ref()) else {
             return found;

@@ -20,26 +20,26 @@ use super::report::Written;
 use super::snapshot::Snapshot;
 use super::versions::Versions;
 
-/// How many bytes are collected for one write.
+/// Size of the output buffer, in bytes.
 const WRITE_LEN: usize = 1024 * 1024;
 
-/// Why a format leaves out other keys.
+/// The reason shown when a format leaves out keys that it cannot hold.
 const ONLY_STRINGS: &str = "this format holds only the strings of database 0";
 
-/// The output of an export as text.
+/// A sink that writes an export in a text format.
 struct TextSink<W: Write> {
     writer: EntryWriter<BufWriter<W>>,
     format: Format,
-    /// The entries that wait for their versions, if those are wanted.
+    /// The entries that are waiting for their versions, if the user asked for versions.
     versions: Option<Versions>,
-    /// How many keys are written, and how many entries among them expire.
+    /// The number of keys written, and the number of written entries that expire.
     count: u64,
     expiring_count: u64,
     /// The keys that the format cannot hold.
     others: Tally,
 }
 
-/// Writes a snapshot if the user may make backups, and otherwise reads key by key.
+/// Exports from a snapshot if the user may make backups. Otherwise reads the keys one by one.
 pub(super) fn export(
     client: &mut Client,
     output: impl Write,
@@ -94,7 +94,8 @@ impl<W: Write> TextSink<W> {
         versions.take()?.iter().try_for_each(|entry| self.writer.write(entry))
     }
 
-    /// Completes the output, and adds its key count and its gaps to the result of reading.
+    /// Completes the output, and adds the key count and the gaps to `read`, the result of reading
+    /// the keys.
     fn finish(mut self, read: Written) -> io::Result<Written> {
         self.write_waiting()?;
         self.writer.finish()?;

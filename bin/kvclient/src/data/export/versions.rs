@@ -1,8 +1,9 @@
 //! Adds versions to the entries of an export.
 //!
 //! Neither a snapshot nor a scan returns versions, so each entry is read again. A version must
-//! belong to the exported value, or a write that is conditional on it would overwrite a value that
-//! nobody has seen. So an entry whose value has changed gets [`OUTDATED`].
+//! belong to the exported value. Otherwise a write that is conditional on that version would
+//! overwrite a value that nobody has seen. So an entry whose value has changed gets the version
+//! [`OUTDATED`].
 
 use std::io;
 
@@ -13,15 +14,16 @@ use transfer::keys::entry::Entry;
 /// A version that no value has, so that a conditional write is refused.
 const OUTDATED: u64 = 0;
 
-/// Most entries, and most bytes, that are read together. Round trips then hardly matter.
+/// Maximum number of entries, and of bytes, that are read in one batch. At this size round trips
+/// hardly matter.
 const BATCH_COUNT_MAX: usize = 4096;
 const BATCH_LEN_MAX: usize = 4 * 1024 * 1024;
 
-/// Entries that wait for their versions.
+/// A batch of entries whose versions have not been fetched yet.
 pub(super) struct Versions {
     client: Client,
     entries: Vec<Entry>,
-    /// The bytes of their keys and values.
+    /// The total length of the entries' keys and values.
     len: usize,
 }
 
