@@ -1,5 +1,5 @@
-//! Leads a newcomer to the right command: the help lists the commands by task, and a command that
-//! is often guessed gets a tip.
+//! Helps a newcomer find the right command: the help lists the commands by task, and common wrong
+//! guesses get a tip.
 
 use std::ffi::OsString;
 
@@ -21,7 +21,7 @@ const TASKS: [(&str, &[&str]); 5] = [
     ("Commands for one server", &["ping", "info", "keyrange", "keyrange_read"]),
 ];
 
-/// Words that people take for commands, each with the command that does what they want.
+/// Words that people mistake for commands, each with a tip that names the right command.
 const GUESSES: [(&str, &str); 4] = [
     (
         "status",
@@ -35,7 +35,7 @@ const GUESSES: [(&str, &str); 4] = [
 /// Parses a command line whose options are [sorted](crate::options::sort).
 ///
 /// # Errors
-/// The command line is wrong, or asks for help.
+/// The command line is invalid, or asks for help.
 pub(crate) fn parse(argv: Vec<OsString>) -> Result<Args, clap::Error> {
     let program = Args::command();
     let commands = list_by_task(&program);
@@ -61,7 +61,8 @@ fn list_by_task(program: &Command) -> String {
     text
 }
 
-/// Replaces the parser's tip, which goes by spelling, if the unknown command is a usual guess.
+/// If the unknown command is a common wrong guess, replaces the parser's spelling suggestion with a
+/// better tip.
 fn add_tip(mut error: clap::Error) -> clap::Error {
     let typed = error.get(ContextKind::InvalidSubcommand).map(ToString::to_string);
     let guess = GUESSES.iter().find(|(word, _)| typed.as_deref() == Some(word));

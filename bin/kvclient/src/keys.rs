@@ -1,5 +1,5 @@
-//! `keys` and `ttl`. Both use Redis's protocol, which the same port speaks, because it can answer
-//! them without sending values.
+//! The commands `keys` and `ttl`. Both use Redis's protocol on the server's usual port, because
+//! that protocol can answer them without sending values.
 
 use std::io::{self, Write};
 
@@ -61,7 +61,7 @@ pub(crate) fn ttl(session: &mut Session, key: &[u8]) -> Result<Answer, Answer> {
     })
 }
 
-/// Calls `take` for each key that begins with `prefix`, until it returns `false`.
+/// Calls `take` for each key that begins with `prefix`, until `take` returns `false`.
 fn scan(
     session: &mut Session,
     database: u8,

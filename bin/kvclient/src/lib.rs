@@ -142,7 +142,7 @@ fn run(args: Args) -> io::Result<Status> {
     shell::pipe::run(session, &mut BufReader::new(io::stdin().lock()), &mut output)
 }
 
-/// Sends the log of this program and the library to standard error. The initial level shows only
+/// Sends the log of this program and its libraries to standard error. The initial level shows only
 /// warnings and errors.
 fn start_log() {
     let mut builder = env_logger::Builder::new();

@@ -104,8 +104,8 @@ pub(crate) fn restore(source: &Path, target: &Path, out: &mut impl Write) -> io:
     })
 }
 
-/// Returns a message on the fraction of its cluster's keys that a server's copy lacks; `None` if
-/// the copy is complete.
+/// Returns a message that says what fraction of the cluster's keys a server's copy lacks. Returns
+/// `None` if the copy is complete.
 pub(crate) fn missing_share(copy: &Path) -> Option<String> {
     let all_count = all_slots().len();
     let missing_count = all_count.saturating_sub(label_of(copy)?.slots.len());

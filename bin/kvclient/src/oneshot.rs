@@ -1,9 +1,9 @@
-//! One command, given on the command line.
+//! Runs a single command that is given on the command line.
 //!
 //! Results go to standard output, and errors to standard error. Keys and values are the arguments, byte for byte. `get` also
 //! returns the value byte for byte, unless it writes to a terminal.
 //!
-//! Ctrl-C cancels a waiting request. The program reports the outcome, and then terminates by that
+//! Ctrl-C cancels a waiting request. The program reports the outcome, and then terminates with that
 //! signal. Commands that write files or can be resumed treat SIGTERM and SIGHUP the same way.
 
 use std::collections::BTreeSet;
@@ -145,8 +145,8 @@ fn run_with_files(
             let mut work = || {
                 with_client(session, |client| Ok(export::run(client, &args, application).tell()))
             };
-            // Handle signals only for a file: a pipe may block forever, and leaves nothing to clean
-            // up.
+            // Handle signals only when exporting to a file: a pipe may block forever, and leaves
+            // nothing to clean up.
             if args.is_to_file() { Signals::take_all(interrupt)?.finish(work) } else { work() }
         }
         other => unreachable!("{other:?} is run by the caller"),
@@ -321,7 +321,7 @@ fn write(answer: &Answer) -> io::Result<Status> {
     Ok(answer.status)
 }
 
-/// Reads a value from standard input. Stops one byte after the allowed length.
+/// Reads a value from standard input. Stops one byte past the maximum length.
 fn read_value(session: &mut Session) -> io::Result<Vec<u8>> {
     let mut value = Vec::new();
     let read = |value: &mut Vec<u8>, len_max: usize| {

@@ -1,16 +1,18 @@
-//! Allows options anywhere on the command line.
+//! Reorders `kvclient`'s arguments, so that options may appear anywhere on the command line.
 //!
 //! ```text
 //!   kvclient put greeting hello -p 27012      kvclient get k -p 27012
 //!   kvclient -p 27012 put -- greeting hello   kvclient -p 27012 get k
 //! ```
 //!
-//! Each command in the first line is converted into the one below it before parsing. A value may
+//! Before parsing, each command in the first line is converted into the one below it. A value may
 //! begin with a hyphen (`put k -5`), so the parser accepts any word in a value, and would store an
 //! option that was meant to name the server. This file therefore treats a word in a value as an
-//! option if the command knows that option. No word after `--` is an option. A `--` in the middle
-//! of a value ends the options but stays in the value, because people use it as a dash. The words
-//! of `bench` and `local` pass through unchanged, because these commands parse their own options.
+//! option if the command knows that option.
+//!
+//! No word after `--` is an option. A `--` in the middle of a value ends the options but stays in
+//! the value, because people use it as a dash. The words of `bench` and `local` pass through
+//! unchanged, because these commands parse their own options.
 //!
 //! In a value, an unknown long option such as `--database` is an error: storing it would hide from
 //! the user that the option had no effect.

@@ -1,8 +1,8 @@
-//! The connection that the commands of a prompt or a pipe share.
+//! The connection and state that the commands of a prompt or a pipe share.
 //!
 //! The client connects at the first request. If the server is unreachable then, the error is
-//! reported at once, because a person may be waiting. If the connection is lost later, the library
-//! reconnects until the operation's deadline.
+//! reported at once, because a person may be waiting. If the connection is lost later, the client
+//! library reconnects until the operation's deadline.
 //!
 //! A session may work inside an application. Its requests for keys then go through a [`Link`].
 
@@ -28,13 +28,13 @@ const ONLY_KEYS: &str = "an application's password allows only put, get, show, d
 #[derive(Debug)]
 pub(crate) struct Session {
     client: Client,
-    /// The servers of the command line.
+    /// The servers named on the command line.
     pub(crate) servers: Vec<String>,
     /// The connection to the application, if the command line selects one.
     link: Option<Link>,
     /// Whether commands may connect. After `disconnect` they may not.
     may_connect: bool,
-    /// The flags for TLS and the user, for the programs that the session starts.
+    /// The TLS and login flags, which are passed to the programs that the session starts.
     pub(crate) flags: ClientFlags,
     /// The transaction that `begin` has opened.
     pub(crate) transaction: Option<Open>,
@@ -109,8 +109,8 @@ impl Session {
         format!("{inside}{}{state}> ", self.server().unwrap_or("not connected"))
     }
 
-    /// Returns the connected client of the line protocol. That client never works inside an
-    /// application.
+    /// Returns the line-protocol client, connecting it first if needed. This client never works
+    /// inside an application.
     pub(crate) fn client(&mut self) -> Result<&mut Client, Answer> {
         if !self.may_connect {
             return Err(Answer::failed(Status::Refused, NOT_CONNECTED));

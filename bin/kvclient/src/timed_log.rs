@@ -1,4 +1,4 @@
-//! The log of a command that runs until it is stopped: lines with their times, on standard error.
+//! The log of a long-running command: timestamped lines on standard error.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write as _};
@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use transfer::histories::times::Now;
 
-/// How often a trouble that lasts is repeated in the log.
+/// How often a persistent problem is repeated in the log.
 const REPEAT_EVERY: Duration = Duration::from_secs(60);
 
-/// Writes lines, and leaves out warnings that it has just written.
+/// Writes timestamped lines, and suppresses warnings that it has recently written.
 pub(crate) struct TimedLog {
     zone: Now,
     /// When each recent warning was written.
@@ -21,7 +21,7 @@ impl TimedLog {
         Self { zone: Now::local(), warnings: BTreeMap::new() }
     }
 
-    /// Returns a time in Unix milliseconds as the log shows it.
+    /// Formats a time in Unix milliseconds as the log shows it.
     pub(crate) fn show(&self, time_ms: u64) -> String {
         self.zone.show(time_ms)
     }
@@ -31,7 +31,7 @@ impl TimedLog {
         drop(writeln!(io::stderr(), "{} {line}", self.show(Now::local().ms())));
     }
 
-    /// Writes a warning, unless it is a recent one. Returns whether it did.
+    /// Writes a warning, unless the same one was written recently. Returns whether it was written.
     pub(crate) fn warn(&mut self, text: String) -> bool {
         self.warnings.retain(|_, written_at| written_at.elapsed() < REPEAT_EVERY);
         if self.warnings.contains_key(&text) {

@@ -1,14 +1,14 @@
-//! A server's metrics by application, and by database for plain clients (R124).
+//! A server's metrics by application, and by database for clients without an application (R124).
 //!
-//! There are 64 stored databases, and each application has at least one. So a metric has at most
-//! 64 series, except for the shares, which have one for each thing that is divided.
+//! There are 64 stored databases, and each application has at least one. So a metric has at most 64
+//! series. The quota metrics are the exception: they have a series for each resource with a quota.
 
 use cluster::coordinator::{Activity, ApplicationStatus};
 use execution::{ServerContext, activity};
 use net::MetricsText;
 use node::Node;
 
-/// A count of what has happened: its names for an application and for a database, and its help.
+/// A counter: its metric names for an application and for a database, its value, and its help text.
 type Counter = ([&'static str; 2], fn(&Activity) -> f64, &'static str);
 
 const COUNTERS: [Counter; 7] = [
@@ -49,7 +49,7 @@ const COUNTERS: [Counter; 7] = [
     ),
 ];
 
-/// A figure of this server's part of an application.
+/// A gauge about this server's part of an application: its name, value and help text.
 type Gauge = (&'static str, fn(&ApplicationStatus) -> u64, &'static str);
 
 const GAUGES: [Gauge; 6] = [
@@ -110,12 +110,12 @@ pub(crate) fn add_activity(text: &mut MetricsText, context: &ServerContext, node
             text.sample(&[("application", &application.name)], figure(application));
         }
     }
-    // A closed application has no client that a limit could refuse.
+    // Skip closed applications: they have no clients that a limit could refuse.
     applications.retain(|it| !it.is_closed);
     add_ratios(text, context, &applications);
 }
 
-/// Adds how much of its limit and of its shares each application has used.
+/// Adds how much of its data limit and of its quotas each application has used.
 fn add_ratios(text: &mut MetricsText, context: &ServerContext, applications: &[ApplicationStatus]) {
     text.metric(
         "ringcask_application_limit_used_ratio",

@@ -10,10 +10,11 @@ use cluster::{Endpoint, Names};
 use crate::args::Args;
 use crate::error::Error;
 
-/// The pause between two look-ups of the server's own name. A new container gets it after a moment.
+/// Interval between two DNS lookups of the server's own name. A new container's name resolves only
+/// after a short time.
 const LOOK_UP_EVERY: Duration = Duration::from_millis(500);
 
-/// Where a server's ports listen.
+/// The addresses on which a server's ports listen.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Listening {
     pub(crate) main: SocketAddr,
@@ -21,18 +22,19 @@ pub(crate) struct Listening {
     pub(crate) sentinel: Option<SocketAddr>,
 }
 
-/// What it tells others.
+/// The addresses that a server advertises to others.
 #[derive(Clone, Debug)]
 pub(crate) struct Addresses {
-    /// Its IP address for the map and for `keyrange`, if it has `--advertise`.
+    /// The server's IP address for the map and for `keyrange`, if `--advertise` is given.
     pub(crate) advertised: Option<SocketAddr>,
     pub(crate) names: Names,
-    /// What Sentinel tells its clients.
+    /// The addresses that Sentinel reports to its clients.
     pub(crate) for_sentinel: redis::host::SentinelAddresses,
 }
 
 impl Addresses {
-    /// Works them out. It may wait for the resolver, until `is_ending` is set.
+    /// Derives the addresses from the flags and the listening ports. May wait for DNS until
+    /// `is_ending` is set.
     pub(crate) fn of(args: &Args, at: Listening, is_ending: &AtomicBool) -> Result<Self, Error> {
         let own = args.advertise.clone().filter(|endpoint| endpoint.as_address().is_none());
         let advertised = match &own {
@@ -55,13 +57,13 @@ impl Addresses {
     }
 }
 
-/// Returns an endpoint as the crate `redis` has it.
+/// Converts an endpoint into the type that the crate `redis` uses.
 pub(crate) fn for_redis(Endpoint { host, port }: Endpoint) -> redis::host::HostPort {
     redis::host::HostPort { host, port }
 }
 
-/// Returns the IP address for the server's own name. The one on which it listens goes first, because
-/// the resolver may still have that of the last container.
+/// Returns the IP address for the server's own name. The listening address is preferred, because
+/// DNS may still return the previous container's address.
 fn address_behind(
     name: &Endpoint,
     mut listening: SocketAddr,

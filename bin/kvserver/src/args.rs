@@ -269,7 +269,7 @@ pub enum RedisMode {
     Cluster,
 }
 
-/// The longest key of a Redis client by default. Caches use whole URLs as keys.
+/// Default maximum key length for Redis clients. Caches use whole URLs as keys.
 const REDIS_KEY_LEN_MAX: usize = 4096;
 
 impl Args {
@@ -279,7 +279,7 @@ impl Args {
         protocol::Limits { key_len_max, value_len_max: self.max_value_bytes }
     }
 
-    /// Returns the longest key of a Redis client.
+    /// Returns the maximum key length for Redis clients.
     pub(crate) fn redis_key_len_max(&self) -> usize {
         self.max_key_bytes.unwrap_or(REDIS_KEY_LEN_MAX)
     }
@@ -295,7 +295,8 @@ impl Args {
 
     /// Reads a command line, the program's name first.
     ///
-    /// The parser's error, or the requested help. It knows its stream and exit code.
+    /// Returns the parser's error, or the help text if that was requested. The error knows its
+    /// output stream and exit code.
     pub fn parse_from_argv(argv: impl IntoIterator<Item = OsString>) -> Result<Self, clap::Error> {
         let args = Self::try_parse_from(argv.into_iter().map(long_form))?;
         let wrong = |text: String| clap::Error::raw(ErrorKind::ValueValidation, text + "\n");
@@ -339,7 +340,8 @@ fn full_path(path: PathBuf) -> PathBuf {
     std::path::absolute(&path).unwrap_or(path)
 }
 
-/// Clients split the message of `+switch-master` at spaces.
+/// Parses a Sentinel name. It must have no spaces, because clients split the message of
+/// `+switch-master` at spaces.
 fn parse_sentinel_name(text: &str) -> Result<String, String> {
     if text.is_empty() || text.contains(|it: char| it.is_whitespace() || it.is_control()) {
         return Err("expected a name without spaces".into());
@@ -365,7 +367,7 @@ fn parse_file_len(text: &str) -> Result<u64, SizeError> {
     parse_size_within(text, 64 << 10..=bitcask::Config::FILE_LEN_CEILING)
 }
 
-/// Half of the least limit is what the program itself needs.
+/// Parses `--max-memory`. The program itself needs half of the smallest allowed limit.
 fn parse_memory_len(text: &str) -> Result<u64, SizeError> {
     parse_size_within(text, 64 << 20..=1 << 50)
 }
@@ -374,13 +376,13 @@ fn parse_rate(text: &str) -> Result<u64, SizeError> {
     parse_size_within(text, 64 << 10..=u64::MAX)
 }
 
-/// Shortest lease or time-out.
+/// Shortest allowed lease or timeout.
 const TIME_MIN: Duration = Duration::from_millis(1);
 
-/// Longest lease or failure timeout: nobody wants more than ten minutes without writes.
+/// Longest allowed lease or failure timeout. Nobody wants more than ten minutes without writes.
 const FAILURE_TIMEOUT_MAX: Duration = Duration::from_secs(600);
 
-/// Longest time-out of a connection or a leave. A longer one is a mistake.
+/// Longest allowed timeout for a connection or for leaving the ring. A longer one is a mistake.
 const TIMEOUT_MAX: Duration = YEAR;
 
 fn parse_failure_timeout(text: &str) -> Result<Duration, DurationError> {

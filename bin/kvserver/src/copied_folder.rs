@@ -1,8 +1,9 @@
-//! Makes the copy of a standalone server's folder a store of its own (R133).
+//! Detects that a standalone server's folder is a copy, and gives the copy its own store id (R133).
 //!
-//! Histories and backups know a standalone store by its server's id. A copy that kept the id would
-//! pass for the original, and replace its moments and backups. So a folder that may be a copy gets a
-//! new id. No failure here keeps the server from starting.
+//! Histories and backups identify a standalone store by its server's id. A copy that kept the id
+//! would be mistaken for the original, and would replace the original's restore points and backups.
+//! So a folder that may be a copy gets a new id. No failure in this file keeps the server from
+//! starting.
 
 use std::path::Path;
 
@@ -14,14 +15,15 @@ use crate::error::Error;
 
 /// Opens the store of a standalone server with `open`, and gives it a new id if it may be a copy.
 ///
-/// A copy is opened twice. The first opening finds writes that the copy has lost, because the note
-/// of what was synced counts only under the old id.
+/// A copy is opened twice. The first open, under the old id, detects writes that the copy has lost,
+/// because the record of what was synced is valid only under that id.
 pub(crate) fn open_standalone(
     dir: &Path,
     open: impl Fn() -> Result<(Store, Recovery), Error>,
 ) -> Result<(Store, Recovery), Error> {
     let opened = open()?;
-    // The caller refuses a member's folder, and its cluster must still know its id.
+    // Leave a cluster member's folder unchanged: the caller refuses it, and its cluster must still
+    // recognise its id.
     if Metadata::belongs_to_member(dir).map_err(Error::Metadata)? {
         return Ok(opened);
     }
@@ -31,7 +33,7 @@ pub(crate) fn open_standalone(
             mark(dir);
             Ok(opened)
         }
-        // A passing error must not cut the store off from its backups.
+        // Keep the id: a transient error must not cut the store off from its backups.
         Err(error) => {
             log::warn!("cannot read the folder's identity: {error}");
             Ok(opened)

@@ -1,11 +1,12 @@
-//! The reasons why a server does not start, or fails, each with advice.
+//! Errors that keep a server from starting, or that stop it. Their messages tell the operator what
+//! to do.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use node::MetadataError;
 
-/// The way into a cluster for data whose folder cannot found it.
+/// Advice on how to get data into a cluster when its folder cannot found one.
 const MOVE_BY_EXPORT: &str = "start a server on it without -b, move its data with `kvclient export` and `kvclient import`, and choose another folder with --dir";
 
 /// Why a server failed.
@@ -16,7 +17,7 @@ pub enum Error {
     Store {
         /// The folder of `--dir`.
         dir: PathBuf,
-        /// The engine's error.
+        /// The storage engine's error.
         #[source]
         cause: bitcask::Error,
     },
@@ -30,10 +31,10 @@ pub enum Error {
         /// The id of this loss.
         id: String,
     },
-    /// It cannot listen on the address, or the accept loop cannot be started.
+    /// The server cannot listen on its address, or cannot start the accept loop.
     #[error("{0}; {advice}", advice = .0.advice())]
     Net(#[source] net::Error),
-    /// It cannot listen on the address for monitors.
+    /// The server cannot listen on the address for monitors.
     #[error("{0}; choose another with --metrics-port or --metrics-address")]
     Metrics(#[source] net::Error),
     /// The process cannot be set up.
@@ -48,7 +49,7 @@ pub enum Error {
         #[source]
         cause: io::Error,
     },
-    /// The store was started so often that there is no further epoch.
+    /// The store has been started so often that its epochs are exhausted.
     #[error(
         "this store has been started 16,777,215 times, which is all it can count; copy its entries to a new one"
     )]
@@ -66,7 +67,7 @@ pub enum Error {
         /// The folder of `--dir`.
         dir: PathBuf,
     },
-    /// The folder has data for a new cluster, but not all slots.
+    /// The folder would bring data to a new cluster, but lacks some slots.
     #[error(
         "the folder {dir} lacks {missing} of {slot_count} slots, so a new cluster cannot begin with it; {MOVE_BY_EXPORT}"
     )]
@@ -78,7 +79,7 @@ pub enum Error {
         /// Number of slots of the folder's ring.
         slot_count: u16,
     },
-    /// The folder has data for a new cluster, whose number of slots differs.
+    /// The folder would bring data to a new cluster, but the two have different numbers of slots.
     #[error(
         "the folder {dir} has data in {slot_count} slots, and the cluster has {cluster_slot_count}; start a new ECS with --slots {slot_count}, or else {MOVE_BY_EXPORT}"
     )]
@@ -90,7 +91,8 @@ pub enum Error {
         /// Number of slots of the cluster.
         cluster_slot_count: u16,
     },
-    /// The folder has data for a new cluster, and a database with keys in both forms.
+    /// The folder would bring data to a new cluster, but one database has both pinned and spread
+    /// keys.
     #[error(
         "database {database} has both pinned and spread keys in the folder {dir}, so a new cluster cannot begin with it; start a server on it without -b, move its data with `kvclient backup --to` and `kvclient restore`, and choose another folder with --dir"
     )]
@@ -100,7 +102,7 @@ pub enum Error {
         /// The first such database.
         database: u8,
     },
-    /// The folder follows a history (R209).
+    /// The folder is a standby folder that still follows a history (R209).
     #[error(
         "the folder {dir} follows a history, and is not promoted; run `kvclient restore HISTORY {dir} --finish` first, or choose another folder with --dir"
     )]
@@ -108,7 +110,7 @@ pub enum Error {
         /// The folder of `--dir`.
         dir: PathBuf,
     },
-    /// The note of the folder's promotion cannot be read.
+    /// The file that records the folder's promotion cannot be read.
     #[error(
         "cannot read the file `promoted` in {dir}: {cause}; without that file, empty databases are not pinned"
     )]
@@ -122,7 +124,7 @@ pub enum Error {
     /// Certificates or users cannot be used.
     #[error(transparent)]
     Access(access::Error),
-    /// The server listens on all addresses, and none is given for other servers.
+    /// The server listens on all addresses, and no address is given to advertise to other servers.
     #[error("other servers cannot connect to 0.0.0.0; give this server's address with --advertise")]
     NoAddress,
     /// Another process of the same server is running.
@@ -130,10 +132,10 @@ pub enum Error {
         "the ECS turned this server away: another process of it has registered, or it was given up with `cluster recover`; the ECS's log says which"
     )]
     Superseded,
-    /// Older programs run the cluster, at a format level that this one cannot serve.
+    /// The cluster is run by older programs, at a format level that this program cannot serve.
     #[error("the ECS at {ecs} runs an older program, and the cluster is below {oldest}: {steps}", oldest = cluster::Level::OLDEST, steps = cluster::Level::UPGRADE_STEPS)]
     OldCluster {
-        /// The address of that node, or those of all.
+        /// The address of the ECS node with the older program, or the addresses of all nodes.
         ecs: String,
     },
     /// The disk failed.
@@ -141,15 +143,16 @@ pub enum Error {
         "the disk failed (see the log); start the server again on its folder, so that it reads back its data"
     )]
     Failed,
-    /// The ECS is that of another cluster.
+    /// The ECS belongs to another cluster.
     #[error(
         "the ECS at {ecs} is that of another cluster; give the address of this server's own with -b, or choose another folder with --dir"
     )]
     OtherCluster {
-        /// Its address.
+        /// The ECS's address.
         ecs: String,
     },
-    /// The ECS is a single node, and most addresses of `--bootstrap` are of another cluster (R84).
+    /// The ECS is a single node, and most addresses of `--bootstrap` belong to another cluster
+    /// (R84).
     #[error(
         "this server's ECS is a single node, but most addresses of --bootstrap belong to another cluster ({others}), so two clusters would serve. The folder {dir} is kept. To join the other cluster, start this server and its node of the ECS on empty folders, the node with --join. To save this folder's data first, start the server with only its own node in --bootstrap, and run `kvclient backup --to FILE`"
     )]

@@ -1,4 +1,5 @@
-//! The main port. A connection's first line shows who has opened it.
+//! The server's main port, which Redis clients, line-protocol clients and other servers share. A
+//! connection's first line tells which of them has connected.
 //!
 //! ```text
 //! first line ─▶ `*…` ─▶ the session of a Redis client
@@ -16,7 +17,7 @@ use protocol::{Dialect, Reply};
 
 use crate::scheduling;
 
-/// The service of that port.
+/// The service of the main port.
 #[derive(Debug)]
 pub(crate) struct MainService {
     context: Arc<ServerContext>,
@@ -24,13 +25,13 @@ pub(crate) struct MainService {
     next_number: AtomicU64,
 }
 
-/// A connection.
+/// A connection to the main port.
 pub(crate) struct Session {
     context: Arc<ServerContext>,
     node: Arc<Node>,
     number: u64,
     peer: Peer,
-    /// `None` before its first line.
+    /// The session for the connection's protocol. `None` until the first line arrives.
     chosen: Option<Box<dyn net::Session>>,
 }
 
@@ -46,7 +47,7 @@ impl net::Service for MainService {
     fn open(&self, peer: &Peer, replies: &mut Replies) -> Session {
         self.context.dialect.encode_greeting(peer.local, replies.buffer());
         if self.context.dialect == Dialect::Native {
-            // A pool of a Redis client may connect long before it sends a command.
+            // A Redis client's connection pool may connect long before it sends a command.
             replies.limit_idle(self.context.idle_timeouts.redis);
         }
         replies.limit_stranger(self.context.security.login(peer.remote).is_pending());

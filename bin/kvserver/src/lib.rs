@@ -1,6 +1,6 @@
 //! `kvserver`: a server in a cluster, or a standalone server.
 //!
-//! It has the flags, the sockets and the wiring. The crate `execution` answers requests.
+//! This crate holds the flags, the sockets and the wiring. The crate `execution` answers requests.
 //!
 //! | module | |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! What monitors and load balancers see of a server (`--metrics-port`).
+//! A server's HTTP endpoints for monitors and load balancers (`--metrics-port`).
 //!
 //! | path | |
 //! |---|---|
@@ -7,8 +7,8 @@
 //! | `/readyz` | 200 while it serves at least half of its slots; otherwise 503 and why not |
 //! | `/readyz?caught-up` | the same, but 503 from its start until it has all its copies |
 //!
-//! A metric is a field of `info` under another name, so both always say the same. The port is open before the store is, because a large
-//! one takes minutes to open.
+//! Each metric is a field of `info` under another name, so the two always agree. The port is opened
+//! before the store, because a large store takes minutes to open.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
@@ -22,10 +22,10 @@ use node::request_counts::Kind;
 
 use crate::activity_metrics::add_activity;
 
-/// A metric: the field of `info`, the metric's name, its label if it has one, and its help.
+/// A metric: the field of `info`, the metric's name, its label if it has one, and its help text.
 type Metric = (&'static str, &'static str, Option<(&'static str, &'static str)>, &'static str);
 
-/// The fields that are labels of `ringcask_server_info`, with the names of these.
+/// The fields of `info` that become labels of `ringcask_server_info`, under the same names.
 const IDENTITY: [&str; 7] = ["version", "commit", "server", "cluster", "address", "dir", "sync"];
 
 const fn plain(field: &'static str, name: &'static str, help: &'static str) -> Metric {
@@ -40,7 +40,7 @@ const CLOSED: &str = "Connections that the server closed, by reason.";
 const STORED: &str =
     "Bytes of records in the data files: live ones, and dead ones that merges will remove.";
 
-/// All other metrics. Those with the same name follow each other.
+/// All other metrics. Entries with the same metric name are adjacent.
 const METRICS: &[Metric] = &[
     plain("uptime_s", "ringcask_uptime_seconds", "Time since the start of the server."),
     plain("memory_bytes", "process_resident_memory_bytes", "Memory of the process."),
@@ -260,7 +260,7 @@ const METRICS: &[Metric] = &[
     plain("reads_deferred_us", "ringcask_reads_deferred_seconds_total", "Time that they waited."),
 ];
 
-/// The site of a server.
+/// A server's HTTP handler for monitors.
 #[derive(Debug, Default)]
 pub(crate) struct Monitoring {
     /// Empty while the server starts.
@@ -268,9 +268,9 @@ pub(crate) struct Monitoring {
 }
 
 impl Monitoring {
-    /// Shows the metrics of a server that has started.
+    /// Starts serving the metrics, once the server has started.
     pub(crate) fn begin(&self, context: &Arc<ServerContext>, node: &Arc<Node>) {
-        // A server starts once.
+        // `set` cannot fail, because a server starts only once.
         self.server.set((Arc::clone(context), Arc::clone(node))).unwrap_or_default();
     }
 }
@@ -324,7 +324,8 @@ pub(crate) fn knows_applications(context: &ServerContext) -> bool {
     context.redis.applications.confirmed_revision().is_some()
 }
 
-/// Returns why clients should use other servers, if they should. A standalone server has no metrics of slots, and always serves.
+/// Returns the reason why clients should use other servers, if there is one. A standalone server
+/// has no slot metrics, so only a failed disk makes it unready.
 pub(crate) fn why_not_ready(has_failed: bool, fields: &[InfoPair<'_>]) -> Option<String> {
     let count = |name| value_of(name, fields)?.parse::<u32>().ok();
     if has_failed {
@@ -342,7 +343,7 @@ fn value_of<'a>(name: &str, fields: &'a [InfoPair<'_>]) -> Option<&'a str> {
     fields.iter().find(|(found, _)| found == name).map(|(_, value)| &**value)
 }
 
-/// Returns the metrics of a server with these fields of `info`.
+/// Builds a server's metrics from the `fields` of its `info`.
 fn metrics(context: &ServerContext, fields: &[InfoPair<'_>]) -> MetricsText {
     let mut text = MetricsText::default();
     text.metric("ringcask_server_info", "What identifies the server.");
@@ -351,7 +352,7 @@ fn metrics(context: &ServerContext, fields: &[InfoPair<'_>]) -> MetricsText {
     text.metric("ringcask_standalone", "1 for a server without a cluster.");
     text.sample(&[], u8::from(value_of("cluster", fields).is_none()));
     for (field, name, label, help) in METRICS {
-        // A standalone server lacks some.
+        // A standalone server lacks some of the fields.
         if let Some(value) = value_of(field, fields).and_then(|value| number(field, value)) {
             text.metric(name, help);
             text.sample(label.as_slice(), value);
@@ -369,7 +370,7 @@ fn metrics(context: &ServerContext, fields: &[InfoPair<'_>]) -> MetricsText {
     text
 }
 
-/// Returns a field as a number in base units; `None` if it is unknown.
+/// Converts a field's value into a number in base units. Returns `None` if the value is unknown.
 fn number(field: &str, value: &str) -> Option<f64> {
     match value {
         "yes" | "refused" => Some(1.0),

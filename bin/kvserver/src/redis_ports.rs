@@ -1,4 +1,4 @@
-//! The ports on which every connection is that of a Redis client: `--redis-port` and `--sentinel-port`.
+//! The ports that accept only Redis clients: `--redis-port` and `--sentinel-port`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,7 +9,7 @@ use node::Node;
 
 use crate::scheduling;
 
-/// The service of such a port.
+/// The service of a port for Redis clients only.
 #[derive(Debug)]
 pub(crate) struct RedisService {
     context: Arc<ServerContext>,

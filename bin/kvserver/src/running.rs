@@ -1,8 +1,11 @@
-//! Starts and stops a server, without the process around it.
+//! Starts and stops a server. Process-level setup, such as signals and logging, is left to the
+//! caller.
 //!
-//! Start: it binds the address first, so that a busy port is found before any file is read. Connections wait in the
-//! kernel. Then it opens the store. A server in a cluster waits for the ECS if its folder has no map yet. Then it
-//! accepts connections. Stop: it drains its clients, leaves its peers, ends its threads, and seals the store.
+//! Startup binds the address first, so that a busy port is detected before any file is read.
+//! Meanwhile connections wait in the kernel. The server then opens the store. If it belongs to a
+//! cluster and its folder has no map yet, it waits for the ECS. Finally it accepts connections.
+//!
+//! Shutdown drains the clients, disconnects from the peers, ends the threads, and seals the store.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -39,31 +42,34 @@ use crate::watchers::Watchers;
 use node::latencies::Latencies;
 use node::request_counts::Counts;
 
-/// Time that clients have to finish when the server stops.
+/// How long clients get to finish when the server stops.
 const DRAIN: Duration = Duration::from_secs(10);
 
-/// Time that the connections of other servers have after that. Those servers repeat what is lost.
+/// How long other servers' connections get to finish after the clients. Those servers resend
+/// anything that is lost.
 const PEER_DRAIN: Duration = Duration::from_secs(1);
 
-/// Longest wait for blocking pops and their workers before the drain.
+/// Maximum wait for blocking pops and their workers before the clients are drained.
 const OPEN_POPS_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// Pause between two checks for such pops.
+/// Interval for checking whether blocking pops are still open.
 const OPEN_POPS_CHECK_EVERY: Duration = Duration::from_millis(10);
 
-/// Carriage returns that may surround a line. The limits do not count them.
+/// Allowance for the carriage returns that may surround a line. The limits do not count them.
 const LINE_END_LEN: usize = 2;
 
-/// Connections beyond the limit for servers of the cluster: several for each peer, and some that are ending.
+/// Connections reserved for the cluster's servers, beyond the limit: several for each peer, plus
+/// some that are closing.
 const RESERVED_COUNT: usize = 256;
 
-/// Bytes of answers that may wait for another server.
+/// Maximum number of bytes of answers that may be queued for another server.
 const PEER_QUEUE_LEN_MAX: usize = 1 << 30;
 
-/// Clients' ids stay exact as numbers of JavaScript and Lua, which have 53 bits.
+/// Upper bound of the base for client ids. It keeps the ids exact in JavaScript and Lua, whose
+/// numbers have 53 bits.
 const CLIENT_ID_BASE_END: i64 = 1 << 52;
 
-/// The longest request to a Sentinel has a user and a password.
+/// Maximum length of a request to a Sentinel. The longest request holds a user name and a password.
 const SENTINEL_REQUEST_LEN_MAX: usize = 4096;
 
 /// A running server.
@@ -72,7 +78,7 @@ pub struct Running {
     server: Server,
     /// The port for Redis clients only.
     redis_server: Option<Server>,
-    /// The port that is only a Sentinel.
+    /// The port for Sentinel clients only.
     sentinel_server: Option<Server>,
     /// The port for monitors.
     metrics_server: Option<HttpServer>,
@@ -88,10 +94,10 @@ pub struct Running {
 }
 
 impl Running {
-    /// Starts a server. It answers requests when this returns.
+    /// Starts a server, which is ready for requests when this function returns.
     ///
     /// # Errors
-    /// Returns what failed. Only the data folder is left behind.
+    /// Returns the error of the step that failed. Nothing but the data folder is left behind.
     pub fn start(args: &Args) -> Result<Self, Error> {
         let (ends, _) = crossbeam_channel::unbounded();
         Self::start_and_report(args, &AtomicBool::new(false), ends)
@@ -110,7 +116,8 @@ impl Running {
         let (secret, security) = start_security(args)?;
         security.share_connections(config.connection_count_max);
         let listeners = Listeners::bind(args, config, &security)?;
-        // Opening a large store takes minutes, in which monitors must see that the process runs.
+        // Start monitoring first: opening a large store takes minutes, during which monitors must
+        // see that the process runs.
         let monitoring = Arc::new(Monitoring::default());
         let metrics_server = start_monitoring(args, &security, &monitoring)?;
         let addresses = Addresses::of(args, listeners.addresses(), is_ending)?;
@@ -200,7 +207,8 @@ impl Running {
         self.node.begin_leaving();
     }
 
-    /// Turns unready, and has other servers take over. Clients are still served.
+    /// Reports the server as not ready, and lets other servers take over its roles. Clients are
+    /// still served.
     pub(crate) fn begin_stop(&self) {
         self.context.redis.sentinel().note_stop();
         self.node.begin_stop();
@@ -245,7 +253,8 @@ impl Running {
         Ok(())
     }
 
-    /// Hands out no more jobs, and lets workers record their last one (R58).
+    /// Stops handing out jobs to blocking pops, and gives workers time to record their last job
+    /// (R58).
     fn end_blocking_commands(&self) {
         self.context.redis.end_waits();
         let deadline = Instant::now() + OPEN_POPS_WAIT_MAX;
@@ -254,8 +263,8 @@ impl Running {
         }
     }
 
-    /// Answers what clients have sent, and disconnects them. Other servers are served meanwhile,
-    /// because no write commits without them.
+    /// Answers the requests that clients have sent, and disconnects the clients. Other servers are
+    /// still served meanwhile, because no write commits without them.
     fn drain_clients(&self) {
         let servers = || self.redis_server.iter().chain([&self.server]);
         servers().for_each(Server::begin_drain);
@@ -268,7 +277,7 @@ fn no_thread(cause: std::io::Error) -> Error {
     Error::System { what: "start a thread", cause }
 }
 
-/// Keeps the keys that have expired before this start out of `INFO`'s count.
+/// Excludes the keys that expired before this start from `INFO`'s count of expired keys.
 fn forget_expired_keys(store: &bitcask::Store) {
     drop(store.all_key_counts());
     drop(store.take_expired_counts());
@@ -313,7 +322,7 @@ impl Listeners {
     }
 }
 
-/// Returns what a server that starts now reports about itself.
+/// Collects the facts that a starting server reports about itself.
 fn facts(
     args: &Args,
     addresses: &Addresses,
@@ -337,7 +346,7 @@ fn facts(
     }
 }
 
-/// Tells the operator if the memory allows fewer connections than the flag.
+/// Logs a note if the memory allows fewer connections than `--max-connections`.
 fn log_connection_limit(context: &ServerContext) {
     let fitting_count = context.connection_count_max();
     let count_max = context.facts.connection_count_max;
@@ -352,7 +361,7 @@ fn warn_of_closed(count: usize, limit: Duration) {
     }
 }
 
-/// Reads the cluster's secret, and the files of users and of TLS.
+/// Reads the cluster's secret, the users file and the TLS files.
 fn start_security(args: &Args) -> Result<(Option<Secret>, Arc<Security>), Error> {
     let secret =
         args.secret_file.as_deref().map(|path| read_secret(path, Secret::new)).transpose()?;
@@ -361,7 +370,8 @@ fn start_security(args: &Args) -> Result<(Option<Secret>, Arc<Security>), Error>
     Ok((secret, security.map_err(Error::Access)?))
 }
 
-/// Checks that no older program runs the cluster at a format level that this one cannot serve (R155).
+/// Checks that the cluster is not run by an older program, at a format level that this program
+/// cannot serve (R155).
 fn check_ecs_program(
     args: &Args,
     secret: Option<&Secret>,
@@ -375,7 +385,7 @@ fn check_ecs_program(
     }
 }
 
-/// Opens the port for monitors, if there is to be one.
+/// Opens the port for monitors, if one is configured.
 fn start_monitoring(
     args: &Args,
     security: &Security,
@@ -456,8 +466,8 @@ fn start_node(
     Ok((server, node, threads))
 }
 
-/// Checks that a store which no other server has a copy of has lost no records, or that the operator
-/// accepts this very loss (R99).
+/// For a store that has no copy on another server, checks that no records are lost, or that the
+/// operator has accepted exactly this loss (R99).
 fn check_loss(args: &Args, store: &Store) -> Result<(), Error> {
     let failed = |cause| Error::Store { dir: args.dir.clone(), cause };
     let Some(id) = store.loss_id().map_err(failed)? else { return Ok(()) };
@@ -470,7 +480,8 @@ fn check_loss(args: &Args, store: &Store) -> Result<(), Error> {
     Ok(())
 }
 
-/// Checks that a server has all slots before it brings its data to a new cluster, because missing ones would be lost.
+/// Checks that a server has all slots before it brings its data to a new cluster, because missing
+/// slots would be lost.
 fn check_whole(
     args: &Args,
     store: &Store,
@@ -493,7 +504,7 @@ fn check_whole(
     Ok(())
 }
 
-/// Returns how the keys are placed in a folder without a map.
+/// Returns the placement of the keys in a folder that has no map.
 fn layout_of(args: &Args, store: &Store) -> Result<Layout, Error> {
     let promotion = Promotion::read(&args.dir);
     let promotion = promotion.map_err(|cause| Error::Promotion { dir: args.dir.clone(), cause })?;
@@ -539,7 +550,8 @@ fn appearance(args: &Args) -> redis::Appearance {
         is_cluster_mode: args.redis_mode.map_or(has_cluster, |mode| mode == RedisMode::Cluster),
         sentinel_names,
         has_sentinel_port: args.sentinel_port.is_some(),
-        // `CLIENT LIST` shows the clients of all servers, so their ids must differ.
+        // `CLIENT LIST` shows the clients of all servers, so client ids must differ between
+        // servers.
         client_id_base: if has_cluster { fastrand::i64(0..CLIENT_ID_BASE_END) } else { 0 },
     }
 }
@@ -573,20 +585,23 @@ fn net_config(args: &Args, limits: &Limits, sizes: &Sizes) -> net::Config {
         keeps_paused_clients: args.write_timeout_s.is_none(),
         input_budget_len: sizes.buffer_len,
         reply_budget_len: sizes.buffer_len,
-        // A server's answers to another are acknowledgements, and reports in parts.
+        // A server's answers to another server are acknowledgements, and reports that are sent in
+        // parts.
         queue_len_max: PEER_QUEUE_LEN_MAX,
         stack_len: THREAD_STACK_LEN,
         ..defaults
     }
 }
 
-/// Returns the settings of `--redis-port`. Its protocol is known, so only TLS makes a refusal wait for the client.
+/// Returns the settings of `--redis-port`. The port's protocol is known, so a refusal has to wait
+/// for the client only if TLS is used.
 fn redis_port_config(config: net::Config, security: &Security) -> net::Config {
     let reserved_count = if security.acceptor().is_some() { config.reserved_count } else { 0 };
     net::Config { reserved_count, ..config }
 }
 
-/// Returns the settings of `--sentinel-port`. Its clients may be anybody, so they get little memory.
+/// Returns the settings of `--sentinel-port`. Anyone may connect to this port, so its clients get
+/// little memory.
 fn sentinel_port_config(config: net::Config, security: &Security) -> net::Config {
     net::Config { line_len_max: SENTINEL_REQUEST_LEN_MAX, ..redis_port_config(config, security) }
 }
@@ -632,7 +647,7 @@ fn open_store(args: &Args, sizes: &Sizes) -> Result<(Store, Recovery), Error> {
     Ok((store, recovery))
 }
 
-/// Logs what the store found at its start, above all lost or damaged data.
+/// Logs what the store found during recovery, especially lost or damaged data.
 fn log_recovery(recovery: &Recovery) {
     log::info!(
         "read {} records in {} data files, {} of them from hint files",

@@ -1,22 +1,24 @@
-//! Lets the threads of Redis clients wait for a processor instead of taking one (`SCHED_BATCH`).
+//! Gives the threads of Redis clients the scheduling policy `SCHED_BATCH`, so that they wait for a
+//! CPU instead of preempting other threads.
 //!
-//! A thread that is woken by a request would otherwise preempt the one that holds the state machine's
-//! lock. Heartbeats, ticks and syncs have threads of their own, which keep the normal policy.
+//! Otherwise a thread that a request wakes would preempt the thread that holds the state machine's
+//! lock. Heartbeats, ticks and syncs have their own threads, which keep the normal policy.
 
 use thread_priority::{
     NormalThreadSchedulePolicy, ThreadPriority, ThreadSchedulePolicy,
     set_thread_priority_and_policy, thread_native_id,
 };
 
-/// Changes the policy of the calling thread, if the system allows it.
+/// Switches the calling thread to `SCHED_BATCH`, if the system allows it.
 pub(crate) fn stop_preempting() {
     let policy = ThreadSchedulePolicy::Normal(NormalThreadSchedulePolicy::Batch);
-    // The library also sets the nice value, so it is given the priority that stands for the present one.
+    // The library also sets the nice value, so find the priority that maps to the current nice
+    // value.
     let nice = rustix::process::getpriority_process(None).ok();
     let mut all =
         (0..100_u8).filter_map(|it| it.try_into().ok()).map(ThreadPriority::Crossplatform);
     if let Some(priority) = all.find(|priority| priority.to_posix(policy).ok() == nice) {
-        // It is only a matter of speed.
+        // Ignore a failure, which only costs speed.
         set_thread_priority_and_policy(thread_native_id(), priority, policy).unwrap_or_default();
     }
 }

@@ -6,7 +6,7 @@
 //!                             └─ it holds nothing any more ─▶ it has left the ring
 //! ```
 //!
-//! A standalone server waits for none of this, and a second signal ends the wait. Then
+//! A standalone server skips all these waits, and a second signal cuts a wait short. Afterwards
 //! [`Running::stop`] drains the clients.
 
 use cluster::StopReason;
@@ -21,7 +21,7 @@ use crate::running::Running;
 /// Waits until the server must stop.
 ///
 /// # Errors
-/// If it stops because of an error.
+/// Returns the error that stops the server, if there is one.
 pub(crate) fn wait(
     args: &Args,
     running: &Running,
@@ -94,7 +94,7 @@ fn leave(
     stay(args, running, signals, ends)
 }
 
-/// Returns the result of a server that the cluster no longer needs, or that failed.
+/// Returns the outcome for a server that the cluster no longer needs, or that failed.
 fn ended(args: &Args, end: Option<End>) -> Result<(), Error> {
     let given_ecs = || args.bootstrap.as_ref().map(ToString::to_string).unwrap_or_default();
     match end {

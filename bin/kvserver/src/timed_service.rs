@@ -1,7 +1,8 @@
-//! Measures how long the requests of a service take: of any whose sessions count their requests in
-//! [`Counts`](node::request_counts::Counts).
+//! Wraps a service to measure the latency of its requests. It works for any service whose sessions
+//! count their requests in [`Counts`](node::request_counts::Counts).
 //!
-//! It costs a connection's thread two looks at the clock for each read of its socket, and an addition for each kind of request that was in it.
+//! For each read of its socket, a connection's thread reads the clock twice, and does one addition
+//! for each kind of request that it read.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -25,7 +26,7 @@ pub(crate) struct TimedService<S> {
 pub(crate) struct TimedSession<S> {
     session: S,
     context: Arc<ServerContext>,
-    /// Selects the connection's share.
+    /// Selects which shard of the latency counters the connection uses.
     number: u64,
 }
 

@@ -1,4 +1,4 @@
-//! The threads that keep Sentinel's answers and `INFO keyspace` recent in a cluster.
+//! Background threads that keep Sentinel's answers and `INFO keyspace` up to date in a cluster.
 
 use std::io;
 use std::sync::Arc;
@@ -15,19 +15,21 @@ use redis::host::SentinelAddresses;
 
 use crate::monitoring::{knows_applications, why_not_ready};
 
-/// Pause between two checks of a ready server.
+/// Interval between two checks of a ready server.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 
-/// The same while it is not ready, or while clients listen for a change of the master.
+/// Interval between two checks while the server is not ready, or while clients listen for a change
+/// of master.
 const QUICK_CHECK_EVERY: Duration = Duration::from_millis(100);
 
-/// What another server's failover may take beyond the failure timeout, with an election of the ECS.
+/// How much longer than the failure timeout another server's failover may take, including an
+/// election at the ECS.
 const FAILOVER_MARGIN: Duration = Duration::from_secs(2);
 
-/// Does a thread's work once, and returns the pause until the next time.
+/// One round of a thread's work. It returns the delay until the next round.
 type Round = fn(&ServerContext, &Node, &Exchange) -> Duration;
 
-/// The threads. A standalone server has none.
+/// The running watcher threads. A standalone server has none.
 #[derive(Debug)]
 pub(crate) struct Watchers {
     stop: Sender<()>,
@@ -35,7 +37,7 @@ pub(crate) struct Watchers {
 }
 
 impl Watchers {
-    /// Offers this server to Sentinel clients.
+    /// Starts offering this server to Sentinel clients, and in a cluster starts the threads.
     pub(crate) fn start(
         context: &Arc<ServerContext>,
         node: &Arc<Node>,
@@ -51,7 +53,7 @@ impl Watchers {
             sentinel.note_ready(now_ms());
             return Ok(Self { stop, threads: Vec::new() });
         }
-        // The node holds the Sentinel, so the Sentinel must not hold the node.
+        // Use a weak reference to avoid a cycle: the node holds the Sentinel.
         let weak_node = Arc::downgrade(node);
         let led = move || weak_node.upgrade().map_or(0, |node| led_databases(&node));
         sentinel.begin(run_id, addresses, failure_timeout + FAILOVER_MARGIN, led);
@@ -67,7 +69,8 @@ impl Watchers {
                 }
             })
         };
-        // Counting can take seconds, in which a server must not seem to hang.
+        // Count keys in a separate thread: counting can take seconds, during which the server must
+        // not appear hung.
         let threads = vec![spawn("sentinel", check)?, spawn("key-counts", report_key_counts)?];
         Ok(Self { stop, threads })
     }
@@ -83,7 +86,7 @@ impl Watchers {
     }
 }
 
-/// Returns the bits of the pinned databases whose primary this server is.
+/// Returns a bit mask of the pinned databases of which this server is the primary.
 fn led_databases(node: &Node) -> u64 {
     let map = node.map();
     let (id, _) = node.identity();
@@ -91,10 +94,11 @@ fn led_databases(node: &Node) -> u64 {
     node.forms().pinned.iter().filter(is_led).fold(0, |bits, database| bits | 1 << database)
 }
 
-/// Checks this server as `/readyz` does, learns the masters that others name, and announces changes.
+/// Checks this server's readiness as `/readyz` does, learns which masters the other servers name,
+/// and announces changes.
 fn check(context: &ServerContext, node: &Node, exchange: &Exchange) -> Duration {
     let has_failed = context.store.poison_cause().is_some();
-    // The fields of `info` are written only when a slot cannot be read.
+    // Build the fields of `info` only if some slot cannot be read.
     let is_ready = !has_failed
         && knows_applications(context)
         && (node.serves_all_slots() || why_not_ready(has_failed, &node.info()).is_none());

@@ -13,20 +13,21 @@ use crate::message::Message;
 /// Settings of a node.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// For its coordinator, while it leads.
+    /// The settings of the coordinator that the node runs while it is the leader.
     pub coordinator: coordinator::Settings,
-    /// Where others reach it.
+    /// The address at which others reach the node.
     pub address: String,
-    /// Its zone, if an operator has named one.
+    /// The node's zone, if an operator has named one.
     pub zone: Option<cluster::Zone>,
-    /// Nodes to ask until it is a member. If the list has the node itself, the listed nodes may found a
-    /// cluster (R83), with the slots and replicas of `coordinator`.
+    /// The nodes to contact until this node is a member. If the list includes the node itself, the
+    /// listed nodes may found a cluster (R83), with the slot and replica counts of `coordinator`.
     pub join: Vec<String>,
-    /// The flags that decide something, by name. Nodes compare them.
+    /// The flags that affect decisions, by name. Nodes compare them with each other.
     pub flags: BTreeMap<String, String>,
-    /// The version of its program.
+    /// The version of the node's program.
     pub program: String,
-    /// A random number: the seed of its election timeouts, and a part of a new cluster's number.
+    /// A random number. It seeds the node's election timeouts, and forms part of a new cluster's
+    /// id.
     pub seed: u64,
 }
 
@@ -35,46 +36,48 @@ pub struct Settings {
 pub enum Event {
     /// Time has passed. The host sends this every [`Node::TICK`](crate::Node::TICK), or more often.
     Tick,
-    /// A message of another node arrived.
+    /// A message from another node has arrived.
     FromNode(Box<Message>),
     /// The last [`Action::Store`] is durable.
     Stored {
         /// Whether the log is so long that a snapshot should replace it.
         is_long: bool,
     },
-    /// A server has connected. The number is higher than all before.
+    /// A server has connected. The connection id is higher than all earlier ones.
     Connected(ConnectionId),
     /// A server's connection has ended.
     Closed(ConnectionId),
-    /// A message of a server arrived.
+    /// A message from a server has arrived.
     Received(ConnectionId, ToEcs),
-    /// A server has answered [`Action::AskCluster`]: it has a map of this cluster.
+    /// A server has answered [`Action::AskCluster`]: it holds a map of the cluster with this id.
     ServerCluster(u128),
     /// An operator's command, or the servers' free space, for the coordinator.
     Coordinator(coordinator::Event),
-    /// The host has just read [the coordinator](crate::Node::coordinator), and wants to tell an operator.
+    /// The host has just read [the coordinator](crate::Node::coordinator), and needs confirmation
+    /// before it reports the result to an operator.
     Confirm(Ticket),
     /// An operator removes a node.
     Remove(Ticket, NodeId),
 }
 
-/// An action for the host to execute. The order matters for each connection.
+/// An action for the host to execute. Actions for the same connection must be executed in order.
 #[derive(Clone, Debug)]
 pub enum Action {
-    /// Make this durable, and report [`Event::Stored`]. No other write comes before that.
+    /// Make this write durable, and then report [`Event::Stored`]. The node issues no other write
+    /// until then.
     Store(Write),
-    /// Send a message to the node at this address. It may be lost.
+    /// Send a message to the node at this address. The message may be lost.
     ToNode(String, Box<Message>),
-    /// Send a server the welcome.
+    /// Send the welcome to a server.
     Welcome(ConnectionId, Welcome),
     /// Tell a server that this node has no cluster, and wait for its answer. The server closes the
     /// connection.
     AskCluster(ConnectionId),
     /// Tell a server the state of the group.
     Announce(ConnectionId, Announcement),
-    /// Send a server a message of the coordinator.
+    /// Send a message from the coordinator to a server.
     ToServer(ConnectionId, FromEcs),
-    /// The same for a reason of the coordinator.
+    /// Refuse a server with the coordinator's objection, and close its connection.
     Object(ConnectionId, ServerId, Objection),
     /// Close a server's connection.
     Close(ConnectionId),
@@ -90,26 +93,27 @@ pub enum Action {
     Stop(Stop),
 }
 
-/// What a node stores; see [`Stored`](crate::Stored).
+/// A write to a node's folder; see [`Stored`](crate::Stored).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Write {
     /// Append this line to the log.
     Append(String),
-    /// Replace the snapshot by these lines, and empty the log.
+    /// Replace the snapshot with these lines, and empty the log.
     Replace(String),
-    /// The same, but it only saves space: on a full disk it may be left out.
+    /// Like `Replace`, but only to save space. It may be skipped on a full disk.
     Compact(String),
 }
 
 /// The answer to an operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// The coordinator's answer, which is committed. [`Answer::Done`] for a question or a removal.
+    /// The coordinator's answer, which is committed. It is [`Answer::Done`] for a query or the
+    /// removal of a node.
     Answered(Answer),
     /// The node cannot be removed, for this reason.
     Refused(&'static str),
-    /// This node does not lead. Nothing was done.
+    /// This node is not the leader. Nothing was done.
     NotLeader,
-    /// The leadership ended during the command. It may take effect or not.
+    /// This node lost its leadership during the command, which may or may not take effect.
     Unknown,
 }

@@ -1,7 +1,7 @@
-//! Founds a cluster when all nodes have the same flags (R83).
+//! Founds a new cluster from empty nodes that were all started with the same flags (R83).
 //!
-//! A node is *listed* if its `--join` has its own address. An empty folder may be a new one or a
-//! lost one, so no node can tell by itself whether a cluster exists.
+//! A node is *listed* if its `--join` includes its own address. An empty folder may be new, or may
+//! replace a lost one, so no node can tell by itself whether a cluster already exists.
 //!
 //! ```text
 //!           all listed nodes are empty,                        a majority of the
@@ -12,11 +12,11 @@
 //!                                                               founded cluster calls
 //! ```
 //!
-//! The first state names all listed nodes as voters, so Raft does the rest: they elect a leader,
-//! which sends them that state, and its first entry is committed when a majority has it. From then
-//! on some node is not empty, unless most folders are lost.
+//! The first state names all listed nodes as voters, so Raft does the rest. The nodes elect a
+//! leader, which sends them that state. The leader's first entry is committed once a majority has
+//! stored it. From then on at least one node is not empty, unless most folders are lost.
 //!
-//! An answer names its receiver's id, so it is never older than the receiver's folder (R37).
+//! An answer carries its receiver's id, so it can never be older than the receiver's folder (R37).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -33,28 +33,28 @@ use crate::message::{Body, Empty};
 use crate::node::Node;
 use crate::state::{FIRST_INDEX, State};
 
-/// How long a node listens for servers before it says that it is empty. A server's attempt to
-/// connect takes up to a second, and the next one follows at once.
+/// How long a node listens for servers before it reports that it is empty. A server's connection
+/// attempt takes up to a second, and the next attempt follows at once.
 const LISTEN_TIME: Duration = Duration::from_millis(1500);
 
-/// The time after a start from which a node logs what it waits for. Nodes that are started together
-/// have founded or joined a cluster by then.
+/// How long after its start a node begins to log what it is waiting for. Nodes that are started
+/// together have founded or joined a cluster by then.
 const REPORT_AFTER: Duration = Duration::from_secs(3);
 
-/// What a node knows of the other listed nodes, until it has a cluster.
+/// What a node knows about the other listed nodes while it has no cluster.
 pub(crate) struct Founding {
     started_at: Time,
     /// The addresses of `--join` that lead to this node.
     own_addresses: BTreeSet<String>,
     /// The last answer from each other address of `--join`.
     answers: BTreeMap<String, Answer>,
-    /// Whether a server's cluster has been noted, and is not in the folder yet.
+    /// Whether a server has reported its cluster, and that report is not stored in the folder yet.
     has_unstored_bar: bool,
-    /// The obstacle that was logged last.
+    /// The most recently logged obstacle.
     reported: Option<Obstacle>,
 }
 
-/// A node's word that it is empty.
+/// Another node's report that it is empty.
 struct Answer {
     id: NodeId,
     /// The address that the node advertises.
@@ -119,14 +119,16 @@ impl Node {
         })
     }
 
-    /// Notes that this node's hello to `address` has come back: the list has another name for it.
+    /// Records that this node has received its own hello to `address`, which is therefore another
+    /// name for this node in the list.
     pub(crate) fn note_own_address(&mut self, address: String) {
         if self.settings.join.contains(&address) {
             self.founding.own_addresses.insert(address);
         }
     }
 
-    /// Answers an empty node that has asked at `asked`, if this node is empty and listed.
+    /// Tells the empty node `to` that this node is empty too, provided that this node is empty and
+    /// listed. `asked` is the address at which that node contacted this one.
     pub(crate) fn say_empty(&mut self, to: NodeId, asked: String) {
         let is_ready = self.founding.is_listed() && self.founding.has_listened(self.now);
         if self.state().is_some() || !is_ready || self.settings.join.len() > NODE_COUNT_MAX {
@@ -148,7 +150,7 @@ impl Node {
         }
     }
 
-    /// Notes that a server has a map of `cluster`. That bars any other cluster from being founded.
+    /// Records that a server holds a map of `cluster`. That bars the founding of any other cluster.
     pub(crate) fn note_server_cluster(&mut self, cluster: u128) {
         let is_own = self.state().is_some_and(|state| state.cluster == cluster);
         if self.is_founded() || is_own || self.old_cluster().is_some() {
@@ -158,7 +160,7 @@ impl Node {
         self.founding.has_unstored_bar = !mutant!("a server's map forgotten at a restart");
     }
 
-    /// Returns the cluster of a server that has called, if it bars a founding.
+    /// Returns the cluster that a connecting server has reported, if that cluster bars a founding.
     fn old_cluster(&self) -> Option<&str> {
         if self.is_founded() || mutant!("a founding beside a server with a map") {
             return None;
@@ -168,8 +170,9 @@ impl Node {
         (!is_own).then_some(cluster)
     }
 
-    /// Returns whether a message would help to finish a founding that is barred. The leader of a
-    /// founded cluster has committed more than the first state, so this node can still join that.
+    /// Returns whether a message would help to complete a founding that is barred. The leader of a
+    /// founded cluster has committed more than the first state, so this node can still join such a
+    /// cluster.
     pub(crate) fn is_barred(&self, message: &eraftpb::Message) -> bool {
         if self.old_cluster().is_none() || mutant!("a founding finished beside a server with a map")
         {
@@ -183,7 +186,8 @@ impl Node {
         }
     }
 
-    /// Takes the next step towards a cluster, if there is none. No write may be running.
+    /// Takes the next step towards founding a cluster, if there is none yet. No write may be in
+    /// progress.
     pub(crate) fn tick_founding(&mut self) {
         if self.is_founded() {
             return;
@@ -204,7 +208,8 @@ impl Node {
         }
     }
 
-    /// Returns why a listed node has no cluster yet. `None` if the first node can found one.
+    /// Returns why a listed node has no cluster yet. Returns `None` if the first node can found
+    /// one.
     pub(crate) fn founding_obstacle(&self, now: Time) -> Option<Obstacle> {
         if self.is_founded() || !self.founding.is_listed() {
             return None;
@@ -254,8 +259,8 @@ impl Node {
         self.founding.reported = Some(obstacle);
     }
 
-    /// Refuses a node whose flags contradict the new cluster, as a leader would if that node joined.
-    /// Returns whether all flags fit.
+    /// Refuses any node whose flags contradict the new cluster, as a leader would if that node
+    /// joined. Returns whether the flags of all nodes are compatible.
     fn check_founders_flags(&mut self) -> bool {
         let shape = &self.settings.coordinator;
         let refusal = |flags| flag_refusal(flags, shape.slot_count, shape.replica_count);
@@ -273,7 +278,7 @@ impl Node {
 
     /// Stores the first state of a new cluster.
     fn found(&mut self) {
-        // Both numbers were drawn at random.
+        // The seed and the node id are both random.
         let cluster = u128::from(self.settings.seed) << 64 | u128::from(self.id.raw());
         let shape = &self.settings.coordinator;
         let map = Map::new(shape.slot_count, shape.replica_count);
@@ -287,7 +292,7 @@ impl Node {
     }
 }
 
-/// Adds a listed node to the first members: as a voter, or as a spare if there are enough voters.
+/// Adds a listed node to the initial members: as a voter, or as a spare if there are enough voters.
 fn add_founder(members: &mut Members, answer: &Answer) {
     members.addresses.insert(answer.id, answer.address.clone());
     if members.voters.len() < VOTER_COUNT_MAX {

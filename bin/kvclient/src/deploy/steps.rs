@@ -1,5 +1,6 @@
-//! The steps that are left to the operator after each command. Commands are indented by four
-//! spaces, and run as they stand on the machine that has the folder.
+//! The instructions that each `deploy` command prints for the operator. The shell commands in them
+//! are indented by four spaces, and can be run unchanged on the machine that has the deployment's
+//! folder.
 
 use std::path::Path;
 
@@ -19,7 +20,8 @@ pub(super) fn for_all(folder: &Path, plan: &Plan) -> String {
     lines.extend(plan.hosts().flat_map(|host| copy(folder, host)));
     lines.extend(advice_on_names(&plan.machines));
 
-    // A server's start returns only when the ECS answers, which waits for all its nodes.
+    // Start the services without blocking: a server's start returns only when the ECS answers, and
+    // the ECS waits for all its nodes.
     lines.push("2. Start the services. They wait for each other:".to_owned());
     lines.extend(plan.hosts().map(|host| start_services(plan, host)));
     lines.push("3. Wait for the cluster, and start the recorder of its history:".to_owned());
@@ -69,7 +71,8 @@ pub(super) fn for_standby(folder: &Path, site: &Plan) -> String {
 
 /// Returns the steps that make the `old` site the standby of the promoted one.
 pub(super) fn after_promotion(folder: &Path, promoted: &Plan, old: &Plan) -> String {
-    // The old site may serve too, so only the promoted folder proves which site is the new one.
+    // The old site may be serving too, so only the promoted folder proves which site is the new
+    // one.
     let if_promoted = |install: String| {
         let check = format!("ssh -t {} sudo test -e {PROMOTED_FILE}", promoted.recorder);
         format!("    {check} && {}", install.trim_start())
@@ -124,7 +127,7 @@ fn proxy_place(site: &Plan) -> String {
     }
 }
 
-/// Returns the command that starts a machine's node, and its server or its follower.
+/// Returns the command that starts a machine's ECS node, if it has one, and its server or follower.
 fn start_services(site: &Plan, host: &Host) -> String {
     let node = if site.nodes.contains(host) { "ringcask-ecs " } else { "" };
     let main = if site.is_follower(host) { "ringcask-standby" } else { "ringcask-server@main" };
@@ -149,7 +152,7 @@ pub(super) fn after_renew(folder: &Path, plan: &Plan, standby: Option<&Plan>) ->
     ];
     let hosts = plan.hosts().chain(standby.into_iter().flat_map(Plan::hosts));
     lines.extend(hosts.flat_map(|host| copy(folder, host)));
-    // A recorder with its old flags may lack its remote, and nothing would tell.
+    // A recorder that keeps its old flags may lack its remote, and nothing would report that.
     lines.push("Restart the recorder, so that it has its present flags:".to_owned());
     for verb in ["enable", "restart"] {
         lines.push(format!("    ssh -t {} sudo systemctl {verb} ringcask-recorder", plan.recorder));
@@ -172,11 +175,12 @@ fn copy_lists(folder: &Path) -> String {
 }
 
 /// Returns the commands that copy a machine's folder into its `/etc/ringcask`. They always copy all
-/// files, because nobody here knows which of them the machine has got.
+/// files, because `deploy` cannot know which files the machine already has.
 fn copy(folder: &Path, host: &Host) -> [String; 2] {
     let source = quoted(&Path::new(".").join(folder).join("machines").join(host.to_string()));
-    // The archive carries the files' modes, so no other user of the machine reads them meanwhile.
-    // It is compressed, so that one which is cut off fails, and the folder gets its name last.
+    // The archive preserves the files' modes, so no other user of the machine can read them
+    // meanwhile. It is compressed, so that unpacking a truncated archive fails, and the folder gets
+    // its final name last.
     let unpack = "rm -rf ringcask-new ringcask-part && mkdir ringcask-part && \
                   tar -xz -C ringcask-part && mv ringcask-part ringcask-new";
     let send = format!("    (cd {source} && tar -cz *) | ssh {host} '{unpack}'");
@@ -187,13 +191,14 @@ fn start(host: &Host, services: &str) -> String {
     format!("    ssh -t {host} sudo systemctl enable --now {services}")
 }
 
-/// Debian's `/etc/hosts` gives a machine's own name the address 127.0.1.1.
+/// Returns a warning about name resolution if any machine has a host name. Debian's `/etc/hosts`
+/// resolves a machine's own name to 127.0.1.1.
 fn advice_on_names(machines: &[Machine]) -> Option<String> {
     let advice = "   On its own machine too, each name must lead to the address that the others use, and not to 127.0.1.1.";
     machines.iter().any(|machine| machine.host.is_name()).then(|| advice.to_owned())
 }
 
-/// Returns a path as one word of a shell.
+/// Returns a path, quoted as one word for a shell.
 pub(super) fn quoted(path: &Path) -> String {
     caller::quoted(&path.to_string_lossy())
 }

@@ -20,7 +20,8 @@ const EXPECTED: &str = "expected <address>:<port>, or an application's address a
 pub(crate) enum Entry {
     /// As an administrator, into the application with this name.
     Administrator(String),
-    /// With the application's password, which is in the session's settings. The name is optional.
+    /// With the application's password, which is in the session's settings. Holds the application's
+    /// name, if that was given.
     Password(Option<String>),
 }
 

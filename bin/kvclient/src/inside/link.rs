@@ -20,7 +20,7 @@ pub(crate) struct Link {
     pub(crate) entry: Entry,
     /// The servers to try with the application's password.
     servers: Vec<String>,
-    /// The server that was reached last.
+    /// The server that was most recently reached.
     server: Option<String>,
     kept: Option<Kept>,
 }
@@ -37,7 +37,7 @@ impl Link {
         Self { entry, servers, server: None, kept: None }
     }
 
-    /// Returns the server that was reached last.
+    /// Returns the server that was most recently reached.
     pub(crate) fn server(&self) -> Option<&str> {
         self.server.as_deref()
     }
@@ -78,7 +78,7 @@ impl Link {
                 Ok(connection) => return Ok((connection, server.clone())),
                 Err(error) => error,
             };
-            // Do not try the other servers, which would only count the same failed login.
+            // Do not try the other servers: each would only count another failed login.
             if error.to_string().starts_with("WRONGPASS") {
                 let whose = self.entry.name().unwrap_or("any application");
                 return Err(io::Error::other(format!(

@@ -1,4 +1,4 @@
-//! Reading and writing an application's keys: with `--app`, or with the application's password.
+//! Reads and writes the keys of an application, which is selected with `--app` or by its password.
 //!
 //! The line protocol reaches only the stored database 0. So these requests use Redis's protocol, on
 //! a connection that has entered the application.

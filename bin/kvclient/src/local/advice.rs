@@ -14,9 +14,9 @@ use super::start::{port_at, port_of};
 use super::{Local, certs, ecs_nodes, say};
 use terminal::show::count;
 
-/// Shows commands to try next with a cluster that runs the programs in `binaries`. The commands
-/// suit the servers' dialect: `kvbench` speaks only the native one, and only servers in that
-/// dialect report the address of the ECS.
+/// Prints commands to try next with a cluster that runs the programs in `binaries`. The suggestions
+/// depend on the servers' dialect: `kvbench` speaks only the native dialect, and only servers in
+/// that dialect report the address of the ECS.
 pub(super) fn show_examples(local: &Local, binaries: &Path) {
     let folder = &local.folder;
     let programs = [Some(binaries.to_owned()), own_folder()];
@@ -61,8 +61,8 @@ fn dialect(flags: &[OsString]) -> Dialect {
     chosen.and_then(|name| name.parse().ok()).unwrap_or_default()
 }
 
-/// Returns a note for each requested option that will have no effect. Call this before anything is
-/// started.
+/// Returns a note for each requested option that will have no effect. Call this function before
+/// anything is started.
 pub(super) fn ignored_requests(local: &Local, wish: &Wish) -> Vec<String> {
     let folder = &local.folder;
     let command = |words: &str| local.caller.command(words);

@@ -27,9 +27,9 @@ const GIVEN: &str = "RINGCASK_BINARIES";
 /// The programs that a cluster needs.
 const PROGRAMS: [&str; 2] = ["ecs", "kvserver"];
 
-/// Returns the folder of the programs to start, and checks the servers' flags with its `kvserver`.
-/// Saves the folder's path for a new cluster. If the programs are built first, the new `kvclient`
-/// executes the command, and this function does not return.
+/// Returns the folder of the programs to start, and checks the servers' flags with the `kvserver`
+/// in it. For a new cluster, also saves the folder's path. If the programs are built first, the new
+/// `kvclient` executes the command, and this function does not return.
 pub(super) fn find(local: &Local, is_new: bool) -> Result<PathBuf> {
     let saved = local.folder.root.join("bin");
     let used_before =
@@ -55,8 +55,8 @@ pub(super) fn find(local: &Local, is_new: bool) -> Result<PathBuf> {
     }
 }
 
-/// Returns the folder of the programs for a command without a local cluster, or the reason why none
-/// was found.
+/// Finds the folder of the programs, for commands that have no local cluster. The error says why
+/// none was found.
 pub(crate) fn find_installed() -> std::result::Result<PathBuf, String> {
     let found = given().and_then(|given| given.map_or_else(installed, Ok));
     found.map_err(|failure| match failure {
@@ -65,7 +65,7 @@ pub(crate) fn find_installed() -> std::result::Result<PathBuf, String> {
     })
 }
 
-/// Returns the folder from the environment variable.
+/// Returns the folder that `RINGCASK_BINARIES` names, if it is set.
 fn given() -> Result<Option<PathBuf>> {
     let Some(given) = env::var_os(GIVEN).filter(|given| !given.is_empty()) else { return Ok(None) };
     let path = PathBuf::from(given);

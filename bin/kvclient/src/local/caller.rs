@@ -1,4 +1,5 @@
-//! The caller: the user, or `scripts/cluster.sh` of a checkout.
+//! Identifies who called `kvclient local`: the user, or `scripts/cluster.sh` in a checkout.
+//! Messages and defaults depend on the caller.
 //!
 //! | | the user | the script |
 //! |---|---|---|
@@ -20,14 +21,14 @@ const CHECKOUT: &str = "RINGCASK_CHECKOUT";
 /// The script, as typed in the checkout.
 const SCRIPT: &str = "scripts/cluster.sh";
 
-/// The caller, with the folder in use.
+/// The caller of this process, and how to write commands that the caller can type.
 #[derive(Clone, Debug)]
 pub(super) struct Caller {
     /// The checkout, if its script is the caller.
     pub(super) checkout: Option<PathBuf>,
     /// The command that the caller types to run this program.
     program: String,
-    /// The option that suggested commands need, if the folder is not the default one.
+    /// The `--dir` option to append to suggested commands. Empty for the default folder.
     at: String,
 }
 
@@ -81,7 +82,7 @@ impl Caller {
     }
 }
 
-/// Returns the shortest path that the user can type.
+/// Returns the shortest form of `path` that the user can type.
 pub(super) fn shown(path: &Path) -> String {
     let here = env::current_dir().ok().filter(|here| here.parent().is_some());
     let inside = here.and_then(|here| path.strip_prefix(here).ok());

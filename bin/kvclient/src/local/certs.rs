@@ -23,7 +23,7 @@ use super::{Failure, Local, Result, refused, say};
 use crate::certificates::{Authority, Holder, LOOPBACK_NAMES, YEAR};
 use transfer::formats::part::Part;
 
-/// Returns the folder of the certificates, if there is one.
+/// Returns the folder of the certificates, if it exists.
 pub(super) fn folder_of(folder: &Folder) -> Option<PathBuf> {
     Some(folder.root.join("certs")).filter(|certs| certs.exists())
 }
@@ -43,7 +43,7 @@ pub(super) fn client_tls(folder: &Folder) -> Option<Tls> {
     Tls::new(certs.join("ca.pem"), Some(own)).ok()
 }
 
-/// Makes the certificates, for this machine and `hosts`.
+/// Creates the certificates, valid for this machine and `hosts`.
 pub(super) fn make(local: &Local, hosts: &[String]) -> Result<()> {
     let (_lock, certs) = (lock(local)?, local.folder.root.join("certs"));
     if certs.exists() {
@@ -94,7 +94,8 @@ fn save(certs: &Path, files: &[(String, String)]) -> io::Result<()> {
     fs::set_permissions(&part.path, Permissions::from_mode(0o755))?;
     for (name, text) in files {
         let mut file = File::create_new(part.path.join(name))?;
-        // Certificates are public, and clients that run as other users need the CA's.
+        // Certificates are public, and clients that run as other users need to read the CA's
+        // certificate.
         if !name.ends_with(".key") {
             file.set_permissions(Permissions::from_mode(0o644))?;
         }

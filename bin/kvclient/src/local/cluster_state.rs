@@ -23,7 +23,7 @@ pub(super) fn ask<T: DeserializeOwned>(local: &Local, line: &str) -> Option<T> {
     ecs_nodes::request(local, ecs_nodes::list(local)?, line)
 }
 
-/// Returns why the ECS cannot decide, if too few of its processes run.
+/// Returns why the ECS cannot make decisions, if too few of its processes run.
 pub(super) fn ecs_absence(local: &Local) -> Option<&'static str> {
     let is_single = local.folder.ecs_nodes() == [Name::Ecs];
     if ecs_nodes::awake(local).is_empty() {
@@ -44,8 +44,9 @@ pub(super) fn entry<'a>(
     entries.max_by_key(|server| server.is_seen)
 }
 
-/// Returns whether all slots have their copies, every running server is connected and owns its part
-/// of the ring, and all ECS nodes have joined. Until then, a new ECS lets no server leave.
+/// Returns whether the cluster has settled: all slots have their copies, every running server is
+/// connected and owns its part of the ring, and all ECS nodes have joined. Until then, a new ECS
+/// lets no server leave.
 pub(super) fn is_settled(local: &Local, status: &Status) -> bool {
     let is_running =
         |name: &Name| find(&local.folder, name).is_some_and(|process| !is_paused(process));
@@ -71,15 +72,15 @@ pub(super) fn until<T>(
 /// Waits until every slot has its copies, and reports the progress.
 ///
 /// # Errors
-/// One of the processes in `started` exits, or copying the slots takes too long.
+/// Fails if one of the processes in `started` exits, or if copying the slots takes too long.
 pub(super) fn wait(local: &Local, started: &[Name]) -> Result<Status> {
     let mut said_at = Instant::now();
     let mut progress = "the ECS has not answered".to_owned();
     let outcome = local.wait.until(COPIES_MAX, || {
         let status = ask::<Status>(local, "status");
         let is_settled = status.as_ref().is_some_and(|status| is_settled(local, status));
-        // Check the processes after the status, because the others can look settled even if one has
-        // exited.
+        // Check the processes after fetching the status, because the cluster can look settled even
+        // though one has exited.
         let is_gone = |name: &&Name| find(&local.folder, name).is_none();
         if let Some(ended) = started.iter().find(is_gone) {
             return Some(Err(not_running(local, ended, "has ended")));

@@ -1,4 +1,4 @@
-//! The command line of `kvclient local`, which is that of `scripts/cluster.sh`.
+//! The command line of `kvclient local`, which `scripts/cluster.sh` shares.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -38,7 +38,7 @@ pub(super) struct Options {
     pub(super) flags: Option<Vec<OsString>>,
 }
 
-/// What follows the options in `--help`.
+/// The text after the options in `--help`.
 const AFTER_HELP: &str = "\
 I is a server's number or, for kill, pause, resume, restart and logs, the word ecs.
 The nodes of an ECS of several are ecs 1, ecs 2 and so on: kill ecs 2.

@@ -1,4 +1,5 @@
-//! The processes of the ECS: which of them can answer, and whether they form a majority.
+//! The processes of a local cluster's ECS: which of them can answer, and whether they form a
+//! majority.
 
 use std::time::Duration;
 
@@ -46,8 +47,8 @@ fn entry<'g>(local: &Local, group: &'g GroupStatus, name: &Name) -> Option<&'g N
     group.nodes.iter().find(|node| node.id == own.node)
 }
 
-/// Returns whether the leader hears every awake node, and every learner that can be promoted has
-/// become a voter. Learners are promoted only up to an odd number of voters.
+/// Returns whether the leader hears from every awake node, and every learner that can be promoted
+/// has become a voter. Learners are promoted only up to an odd number of voters.
 pub(super) fn is_settled(local: &Local, group: Option<&GroupStatus>) -> bool {
     let (count, awake) = (local.folder.ecs_nodes().len(), awake(local));
     let must_vote = count % 2 == 1 && awake.len() == count;
@@ -58,7 +59,7 @@ pub(super) fn is_settled(local: &Local, group: Option<&GroupStatus>) -> bool {
     count == 1 || awake.iter().all(is_ready)
 }
 
-/// Returns whether the awake nodes form a majority of the voters. Also returns `true` if none
+/// Returns whether the awake nodes form a majority of the voters. Also returns `true` if no node
 /// answers.
 pub(super) fn has_majority(local: &Local) -> bool {
     let ask = |name: &Name| request::<GroupStatus>(local, local.folder.address(name)?, "nodes");

@@ -15,7 +15,7 @@
 //!   demo         exists if a demonstration made the folder
 //! ```
 //!
-//! Flags of servers are separated by NUL, those of the ECS by spaces.
+//! In these files, the servers' flags are separated by NUL, and the ECS's flags by spaces.
 
 use std::ffi::{OsStr, OsString};
 use std::fmt;
@@ -30,21 +30,22 @@ use super::{Failure, Result};
 /// Maximum number of servers in a folder. More make no sense on one machine.
 pub(super) const SERVER_COUNT_MAX: u8 = 32;
 
-/// The text before the address in `out`.
+/// The prefix of the address in the file `out`.
 const LISTENING: &str = "listening ";
 
-/// Maximum number of ECS nodes in a folder: as many as can vote.
+/// Maximum number of ECS nodes in a folder, which is the maximum number of voters.
 const NODE_COUNT_MAX: u8 = 5;
 
 /// The subfolder of an ECS node that holds the servers which that node has started.
 const SPAWNED: &str = "data/spawned";
 
-/// A process of the cluster.
+/// The name of one process of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) enum Name {
     /// A server, by its number.
     Server(u8),
-    /// A server that the ECS started, by the number of the node and the name of its folder.
+    /// A server that the ECS started, identified by the ECS node's number and the name of the
+    /// server's folder.
     Spawned(u8, String),
     /// The configuration service, if it runs as a single process.
     Ecs,
@@ -107,7 +108,8 @@ impl FromStr for Name {
 /// The folder of a local cluster.
 #[derive(Clone, Debug)]
 pub(super) struct Folder {
-    /// An absolute path without links, so that processes are recognised whatever path the user types.
+    /// An absolute path without symbolic links, so that processes are recognised however the user
+    /// spells the path.
     pub(super) root: PathBuf,
 }
 
@@ -248,7 +250,7 @@ pub(super) fn remove(path: &Path) -> Result<()> {
     }
 }
 
-/// Returns the error of a file operation.
+/// Returns the failure for a file operation that went wrong.
 pub(super) fn cannot(what: &str, path: &Path, error: &io::Error) -> Failure {
     Failure::Refused(format!("cannot {what} {}: {error}", path.display()))
 }

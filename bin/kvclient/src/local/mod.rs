@@ -11,9 +11,9 @@
 //!                       └──▶ folder                     the files
 //! ```
 //!
-//! All files of a cluster live in one folder ([`folder`]). So a command needs only the folder, the
-//! processes whose ids are stored there, and the answers of the ECS. `scripts/cluster.sh` builds
-//! the programs and calls this one ([`caller`]).
+//! All files of a cluster live in one folder (see `folder`). So a command needs only that folder,
+//! the processes whose ids are stored there, and the answers of the ECS. `scripts/cluster.sh`
+//! builds the programs and then calls `kvclient local` (see `caller`).
 //!
 //! Unix only: it needs signals and process groups.
 //!
@@ -74,7 +74,7 @@ struct Local {
     wait: Wait,
     /// The port of server 1, if given.
     port: Option<u16>,
-    /// Server 1's port for Redis clients only, if given.
+    /// Server 1's Redis-only port, if given.
     redis_port: Option<u16>,
     /// Flags for the servers to start, if given.
     flags: Option<Vec<OsString>>,
@@ -140,7 +140,7 @@ fn show_usage(error: &clap::Error, caller: &Caller) -> io::Result<Status> {
     Ok(Status::Usage)
 }
 
-/// Finds the folder for a command.
+/// Builds the context of a command, and finds or creates its folder.
 fn prepare(options: Options, verb: &Verb, mut caller: Caller, wait: Wait) -> Result<Local> {
     let is_demo = matches!(verb, Verb::Demo { .. });
     let dir = options.dir.clone().unwrap_or_else(|| caller.usual_dir(is_demo));
@@ -175,7 +175,7 @@ fn run_verb(local: &Local, verb: &Verb) -> Result<Status> {
     Ok(Status::Done)
 }
 
-/// Returns a refusal.
+/// Returns a `Failure::Refused` with this message.
 fn refused<T>(message: impl Into<String>) -> Result<T> {
     Err(Failure::Refused(message.into()))
 }

@@ -14,7 +14,7 @@ use crate::cluster::table::{percent, table};
 use crate::cluster::{ClusterArgs, Verb};
 use crate::session::Session;
 
-/// The number of letters in the ring's line. Each stands for a 64th of the ring.
+/// The number of letters in the line that shows the ring. Each stands for one 64th of the ring.
 const RING_WIDTH: usize = 64;
 
 /// Shows the processes, the ring, and the report of the ECS. Returns [`Status::Refused`] if nothing

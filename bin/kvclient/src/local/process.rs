@@ -1,7 +1,7 @@
 //! Finds the running processes of a folder, and sends them signals.
 //!
 //! A saved process id is used only if that process runs the right program with this folder. So ids
-//! from before a reboot do no harm, and no other process ever gets a signal.
+//! from before a reboot do no harm, and no unrelated process ever gets a signal.
 
 use std::fs::{self, File, TryLockError};
 use std::os::unix::ffi::OsStrExt as _;
@@ -84,7 +84,7 @@ fn ps(column: &str, pid: Pid) -> Option<Vec<u8>> {
 pub(super) fn signal(folder: &Folder, name: &Name, signal: Signal) -> Result<Option<Pid>> {
     let Some(pid) = find(folder, name) else { return Ok(None) };
     match kill_process(pid, signal) {
-        // The process may have ended just now.
+        // The process may have just exited.
         Ok(()) | Err(rustix::io::Errno::SRCH) => Ok(Some(pid)),
         Err(errno) => refused(format!("cannot signal {name} (process {pid}): {errno}")),
     }

@@ -11,8 +11,8 @@
 //! other nodes look for it there.
 //!
 //! If a process fails to listen, or its start is interrupted, the process is stopped, and only its
-//! log remains. Flags are saved only once the process runs with them, so that invalid flags are not
-//! used for the next start.
+//! log remains. Flags are saved only after the process has started with them, so that invalid flags
+//! are not reused for the next start.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
@@ -77,7 +77,7 @@ fn start_ecs(local: &Local, binaries: &Path, name: &Name) -> Result<String> {
     Ok(address)
 }
 
-/// Returns the ECS flags for one node. The HTTP ports are raised by the node's number minus one.
+/// Returns the ECS flags for one node. Each HTTP port is offset by the node's number minus one.
 fn with_own_ports<'w>(words: impl Iterator<Item = &'w str>, name: &Name) -> Vec<OsString> {
     let place = if let Name::Node(number) = name { u16::from(*number) - 1 } else { 0 };
     let is_port = |flag: &str| matches!(flag, "--page-port" | "--metrics-port");
@@ -95,8 +95,8 @@ fn with_own_ports<'w>(words: impl Iterator<Item = &'w str>, name: &Name) -> Vec<
 }
 
 /// Returns the flags with which a node joins the others. Only the first node founds a cluster, and
-/// only while no other node holds data. So a node whose data was deleted joins as a replacement for
-/// itself.
+/// only while no other node holds data. So a node whose data was deleted rejoins as its own
+/// replacement.
 fn join_flags(local: &Local, name: &Name) -> Result<Vec<OsString>> {
     let folder = &local.folder;
     let mut others = folder.ecs_nodes();
@@ -119,7 +119,8 @@ pub(super) fn spawn_word(text: &OsStr) -> Vec<u8> {
     [mark, text.as_bytes(), mark].concat()
 }
 
-/// Restarts the running servers after the ECS has moved, because they still use its old address.
+/// Restarts the running servers after the ECS's address has changed, because they still use the old
+/// address.
 fn follow(local: &Local, binaries: &Path, before: &str, address: &str) -> Result<()> {
     say(&format!(
         "{before} is taken, so the ECS is at {address} now, and running servers are restarted"
@@ -177,7 +178,7 @@ fn launch(local: &Local, binaries: &Path, name: &Name, flags: Vec<OsString>) -> 
         // The process may have exited already.
         child.kill().and_then(|()| child.wait()).map(drop).unwrap_or_default();
         remove(&pid)?;
-        // Restore the last address, which clients still know.
+        // Restore the previous address, which clients still know.
         before.map_or(Ok(()), |before| folder.set_address(name, &before))?;
     }
     started
@@ -229,7 +230,8 @@ fn spawn(local: &Local, name: &Name, command: &mut Command) -> Result<Child> {
     command.spawn().map_err(|error| cannot("start", Path::new(command.get_program()), &error))
 }
 
-/// Waits until a started process listens. Opening a large store takes a while, so there is no time limit while the process lives.
+/// Waits until a started process listens. Opening a large store takes a while, so there is no
+/// timeout as long as the process is alive.
 fn wait_listening(local: &Local, name: &Name, child: &mut Child) -> Result<String> {
     let mut said_at = Instant::now();
     loop {

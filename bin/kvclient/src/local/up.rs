@@ -70,7 +70,7 @@ pub(super) fn run(local: &Local, wish: &Wish) -> Result<Status> {
     Ok(Status::Done)
 }
 
-/// Shows the addresses of the status pages. Only the leader's page shows the servers.
+/// Prints the addresses of the ECS's web pages. Only the leader's page shows the servers.
 fn show_pages(local: &Local, group: Option<&GroupStatus>) {
     let (folder, leader) = (&local.folder, group.and_then(|group| group.leader.clone()));
     let mut nodes = folder.ecs_nodes();
@@ -92,8 +92,8 @@ fn page(log: &Path) -> Option<String> {
     addresses.next().map(|(_, address)| address.to_owned())
 }
 
-/// Returns how many servers the cluster should have, including those on standby. The folder now
-/// holds `all_count` servers, `standby_count` of them on standby.
+/// Returns how many servers the cluster should have, including those on standby. The folder
+/// currently holds `all_count` servers, `standby_count` of them on standby.
 fn count_all(wish: &Wish, all_count: usize, standby_count: usize) -> Result<usize> {
     // Without a number, the cluster keeps its servers.
     let on_ring = Some(all_count.saturating_sub(standby_count)).filter(|count| *count > 0);
@@ -202,7 +202,7 @@ fn take_back(local: &Local, failure: &Failure, started: &[Name]) {
     let ended = lock(local).and_then(|_lock| {
         end(local, started)?;
         // Also stop the servers that the ECS has spawned, because nothing would restart them
-        // without it.
+        // without the ECS.
         let is_ecs_new = !ecs_nodes::is_any_running(local) && started.iter().any(Name::is_ecs);
         let spawned = if is_ecs_new { local.running_spawned() } else { Vec::new() };
         end(local, &spawned)

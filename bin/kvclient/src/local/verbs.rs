@@ -1,4 +1,4 @@
-//! The commands for single processes, and `down`.
+//! The `local` commands that act on a single process, and `down`.
 
 use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
@@ -18,8 +18,8 @@ use crate::cluster::Verb;
 /// The number of lines that `logs` shows, for all logs together.
 const LOG_LINE_COUNT: usize = 60;
 
-/// Checks that a process was ever started in this folder. Returns the folder's name for that
-/// process.
+/// Checks that a process was ever started in this folder. Returns the name under which the folder
+/// knows the process.
 fn check_known(local: &Local, name: &Name) -> Result<Name> {
     let is_single = local.folder.ecs_nodes() == [Name::Ecs];
     match name {
@@ -67,7 +67,7 @@ fn send(local: &Local, name: &Name, what: Signal) -> Result<Pid> {
 /// Restarts a process, or starts it if it does not run.
 pub(super) fn restart(local: &Local, name: &Name) -> Result<()> {
     let name = &check_known(local, name)?;
-    // This checks the flags before the running server is stopped.
+    // `find` also checks the flags, before the running server is stopped.
     let binaries = binaries::find(local, false)?;
     let lock = lock(local)?;
     end(local, from_ref(name))?;
@@ -204,8 +204,8 @@ pub(super) fn stop(local: &Local) -> Result<usize> {
     }
     let _lock = lock(local)?;
     let end_ecs = || end(local, &nodes);
-    // Stop the ECS last, so that the servers do not lose it while they stop. But stop it first if
-    // it would restart servers.
+    // Stop the ECS last, so that the servers keep their connection to it while they stop. But stop
+    // it first if it would restart servers.
     let is_spawning = local.folder.is_marked(&Name::Ecs, "spawn");
     let first = if is_spawning { end_ecs()? } else { Vec::new() };
     let servers = end(local, &local.all_servers())?;

@@ -1,4 +1,4 @@
-//! Waits that a signal can interrupt.
+//! Sleeping and polling that a signal can interrupt.
 //!
 //! | signal | effect |
 //! |---|---|
@@ -18,22 +18,22 @@ use terminal::signals::Signals;
 /// The time between two checks of a process, a file or the cluster.
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// The signals that end a wait early.
+/// Sleeps and polls, and stops early when a signal arrives.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Wait {
-    /// Raised by the first signal. Clearing the flag allows waits again, for the cleanup.
+    /// Raised by the first signal. Clearing the flag allows waiting again during the cleanup.
     pub(super) interrupt: Interrupt,
     signals: Signals,
 }
 
 impl Wait {
-    /// Handles the signals from now on.
+    /// Installs the signal handlers.
     pub(super) fn take_signals() -> io::Result<Self> {
         let interrupt = Interrupt::default();
         Ok(Self { signals: Signals::take_for_good(interrupt.clone())?, interrupt })
     }
 
-    /// Terminates this process by the signal that arrived.
+    /// Terminates this process with the signal that arrived.
     pub(super) fn end_by_signal(&self) -> io::Result<()> {
         self.signals.end_by_signal()
     }

@@ -16,7 +16,7 @@ use crate::session::Session;
 /// Maximum number of elements that the prompt and a pipe show.
 const SHOWN_COUNT_MAX: usize = 1000;
 
-/// Writes all lines of a key as they arrive. Returns an answer only on failure.
+/// Writes all lines that describe a key, as they arrive. Returns an answer only on failure.
 pub(crate) fn write(
     session: &mut Session,
     database: u8,
@@ -32,7 +32,7 @@ pub(crate) fn write(
     Ok(read.err().map(|error| failed(&error)))
 }
 
-/// Returns the first lines of a key.
+/// Returns the first lines that describe a key.
 pub(crate) fn answer(session: &mut Session, database: u8, key: &[u8]) -> Result<Answer, Answer> {
     const MORE: &str = "and more; from a shell, `kvclient show` shows all";
     let mut lines = Vec::new();
@@ -52,7 +52,7 @@ fn failed(error: &io::Error) -> Answer {
     Answer { is_error, ..Answer::failed(Status::Refused, error.to_string()) }
 }
 
-/// Calls `take` for each line of a key, until it returns `false`.
+/// Calls `take` for each line that describes a key, until `take` returns `false`.
 fn read(
     session: &mut Session,
     database: u8,

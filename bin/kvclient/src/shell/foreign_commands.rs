@@ -14,7 +14,7 @@ const QUIT: &[&str] =
 const HELP: &[&str] =
     &["?", r"\?", r"\h", "h", r"\help", ".help", ":help", "-h", "--help", "/?", "man", "commands"];
 
-/// Commands of other programs, each group with a hint at our equivalent.
+/// Groups of commands from other programs, each with a hint that names our equivalent.
 const ELSEWHERE: &[(&[&str], &str)] = &[
     (
         &["set", "insert", "store", "add", "update", "upsert", "write", "save"],

@@ -1,4 +1,4 @@
-//! Commands that are typed at the prompt or read from a pipe.
+//! The interactive shell: commands that are typed at the prompt or read from a pipe.
 //!
 //! **Owns** the prompt's history, and the commands of an open transaction.
 //!

@@ -1,4 +1,4 @@
-//! Commands from a pipe: one per line, each answered with one line, without prompt or colours.
+//! Runs commands from a pipe: one per line, each answered with one line, without prompt or colours.
 //!
 //! Where a person would see a table, a program gets the line that the server sent. Only `help`
 //! answers with several lines. Errors are answers too, and begin with `error: `. Each answer is

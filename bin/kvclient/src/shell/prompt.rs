@@ -11,7 +11,8 @@
 //!
 //! The history is kept in `$XDG_STATE_HOME/ringcask/history`, by default
 //! `~/.local/state/ringcask/history`. The file holds at most [`HISTORY_COUNT_MAX`] lines, and only
-//! its owner can read it. If it cannot be read or written, the prompt works without a history.
+//! its owner can read it. If the file cannot be read or written, the prompt works without a
+//! history.
 
 use std::borrow::Cow;
 use std::io::{self, IsTerminal as _, Write as _};
@@ -141,7 +142,7 @@ fn show(answer: &Answer, is_colored: bool) -> io::Result<()> {
     out.flush()
 }
 
-/// Returns whether the user wants colours: see no-color.org.
+/// Returns whether the user wants colours. See no-color.org.
 fn is_colored() -> bool {
     let is_refused = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
     let is_dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
@@ -183,7 +184,7 @@ fn history_path() -> Option<PathBuf> {
     Some(state.join("ringcask/history"))
 }
 
-/// Completes and hints at commands.
+/// Provides command completion and argument hints to the line editor.
 struct LineHelper {
     /// Whether hints are shown. They need colours, because only colour distinguishes them from
     /// typed text.
@@ -249,7 +250,7 @@ impl Hinter for LineHelper {
     }
 }
 
-/// Returns the arguments of a command, after its name and a space have been typed.
+/// Returns the hint that lists a command's arguments, once its name and a space have been typed.
 fn hint(line: &str) -> Option<&'static str> {
     let verb = line.trim_start().strip_suffix(' ')?;
     help::topic(verb.as_bytes())?.usage.split_once(' ').map(|(_, words)| words)

@@ -1,10 +1,10 @@
-//! `begin` … `commit` at the prompt and in pipes.
+//! Transactions at the prompt and in pipes: `begin` … `commit`.
 //!
 //! Changes are queued here, and `commit` sends them as one transaction. A `get` adds the condition
 //! that its key stays unchanged. After any error the transaction has *failed*: it accepts no more
 //! lines, and `commit` sends nothing. So a script with one bad line changes nothing.
 //!
-//! Redis's protocol knows no versions. So inside an application, the condition of a `get` compares
+//! Redis's protocol has no versions. So inside an application, the condition of a `get` compares
 //! the value instead.
 
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ use crate::session::Session;
 /// Maximum number of queued bytes: about a server's default limit for one request line.
 const QUEUED_LEN_MAX: usize = 64 << 20;
 
-/// A command for transactions only.
+/// A command that controls a transaction.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Verb {
     /// Open a transaction.
@@ -47,7 +47,7 @@ pub(crate) struct Open {
     /// The values that `get` has read inside an application.
     read: Vec<(Vec<u8>, Condition)>,
     changes: BTreeMap<Vec<u8>, Change>,
-    /// The bytes of all keys and values so far.
+    /// The total length of all queued keys and values.
     len: usize,
     pub(crate) has_failed: bool,
 }

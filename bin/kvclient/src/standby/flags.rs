@@ -31,18 +31,19 @@ pub(crate) struct StandbyArgs {
     pub(super) metrics_address: Option<String>,
 }
 
-/// A number without a unit is refused, because `1` would be a second where an hour was meant.
+/// Parses `--delay`. A number without a unit is refused, because `1` would mean a second where an
+/// hour was intended.
 pub(crate) fn parse_delay(text: &str) -> Result<Duration, DurationError> {
     parse_duration_within(text, Bare::Refused, Duration::ZERO..=YEAR)
 }
 
 impl StandbyArgs {
-    /// Returns whether the folder follows a history, or has done so.
+    /// Returns whether the command is about a standby folder: `--follow` or `--finish`.
     pub(crate) fn is_standby(&self) -> bool {
         self.follow || self.finish
     }
 
-    /// Returns the memory that the folder's server will have.
+    /// Returns the memory limit that the folder's server will have.
     pub(super) fn memory_len(&self) -> u64 {
         let limits = [process::memory::machine_len(), process::memory::cgroup_limit()];
         let of_system = limits.into_iter().flatten().min().map(process::memory::just_below);

@@ -1,8 +1,9 @@
-//! `restore HISTORY FOLDER --follow`: runs a follower, and writes what happens to standard error.
+//! `restore HISTORY FOLDER --follow`: runs a follower, which keeps a standby folder up to date with
+//! a history and logs to standard error.
 //!
-//! SIGTERM, Ctrl-C and a promotion end it with exit code 0. After its start it fails only if the
-//! first base does not fit into the machine. Its log has a line for each base and failure, and for
-//! the first moment after those.
+//! SIGTERM, Ctrl-C and a promotion end the follower with exit code 0. Once started, it fails only
+//! if the first base does not fit on the machine. It logs each base and each failure, and the first
+//! restore point after either.
 
 use std::io::{self, Write as _};
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use super::metrics::Metrics;
 use super::{Request, refused};
 use crate::timed_log::TimedLog;
 
-/// Follows a history until a signal or a promotion comes.
+/// Follows a history until a signal arrives or the folder is promoted.
 pub(super) fn run(request: &Request<'_>, interrupt: Interrupt) -> io::Result<()> {
     let delay = request.args.delay.unwrap_or_default();
     Signals::take_for_good(interrupt.clone())?;
@@ -56,7 +57,7 @@ pub(super) fn run(request: &Request<'_>, interrupt: Interrupt) -> io::Result<()>
     Ok(())
 }
 
-/// Opens the port for monitors, if there is to be one.
+/// Opens the port for monitors, if one is configured.
 fn serve_metrics(request: &Request<'_>, metrics: &Arc<Metrics>) -> io::Result<Option<HttpServer>> {
     let Some(port) = request.args.metrics_port else { return Ok(None) };
     let host = request.args.metrics_address.as_deref().unwrap_or("127.0.0.1");

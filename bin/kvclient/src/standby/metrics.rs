@@ -1,4 +1,4 @@
-//! What monitors see of a follower (`--metrics-port`).
+//! A follower's HTTP endpoints for monitors (`--metrics-port`).
 //!
 //! | path | |
 //! |---|---|
@@ -14,11 +14,12 @@ use net::{HttpReply, METRICS_TYPE, MetricsText, Site};
 use transfer::histories::standby::Observation;
 use transfer::histories::times::Now;
 
-/// The site of a follower.
+/// A follower's metrics, and the HTTP handler that serves them.
 #[derive(Debug)]
 pub(super) struct Metrics {
     delay: Duration,
-    /// The follower's start in Unix milliseconds. Ages count from it until there is a moment.
+    /// When the follower started, in Unix milliseconds. Ages are measured from this time until
+    /// there is a restore point.
     started_ms: u64,
     values: Mutex<Values>,
 }

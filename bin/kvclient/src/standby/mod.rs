@@ -1,5 +1,5 @@
-//! `restore HISTORY FOLDER`: builds a server's folder from a history, keeps it at the newest moment,
-//! or promotes it. The crates `history` and `transfer` do the work.
+//! `restore HISTORY FOLDER`: builds a server's folder from a history, keeps the folder at the
+//! newest restore point, or promotes it. The crates `history` and `transfer` do the work.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -35,7 +35,7 @@ use transfer::backups::remote_source::is_remote;
 pub(crate) struct Request<'a> {
     /// The history's folder or remote.
     pub(crate) history: &'a Path,
-    /// The file with the key of a remote.
+    /// The file with the secret key that decrypts a remote.
     pub(crate) identity: Option<&'a Path>,
     /// The data folder.
     pub(crate) dir: &'a Path,
@@ -63,7 +63,8 @@ pub(crate) fn run(request: &Request<'_>, interrupt: Interrupt) -> Status {
 }
 
 impl Request<'_> {
-    /// Returns the history, whose calls end when `given_up` is raised. It asks no remote.
+    /// Returns the source of the history, without contacting a remote. Calls to the source are
+    /// aborted when `given_up` is raised.
     fn origin(&self, given_up: &Interrupt) -> io::Result<Origin> {
         if !is_remote(self.history, self.identity) {
             if self.history.is_file() {
@@ -78,7 +79,7 @@ impl Request<'_> {
     }
 }
 
-/// Returns the error for a follower that has ended without a moment.
+/// Returns the error for a follower that has ended without reaching a restore point.
 fn refused(refusal: Refusal) -> io::Error {
     io::Error::other(match refusal {
         Refusal::NoMoment => {

@@ -1,5 +1,5 @@
-//! `restore HISTORY FOLDER --finish`, and the same without a follower: both end with a folder on
-//! which a server starts (R209).
+//! Produces a folder on which a server can start (R209). `restore HISTORY FOLDER --finish` promotes
+//! a follower's folder. Without `--finish`, the folder is built in one pass and then promoted.
 
 use std::io::{self, Write as _};
 use std::path::Path;
@@ -23,12 +23,14 @@ use super::{Request, refused};
 use transfer::backups::remote_source::{RemoteSource, is_remote};
 use transfer::restores::history_point::{find, lacking};
 
-/// Promotes a folder that has followed a history. A promotion that has begun is ended.
+/// Promotes a folder that has followed a history. If a promotion has already begun, it is
+/// completed.
 pub(super) fn finish(request: &Request<'_>, interrupt: Interrupt) -> io::Result<()> {
-    // `now` is the newest moment, also if this machine's clock is behind the source's.
+    // `now` means the newest restore point, even if this machine's clock is behind the source's.
     let at = request.at.filter(|text| !text.trim().eq_ignore_ascii_case("now"));
     let at_ms = at.map(|text| Now::local().parse(text)).transpose().map_err(io::Error::other)?;
-    // A follower that still runs must outlast a command that is refused.
+    // Check before taking the folder over, so that a refused command does not stop a running
+    // follower.
     check_time(request, at_ms)?;
     let given_up = Interrupt::default();
     let origin = request.origin(&given_up)?;
@@ -51,11 +53,13 @@ pub(super) fn finish(request: &Request<'_>, interrupt: Interrupt) -> io::Result<
     announce(request.dir, promotion)
 }
 
-/// Checks that a folder follows a history, and can be promoted at a moment until `at_ms`.
+/// Checks that a folder follows a history, and can be promoted at a restore point no later than
+/// `at_ms`.
 fn check_time(request: &Request<'_>, at_ms: Option<u64>) -> io::Result<()> {
     let dir = request.dir;
     let refuse = |why: &str| Err(io::Error::other(why));
-    // With a wrong time zone, this would apply the mistake that a delay has kept out.
+    // Refuse a future time: with a wrong time zone, it would apply the very mistake that the delay
+    // has kept out.
     if let Some(at_ms) = at_ms.filter(|at_ms| *at_ms > Now::local().ms()) {
         let time = Now::local().show(at_ms);
         return refuse(&format!("{time} is in the future; `--at now` takes the newest moment"));
@@ -86,7 +90,8 @@ fn check_time(request: &Request<'_>, at_ms: Option<u64>) -> io::Result<()> {
     }
 }
 
-/// Returns the error for a refusal. After a failed step it names the moment that needs no step.
+/// Returns the error for a refusal. After a failed step, the message names the restore point that
+/// is already applied, and so needs no further step.
 fn refused_with_way_out(refusal: Refusal, dir: &Path) -> io::Error {
     let applied = State::read(dir).ok().flatten().and_then(|state| state.applied);
     match (refusal, applied) {
@@ -106,7 +111,8 @@ fn tell(observation: Observation) {
     }
 }
 
-/// Builds a folder at the moment that a restore into running servers would take, and promotes it.
+/// Builds a folder at the restore point that a restore into running servers would choose, and
+/// promotes the folder.
 pub(super) fn build_once(request: &Request<'_>, interrupt: Interrupt) -> io::Result<()> {
     let promotion = Signals::take_all(interrupt.clone())?.finish(|| {
         let history = open_history(request, &interrupt)?;
@@ -144,7 +150,7 @@ fn open_history(request: &Request<'_>, interrupt: &Interrupt) -> io::Result<Box<
     }
 }
 
-/// Prints the promoted moment, and what the operator has to do next.
+/// Prints the promoted restore point, and what the operator has to do next.
 fn announce(dir: &Path, promotion: Promotion) -> io::Result<()> {
     let dir = dir.display();
     let now = Now::local();

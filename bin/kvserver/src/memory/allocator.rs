@@ -1,13 +1,14 @@
-//! Sets up glibc's allocator for a small limit.
+//! Tunes glibc's allocator for a small memory limit.
 //!
-//! By default glibc has eight arenas for each processor. Each keeps up to 64 MiB of freed memory once
-//! it has had a large value, and no other arena can use that. Its settings can be changed only with
-//! `unsafe`, or by variables that it reads when a program starts. So the server replaces itself by a
-//! process that has these variables. Its process id stays.
+//! By default glibc has eight arenas for each processor. Once an arena has held a large value, it
+//! keeps up to 64 MiB of freed memory, which no other arena can use. The allocator's settings can
+//! be changed only with `unsafe`, or through environment variables that glibc reads when a program
+//! starts. So the server re-executes itself with these variables set. Its process id stays the
+//! same.
 //!
 //! Under an rlimit the server always uses one arena, and by default sets
-//! `GLIBC_TUNABLES=glibc.pthread.stack_cache_size=0`. Without that, and before glibc 2.34, up to
-//! 40 MiB of closed connections' stacks still count.
+//! `GLIBC_TUNABLES=glibc.pthread.stack_cache_size=0`. Without that setting, and before glibc 2.34,
+//! up to 40 MiB of closed connections' stacks still count against the limit.
 
 use std::env;
 use std::ffi::OsString;
@@ -17,24 +18,28 @@ use std::process::Command;
 
 use super::sizes::Sizes;
 
-/// The settings, which the package's service has too. Those that are given stay as they are.
+/// The allocator's settings, which the package's service sets too. A variable that is already set
+/// is not changed.
 const VARIABLES: [(&str, &str); 2] =
     [("MALLOC_ARENA_MAX", "2"), ("MALLOC_MMAP_THRESHOLD_", "131072")];
 
-/// By default glibc keeps 40 MiB of the stacks of ended threads. An rlimit counts them, so
-/// connections that end would make no room for new ones.
+/// Turns off glibc's cache of exited threads' stacks, which holds 40 MiB by default. An rlimit
+/// counts the cached stacks, so closing connections would free no memory for new ones.
 const NO_STACK_CACHE: (&str, &str) = ("GLIBC_TUNABLES", "glibc.pthread.stack_cache_size=0");
 
-/// Marks the second start. glibc removes its own variables from a privileged program's environment.
+/// Marks the re-executed process. A separate variable is needed, because glibc removes its own
+/// variables from a privileged program's environment.
 const MARK: &str = "RINGCASK_ALLOCATOR_IS_SET_UP";
 
-/// From this limit on, the reserve has room for what the arenas keep, and their speed matters more.
+/// With a limit this high, the reserve covers the memory that the arenas keep, and their speed
+/// matters more.
 const AMPLE_LEN: u64 = 4 << 30;
 
-/// Starts the program again with the command line `argv`, if its limit needs other settings.
+/// Re-executes the program with the command line `argv`, if its memory limit calls for other
+/// allocator settings.
 ///
 /// # Errors
-/// The program could not be started. This process can go on without the settings.
+/// The program could not be executed. This process can continue without the settings.
 pub(crate) fn tune_allocator(sizes: &Sizes, argv: &[OsString]) -> io::Result<()> {
     let mut missing = VARIABLES.to_vec();
     if sizes.limit.counts_mappings() {

@@ -1,20 +1,23 @@
-//! The highest limit for keys in the last seconds.
+//! A sliding-window maximum of the memory limit for keys.
 //!
-//! A burst of requests or connections lowers that limit for a moment. Writes to caches then wait.
-//! Eviction goes by this figure instead, because evicted keys do not come back when the burst ends.
+//! A burst of requests or connections lowers that limit briefly, and writes to caches then wait.
+//! Eviction uses the recent maximum instead, because evicted keys do not come back when the burst
+//! ends.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// A lower limit counts after this time. Writes to a full cache wait twice as long before they fail.
+/// A lower limit takes effect after this time. Writes to a full cache wait twice as long before
+/// they fail.
 const WINDOW: Duration = Duration::from_secs(15);
 
-/// The figures that may still become the highest, the oldest and highest first.
+/// The samples that may still become the window's maximum. The oldest, which is also the highest,
+/// comes first.
 #[derive(Debug, Default)]
 pub(super) struct RecentMaximum(VecDeque<(Instant, u64)>);
 
 impl RecentMaximum {
-    /// Adds a figure, and returns the highest of the window.
+    /// Adds a sample, and returns the maximum of the window.
     pub(super) fn note(&mut self, now: Instant, figure: u64) -> u64 {
         self.0.retain(|(at, older)| *older > figure && now.duration_since(*at) < WINDOW);
         self.0.push_back((now, figure));

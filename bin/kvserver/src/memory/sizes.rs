@@ -1,27 +1,29 @@
-//! The sizes of caches and buffers: those of their flags, or else parts of the limit.
+//! The sizes of a server's caches and buffers. Each comes from its flag, or else is a fraction of
+//! the memory limit.
 //!
-//! These are the most that each may have. They shrink as keys need the memory.
+//! These sizes are upper bounds. Caches and buffers shrink when keys need the memory.
 
 use cluster::memory_limit::MemoryLimit;
 
 use super::system::Limit;
 use crate::args::Args;
 
-/// The size of the cache and of each kind of buffer, where memory is ample.
+/// The default size of the cache and of each kind of buffer when memory is ample.
 const DEFAULT_LEN_MAX: u64 = 256 << 20;
 
 const CACHE_PART: u64 = 8;
 
-/// There are several kinds of buffers, which are seldom all full together.
+/// Each kind of buffer gets the limit divided by this number. The kinds are seldom all full at the
+/// same time.
 const BUFFER_PART: u64 = 16;
 
 const SCRIPTS_PART: u64 = 32;
 
-/// The limit of a server's memory, and what follows from it.
+/// A server's memory limit, and the sizes derived from it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sizes {
     pub(super) limit: Limit,
-    /// Whether the server is in no cluster, and so makes one copy less of a large value.
+    /// Whether the server is standalone, and so makes one copy fewer of a large value.
     pub(super) is_standalone: bool,
     pub(crate) cache_len: usize,
     /// The limit for each kind of buffer.
@@ -46,18 +48,18 @@ impl Sizes {
         }
     }
 
-    /// Returns the limit of what connections hold between their commands. With the default buffers
-    /// that is one transaction of the largest size.
+    /// Returns the limit on the memory that connections hold between commands. With the default
+    /// buffers, it fits one transaction of the largest size.
     pub(crate) fn clients_len(&self) -> usize {
         self.buffer_len.saturating_mul(2)
     }
 
-    /// Returns the limit of the scripts that the server knows.
+    /// Returns the limit on the memory of loaded scripts.
     pub(crate) fn scripts_len(&self) -> usize {
         to_usize(self.limit.len / SCRIPTS_PART)
     }
 
-    /// Returns about the keys at which the server will be full.
+    /// Returns an estimate of the memory for keys at which the server will be full.
     pub(crate) fn keys_len_max(&self) -> u64 {
         self.new_machine().step(self.limit.read()).keys_len_max
     }

@@ -1,4 +1,5 @@
-//! The limits that the system sets on the process's memory, and its size as they count it.
+//! Finds the system's limits on the process's memory, and measures the process in the way that each
+//! limit counts it.
 //!
 //! | limit | counts |
 //! |---|---|
@@ -6,9 +7,10 @@
 //! | `RLIMIT_DATA` | all writable mappings, so each thread's whole stack |
 //! | `RLIMIT_AS` | all mappings |
 //!
-//! An rlimit may be higher than the limit in force. Its size then counts less the difference.
+//! An rlimit may be higher than the limit in force. The difference is then subtracted from the size
+//! that the rlimit counts.
 //!
-//! The limits are read at the start: the machine's memory, `memory.max` and `memory.high` of the
+//! The limits are read at startup: the machine's memory, `memory.max` and `memory.high` of the
 //! cgroup and its parents (version 1: `memory.limit_in_bytes`), `RLIMIT_DATA` and `RLIMIT_AS`.
 
 use std::fs;
@@ -19,38 +21,40 @@ use cluster::memory_limit::Reading;
 use process::memory::{cgroup_limit, figure, just_below, machine_len};
 use rustix::process::{Resource, getrlimit};
 
-/// Stack of a thread. Only what is used takes memory, but rlimits count all of it.
+/// Stack size of a thread. Only the used part takes memory, but rlimits count the whole stack.
 pub(crate) const THREAD_STACK_LEN: usize = 2 << 20;
 
-/// The pages that a server uses without keys and requests: its code, the slots and the map.
+/// The memory that a server uses without keys and requests: its code, the slots and the map.
 const PROGRAM_LEN: u64 = 32 << 20;
 
-/// A connection's allowance: the pages of its stack, its input, and its small replies.
+/// The memory allowed for one connection: the used pages of its stack, its input, and its small
+/// replies.
 pub(super) const CONNECTION_LEN: u64 = 96 << 10;
 
-/// [`PROGRAM_LEN`] has the allowances of so many connections.
+/// [`PROGRAM_LEN`] includes the memory for this many connections.
 pub(super) const OWN_CONNECTION_COUNT: u64 = 128;
 
-/// The limit on a system that tells of none.
+/// The limit that is assumed if the system reports none.
 const NO_LIMIT: u64 = 1 << 50;
 
-/// The machine's memory in bytes, if the system tells it.
+/// The machine's memory in bytes, if the system reports it.
 pub(crate) static MACHINE_LEN: LazyLock<Option<u64>> = LazyLock::new(machine_len);
 
 /// The limit of the process's memory.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limit {
     pub(super) len: u64,
-    /// What sets it, for the log.
+    /// Where the limit comes from, for the log.
     pub(super) source: &'static str,
-    /// The lowest limit of the system.
+    /// The lowest of the system's limits.
     pub(super) system_len: u64,
     data_len: Option<u64>,
     address_space_len: Option<u64>,
 }
 
 impl Limit {
-    /// Returns the limit of `--max-memory`, or else one just below the lowest of the system.
+    /// Returns the limit of `--max-memory`, or else a limit just below the lowest of the system's
+    /// limits.
     pub(super) fn find(given_len: Option<u64>) -> Self {
         let data_len = getrlimit(Resource::Data).current;
         let address_space_len = getrlimit(Resource::As).current;
@@ -71,24 +75,25 @@ impl Limit {
         }
     }
 
-    /// Returns by how much an rlimit is above this limit.
+    /// Returns by how much an rlimit exceeds this limit.
     fn slack_len(&self, rlimit_len: Option<u64>) -> u64 {
         rlimit_len.map_or(u64::MAX, |len| just_below(len).saturating_sub(self.len))
     }
 
-    /// Measures the process. The caller fills in keys and cache.
+    /// Measures the process's memory. The caller fills in the sizes of keys and cache.
     pub(super) fn read(&self) -> Reading {
         self.reading_of(&fs::read_to_string("/proc/self/status").unwrap_or_default())
     }
 
     fn reading_of(&self, status: &str) -> Reading {
-        // A search of the whole text for each figure would be a fifth of an idle server's work.
+        // Filter the lines first: searching the whole text for each field would be a fifth of an
+        // idle server's work.
         let is_needed =
             |line: &&str| ["Vm", "RssAnon", "Threads"].iter().any(|it| line.starts_with(it));
         let lines: Vec<&str> = status.lines().filter(is_needed).collect();
         let figure = |name| figure(lines.iter().copied(), name).unwrap_or(0);
         let data_len = figure("VmData:");
-        // Both numbers are too high: some stacks are smaller, and free heap can be untouched too.
+        // Both estimates are too high: some stacks are smaller, and free heap can be untouched too.
         let untouched_len = data_len.saturating_sub(figure("RssAnon:") + figure("VmSwap:"));
         let stacks_len = untouched_len.min(figure("Threads:") * THREAD_STACK_LEN as u64);
         let mut unused_len = 0;
@@ -109,7 +114,7 @@ impl Limit {
         CONNECTION_LEN + if self.counts_mappings() { THREAD_STACK_LEN as u64 } else { 0 }
     }
 
-    /// Returns whether an rlimit is near enough to matter.
+    /// Returns whether an rlimit is close enough to this limit to matter.
     pub(super) fn counts_mappings(&self) -> bool {
         self.slack_len(self.data_len).min(self.slack_len(self.address_space_len)) < self.len
     }

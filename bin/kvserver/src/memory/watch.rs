@@ -1,10 +1,10 @@
-//! The thread `memory`: measures keys and process, and tells the store and the listeners what they
-//! may use.
+//! The thread `memory`, which measures the keys and the process, and tells the store and the
+//! listeners how much memory they may use.
 //!
-//! Requests count nothing, so the thread must look often enough. Keys grow by no more than the log
-//! does. So it takes a reading when the log has grown by a part of the margin, or the connections by
-//! a part of those that may come, and otherwise four times a second. The smaller the margin, the
-//! more often it looks at both.
+//! Requests do no memory accounting, so the thread must measure often enough. Keys grow by no more
+//! than the log does. So the thread takes a reading when the log has grown by a fraction of the
+//! margin, when a fraction of the allowed new connections has arrived, and otherwise four times a
+//! second. The smaller the margin, the more often it checks the log and the connections.
 
 use std::io;
 use std::sync::Arc;
@@ -24,25 +24,27 @@ use super::system::{CONNECTION_LEN, Limit, OWN_CONNECTION_COUNT};
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(250);
 
-/// Bytes by which keys grow in a millisecond, at most.
+/// Upper bound on the growth of the keys, in bytes per millisecond.
 const GROWTH_LEN_MAX: u64 = 1 << 20;
 
-/// A reading is due when the log, or the connections, have grown by this part of their margin.
+/// A reading is due when the log or the connections have grown by their margin divided by this
+/// number.
 const MARGIN_PART: u64 = 2;
 
-/// Each kind of buffer gets this part of what a request may have.
+/// Each kind of buffer gets the memory limit of a request divided by this number.
 const BUFFER_PART: u64 = 2;
 
-/// Until the next reading, new connections get this part of what they may take. Their size is only
-/// an estimate, and other threads start meanwhile, above all after the first reading.
+/// Until the next reading, new connections get the memory available to them divided by this number.
+/// Their size is only an estimate, and other threads start meanwhile, especially after the first
+/// reading.
 const CONNECTIONS_PART: u64 = 2;
 
-/// The log warns from so many hundredths of a full server on. It does so again after they have
-/// fallen below the second number.
+/// The log warns when the memory is `WARNING_PERCENT` full. It warns again only after usage has
+/// fallen below `CALM_PERCENT`.
 const WARNING_PERCENT: u64 = 80;
 const CALM_PERCENT: u64 = 75;
 
-/// The running thread. Dropping it ends the thread.
+/// A handle to the running thread. Dropping the handle ends the thread.
 #[derive(Debug)]
 pub(crate) struct MemoryWatch {
     stop: Sender<()>,
@@ -88,13 +90,14 @@ impl MemoryWatch {
     }
 }
 
-/// When the last reading was taken, and how long it holds.
+/// When the last reading was taken, and how long it stays valid.
 struct LastReading {
     taken_at: Instant,
     /// The length of the log at that time.
     appended_len: u64,
     margin_len: u64,
-    /// With more open connections than this, a burst of them would soon be refused below the limit.
+    /// A new reading is due above this many open connections. Otherwise a burst of connections
+    /// would soon be refused although the limit is not reached.
     open_count_max: u64,
 }
 
@@ -172,15 +175,16 @@ impl Watcher {
         self.store.limit_cache(to_usize(allowance.cache_len_max));
     }
 
-    /// Returns how many connections may join the open ones, if they get this `part` of the room by
-    /// which the process may grow.
+    /// Returns how many more connections may be opened, if they get the memory by which the process
+    /// may still grow divided by `part`.
     fn new_connection_count(&self, allowance: &Allowance, open_count: u64, part: u64) -> usize {
         let own_count = OWN_CONNECTION_COUNT.saturating_sub(open_count);
         let counted_count = own_count + allowance.allowances_len_max / CONNECTION_LEN;
         let fitting_count = allowance.connections_len_max / self.limit.connection_len();
         let mut fitting_count = fitting_count.div_ceil(part);
         if !self.limit.counts_mappings() {
-            // A process near its limit may hold memory that it has freed, and must stay reachable.
+            // A process near its limit may be holding memory that it has already freed, and it must
+            // stay reachable.
             fitting_count = fitting_count.max(own_count / part);
         }
         to_usize(fitting_count.min(counted_count))

@@ -1,5 +1,5 @@
-//! The demonstration of elastic scaling: writes large values and deletes them again, while the
-//! number of servers follows the data.
+//! The demonstration of elastic scaling. It writes large values and deletes them again, while the
+//! ECS adds and removes servers to match.
 
 use std::fs;
 use std::path::Path;
@@ -16,7 +16,8 @@ use super::super::{Failure, Local, Result, refused, say, up};
 use super::load::{client, read_back, while_writing};
 use super::tell;
 
-/// How many values are written, and their length: three copies are 67 MiB, or 11 MiB on each of six servers.
+/// How many values are written, and their length. Three copies take 67 MiB, or 11 MiB on each of
+/// six servers.
 const VALUE_COUNT: usize = 480;
 const VALUE_LEN: usize = 49_152;
 
@@ -27,7 +28,7 @@ const ECS_FLAGS: &str =
 /// Few slots, so that each step takes only seconds.
 const SLOTS: &str = "--slots 256";
 
-/// The stored bytes that one cell of a bar stands for, and the maximum number of cells.
+/// The number of stored bytes that one cell of a bar represents, and the maximum number of cells.
 const CELL_LEN: u64 = 512 * 1024;
 const CELL_COUNT_MAX: u64 = 60;
 
@@ -70,7 +71,8 @@ pub(super) fn show(local: &Local, binaries: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Writes or deletes the large values, in a thread that returns how many it has handled.
+/// Starts a thread that writes or deletes the large values. The thread returns how many of its
+/// requests succeeded.
 fn pour(local: &Local, is_put: bool) -> JoinHandle<usize> {
     let (mut client, value) = (client(local), vec![b'x'; VALUE_LEN]);
     thread::spawn(move || {
@@ -87,7 +89,8 @@ fn done(pouring: JoinHandle<usize>) -> Result<usize> {
     pouring.join().ok().ok_or_else(|| Failure::Refused("a client has failed".to_owned()))
 }
 
-/// Waits until `count` servers share the slots, and draws the shares whenever that number changes.
+/// Waits until `count` servers are on the ring, and draws the servers' bars whenever their number
+/// changes.
 fn watch_until(local: &Local, count: usize, began_at: Instant) -> Result<()> {
     let mut drawn = 0;
     let reached = cluster_state::until(local, |status| {
@@ -109,7 +112,7 @@ fn serving_count(status: &Status) -> usize {
     status.servers.iter().filter(|server| server.standing == Standing::Serving).count()
 }
 
-/// Draws a bar for each server: the bytes it stores, with all copies.
+/// Draws a bar for each server that shows how many bytes it stores, counting all copies.
 fn draw(local: &Local, status: &Status, began_at: Instant) {
     let (seconds, serving) = (began_at.elapsed().as_secs(), serving_count(status));
     say(&format!("{seconds:3} s  {serving} servers on the ring"));

@@ -43,7 +43,8 @@ pub(super) fn while_writing(local: &Local, work: impl FnOnce() -> Result<()>) ->
     Ok(count)
 }
 
-/// Stores the value with this number under the key with the same number.
+/// Stores `value-N` under the key `PREFIX-N`, where N is `number`. Returns whether the put
+/// succeeded.
 pub(super) fn put(client: &mut Client, prefix: &str, number: usize) -> bool {
     let (key, value) = (format!("{prefix}-{number}"), format!("value-{number}"));
     client.put(key.as_bytes(), value.as_bytes()).is_done()

@@ -29,7 +29,7 @@ const KEY_COUNT: usize = 1000;
 /// Runs a demonstration.
 pub(super) fn run(local: &Local, kind: Option<DemoKind>) -> Result<()> {
     let began_at = Instant::now();
-    // Errors of the client are counted, and reported at the end.
+    // Silence the client's log: its errors are counted, and reported at the end.
     log::set_max_level(log::LevelFilter::Off);
     let local = &Local { port: local.port.or(Some(0)), ..local.clone() };
     take_folder(local)?;
@@ -94,7 +94,8 @@ fn tell(heading: &str) {
     say(&format!("\n== {heading}"));
 }
 
-/// The default demonstration: a crash, a join, a time without the ECS, and a leave, while a client writes.
+/// Runs the default demonstration: while a client writes, a server crashes, another joins, the ECS
+/// is down for a time, and a server leaves.
 fn show(local: &Local, binaries: &Path) -> Result<()> {
     tell("an ECS and three servers, from nothing");
     up::start_all(local, binaries, &Wish::default(), &mut Vec::new())?;
