@@ -1,7 +1,8 @@
 //! The passwords of applications: `rca_` and at least 26 random letters and digits (R118).
 //!
-//! Such a password cannot be guessed, so a fast digest protects it, and a login needs no Argon2
-//! hash. The password alone finds its application, so it works for clients that send no user name.
+//! Such a password cannot be guessed, so a fast digest is enough to protect it, and a login needs
+//! no Argon2 hash. The password alone identifies its application, so it works for clients that send
+//! no user name.
 
 use std::fmt::Write as _;
 use std::net::SocketAddr;
@@ -13,10 +14,11 @@ use crate::error::Error;
 use crate::password::digest_of;
 use crate::random_password;
 
-/// What every password of an application begins with.
+/// The prefix of every application's password.
 pub const PREFIX: &str = "rca_";
 
-/// Least time between two warnings about refused logins, which can be thousands a second.
+/// Minimum interval between two warnings about refused logins, of which there can be thousands a
+/// second.
 const WARNING_EVERY: Duration = Duration::from_secs(10);
 
 static REFUSED_COUNT: AtomicU64 = AtomicU64::new(0);
@@ -27,12 +29,12 @@ static LAST_WARNING: Mutex<Option<(Instant, u64)>> = Mutex::new(None);
 /// Returns a new password.
 ///
 /// # Errors
-/// The system gives no random numbers.
+/// Fails if the system provides no random numbers.
 pub fn generate() -> Result<String, Error> {
     Ok(format!("{PREFIX}{}", random_password::draw()?))
 }
 
-/// Returns whether a password has the shape of an application's.
+/// Returns whether a password has the format of an application's password.
 #[must_use]
 pub fn has_shape(password: &[u8]) -> bool {
     password.strip_prefix(PREFIX.as_bytes()).is_some_and(|random| {
@@ -40,8 +42,8 @@ pub fn has_shape(password: &[u8]) -> bool {
     })
 }
 
-/// Returns whether a text has the prefix anywhere, in any letter case. An application's password
-/// still does when it has got quotation marks, spaces or a whole address around it.
+/// Returns whether a text contains the prefix anywhere, in any letter case. This also detects an
+/// application's password that is surrounded by quotation marks, spaces or a whole address.
 #[must_use]
 pub fn is_mentioned_in(text: &[u8]) -> bool {
     text.windows(PREFIX.len()).any(|part| part.eq_ignore_ascii_case(PREFIX.as_bytes()))
@@ -52,13 +54,14 @@ pub fn is_mentioned_in(text: &[u8]) -> bool {
 pub fn digest(password: &[u8]) -> String {
     let mut digits = String::new();
     for byte in digest_of(&[password]) {
-        // A string takes every write.
+        // Writing to a string cannot fail.
         write!(digits, "{byte:02x}").unwrap_or_default();
     }
     digits
 }
 
-/// Counts a refused login with an application's password, and logs it unless another just was.
+/// Counts a refused login with an application's password, and logs it unless another was logged
+/// recently.
 pub(crate) fn note_refusal(remote: SocketAddr, why: &str) {
     let total = REFUSED_COUNT.fetch_add(1, Relaxed) + 1;
     let mut last = LAST_WARNING.lock().unwrap_or_else(PoisonError::into_inner);

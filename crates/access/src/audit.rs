@@ -1,16 +1,17 @@
-//! Logs who did what (R190).
+//! The audit log: records which user did what (R190).
 //!
 //! ```text
 //!   10.0.0.9:50312: FT.DROPINDEX "orders" DD in database 17 by user alice in the application shop
 //!   └── client ──┘  └─────────────── act ─────────────────┘         └────────── actor ──────────┘
 //! ```
 //!
-//! No line has a key or a value. A name that a client has chosen is escaped and cut short, so it
-//! cannot forge a line.
+//! No line contains a key or a value. A name that a client has chosen is escaped and truncated, so
+//! it cannot forge a line.
 //!
-//! A client in a loop must not fill the disk, and must not hide other acts behind its flood either.
-//! So lines are limited for each act, actor and host apart. The last line within the limit says so,
-//! and the first one after it counts those that were left out.
+//! A client in a loop must not fill the disk, nor hide other acts behind its flood of lines. So
+//! lines are rate-limited separately for each combination of act, actor and host. The last line
+//! within the limit announces the suppression, and the first line afterwards says how many were
+//! suppressed.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -22,30 +23,32 @@ use log::Level;
 
 use crate::login::Login;
 
-/// The most lines about one act of one actor and host in a window. That covers the connections of
-/// an import, and all that a person types.
+/// Maximum number of lines per window about one act of one actor and host. That is enough for the
+/// connections of an import, and for anything that a person types.
 const LINE_COUNT_MAX: u32 = 20;
 const WINDOW: Duration = Duration::from_secs(60);
 
-/// The most acts that are remembered. A further one replaces the oldest, so it is still logged.
+/// Maximum number of acts that the rate limiter tracks. Another act replaces the oldest, so it is
+/// still logged.
 const ACT_COUNT_MAX: usize = 1024;
 
-/// The most bytes of a client's text that a line shows.
+/// Maximum number of bytes of a client's text that a line shows.
 const TEXT_LEN_MAX: usize = 128;
 
 static LIMITER: Mutex<Limiter> = Mutex::new(Limiter(BTreeMap::new()));
 
-/// Something that a client has done, in words for the log.
+/// A description, for the log, of something that a client has done.
 #[derive(Clone, Debug)]
 pub struct Act {
     level: Level,
-    /// The words without any client's text. Acts with the same kind share their limit.
+    /// The description without any text from the client. Acts of the same kind share a rate limit.
     kind: String,
     words: String,
 }
 
 impl Act {
-    /// Returns an act that loses no data. `words` must have no text that a client can choose freely.
+    /// Returns an act that deletes no data. `words` must not contain text that a client can choose
+    /// freely.
     #[must_use]
     pub fn new(words: impl Display) -> Self {
         let words = words.to_string();
@@ -67,7 +70,7 @@ impl Act {
         self
     }
 
-    /// Appends further words, which must have no text that a client can choose freely.
+    /// Appends more words, which must not contain text that a client can choose freely.
     #[must_use]
     pub fn then(mut self, words: impl Display) -> Self {
         let words = format!(" {words}");
@@ -95,7 +98,7 @@ impl Login {
     }
 }
 
-/// What shares a limit.
+/// The key of a rate limit: a host, an actor and a kind of act.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Source {
     host: IpAddr,
@@ -103,25 +106,25 @@ struct Source {
     kind: String,
 }
 
-/// Whether an act gets a line.
+/// The rate limiter's decision on whether an act is logged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Admission {
     Usual,
-    /// The last line of its window.
+    /// The last line that is logged in its window.
     Last,
     LeftOut,
-    /// The first line after so many were left out.
+    /// The first line after this many were suppressed.
     After(u32),
 }
 
-/// The acts of one source since `begun_at`, with or without a line.
+/// Counts the acts of one source since `begun_at`, whether logged or not.
 #[derive(Debug)]
 struct Window {
     begun_at: Instant,
     act_count: u32,
 }
 
-/// The present window of each source.
+/// The rate limiter, which holds the current window of each source.
 #[derive(Debug)]
 struct Limiter(BTreeMap<Source, Window>);
 

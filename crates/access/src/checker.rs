@@ -1,7 +1,7 @@
 //! Checks the passwords of a process's connections, one hash at a time.
 //!
-//! The module `login_queue` decides. Each connection's thread waits here until it is told the
-//! verdict, or to compute the hash itself.
+//! The module `login_queue` decides the order. Each connection's thread waits here until it is
+//! either given the verdict, or told to compute the hash itself.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -15,19 +15,21 @@ use protocol::Credentials;
 use crate::login_queue::{Action, Attempt, Event, LoginQueue, Ticket};
 use crate::password::{Password, digest_of};
 
-/// Most different attempts that wait: some seconds of hashes, after which clients give up.
+/// Maximum number of distinct attempts that may wait. They take some seconds to hash, after which
+/// clients give up.
 const WAITING_COUNT_MAX: usize = 256;
 
-/// So many may wait however few connections are allowed: a handful of applications that start together.
+/// At least this many attempts may wait, however few connections are allowed. It covers a handful
+/// of applications that start together.
 const WAITING_COUNT_MIN: usize = 8;
 
 /// Waiting logins may take one in this many connections.
 const CONNECTION_SHARE: usize = 4;
 
-/// How often a waiting connection looks whether its client has gone.
+/// How often a waiting connection checks whether its client has gone.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// Least time between two warnings about logins that were refused without a hash.
+/// Minimum interval between two warnings about logins that were refused without a hash.
 const WARNING_EVERY: Duration = Duration::from_secs(10);
 
 /// The outcome of a check.
@@ -35,24 +37,24 @@ const WARNING_EVERY: Duration = Duration::from_secs(10);
 pub(crate) enum Verdict {
     Right,
     Wrong,
-    /// The same attempt was wrong before.
+    /// The same attempt was found wrong before.
     WrongAgain,
-    /// Too many logins wait, or the client has gone.
+    /// The password was not checked, because too many logins are waiting or the client has gone.
     Unchecked,
 }
 
-/// The logins that wait for a hash.
+/// Checks passwords, and queues the logins that wait for a hash.
 pub(crate) struct Checker {
     state: Mutex<State>,
 }
 
 struct State {
     queue: LoginQueue,
-    /// The connections that have not been told anything yet.
+    /// The channels to the connections that are still waiting for an action.
     waiting: HashMap<Ticket, Sender<Action>>,
     next_ticket: u64,
     warned_at: Option<Instant>,
-    /// Refusals without a hash since the last warning.
+    /// Number of refusals without a hash since the last warning.
     unlogged_count: u64,
 }
 
@@ -63,7 +65,8 @@ impl Checker {
         Self { state: Mutex::new(state) }
     }
 
-    /// Leaves most of `connection_count_max` connections to clients that do not wait here.
+    /// Limits the number of waiting logins, so that most of the `connection_count_max` connections
+    /// stay available to other clients.
     pub(crate) fn share_connections(&self, connection_count_max: usize) {
         let count = connection_count_max / CONNECTION_SHARE;
         self.lock().queue.limit_waiting(count.clamp(WAITING_COUNT_MIN, WAITING_COUNT_MAX));
@@ -104,7 +107,8 @@ impl Checker {
         }
     }
 
-    /// Counts a refusal that cost no hash. If a warning is due, returns how many there were since the last.
+    /// Counts a refusal that needed no hash. If a warning is due, returns the number of such
+    /// refusals since the last warning.
     pub(crate) fn count_cheap_refusal(&self) -> Option<u64> {
         let mut state = self.lock();
         state.unlogged_count += 1;
@@ -133,7 +137,7 @@ impl State {
     fn step(&mut self, event: Event) {
         for (ticket, action) in self.queue.step(Instant::now(), event) {
             if let Some(tell) = self.waiting.remove(&ticket) {
-                // A connection listens until it has left the queue.
+                // The send cannot fail: a connection listens until it has left the queue.
                 tell.send(action).unwrap_or_default();
             }
         }
@@ -146,7 +150,7 @@ impl State {
 }
 
 impl fmt::Debug for Checker {
-    /// Shows no digests, from which passwords could be guessed quickly.
+    /// Omits the digests, from which passwords could be guessed quickly.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Checker")
     }

@@ -1,5 +1,5 @@
-//! Reads a client's certificates and its file with a password again when they change, as servers do
-//! with theirs. A file that is missing or cannot be used changes nothing.
+//! Reloads a client's certificates and password file when they change, as servers do with their
+//! files. A missing or unusable file leaves the old settings in place.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -11,7 +11,7 @@ use crate::error::Error;
 use crate::password_input::read_changed_password;
 use crate::reload::Watch;
 
-/// The state of a client's files, from before they were read.
+/// The state of a client's files, recorded before they were read.
 #[derive(Debug)]
 pub struct ClientFiles {
     certificates: Watch,
@@ -19,7 +19,7 @@ pub struct ClientFiles {
     password_file: Option<PathBuf>,
 }
 
-/// Reloads a client's files, for as long as it exists.
+/// Reloads a client's files until it is dropped.
 pub struct ClientReloader {
     tls: Option<Connector>,
     password_file: Option<PathBuf>,
@@ -28,7 +28,7 @@ pub struct ClientReloader {
 
 impl ClientFiles {
     pub(crate) fn new(mut certificates: Vec<PathBuf>, password_file: Option<PathBuf>) -> Self {
-        // A pipe can be read only once, and may be the program's input.
+        // Watch only regular files: a pipe can be read only once, and may be the program's input.
         if !certificates.iter().all(|path| path.is_file()) {
             certificates.clear();
         }
@@ -40,7 +40,8 @@ impl ClientFiles {
         }
     }
 
-    /// Begins to reload the certificates of `tls`, and to give each new password to `set_password`.
+    /// Starts watching the files. Changed certificates are reloaded into `tls`, and each new
+    /// password is passed to `set_password`.
     ///
     /// # Errors
     /// If a thread cannot be started.

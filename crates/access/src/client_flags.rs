@@ -1,4 +1,4 @@
-//! The flags with which `kvclient` and `kvbench` get in.
+//! The TLS and login flags of `kvclient` and `kvbench`.
 //!
 //! No flag takes a password, because other users of the machine can read command lines.
 
@@ -44,12 +44,12 @@ pub struct ClientFlags {
     password_file: Option<PathBuf>,
 }
 
-/// What a client needs to get in.
+/// A client's TLS settings and credentials.
 #[derive(Clone, Debug, Default)]
 pub struct ClientAccess {
-    /// What encrypts its connections.
+    /// The TLS connector, if connections are encrypted.
     pub tls: Option<Connector>,
-    /// Its user and password.
+    /// The client's user name and password.
     pub credentials: Option<Credentials>,
 }
 
@@ -72,14 +72,16 @@ impl ClientFlags {
         Ok(ClientAccess { tls, credentials })
     }
 
-    /// Notes the state of the files. Call it before [`load`](Self::load), so that no change is missed.
+    /// Records the state of the files. Call this method before [`load`](Self::load), so that no
+    /// change is missed.
     #[must_use]
     pub fn files(&self) -> ClientFiles {
         let Self { tls_ca, tls_cert, tls_key, password_file, .. } = self.clone();
         ClientFiles::new([tls_ca, tls_cert, tls_key].into_iter().flatten().collect(), password_file)
     }
 
-    /// Returns the environment variables that give another program these flags and the password in `credentials`.
+    /// Returns the environment variables that pass these flags, and the password in `credentials`,
+    /// to another program.
     #[must_use]
     pub fn environment(&self, credentials: Option<&Credentials>) -> Vec<(&'static str, OsString)> {
         let Self { tls_ca, tls_cert, tls_key, tls_name, user, .. } = self.clone();

@@ -1,4 +1,4 @@
-//! What a connection may know of the users.
+//! The description of a user that is shown to connections. It contains no password.
 
 use crate::users_file::User;
 
@@ -6,22 +6,22 @@ use crate::users_file::User;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Description {
-    /// Its name.
+    /// The user's name.
     pub name: String,
-    /// Whether it needs a password.
+    /// Whether the user needs a password.
     pub has_password: bool,
-    /// Whether it has the permission `admin`.
+    /// Whether the user has the permission `admin`.
     pub is_admin: bool,
-    /// How the keys begin that it may read. An empty prefix stands for all keys.
+    /// The prefixes of the keys that the user may read. An empty prefix stands for all keys.
     pub read_prefixes: Vec<Vec<u8>>,
-    /// The same for those that it may write.
+    /// The prefixes of the keys that the user may write. An empty prefix stands for all keys.
     pub write_prefixes: Vec<Vec<u8>>,
-    /// The commands that it is denied.
+    /// The commands that the user is denied.
     pub denied_commands: Vec<&'static str>,
 }
 
 impl Description {
-    /// Returns the user that everybody is in a process without users.
+    /// Describes the default user, which every connection has in a process without users.
     pub(crate) fn of_everybody() -> Self {
         Self {
             name: crate::DEFAULT_USER.to_owned(),

@@ -1,10 +1,10 @@
-//! Why users, passwords or certificates cannot be used.
+//! Errors in the configuration of users, passwords and certificates.
 
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-/// Why the settings for access cannot be used.
+/// Why the access settings cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A certificate or a key is unusable.
@@ -15,21 +15,21 @@ pub enum Error {
     File {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// What is wrong with the file.
         #[source]
         cause: io::Error,
     },
-    /// A line in the file of users is wrong.
+    /// A line in the users file is invalid.
     #[error("{path}, line {number}: {why}")]
     Line {
         /// The file.
         path: PathBuf,
-        /// The line's number, from 1.
+        /// The line's number, counted from 1.
         number: usize,
-        /// What is wrong with it.
+        /// What is wrong with the line.
         why: String,
     },
-    /// A name, a right or a password is missing or invalid.
+    /// A name, a permission or a password is missing or invalid.
     #[error("{0}")]
     Invalid(String),
     /// Other machines could reach a port of a cluster that has no secret.
@@ -40,7 +40,7 @@ pub enum Error {
         /// The port's address.
         address: SocketAddr,
     },
-    /// Other machines could reach a port that asks nobody to log in.
+    /// Other machines could reach a port that requires no login.
     #[error(
         "everyone who can reach {address} could read, change and delete all data; set --users (`kvclient passwd` writes the file) or require --tls-client-certs, listen on a loopback address, or allow it with --insecure"
     )]

@@ -1,5 +1,5 @@
-//! The users of requests that other servers forward. Each request brings the text of its user's
-//! rights, because only the client's own server knows who has logged in (R107).
+//! The users of requests that other servers forward. Each forwarded request carries its user's
+//! permissions as text, because only the client's own server knows who has logged in (R107).
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -7,12 +7,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use crate::rights::Rights;
 use crate::users_file::User;
 
-/// Most texts whose parsed rights are kept. A file of users rarely has more different ones.
+/// Maximum number of texts whose parsed permissions are cached. A users file rarely has more
+/// distinct ones.
 const KEPT_COUNT_MAX: usize = 256;
 
 static PARSED: Mutex<BTreeMap<String, Arc<User>>> = Mutex::new(BTreeMap::new());
 
-/// Returns a user without a name who has these rights, or what is wrong with them.
+/// Returns a nameless user with the permissions in `text`, or the reason why they are invalid.
 pub(crate) fn user_with(text: &str) -> Result<Arc<User>, String> {
     let mut parsed = PARSED.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(user) = parsed.get(text) {

@@ -1,4 +1,5 @@
-//! Who gets in, for all programs: users with passwords and rights, and the flags for them and for TLS.
+//! Authentication and authorization for all programs: users with passwords and permissions, and the
+//! flags for users and for TLS.
 //!
 //! ```text
 //!   ServerFlags ──▶ Security ──┬─▶ certificates, for listeners and for connections to other servers
@@ -8,7 +9,7 @@
 //!   ClientFlags ──▶ certificates and a password, for kvclient and kvbench
 //! ```
 //!
-//! `docs/reference/security.md` describes it for operators.
+//! `docs/reference/security.md` describes these features for operators.
 
 pub mod application_password;
 mod audit;

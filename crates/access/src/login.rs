@@ -1,9 +1,11 @@
-//! Who is at the other end of one connection.
+//! The login state of one connection: its user, its application and its permissions.
 //!
-//! Changes of the file of users also hold for open connections. One whose user was removed or got another password must log in again.
+//! Changes to the users file also apply to open connections. A connection whose user was removed,
+//! or got a new password, must log in again.
 //!
-//! The caller checks the passwords of applications, and then [enters](Login::enter_application) one.
-//! A connection that was meant for an application never falls back to the default user (R119).
+//! The caller checks the passwords of applications, and then [enters](Login::enter_application) the
+//! application. A connection that was meant for an application never falls back to the default user
+//! (R119).
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -25,11 +27,11 @@ use crate::users_file::{DEFAULT_USER, User};
 pub enum Denial {
     /// The connection must log in first.
     NoLogin,
-    /// The user lacks the right of this name.
+    /// The user lacks the named permission.
     NoRight(&'static str),
-    /// The user is denied the command of this name.
+    /// The user is denied the named command.
     Command(&'static str),
-    /// The user is limited to other databases than this.
+    /// The user may not use this database.
     Database(u8),
 }
 
@@ -52,39 +54,41 @@ pub enum LoginError {
     /// The process has no users.
     #[error("there are no users here, so no login is needed")]
     NoUsers,
-    /// There is no such user, or it has another password.
+    /// There is no such user, or the password is wrong.
     #[error("wrong user name or password")]
     Wrong,
-    /// The password was not checked, and may be right. The connection gets no other try, and is to
-    /// be closed. Clients know the text's beginning as a reason to connect again.
+    /// The password was not checked, and may be right. The connection gets no further attempt, and
+    /// must be closed. Clients recognise the start of the message as a reason to reconnect.
     #[error("{TOO_MANY_CONNECTIONS} wait for a login, try again")]
     Unchecked,
 }
 
-/// The user of a connection. Where a process has no users, it allows everything.
+/// The user of a connection. In a process without users, everything is allowed.
 #[derive(Clone, Debug)]
 pub struct Login {
     users: Option<Arc<Users>>,
     remote: SocketAddr,
-    /// The user whose password the connection has shown.
+    /// The user whose password the connection has presented.
     proven: Option<Arc<User>>,
-    /// The user whose rights it has, as of `version` of the users.
+    /// The user whose permissions the connection has, as of `version` of the users.
     user: Option<Arc<User>>,
     version: Option<u64>,
-    /// Whether a login was not checked. The rest of a batch must not guess without waiting.
+    /// Whether a login was turned away unchecked. Later attempts in the same batch are then
+    /// refused, so that they cannot guess without waiting.
     was_turned_away: bool,
-    /// The application that it belongs to. An administrator who has entered one stays `proven`.
+    /// The application that the connection has entered. An administrator who has entered an
+    /// application stays in `proven`.
     application: Option<Arc<Entered>>,
-    /// Whether it must log in, although the process may let in connections that have not.
+    /// Whether the connection must log in, even if the process admits connections without a login.
     is_locked_out: bool,
 }
 
-/// An application as a user.
+/// The application that a connection has entered, represented as a user.
 #[derive(Debug)]
 struct Entered {
     user: Arc<User>,
     numbering: Numbering,
-    /// Whether the connection has shown the application's own password.
+    /// Whether the connection has presented the application's own password.
     has_password: bool,
 }
 
@@ -104,34 +108,35 @@ impl Login {
         login
     }
 
-    /// Returns the login of a connection that needs none, whatever users the process has.
+    /// Returns the login state of a connection that needs no login, whatever users the process has.
     #[must_use]
     pub fn open(remote: SocketAddr) -> Self {
         Self::new(None, remote)
     }
 
-    /// Returns whether its permissions must be checked: the process has users, or the connection is
-    /// meant for an application.
+    /// Returns whether the connection's permissions must be checked: the process has users, or the
+    /// connection is meant for an application.
     #[must_use]
     #[inline]
     pub fn has_users(&self) -> bool {
         self.users.is_some() || self.user.is_some() || self.is_locked_out
     }
 
-    /// Returns whether the process has a file of users.
+    /// Returns whether the process has a users file.
     #[must_use]
     pub fn has_file_of_users(&self) -> bool {
         self.users.is_some()
     }
 
-    /// Returns the databases of its application, or the plain ones.
+    /// Returns the databases of the connection's application, or else the shared databases.
     #[must_use]
     #[inline]
     pub fn numbering(&self) -> Numbering {
         self.application.as_ref().map_or(Numbering::PLAIN, |entered| entered.numbering)
     }
 
-    /// Returns whether no `db=` limits it. Only then does it reach the databases of applications.
+    /// Returns whether the connection has no `db=` restriction. Only such a connection can reach
+    /// the databases of applications.
     #[must_use]
     pub fn has_all_databases(&self) -> bool {
         self.user
@@ -139,14 +144,14 @@ impl Login {
             .map_or(!self.has_users(), |it| it.rights.restrictions.allow_all_databases())
     }
 
-    /// Makes it a connection of the application whose password it has shown.
+    /// Enters the application whose password the connection has presented.
     pub fn enter_application(&mut self, name: &str, rights: ApplicationRights<'_>) {
         self.proven = None;
         self.enter(name, rights, true);
     }
 
-    /// Gives it an application's permissions in place of its own. An administrator keeps them only
-    /// for as long as it is one.
+    /// Gives the connection an application's permissions in place of its own. An administrator
+    /// keeps them only while remaining an administrator.
     pub fn use_application(&mut self, name: &str, rights: ApplicationRights<'_>) {
         self.enter(name, rights, false);
     }
@@ -164,8 +169,8 @@ impl Login {
         self.remote
     }
 
-    /// Returns who acts on this connection, for the log. An administrator keeps its own name inside
-    /// an application.
+    /// Returns who acts on this connection, for the log. An administrator is still logged by name
+    /// inside an application.
     pub(crate) fn actor(&self) -> String {
         let own = self.proven.as_ref().map_or(DEFAULT_USER, |user| &user.name);
         match self.application.as_deref() {
@@ -177,20 +182,21 @@ impl Login {
         }
     }
 
-    /// Notes a refused login with an application's password. The connection must log in again.
+    /// Records a refused login with an application's password. The connection must log in again.
     pub fn refuse_application(&mut self, why: &str) {
         application_password::note_refusal(self.remote, why);
         self.lock_out();
     }
 
-    /// Takes away all permissions until the next login.
+    /// Revokes all permissions until the next login.
     pub fn lock_out(&mut self) {
         self.become_user(None);
         self.is_locked_out = true;
         self.user = None;
     }
 
-    /// Leaves any application, and takes the permissions of this user or of the default one.
+    /// Leaves any application, and takes the permissions of the user `proven`, or of the default
+    /// user.
     fn become_user(&mut self, proven: Option<Arc<User>>) {
         self.proven = proven;
         self.application = None;
@@ -198,7 +204,7 @@ impl Login {
         self.find_user();
     }
 
-    /// Looks up whose permissions the connection has now.
+    /// Looks up the user whose permissions the connection has now.
     #[cold]
     fn find_user(&mut self) {
         self.version = self.users.as_ref().map(|users| users.version());
@@ -219,8 +225,8 @@ impl Login {
         };
     }
 
-    /// Returns the rights that another server must check for this user's scripts, as text. `None`:
-    /// they may use all keys and commands.
+    /// Returns, as text, the permissions that another server must check for this user's scripts.
+    /// `None` means that the scripts may use all keys and commands.
     #[must_use]
     pub fn rights_to_forward(&self) -> Option<&str> {
         match &self.user {
@@ -231,10 +237,10 @@ impl Login {
         }
     }
 
-    /// Returns the login of a forwarded request that has brought these rights.
+    /// Returns the login of a forwarded request that carries the permissions in `text`.
     ///
     /// # Errors
-    /// What is wrong with them.
+    /// Returns why the permissions are invalid.
     pub fn with_forwarded_rights(text: &str) -> Result<Self, String> {
         let nowhere = SocketAddr::from(([0, 0, 0, 0], 0));
         Ok(Self { user: Some(crate::forwarded::user_with(text)?), ..Self::open(nowhere) })
@@ -247,7 +253,7 @@ impl Login {
         self.has_users() && self.user.is_none()
     }
 
-    /// Takes over changes of the users. Call it when requests arrive.
+    /// Applies any changes to the users. Call this method when requests arrive.
     #[inline]
     pub fn refresh(&mut self) {
         if self.users.as_ref().is_some_and(|users| self.version != Some(users.version())) {
@@ -255,12 +261,13 @@ impl Login {
         }
     }
 
-    /// Logs in. After a failure the connection keeps its user, unless the password was meant for
-    /// an application. `has_ended` tells whether the client
-    /// has ended its side of the connection, so that no work is done for one that has gone.
+    /// Logs in. After a failure the connection keeps its user, unless the password was meant for an
+    /// application. `has_ended` tells whether the client has closed its side of the connection, so
+    /// that no work is done for a client that has gone.
     ///
     /// # Errors
-    /// Why not. Neither the error nor the time taken shows whether the user exists.
+    /// Returns why the login failed. Neither the error nor the time taken reveals whether the user
+    /// exists.
     pub fn log_in(
         &mut self,
         credentials: &Credentials,
@@ -278,8 +285,8 @@ impl Login {
         outcome
     }
 
-    /// Notes a part of a login that has failed, or could not be read. If an application's password
-    /// may be in it, the connection must log in again.
+    /// Checks `text`, a part of a login that failed or could not be parsed. If it may contain an
+    /// application's password, the connection must log in again.
     pub fn note_failure(&mut self, text: &[u8]) {
         if application_password::is_mentioned_in(text) {
             self.lock_out();
@@ -302,7 +309,7 @@ impl Login {
         let verdict = password.map_or(Verdict::Right, check);
         if verdict != Verdict::Right {
             self.was_turned_away = verdict == Verdict::Unchecked;
-            // An unknown name may be a password in the wrong place.
+            // Do not log an unknown name: it may be a password in the wrong place.
             let name = user.as_ref().map_or("an unknown user", |user| &user.name);
             return Err(self.refuse(users, name, verdict));
         }
@@ -310,8 +317,9 @@ impl Login {
         Ok(())
     }
 
-    /// Returns whether a password is an application's. A mangled one counts too where any password
-    /// would do, or the application would silently write into the plain databases.
+    /// Returns whether a password is meant for an application. A mangled application password
+    /// counts too if any password would be accepted. Otherwise the application would silently write
+    /// into the shared databases.
     #[must_use]
     pub fn is_for_application(&self, credentials: &Credentials) -> bool {
         let takes_any = |users: &Arc<Users>| {
@@ -327,7 +335,8 @@ impl Login {
         self.become_user(None);
     }
 
-    /// Logs a refusal. Those that cost no hash can be thousands a second, so they share their lines.
+    /// Logs a refused login. Refusals that need no hash can number thousands a second, so one line
+    /// summarizes many of them.
     fn refuse(&self, users: &Users, name: &str, verdict: Verdict) -> LoginError {
         users.count_refusal();
         let (remote, is_unchecked) = (self.remote, verdict == Verdict::Unchecked);
@@ -342,7 +351,8 @@ impl Login {
         if is_unchecked { LoginError::Unchecked } else { LoginError::Wrong }
     }
 
-    /// Forgets the user, as on a new connection. One of an application must then log in.
+    /// Forgets the user, as on a new connection. A connection that was in an application must then
+    /// log in again.
     pub fn log_out(&mut self) {
         if self.application.is_some() || self.is_locked_out {
             self.lock_out();
@@ -351,10 +361,10 @@ impl Login {
         }
     }
 
-    /// Checks that the connection has a right.
+    /// Checks that the connection has a permission.
     ///
     /// # Errors
-    /// Why it has not.
+    /// Returns why the permission is denied.
     #[inline]
     pub fn check(&self, need: Need<'_>) -> Result<(), Denial> {
         if !self.has_users() || self.user.as_ref().ok_or(Denial::NoLogin)?.rights.allow(need) {
@@ -369,14 +379,15 @@ impl Login {
         })
     }
 
-    /// Returns whether its user is denied commands, or limited to databases.
+    /// Returns whether the connection's user is denied any commands, or is limited to certain
+    /// databases.
     #[must_use]
     #[inline]
     pub fn is_restricted(&self) -> bool {
         self.user.as_ref().is_some_and(|user| !user.rights.restrictions.is_empty())
     }
 
-    /// Returns the names of the commands that its user is denied.
+    /// Returns the names of the commands that the connection's user is denied.
     #[must_use]
     pub fn denied_commands(&self) -> &[&'static str] {
         self.user.as_ref().map_or(&[], |user| &user.rights.restrictions.denied)
@@ -388,7 +399,8 @@ impl Login {
         self.user.as_ref().is_some_and(|user| user.name == crate::CLUSTER_USER)
     }
 
-    /// Returns the users that the connection may know: all with `admin`, and otherwise its own.
+    /// Returns the users that the connection may see: all users if it has `admin`, and otherwise
+    /// only its own.
     #[must_use]
     pub fn known_users(&self) -> Vec<Description> {
         match &self.users {

@@ -1,46 +1,52 @@
-//! Decides which login gets the next hash. It has no threads, clock or hashes of its own.
+//! A state machine that decides which waiting login has its password hashed next. It has no threads
+//! or clock, and computes no hashes itself.
 //!
-//! One hash is computed at a time, some fifty a second, and wrong passwords can arrive much faster.
-//! So the work for them is limited, and the logins that are most likely right go first:
+//! One hash is computed at a time, about fifty a second, and wrong passwords can arrive much
+//! faster. So the work spent on wrong passwords is limited, and the logins that are most likely to
+//! be right go first:
 //!
-//! * **A wrong password is remembered**, and refused without a hash from then on. Equal attempts
-//!   that wait together share one hash. So an application with an old password costs one hash.
-//! * **The order** is: the address with the fewest recent failures; an attempt that was made before
-//!   and got no verdict, because applications repeat their password and guessers do not; the user
-//!   name with the fewest recent failures; the oldest. Every [`OLDEST_EVERY`]th hash goes to the
-//!   oldest attempt, so none waits for ever.
-//! * **The queue has a limit.** Beyond it the last in that order is turned away.
-//! * **A client that has gone** leaves the queue, once its address has [`FAILURE_COUNT_MAX`] recent
-//!   failures. TCP does not tell it from one that only shut its side and awaits the reply, as
-//!   `nc -N` does, so until then it keeps its place.
+//! * **A wrong password is remembered**, and from then on refused without a hash. Identical
+//!   attempts that wait at the same time share one hash. So an application with an old password
+//!   costs only one hash.
+//! * **Attempts are ranked** by these criteria, in order: the address with the fewest recent
+//!   failures; an attempt that was made before and got no verdict, because applications repeat
+//!   their password and guessers do not; the user name with the fewest recent failures; the oldest
+//!   attempt. Every [`OLDEST_EVERY`]th hash goes to the oldest attempt, so that none waits forever.
+//! * **The queue has a limit.** When it overflows, the lowest-ranked attempt is turned away.
+//! * **A client that has gone** leaves the queue once its address has [`FAILURE_COUNT_MAX`] recent
+//!   failures. Until then it keeps its place, because TCP cannot distinguish it from a client that
+//!   has only shut down its sending side and awaits the reply, as `nc -N` does.
 //!
-//! Nothing here depends on whether a user exists, so the time of a refusal does not show that.
+//! Nothing here depends on whether a user exists, so the timing of a refusal does not reveal that.
 //!
-//! The last 4,096 wrong passwords are remembered, and a failure is recent for 10 s. Up to 256
-//! different logins wait, or a quarter of `--max-connections` if that is less, but at least 8.
+//! The last 4,096 wrong passwords are remembered, and a failure counts as recent for 10 s. Up to
+//! 256 distinct logins may wait, or a quarter of `--max-connections` if that is less, but at
+//! least 8.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hash;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-/// Wrong attempts that are remembered, and as many that got no verdict: 300 a second for 13 s.
+/// How many wrong attempts are remembered, and likewise how many attempts without a verdict. It
+/// covers 300 a second for 13 s.
 const REMEMBERED_COUNT_MAX: usize = 4096;
 
 /// How long a failure counts against its address and user name.
 const RECENT: Duration = Duration::from_secs(10);
 
-/// Recent failures of an address from which on its clients must stay connected to get a hash.
-/// A person who mistypes has fewer.
+/// Once an address has this many recent failures, its clients must stay connected to get a hash. A
+/// person who mistypes a password has fewer.
 const FAILURE_COUNT_MAX: usize = 4;
 
 /// One in this many hashes goes to the oldest attempt, whatever its rank.
 const OLDEST_EVERY: u64 = 4;
 
-/// A digest of a user name, or of a name, a password and what it is checked against.
+/// A digest of a user name, or of an attempt: a name, a password, and the stored hash that it is
+/// checked against.
 pub(crate) type Digest = [u8; 32];
 
-/// Names one connection's wait.
+/// Identifies one waiting connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Ticket(pub(crate) u64);
 
@@ -52,48 +58,49 @@ pub(crate) struct Attempt {
     pub(crate) address: IpAddr,
 }
 
-/// What has happened.
+/// An event for the login queue.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Event {
     /// A connection wants a verdict.
     Arrived(Ticket, Attempt),
-    /// A connection gives up its place, also if it has been told to hash.
+    /// A connection gives up its place, even if it has already been told to compute the hash.
     Left(Ticket),
-    /// The connection that was told to hash has done so.
+    /// The connection that was told to compute the hash has finished.
     Hashed { is_right: bool },
 }
 
-/// What a connection is told.
+/// An instruction for a waiting connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Action {
     /// Compute the hash and report the result, or leave.
     Hash,
-    /// An equal attempt was right.
+    /// An identical attempt was right.
     Accept,
-    /// An equal attempt was wrong.
+    /// An identical attempt was wrong.
     Refuse,
-    /// The password is not checked.
+    /// The login is turned away without checking the password.
     TurnAway,
 }
 
-/// The attempts that wait, and what is known of earlier ones.
+/// The waiting login attempts, and the outcomes of earlier ones.
 #[derive(Debug)]
 pub(crate) struct LoginQueue {
-    /// Most different attempts that wait.
+    /// Maximum number of distinct attempts that may wait.
     waiting_count_max: usize,
     waiting: Vec<Group>,
-    /// The attempt that is being hashed, by the first of its connections.
+    /// The attempt that is being hashed. The first of its connections computes the hash.
     hashing: Option<Group>,
     hash_count: u64,
     wrong: Latest<Digest>,
     unchecked: Latest<Digest>,
-    /// When each of the failures below happened.
+    /// The time of each failure in `failed_addresses` and `failed_names`.
     failed_at: VecDeque<Instant>,
     failed_addresses: Latest<IpAddr>,
     failed_names: Latest<Digest>,
 }
 
-/// Connections with equal attempts, oldest first. Its address is that of the first.
+/// The connections that wait with identical attempts, oldest first. The attempt's address is that
+/// of the first connection.
 #[derive(Debug)]
 struct Group {
     attempt: Attempt,
@@ -119,13 +126,15 @@ impl LoginQueue {
         self.waiting_count_max = waiting_count_max;
     }
 
-    /// Returns whether a client at `address` that has ended its side of the connection counts as gone.
+    /// Returns whether a client at `address` counts as gone once it has closed its side of the
+    /// connection.
     pub(crate) fn is_suspect(&mut self, now: Instant, address: IpAddr) -> bool {
         self.forget_old_failures(now);
         self.failed_addresses.count(&address) >= FAILURE_COUNT_MAX
     }
 
-    /// Returns what connections are to do after `event`. A ticket gets one action, unless it leaves.
+    /// Handles `event`, and returns the resulting actions for connections. Each ticket gets one
+    /// action, unless it leaves.
     pub(crate) fn step(&mut self, now: Instant, event: Event) -> Vec<(Ticket, Action)> {
         self.forget_old_failures(now);
         let mut actions = match event {
@@ -183,7 +192,7 @@ impl LoginQueue {
         group.tell(Action::Refuse)
     }
 
-    /// Gives the next hash to the first attempt in the order, unless one is being computed.
+    /// Starts hashing the highest-ranked attempt, unless a hash is already being computed.
     fn begin_next(&mut self) -> Option<(Ticket, Action)> {
         if self.hashing.is_some() {
             return None;
@@ -195,7 +204,7 @@ impl LoginQueue {
         Some((*group.tickets.first()?, Action::Hash))
     }
 
-    /// Returns the rank of each waiting attempt. The lowest goes first.
+    /// Returns the sort key of each waiting attempt. The lowest key goes first.
     fn ranks(&self) -> impl Iterator<Item = (usize, bool, usize, usize)> {
         self.waiting.iter().enumerate().map(|(index, Group { attempt, tickets })| {
             let is_new = tickets.len() == 1 && self.unchecked.count(&attempt.digest) == 0;
@@ -222,7 +231,7 @@ impl Group {
     }
 }
 
-/// The last [`REMEMBERED_COUNT_MAX`] items, and how often each is among them.
+/// The last [`REMEMBERED_COUNT_MAX`] items, and how often each occurs among them.
 #[derive(Debug)]
 struct Latest<T> {
     order: VecDeque<T>,

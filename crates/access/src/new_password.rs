@@ -1,4 +1,4 @@
-//! Changes one user's line in the text of a file of users. Other lines and comments stay as they are.
+//! Changes one user's line in the text of a users file. Other lines and comments stay as they are.
 
 use std::path::Path;
 
@@ -17,23 +17,26 @@ pub struct NewPassword<'a> {
 }
 
 impl<'a> NewPassword<'a> {
-    /// Asks for the password of `name`. `rights` replace those of the user, unless there are none.
+    /// Asks for the new password of the user `name`. `rights` replaces the user's permissions,
+    /// unless it is empty.
     ///
     /// # Errors
-    /// If the name, a right or the password is invalid.
+    /// If the name, a permission or the password is invalid.
     pub fn ask(name: &'a str, rights: &'a [String]) -> Result<Self, Error> {
         Self::checked(name, rights, read_new_password)
     }
 
-    /// Gives `name` this `password`. `rights` replace those of the user, unless there are none.
+    /// Prepares `password` as the new password of the user `name`. `rights` replaces the user's
+    /// permissions, unless it is empty.
     ///
     /// # Errors
-    /// If the name, a right or the password is invalid.
+    /// If the name, a permission or the password is invalid.
     pub fn new(name: &'a str, rights: &'a [String], password: &str) -> Result<Self, Error> {
         Self::checked(name, rights, || Ok(password.to_owned()))
     }
 
-    /// Calls `read_password` only if the name and the rights are valid, so that nobody types in vain.
+    /// Validates the name and the permissions before it calls `read_password`, so that nobody types
+    /// a password in vain.
     fn checked(
         name: &'a str,
         rights: &'a [String],

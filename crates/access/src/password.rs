@@ -1,8 +1,10 @@
-//! Hashes of passwords: Argon2id, in the usual text form (`$argon2id$v=19$m=19456,t=2,p=1$salt$hash`).
+//! Password hashing with Argon2id. Hashes are stored in the usual text form
+//! (`$argon2id$v=19$m=19456,t=2,p=1$salt$hash`).
 //!
-//! A hash takes 19 MiB and some ten milliseconds on purpose. A process computes one at a time, so guessing costs it one processor at
-//! most (module `checker`). A password that was right is recognised by a fast digest from then on, so pools of connections neither pay again nor wait
-//! behind somebody who guesses.
+//! A hash deliberately takes 19 MiB and some tens of milliseconds. A process computes one hash at a
+//! time, so password guessing costs it at most one CPU (module `checker`). Once a password has been
+//! verified, it is recognised by a fast digest. So connection pools neither pay for the hash again
+//! nor wait behind someone who is guessing.
 
 use std::fmt;
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -13,21 +15,23 @@ use blake2::{Blake2b512, Blake2s256, Digest as _};
 
 use crate::login_queue::Digest;
 
-/// Most memory of a hash in KiB, and most passes over it. Beyond these, logins would take seconds.
+/// Maximum memory of a hash in KiB, and maximum number of passes. Beyond these limits, logins would
+/// take seconds.
 const MEMORY_MAX: u32 = 256 * 1024;
 const PASS_COUNT_MAX: u32 = 16;
 
 /// The memory for the one hash that is being computed.
 static MEMORY: Mutex<Vec<Block>> = Mutex::new(Vec::new());
 
-/// What a password is checked against.
+/// A stored password hash, against which login attempts are checked.
 #[derive(Default)]
 pub(crate) struct Password {
     params: Params,
     salt: Vec<u8>,
-    /// `None` matches no password.
+    /// The Argon2 hash. `None` matches no password.
     hash: Option<Output>,
-    /// The digest of the right password, when it is known. Outputs are compared in constant time.
+    /// The fast digest of the correct password, once it is known. `Output`s are compared in
+    /// constant time.
     known: OnceLock<Output>,
 }
 
@@ -38,7 +42,7 @@ impl Password {
         hashed.map(|hash| hash.to_string()).map_err(|why| format!("cannot hash it: {why}"))
     }
 
-    /// Reads a hash. The error does not repeat the text, which may be a password.
+    /// Parses a hash. The error does not quote the text, which may be a password.
     pub(crate) fn parse(text: &str) -> Result<Self, &'static str> {
         let parts = PasswordHash::new(text).ok().filter(|_| text.starts_with("$argon2id$v=19$"));
         let (params, salt, hash) = parts
@@ -50,7 +54,8 @@ impl Password {
         Ok(Self { params, salt: salt.to_vec(), hash: Some(hash), known: OnceLock::new() })
     }
 
-    /// Returns one that matches `password` only, or nothing. A wrong try takes as long as with a real hash.
+    /// Returns a `Password` that matches only `password`, or nothing if that is `None`. A wrong
+    /// attempt takes as long as with a real hash.
     pub(crate) fn exactly(password: Option<&[u8]>) -> Self {
         let mut exact = Self { salt: vec![0; 16], ..Self::default() };
         if let Some(digest) = password.and_then(|password| exact.digest(password)) {
@@ -59,15 +64,17 @@ impl Password {
         exact
     }
 
-    /// Returns whether `password` has been right before. This needs no hash.
+    /// Returns whether `password` has been verified before. This check needs no hash.
     pub(crate) fn is_known(&self, password: &[u8]) -> bool {
         self.digest(password).is_some_and(|digest| self.known.get() == Some(&digest))
     }
 
-    /// Returns what identifies a try of `password` as the user `name`. It changes with the user's password.
+    /// Returns a digest that identifies an attempt to log in as the user `name` with `password`.
+    /// The digest changes when the user's stored password does.
     pub(crate) fn digest_of_attempt(&self, name: &Digest, password: &[u8]) -> Digest {
         let mut stored = [0; Output::MAX_LENGTH];
-        // It has the same length for users that do not exist, so that it takes the same time.
+        // The buffer has the same length for users that do not exist, so that the digest takes the
+        // same time.
         let hash = self.hash.iter().flat_map(Output::as_bytes);
         stored.iter_mut().zip(hash).for_each(|(to, from)| *to = *from);
         digest_of(&[name, &stored, password])
@@ -101,7 +108,7 @@ impl Password {
     }
 }
 
-/// Returns a fast digest of `parts`, one after the other.
+/// Returns a fast digest of the concatenated `parts`.
 pub(crate) fn digest_of(parts: &[&[u8]]) -> Digest {
     parts.iter().fold(Blake2s256::new(), |all, part| all.chain_update(part)).finalize().into()
 }

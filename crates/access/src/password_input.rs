@@ -14,7 +14,7 @@ use crate::text_file;
 /// The environment variable with the password.
 pub(crate) const PASSWORD_VARIABLE: &str = "RINGCASK_PASSWORD";
 
-/// The one with a new password, for a container that has no shell.
+/// The environment variable with a new password, for a container that has no shell.
 const NEW_PASSWORD_VARIABLE: &str = "RINGCASK_NEW_PASSWORD";
 
 /// Returns the password with which `user` logs in.
@@ -34,7 +34,7 @@ pub(crate) fn read_password(user: &str, file: Option<&Path>) -> Result<Vec<u8>, 
 /// Returns the password in a file that has changed.
 ///
 /// # Errors
-/// The file cannot be read, or has no password, as while it is being written.
+/// The file cannot be read, or holds no password, for example while it is being written.
 pub(crate) fn read_changed_password(path: &Path) -> Result<Vec<u8>, Error> {
     match first_line(&text_file::read(path)?) {
         "" => Err(Error::Invalid(format!("the first line of {} is empty", path.display()))),
@@ -42,10 +42,12 @@ pub(crate) fn read_changed_password(path: &Path) -> Result<Vec<u8>, Error> {
     }
 }
 
-/// Returns the password of a client that names no user. Only an application's needs none.
+/// Returns the password of a client that names no user. Only an application's password works
+/// without a user name.
 ///
 /// # Errors
-/// The variable has another password. Ignoring it would send the requests to the plain database 0.
+/// The variable holds some other password. Ignoring it would send the requests to the shared
+/// database 0.
 pub(crate) fn read_application_password() -> Result<Option<Vec<u8>>, Error> {
     match std::env::var_os(PASSWORD_VARIABLE).map(OsString::into_vec) {
         Some(password) if !has_shape(&password) => Err(Error::Invalid(format!(
@@ -55,10 +57,11 @@ pub(crate) fn read_application_password() -> Result<Option<Vec<u8>>, Error> {
     }
 }
 
-/// Returns a new password from the environment, or asks twice on a terminal. Otherwise it is the first line of standard input.
+/// Returns a new password. It comes from the environment, or else is typed twice on a terminal, or
+/// else is the first line of standard input.
 ///
 /// # Errors
-/// If it is empty or too long, or the two differ.
+/// If the password is empty or too long, or the two typed passwords differ.
 pub(crate) fn read_new_password() -> Result<String, Error> {
     let given = std::env::var(NEW_PASSWORD_VARIABLE).ok();
     let is_asked = given.is_none() && io::stdin().is_terminal();

@@ -1,8 +1,8 @@
-//! Passwords that nobody chooses: those of applications, and those of a new deployment.
+//! Generates random passwords, for applications and for a new deployment.
 
 use crate::error::Error;
 
-/// The number of characters. With 32 possible ones each, they have 130 bits.
+/// The number of characters in a password. With 32 choices for each, a password has 130 bits.
 pub(crate) const LEN: usize = 26;
 
 /// The characters of a password. Those that look alike are left out.
@@ -11,7 +11,7 @@ const ALPHABET: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
 /// Returns a new password of letters and digits.
 ///
 /// # Errors
-/// The system gives no random numbers.
+/// Fails if the system provides no random numbers.
 pub fn draw() -> Result<String, Error> {
     let mut random = [0; LEN];
     getrandom::fill(&mut random)

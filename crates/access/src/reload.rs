@@ -1,7 +1,8 @@
-//! Notices that files have changed, so that they are read again without a restart or a signal.
+//! Detects changed files by polling, so that they are reloaded without a restart or a signal.
 //!
-//! It compares what the file system says about the files, through links, so it also sees one that is replaced or linked elsewhere. A
-//! change counts when two looks in a row agree: an editor may be in the middle of a file, or between a certificate and its key.
+//! It compares the files' metadata, following symbolic links, so it also notices a file that is
+//! replaced or relinked. A change counts only when two successive polls agree, because an editor
+//! may be halfway through a file, or between a certificate and its key.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
@@ -11,29 +12,31 @@ use std::time::Duration;
 
 use crate::error::Error;
 
-/// Time between two looks. A change holds after two of them.
+/// The polling interval. A change takes effect after two polls.
 const LOOK_EVERY: Duration = Duration::from_millis(400);
 
 /// For each file: its inode, length and time of the last change; `None` if it is missing.
 type Stamps = Vec<Option<(u64, u64, i64, i64)>>;
 
-/// Files that are read together.
+/// Watches a set of files that are loaded together.
 #[derive(Debug)]
 pub(crate) struct Watch {
-    /// What they hold, for the log.
+    /// What the files contain, for the log.
     what: &'static str,
     paths: Vec<PathBuf>,
     loaded: Stamps,
 }
 
 impl Watch {
-    /// Notes the state of the files. Call it before they are read, so that no change is missed.
+    /// Records the state of the files. Call this function before they are read, so that no change
+    /// is missed.
     pub(crate) fn new<'a>(what: &'static str, paths: impl Iterator<Item = &'a PathBuf>) -> Self {
         let paths: Vec<_> = paths.cloned().collect();
         Self { what, loaded: stamps(&paths), paths }
     }
 
-    /// Starts a thread that calls `reload` after each change, and `look` each time, as long as `owner` exists.
+    /// Starts a thread that calls `reload` after each change, and `look` at every poll, for as long
+    /// as `owner` exists.
     pub(crate) fn start<T: Send + Sync + 'static>(
         mut self,
         owner: Weak<T>,
@@ -53,7 +56,8 @@ impl Watch {
                             log::info!("reloaded the {what}");
                             self.loaded = before;
                         }
-                        // It tries again in silence: descriptors may have been short, or a certificate not valid yet.
+                        // Keep retrying without logging: the process may have run out of
+                        // descriptors, or a certificate may not be valid yet.
                         Err(_) if seen == failed => {}
                         Err(error) => {
                             log::error!("keeping the old {what}: {error}");

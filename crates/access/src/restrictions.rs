@@ -1,14 +1,14 @@
-//! What a user may not do in spite of its rights: `deny=COMMAND,…` and `db=NUMBER,…`.
+//! Restrictions that narrow a user's permissions: `deny=COMMAND,…` and `db=NUMBER,…`.
 //!
-//! Commands have Redis's names. An unknown one is an error, because a typing mistake would leave the
+//! Commands are named as in Redis. An unknown name is an error, because a typo would leave the
 //! command allowed.
 
-/// The commands of Redis that can be denied. They are listed here so that the ECS, which has none of
-/// them, accepts the same files as a server. `scripts/generate-docs.sh` writes the list from the
-/// table in `redis`.
+/// The Redis commands that can be denied. They are listed here so that the ECS, which implements
+/// none of them, accepts the same files as a server. `scripts/generate-docs.sh` writes the list
+/// from the table in `redis`.
 pub const DENIABLE_COMMANDS: &str = include_str!("commands.txt");
 
-/// Requests of the line protocol, and the commands that they count as.
+/// Requests of the line protocol, each with the Redis command that it counts as.
 const LINE_REQUESTS: [(&str, &str); 6] = [
     ("backup", "backup"),
     ("delete", "del"),
@@ -21,14 +21,15 @@ const LINE_REQUESTS: [(&str, &str); 6] = [
 /// The restrictions of a user.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Restrictions {
-    /// Sorted, and with a name for each subcommand.
+    /// The denied commands, sorted, with a separate entry for each subcommand.
     pub(crate) denied: Vec<&'static str>,
-    /// Empty if it may use all.
+    /// The allowed databases. Empty if the user may use all of them.
     databases: Vec<u8>,
 }
 
 impl Restrictions {
-    /// Denies the commands in a list. A name without a subcommand stands for all of these.
+    /// Denies the commands in a list. A name without a subcommand stands for all of its
+    /// subcommands.
     pub(crate) fn deny(&mut self, list: &str) -> Result<(), String> {
         for name in list.to_ascii_lowercase().split(',') {
             let old_count = self.denied.len();
@@ -48,8 +49,8 @@ impl Restrictions {
         Ok(())
     }
 
-    /// Adds a list of numbers and ranges to the only databases that are allowed. The numbers must be
-    /// below `database_count`.
+    /// Adds a list of numbers and ranges to the allowed databases. The numbers must be below
+    /// `database_count`.
     pub(crate) fn limit_to(&mut self, list: &str, database_count: u8) -> Result<(), String> {
         let highest = database_count - 1;
         for part in list.split(',') {

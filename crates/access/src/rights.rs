@@ -1,13 +1,14 @@
-//! What a user may do: `read`, `write`, `read=PREFIX`, `write=PREFIX` and `admin`. No right includes another.
+//! A user's permissions: `read`, `write`, `read=PREFIX`, `write=PREFIX` and `admin`. No permission
+//! implies another.
 
 use protocol::escape::{Place, unescape};
 
 use crate::restrictions::Restrictions;
 
-/// A right that a request needs.
+/// A permission that a request needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Need<'a> {
-    /// None but to be let in.
+    /// Only to be logged in.
     Login,
     /// To read this key. The empty key stands for all keys.
     Read(&'a [u8]),
@@ -19,7 +20,7 @@ pub enum Need<'a> {
     WriteSome,
     /// To administer servers and the cluster.
     Admin,
-    /// To give the command of this name, in small letters and with its subcommand behind a bar.
+    /// To run the named command. The name is in lower case, with any subcommand after a `|`.
     Command(&'static str),
     /// To use the keys of this database.
     Database(u8),
@@ -30,16 +31,16 @@ pub enum Need<'a> {
 pub struct ApplicationRights<'a> {
     /// The application's databases.
     pub numbering: record_names::Numbering,
-    /// Whether the connection only reads.
+    /// Whether the connection is read-only.
     pub is_read_only: bool,
-    /// The commands that it may not give.
+    /// The commands that the connection may not run.
     pub denied: &'a [String],
 }
 
 /// Checks that a command can be denied under this name.
 ///
 /// # Errors
-/// Why it cannot.
+/// Returns a message if the name is not a command that can be denied.
 pub fn check_deniable(name: &str) -> Result<(), String> {
     if name.contains(',') || Restrictions::default().deny(name).is_err() {
         let name = name.escape_debug();
@@ -50,31 +51,33 @@ pub fn check_deniable(name: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// The rights of a user.
+/// The permissions of a user.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Rights {
     pub(crate) read_prefixes: Vec<Vec<u8>>,
     pub(crate) write_prefixes: Vec<Vec<u8>>,
     pub(crate) is_admin: bool,
     pub(crate) restrictions: Restrictions,
-    /// The words from which they were parsed, with a space behind each.
+    /// The words from which the permissions were parsed, each followed by a space.
     pub(crate) text: String,
-    /// The first right whose prefix begins with a quotation mark.
+    /// The first permission whose prefix begins with a quotation mark.
     quoted: Option<String>,
 }
 
 impl Rights {
-    /// Returns the rights that these words name, or what is wrong with one.
+    /// Parses permissions from `words`, or returns why one of them is invalid.
     pub(crate) fn parse<'a>(words: impl Iterator<Item = &'a str>) -> Result<Self, String> {
         Self::parse_within(words, record_names::DATABASE_COUNT)
     }
 
-    /// Returns the rights in a text that a server has written. It may name any stored database.
+    /// Parses permissions from a text that a server has written. Such a text may name any stored
+    /// database.
     pub(crate) fn parse_stored(text: &str) -> Result<Self, String> {
         Self::parse_within(text.split_whitespace(), record_names::STORED_DATABASE_COUNT)
     }
 
-    /// Returns the rights of an application's client: all keys of its databases, and no others.
+    /// Returns the permissions of an application's client: all keys of the application's databases,
+    /// and no others.
     pub(crate) fn of_application(rights: ApplicationRights<'_>) -> Self {
         let databases: Vec<_> = rights.numbering.iter().map(|it| it.to_string()).collect();
         let keys = if rights.is_read_only { "read" } else { "read write" };
@@ -82,7 +85,8 @@ impl Rights {
         if !rights.denied.is_empty() {
             text += &format!(" deny={}", rights.denied.join(","));
         }
-        // Servers store only databases and commands that exist. Without rights nothing is allowed.
+        // Servers store only databases and commands that exist, so parsing succeeds. If it failed,
+        // the empty default would allow nothing.
         Self::parse_stored(&text).unwrap_or_default()
     }
 
@@ -114,7 +118,8 @@ impl Rights {
         Ok(rights)
     }
 
-    /// Returns what their author has probably not meant. A file with it stays valid, so that a server still starts after an upgrade.
+    /// Returns a warning about a permission that its author probably did not intend. A file that
+    /// contains one stays valid, so that a server still starts after an upgrade.
     pub(crate) fn warning(&self) -> Option<String> {
         let word = self.quoted.as_ref()?;
         Some(format!(
@@ -122,12 +127,12 @@ impl Rights {
         ))
     }
 
-    /// Returns whether they allow every command on every key.
+    /// Returns whether these permissions allow every command on every key.
     pub(crate) fn cover_all_keys(&self) -> bool {
         self.restrictions.is_empty() && self.allow(Need::Read(b"")) && self.allow(Need::Write(b""))
     }
 
-    /// Returns whether they meet a need.
+    /// Returns whether these permissions meet `need`.
     pub(crate) fn allow(&self, need: Need<'_>) -> bool {
         match need {
             Need::Login => true,
@@ -142,10 +147,10 @@ impl Rights {
     }
 }
 
-/// Returns the bytes of a prefix, which has the escapes of a key.
+/// Decodes a prefix, which uses the same escapes as a key.
 fn parse_prefix(text: &str) -> Result<Vec<u8>, String> {
     let why = match unescape(text.as_bytes(), Place::Key, usize::MAX) {
-        // A shell variable that is not set must not give away all keys.
+        // An unset shell variable must not grant access to all keys.
         _ if text.is_empty() => "is empty; for all keys, leave out the `=`",
         _ if text.ends_with('*') => "is no pattern: leave out the `*`, or write it as \\x2a",
         _ if text.contains(char::is_whitespace) => "has a space; write it as \\s",

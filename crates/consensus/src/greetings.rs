@@ -1,7 +1,8 @@
-//! How nodes find and hear each other.
+//! Discovery and liveness between the nodes of the ECS: hello messages, and the handling of
+//! incoming messages.
 //!
-//! Each node says hello to all others twice a second. That shows who is alive and with which flags, and
-//! keeps connections between followers ready for an election.
+//! Each node sends a hello to all others twice a second. Hellos show which nodes are alive and
+//! which flags they have, and they keep the connections between followers ready for an election.
 //!
 //! | a hello from | is answered by | with |
 //! |---|---|---|
@@ -25,26 +26,26 @@ use crate::node::Node;
 
 const HELLO_EVERY: Duration = Duration::from_millis(500);
 
-/// The silence after which a node counts as away: three hellos.
+/// How long a node may be silent before it counts as away: three hellos.
 pub(crate) const UNSEEN_AFTER: Duration = Duration::from_millis(1500);
 
-/// The most other nodes that are remembered, and the most addresses that a new node asks.
+/// Maximum number of other nodes that are remembered, and of addresses that a new node contacts.
 const PEER_COUNT_MAX: usize = 4 * NODE_COUNT_MAX;
 
-/// Pause between two warnings about invalid messages.
+/// Minimum interval between two warnings about invalid messages.
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
-/// Another node that was heard.
+/// Another node from which a message has arrived.
 pub(crate) struct Peer {
     pub(crate) address: String,
     pub(crate) heard_at: Time,
     pub(crate) hello: Option<Hello>,
-    /// Whether it has no group, and may join.
+    /// Whether the peer has no group yet, and is allowed to join.
     pub(crate) wants_to_join: bool,
 }
 
 impl Node {
-    /// Says hello, if that is due.
+    /// Sends hellos to the other nodes, if they are due.
     pub(crate) fn greet(&mut self) {
         if self.greeted_at.is_some_and(|at| self.now.since(at) < HELLO_EVERY) {
             return;
@@ -66,7 +67,8 @@ impl Node {
         }
     }
 
-    /// Sends a message to the address that a node last gave, or else to that of the log.
+    /// Sends a message to a node, at the address that the node last reported, or else at its
+    /// address in the log.
     pub(crate) fn send(&mut self, to: NodeId, body: Body) {
         if let Some(address) = self.address_of(to) {
             self.send_to(address.to_owned(), Some(to), body);
@@ -111,7 +113,7 @@ impl Node {
         }
         match (body, group) {
             (Body::Hello(hello), group) => self.answer_hello(from, hello, group.is_none()),
-            // Before its first snapshot, a learner only rejects entries.
+            // A learner has no group before its first snapshot. Until then it only rejects entries.
             (Body::Raft(message), group) => {
                 match message.checked((from, self.id), &group.or(own_group).unwrap_or_default()) {
                     Ok(message) => self.enqueue(message),
@@ -130,7 +132,8 @@ impl Node {
         }
     }
 
-    /// Notes a sign of life. Returns whether there is room to remember the node.
+    /// Records that a node was heard from. Returns `false` if there is no space to remember the
+    /// node.
     fn note_peer(&mut self, id: NodeId, address: &str) -> bool {
         let now = self.now;
         if let Some(peer) = self.peers.get_mut(&id) {
@@ -168,8 +171,9 @@ impl Node {
         answer.into_iter().for_each(|answer| self.send(from, answer));
     }
 
-    /// Returns whether another node belongs to this group, and the group's map is outdated (R155).
-    /// An entry that is not applied yet may raise the level.
+    /// Returns whether `other` belongs to this group, and the group's map has an outdated format
+    /// level (R155). Returns `false` while any entry is unapplied, because that entry may raise the
+    /// level.
     fn is_outdated_with(&self, other: NodeId) -> bool {
         self.state().is_some_and(|state| {
             let is_applied = state.index == self.raft.raft.raft_log.last_index();
@@ -177,7 +181,7 @@ impl Node {
         })
     }
 
-    /// Returns why a node may not join.
+    /// Returns the reason why a node may not join, if there is one.
     fn refusal(&self, hello: &Hello) -> Option<String> {
         let state = self.state()?;
         let map = &state.map;
@@ -199,7 +203,8 @@ impl Node {
         })
     }
 
-    /// Returns each node's address, and the highest format level that it is known to store (R48).
+    /// Returns each node's address, and the highest format level that the node is known to be able
+    /// to store (R48).
     pub(crate) fn levels(&self) -> impl Iterator<Item = (&String, Level)> {
         let stated = |id| Some(self.peers.get(id)?.hello.as_ref()?.level);
         let nodes = self.members().into_iter().flat_map(|members| &members.addresses);
@@ -208,13 +213,15 @@ impl Node {
         })
     }
 
-    /// Returns whether a node was heard lately. One that syncs is silent meanwhile.
+    /// Returns whether a node was heard from recently. The allowed silence grows with the sync
+    /// time, because a node sends nothing while it syncs.
     pub(crate) fn is_seen(&self, now: Time, id: NodeId) -> bool {
         let silence_max = UNSEEN_AFTER + 3 * self.timers.sync(now).min(UNSEEN_AFTER);
         id == self.id || self.peers.get(&id).is_some_and(|it| now.since(it.heard_at) < silence_max)
     }
 
-    /// Returns the addresses of all nodes, in order and each once. Before it has joined, those that it asks.
+    /// Returns the addresses of all nodes, sorted and without duplicates. Before this node has
+    /// joined, returns the addresses that it contacts.
     #[must_use]
     pub fn addresses(&self) -> Vec<String> {
         let listed = self.members().map(|members| members.addresses.values().cloned().collect());
@@ -229,7 +236,7 @@ impl Node {
     }
 }
 
-/// Returns why a node's flags contradict a cluster of this shape.
+/// Returns why a node's flags contradict a cluster with these slot and replica counts, if they do.
 pub(crate) fn flag_refusal(
     flags: &BTreeMap<String, String>,
     slot_count: u16,

@@ -1,7 +1,8 @@
-//! One leadership: the coordinator, and its output that waits.
+//! The leader's state: runs the coordinator, and holds back the coordinator's output until it is
+//! safe to send.
 //!
-//! The coordinator starts from the committed state when the leader has applied its whole log, and ends
-//! with the leadership (R33). It runs ahead of the log.
+//! The coordinator starts from the committed state once the leader has applied its whole log, and
+//! ends when the leadership ends (R33). Its state runs ahead of the committed log.
 //!
 //! | output | waits for |
 //! |---|---|
@@ -20,17 +21,19 @@ use crate::node::Node;
 use crate::reconfigure::Removal;
 use crate::state::{Change, json};
 
-/// How often the coordinator gets the time: half of the interval that it requires.
+/// How often the coordinator gets a tick: half of the interval that it requires.
 const COORDINATOR_TICK: Duration = Duration::from_millis(50);
 
-/// How long a proof may take before another is asked for. Its heartbeats may be lost.
+/// How long to wait for a proof of leadership before requesting another. The proof's heartbeats may
+/// be lost.
 const PROOF_MAX: Duration = Duration::from_millis(100);
 
-/// How long a write may hold up a leader that others can replace, beyond its usual syncs. They have
-/// elected another by then.
+/// How much longer than its usual syncs a write may block a leader, if other voters can replace
+/// that leader. By then they have elected a successor.
 const SYNC_MAX: Duration = Duration::from_secs(2);
 
-/// Actions that may wait. It limits memory when the disks are slow: a reply can be a whole map of 1 MiB.
+/// Maximum number of actions that may be held back. It limits memory when the disks are slow,
+/// because a reply can be a whole map of 1 MiB.
 const WAITING_COUNT_MAX: usize = 256;
 
 pub(crate) struct Leader {
@@ -40,27 +43,28 @@ pub(crate) struct Leader {
     ticked_at: Time,
     /// The coordinator's memory, as it was last proposed.
     memory: Memory,
-    /// Actions for servers, each with the index that must be committed first.
+    /// Actions for servers, each with the log index that must be committed before it is sent.
     queue: VecDeque<(u64, Action)>,
     unproven: VecDeque<Unproven>,
-    /// The number of the last proof that was asked for, and when.
+    /// The number of the most recently requested proof of leadership, and the time of the request.
     asked: (u64, Time),
-    /// The number of the last proof that came.
+    /// The number of the newest proof that has arrived.
     proven: u64,
     pub(crate) removal: Option<Removal>,
 }
 
-/// An action that waits for an index and a proof.
+/// An action that waits until a log index is committed and a proof of leadership has arrived.
 struct Unproven {
     index: u64,
     proof: u64,
     action: Action,
-    /// What is done instead if the leadership ends first.
+    /// The action to execute instead if the leadership ends first.
     otherwise: Action,
 }
 
 impl Node {
-    /// Returns whether so much waits that the host should hold back servers and operators.
+    /// Returns whether so many actions are held back that the host should stop reading from servers
+    /// and operators.
     #[must_use]
     pub fn is_backlogged(&self) -> bool {
         self.leader
@@ -68,7 +72,8 @@ impl Node {
             .is_some_and(|it| it.queue.len() + it.unproven.len() >= WAITING_COUNT_MAX)
     }
 
-    /// Starts the coordinator if this node leads, and the fate of all earlier decisions is known.
+    /// Starts the coordinator if this node is the leader, and the outcome of all earlier decisions
+    /// is known.
     pub(crate) fn begin_leadership(&mut self) {
         let raft = &self.raft.raft;
         let Some(state) = self.state().filter(|_| self.leader.is_none()) else { return };
@@ -87,7 +92,8 @@ impl Node {
             memory,
             queue: VecDeque::new(),
             unproven: VecDeque::new(),
-            // An earlier coordinator of this term has used lower numbers.
+            // Number the proofs from the current time, so that they are higher than those of an
+            // earlier coordinator in this term.
             asked: (now.0, now),
             proven: now.0,
             removal: None,
@@ -125,7 +131,8 @@ impl Node {
         let has_rivals = self.members().is_some_and(|members| !members.has_single_voter());
         let sync_max = SYNC_MAX + 3 * self.timers.sync(self.now);
         if has_rivals && self.leader.is_some() && self.sync_age(self.now) > sync_max {
-            // `raft` stands still meanwhile, and would not hear of its successor.
+            // `raft` is paused during the write, so it would not learn that a successor was
+            // elected.
             self.actions
                 .push(Action::Warn("this node gives up the lead: a write takes too long".into()));
             self.end_leadership();
@@ -138,7 +145,7 @@ impl Node {
         }
     }
 
-    /// Steps the coordinator, proposes its decisions and queues the rest.
+    /// Steps the coordinator, proposes its decisions, and queues its other actions.
     pub(crate) fn coordinate(&mut self, event: coordinator::Event) {
         let storable_level = self.levels().map(|(_, level)| level).min().unwrap_or_default();
         let Some(leader) = &mut self.leader else {
@@ -155,7 +162,7 @@ impl Node {
         leader.coordinator.step(self.now, event, &mut actions);
         let memory = leader.coordinator.memory(self.now);
         if memory != leader.memory && !mutant!("the coordinator's memory not replicated") {
-            // It goes first, so that no decision is committed without it.
+            // Propose the memory first, so that no decision is committed without it.
             leader.memory.clone_from(&memory);
             self.propose(&Change::Memory(memory));
         }
@@ -185,7 +192,7 @@ impl Node {
 
     /// Appends a change to the log.
     pub(crate) fn propose(&mut self, change: &Change) {
-        // A follower's `raft` would forward it.
+        // On a follower, `raft` would forward the proposal to the leader.
         assert_eq!(self.raft.raft.state, StateRole::Leader, "only the leader proposes");
         let text = json(change).into_bytes();
         let proposed = match (change, self.members()) {
@@ -210,7 +217,8 @@ impl Node {
         }
     }
 
-    /// Queues an action until this node has proved that it led at this moment.
+    /// Queues `action` until this node has proved that it was the leader at this point. If it
+    /// cannot, `otherwise` is executed instead.
     pub(crate) fn queue_unproven(&mut self, action: Action, otherwise: Action) {
         let Some(leader) = &mut self.leader else { return self.actions.push(otherwise) };
         let proof = match () {
@@ -224,7 +232,8 @@ impl Node {
         leader.unproven.push_back(Unproven { index, proof, action, otherwise });
     }
 
-    /// Asks for a proof if one is needed. Each has a new number, or a late reply to an earlier one would do.
+    /// Requests a proof of leadership if one is needed. Each request gets a new number, or a late
+    /// reply to an earlier request would count as a proof.
     pub(crate) fn ask_for_proof(&mut self) {
         let Some(leader) = &mut self.leader else { return };
         let (asked, at) = leader.asked;
@@ -242,7 +251,7 @@ impl Node {
         leader.proven = numbers.map(u64::from_be_bytes).fold(leader.proven, u64::max);
     }
 
-    /// Releases the actions that need wait no longer.
+    /// Releases the queued actions that no longer need to wait.
     pub(crate) fn release(&mut self) {
         let applied = self.raft.store().applied();
         let Some(leader) = &mut self.leader else { return };

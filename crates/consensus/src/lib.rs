@@ -2,8 +2,8 @@
 //! group of one.
 //!
 //! [`Node::step`] is a state machine without I/O. Only the leader runs a
-//! [`Coordinator`](cluster::coordinator::Coordinator). The log holds its decisions, and servers hear
-//! of one when a majority has it on disk.
+//! [`Coordinator`](cluster::coordinator::Coordinator). The log holds the coordinator's decisions,
+//! and servers learn of a decision only after a majority of the nodes has it on disk.
 //!
 //! ```text
 //!   servers, operators ──▶ coordinator ──decisions──▶ Raft ◀──▶ other nodes
@@ -28,7 +28,7 @@
 //! implements it.
 //!
 //! Raft sends a heartbeat every 3 ticks. Pre-vote keeps a returning node from deposing the leader,
-//! and a leader that hears no majority steps down.
+//! and a leader that does not hear from a majority steps down.
 
 #[macro_use]
 extern crate mutant;

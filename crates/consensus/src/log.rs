@@ -1,7 +1,8 @@
-//! The log in memory, as the crate `raft` reads it, and the form of an entry on the wire and on disk.
+//! The in-memory Raft log, which serves as storage for the crate `raft`, and the format of an entry
+//! on the wire and on disk.
 //!
-//! An entry's [`Change`] is JSON in the field `context` of `raft`'s entry. So protobuf parses no
-//! bytes from outside (RUSTSEC-2024-0437).
+//! An entry's [`Change`] is stored as JSON in the field `context` of `raft`'s entry. So protobuf
+//! never parses bytes from outside (RUSTSEC-2024-0437).
 
 use raft::eraftpb::{self, EntryType, HardState};
 use raft::{GetEntriesContext, RaftState, StorageError};
@@ -40,7 +41,7 @@ impl TryFrom<&Entry> for eraftpb::Entry {
     }
 }
 
-/// Returns what an entry changes.
+/// Parses the change that an entry carries, if it has one.
 pub(crate) fn change_of(entry: &eraftpb::Entry) -> Result<Option<Change>, String> {
     if entry.context.is_empty() {
         return Ok(None);
@@ -48,21 +49,23 @@ pub(crate) fn change_of(entry: &eraftpb::Entry) -> Result<Option<Change>, String
     serde_json::from_slice(&entry.context).map(Some).map_err(|error| error.to_string())
 }
 
-/// The entries that are stored or being stored, and the state that the applied ones have made.
+/// The entries that are stored or being stored, and the state that results from the applied
+/// entries.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Log {
-    /// `None` until the node has got its first snapshot.
+    /// `None` until the node has received its first snapshot.
     pub(crate) state: Option<State>,
     pub(crate) hard_state: HardState,
-    /// The cluster of a server that called before this node had one (R83), as 32 hexadecimal digits.
+    /// The cluster id of a server that connected before this node had a cluster (R83), as 32
+    /// hexadecimal digits.
     pub(crate) server_cluster: Option<String>,
-    /// The index and term of the entry before the first.
+    /// The index and term of the entry that precedes the first one in `entries`.
     base: (u64, u64),
     entries: Vec<eraftpb::Entry>,
 }
 
 impl Log {
-    /// Replaces all entries by a state.
+    /// Replaces all entries with a state.
     pub(crate) fn restore(&mut self, state: State) {
         (self.base, self.entries) = ((state.index, state.term), Vec::new());
         self.state = Some(state);
@@ -86,7 +89,8 @@ impl Log {
         usize::try_from(index.saturating_sub(self.base.0)).unwrap_or(usize::MAX)
     }
 
-    /// Appends an entry. It cuts off the one with its index, and all that followed that.
+    /// Appends an entry. Any existing entry with the same index is dropped, along with all later
+    /// entries.
     pub(crate) fn append(&mut self, entry: eraftpb::Entry) {
         self.entries.truncate(self.count_upto(entry.index - 1));
         self.entries.push(entry);
@@ -141,14 +145,15 @@ impl raft::Storage for Log {
         Ok(self.last())
     }
 
-    /// Builds it on demand, because `raft` ignores a snapshot that does not list its receiver.
+    /// Builds the snapshot on demand, because `raft` ignores a snapshot that does not list its
+    /// receiver.
     fn snapshot(&self, _: u64, _: u64) -> raft::Result<eraftpb::Snapshot> {
         let state = self.state.as_ref().ok_or(StorageError::SnapshotTemporarilyUnavailable)?;
         Ok(raft_snapshot(state, json(state)))
     }
 }
 
-/// Returns a state, of which `text` is the JSON, in the form of `raft`.
+/// Converts a state into a snapshot for `raft`. `text` is the state's JSON.
 pub(crate) fn raft_snapshot(state: &State, text: String) -> eraftpb::Snapshot {
     let mut snapshot = eraftpb::Snapshot { data: text.into(), ..eraftpb::Snapshot::default() };
     let metadata = snapshot.mut_metadata();

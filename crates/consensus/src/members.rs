@@ -1,4 +1,4 @@
-//! The nodes of a group, and how the log changes them (R38).
+//! The membership of a Raft group, and the log entries that change it (R38).
 //!
 //! ```text
 //!          Learner           Voters (joint)            LeaveJoint
@@ -19,18 +19,19 @@ use raft::eraftpb::{
 };
 use serde::{Deserialize, Serialize};
 
-/// The most voters. More would only make each decision wait for more disks.
+/// Maximum number of voters. More would only make each decision wait for more disks.
 pub(crate) const VOTER_COUNT_MAX: usize = 5;
 
-/// How many removed nodes are remembered, to tell them so when they come back.
+/// How many removed nodes are remembered, so that they can be told of their removal if they come
+/// back.
 const REMOVED_COUNT_MAX: usize = 256;
 
-/// A node. Each new folder draws one (R37).
+/// A node's id. Each new folder gets a random one (R37).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct NodeId(pub NonZeroU64);
 
 impl NodeId {
-    /// Returns the id that `raft` means; `None` for its 0, which is no node.
+    /// Converts an id of `raft`. Returns `None` for 0, which `raft` uses for "no node".
     pub(crate) fn of(raw: u64) -> Option<Self> {
         NonZeroU64::new(raw).map(Self)
     }
@@ -53,23 +54,24 @@ pub struct Members {
     pub addresses: BTreeMap<NodeId, String>,
     /// The nodes that vote.
     pub voters: BTreeSet<NodeId>,
-    /// While the voters change, the former ones. A decision then needs a majority of both sets.
+    /// The former voters, while a change of voters is in progress. A decision then needs a majority
+    /// of both sets.
     pub outgoing: BTreeSet<NodeId>,
-    /// The nodes that were removed last.
+    /// The most recently removed nodes.
     pub removed: Vec<NodeId>,
 }
 
-/// A change of the nodes, as an entry of the log.
+/// A membership change, as an entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum NodeChange {
-    /// A new node at this address.
+    /// Adds a new node at this address as a learner.
     Learner(NodeId, String),
-    /// A learner is removed.
+    /// Removes a learner.
     Forget(NodeId),
-    /// These nodes vote. It begins the joint configuration.
+    /// Makes these nodes the voters, and begins the joint configuration.
     Voters(BTreeSet<NodeId>),
-    /// The former voters are removed.
+    /// Ends the joint configuration, and removes the nodes that no longer vote.
     LeaveJoint,
 }
 
@@ -92,8 +94,8 @@ impl Members {
         self.voters.contains(&id) || self.outgoing.contains(&id)
     }
 
-    /// Returns the voters of the last finished change. Until a change ends, its new voters cannot
-    /// make up for the loss of these.
+    /// Returns the voters as of the last completed change. Until a change completes, its new voters
+    /// cannot make up for the loss of these voters.
     pub(crate) fn settled_voters(&self) -> &BTreeSet<NodeId> {
         if self.outgoing.is_empty() { &self.voters } else { &self.outgoing }
     }
@@ -103,7 +105,7 @@ impl Members {
         self.addresses.keys().copied().filter(|id| !self.has_vote(*id))
     }
 
-    /// Returns whether one node decides alone.
+    /// Returns whether a single node makes all decisions.
     pub(crate) fn has_single_voter(&self) -> bool {
         self.voters.len() == 1 && self.outgoing.is_empty()
     }
@@ -116,7 +118,8 @@ impl Members {
             && self.addresses.values().all(|address| is_address(address))
     }
 
-    /// Returns the nodes after a change, or `None` if the change does not fit them.
+    /// Returns the membership after a change, or `None` if the change is not valid for the current
+    /// membership.
     pub(crate) fn after(&self, change: &NodeChange) -> Option<Self> {
         let mut next = self.clone();
         if self.outgoing.is_empty() == (*change == NodeChange::LeaveJoint) {
@@ -145,8 +148,8 @@ impl Members {
         self.removed.drain(..self.removed.len().saturating_sub(REMOVED_COUNT_MAX));
     }
 
-    /// Returns a change of these nodes in the form of `raft`. Joint changes are explicit, so that a
-    /// later leader can end them.
+    /// Converts a membership change into the form that `raft` uses. Joint changes are explicit, so
+    /// that a later leader can complete them.
     pub(crate) fn raft_change(&self, change: &NodeChange) -> ConfChangeV2 {
         let single = |change_type, id: &NodeId| ConfChangeSingle {
             change_type,
@@ -171,7 +174,7 @@ impl Members {
         whole
     }
 
-    /// Returns the nodes in the form of `raft`.
+    /// Converts the membership into the form that `raft` uses.
     pub(crate) fn raft_state(&self) -> ConfState {
         ConfState {
             voters: self.voters.iter().map(|id| id.raw()).collect(),

@@ -4,8 +4,9 @@
 //! {"group":["<cluster>",0],"from":7,"address":"10.0.0.1:5152","to":9,"body":{"raft":{"kind":"heartbeat","term":3,…}}}
 //! ```
 //!
-//! A message names its receiver, because addresses change hands (R37). The crate `raft` panics on
-//! messages that no node would send, so [`RaftMessage::checked`] refuses them first (P7: bad input gets an error).
+//! A message names its receiver, because an address can pass to another node (R37). The crate
+//! `raft` panics on messages that no correct node would send, so [`RaftMessage::checked`] refuses
+//! them first (P7: bad input gets an error).
 
 use std::collections::BTreeMap;
 
@@ -19,21 +20,21 @@ use crate::log::{Entry, raft_snapshot};
 use crate::members::NodeId;
 use crate::state::{NUMBER_MAX, State, json};
 
-/// The longest line: a whole map, and room for the rest.
+/// Maximum length of a line: a whole map, plus space for the rest of the message.
 pub const MESSAGE_LEN_MAX: usize = DELTA_LEN_MAX + (1 << 20);
 
-/// The most bytes of a hello's texts, or of a refusal's.
+/// Maximum total length of the texts in a hello, or in a refusal.
 const TEXT_LEN_MAX: usize = 2048;
 
 /// A message from one node to another.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Message {
-    /// The sender's cluster and generation, once it has joined.
+    /// The sender's cluster and generation, once the sender has joined a group.
     pub(crate) group: Option<(String, u64)>,
     pub(crate) from: NodeId,
-    /// Where the sender is reached.
+    /// The address at which the sender can be reached.
     pub(crate) address: String,
-    /// `None` in a hello to an address.
+    /// The receiver. `None` in a hello that is sent to an address whose node is not known yet.
     pub(crate) to: Option<NodeId>,
     pub(crate) body: Body,
 }
@@ -42,12 +43,12 @@ pub struct Message {
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Body {
     Raft(RaftMessage),
-    /// A sign of life. From a node without a group, it asks to join.
+    /// A heartbeat between nodes. From a node without a group, it is also a request to join.
     Hello(Hello),
-    /// The answer of a node that may found a cluster to a hello with `asked` (R83). Older versions
-    /// send no such hello.
+    /// The answer to a hello with `asked`, from an empty node that may found a cluster (R83). Older
+    /// versions never send such a hello.
     Empty(Empty),
-    /// A follower's answer to a node that wants to join: all addresses.
+    /// A follower's answer to a node that wants to join: the addresses of all nodes.
     Nodes(Vec<String>),
     /// The leader's answer to a node that may not join.
     Refused(String),
@@ -57,7 +58,7 @@ pub(crate) enum Body {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Hello {
-    /// From a node without a group: the address to which it has sent this.
+    /// Set by a node without a group: the address to which it sent this hello.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) asked: Option<String>,
     pub(crate) program: String,
@@ -69,15 +70,15 @@ pub(crate) struct Hello {
     pub(crate) zone: Option<cluster::Zone>,
 }
 
-/// A node's word that it has no cluster.
+/// A node's report that it has no cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Empty {
-    /// The address at which it was asked.
+    /// The address at which the reporting node was asked.
     pub(crate) asked: String,
-    /// Its `--join`.
+    /// The reporting node's `--join`.
     pub(crate) join: Vec<String>,
     pub(crate) flags: BTreeMap<String, String>,
-    /// The cluster of a server with a map that has called it.
+    /// The cluster of a server that already has a map and has connected to the reporting node.
     pub(crate) old_cluster: Option<String>,
 }
 
@@ -110,7 +111,7 @@ const KINDS: [(Kind, MessageType); 10] = [
     (Kind::TimeoutNow, MessageType::MsgTimeoutNow),
 ];
 
-/// A message of `raft`, with the names of its fields.
+/// A message of `raft`. The fields have the same names as in `raft`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct RaftMessage {
     kind: Kind,
@@ -136,16 +137,16 @@ impl Message {
         &self.address
     }
 
-    /// Returns it as a line without its end.
+    /// Encodes the message as a line, without a line ending.
     #[must_use]
     pub fn to_line(&self) -> String {
         json(self)
     }
 
-    /// Parses a line without its end.
+    /// Parses a line without its line ending.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// Returns a description of what is wrong with the line.
     pub fn from_line(line: &[u8]) -> Result<Self, String> {
         let message: Self = serde_json::from_slice(line).map_err(|error| error.to_string())?;
         let is_valid = match &message.body {
@@ -166,7 +167,8 @@ impl Message {
         Ok(message)
     }
 
-    /// Returns what it promises its receiver to have on disk: a term, and the entries up to an index.
+    /// Returns what the message promises that its sender has on disk: a term, and the entries up to
+    /// an index.
     #[must_use]
     pub fn promised(&self) -> Option<(u64, u64)> {
         let Body::Raft(message) = &self.body else { return None };
@@ -191,7 +193,7 @@ fn are_short<'a>(mut texts: impl Iterator<Item = &'a String>) -> bool {
 }
 
 impl RaftMessage {
-    /// Returns a message of `raft` in this form, unless it is of a kind that stays within a node.
+    /// Converts a message of `raft`. Returns `None` for kinds of messages that never leave a node.
     pub(crate) fn of(message: &eraftpb::Message) -> Option<Self> {
         let (kind, _) = KINDS.into_iter().find(|(_, raw)| *raw == message.msg_type)?;
         let snapshot = message.snapshot.as_ref();
@@ -210,10 +212,10 @@ impl RaftMessage {
         })
     }
 
-    /// Returns the message for `raft`. A snapshot must be of `group`.
+    /// Validates the message, and converts it for `raft`. A snapshot must belong to `group`.
     ///
     /// # Errors
-    /// Why no node would send it.
+    /// Returns the reason why no correct node would send the message.
     pub(crate) fn checked(
         self,
         (from, to): (NodeId, NodeId),
@@ -270,7 +272,7 @@ impl RaftMessage {
     }
 }
 
-/// Returns how messages name the group of a state.
+/// Returns the group id that messages carry for this state: its cluster and generation.
 pub(crate) fn group_of(state: &State) -> (String, u64) {
     (format!("{:032x}", state.cluster), state.generation)
 }

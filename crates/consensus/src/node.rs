@@ -1,4 +1,4 @@
-//! The state of a node, and how it handles an event.
+//! The state machine of an ECS node: its state, and the dispatch of events.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -19,16 +19,16 @@ use crate::ready::{Storing, Timers, new_raft};
 use crate::state::State;
 use crate::stored::Stored;
 
-/// One node of the ECS. [`step`](Self::step) changes it.
+/// One node of the ECS, driven by [`step`](Self::step).
 pub struct Node {
     pub(crate) id: NodeId,
     pub(crate) settings: Settings,
     pub(crate) raft: RawNode<Log>,
     pub(crate) timers: Timers,
-    /// Messages for `raft` that wait for the running sync.
+    /// Messages for `raft` that wait until the current sync has finished.
     pub(crate) inbox: VecDeque<eraftpb::Message>,
     pub(crate) storing: Option<Storing>,
-    /// The number of the log's last line.
+    /// The serial number of the log's last line.
     pub(crate) serial: u64,
     /// Whether the host has asked for a snapshot.
     pub(crate) is_log_long: bool,
@@ -36,9 +36,9 @@ pub struct Node {
     pub(crate) leader: Option<Leader>,
     /// The connections of servers.
     pub(crate) servers: BTreeSet<ConnectionId>,
-    /// The other nodes that were heard, members or not.
+    /// The other nodes from which messages have arrived, whether members or not.
     pub(crate) peers: BTreeMap<NodeId, Peer>,
-    /// The addresses that a node without a group asks.
+    /// The addresses that this node contacts while it has no group.
     pub(crate) seeds: BTreeSet<String>,
     pub(crate) founding: Founding,
     pub(crate) greeted_at: Option<Time>,
@@ -48,15 +48,16 @@ pub struct Node {
     pub(crate) election_count: u64,
     pub(crate) has_stopped: bool,
     pub(crate) now: Time,
-    /// The actions of the present step.
+    /// The actions of the current step.
     pub(crate) actions: Vec<Action>,
 }
 
 impl Node {
-    /// Raft's unit of time. A heartbeat is three of them, and an election timeout 12 to 24.
+    /// Raft's unit of time. The heartbeat interval is 3 ticks, and an election timeout is 12 to 24.
     pub const TICK: Duration = Duration::from_millis(25);
 
-    /// Returns a node whose folder has this content, all of it durable.
+    /// Returns a node that starts from `stored`, the content of its folder. All of that content
+    /// must be durable.
     #[must_use]
     pub fn new(now: Time, settings: Settings, stored: Stored) -> Self {
         let Stored { id, serial, log } = stored;
@@ -84,7 +85,8 @@ impl Node {
         }
     }
 
-    /// Handles an event and appends the actions that follow from it. `now` must never go back.
+    /// Handles an event, and appends the resulting actions to `actions`. `now` must never go
+    /// backwards.
     pub fn step(&mut self, now: Time, event: Event, actions: &mut Vec<Action>) {
         if self.has_stopped {
             return;
@@ -106,20 +108,22 @@ impl Node {
         actions.append(&mut self.actions);
     }
 
-    /// Returns its id.
+    /// Returns the node's id.
     #[must_use]
     pub fn id(&self) -> NodeId {
         self.id
     }
 
-    /// Returns the committed state, as far as this node knows it. `None` until it has joined.
+    /// Returns the committed state, as far as this node knows it. Returns `None` until the node has
+    /// joined a group.
     #[must_use]
     pub fn state(&self) -> Option<&State> {
         self.raft.store().state.as_ref()
     }
 
-    /// Returns the coordinator, if this node leads. It runs ahead of the log, and the node may be
-    /// deposed without knowing it: tell nobody what it shows before [`Event::Confirm`] is answered.
+    /// Returns the coordinator, if this node is the leader. The coordinator runs ahead of the log,
+    /// and the node may have been deposed without knowing it. So do not reveal the coordinator's
+    /// state before [`Event::Confirm`] is answered.
     #[must_use]
     pub fn coordinator(&self) -> Option<&Coordinator> {
         self.leader.as_ref().map(|leader| &leader.coordinator)

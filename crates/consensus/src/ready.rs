@@ -1,12 +1,13 @@
-//! Drives the crate `raft`: gives it time and messages, stores what it asks for, then sends and applies.
+//! Drives the crate `raft`. It feeds `raft` ticks and messages, stores what `raft` asks for, and
+//! then sends its messages and applies its committed entries.
 //!
 //! ```text
 //!   tick or message ─▶ Ready ─▶ Store … Stored ─▶ send its messages ─▶ apply its committed entries
 //! ```
 //!
-//! One write runs at a time, and all messages of a `Ready` wait for it (R34). Meanwhile `raft` gets
-//! only proposals: its time stands still, and messages wait in the inbox. So a node whose disk hangs
-//! falls silent, and the others replace it.
+//! Only one write is in progress at a time, and all messages of a `Ready` wait for that write
+//! (R34). Meanwhile `raft` gets only proposals: it gets no ticks, and incoming messages wait in the
+//! inbox. So a node whose disk hangs falls silent, and the others replace it.
 
 use std::time::Duration;
 
@@ -26,39 +27,43 @@ use crate::stored::{log_line, snapshot_text};
 const HEARTBEAT_TICKS: usize = 3;
 const ELECTION_TICKS: usize = 12;
 
-/// The longest tick on a slow disk. It keeps one long sync from delaying an election by minutes.
+/// Maximum length of a tick on a slow disk. The limit keeps one long sync from delaying an election
+/// by minutes.
 const TICK_MAX: Duration = Duration::from_millis(500);
 
-/// How long a slow sync lengthens the ticks.
+/// How long a slow sync keeps the ticks lengthened.
 const SYNC_KEPT: Duration = Duration::from_secs(10);
 
-/// Bytes of entries in one message, unless a single entry is larger.
+/// Maximum number of bytes of entries in one message, unless a single entry is larger.
 const APPEND_LEN_MAX: u64 = 1 << 20;
 
-/// Messages with entries that may be under way to one node.
+/// Maximum number of append messages in flight to one node.
 const APPEND_COUNT_MAX: usize = 16;
 
-/// Messages that may wait for a sync: a full window, and the heartbeats of some seconds. Raft repeats lost ones.
+/// Maximum number of messages that may wait for a sync: a full window of appends, plus some seconds
+/// of heartbeats. Raft retransmits any that are dropped.
 const INBOX_COUNT_MAX: usize = 128;
 
-/// The most that a message may raise the term. Nonsense must not use up all terms.
+/// Maximum amount by which one message may raise the term, so that invalid messages cannot use up
+/// all terms.
 const TERM_STEP_MAX: u64 = 1 << 24;
 
-/// Raft's time.
+/// The timers that drive Raft.
 pub(crate) struct Timers {
     ticked_at: Time,
     /// The slowest recent sync, and when it ended.
     slowest_sync: (Duration, Time),
-    /// The present election timeout in ticks. `raft` would draw it from a source without a seed.
+    /// The current election timeout in ticks. It is drawn here, because `raft` would use a random
+    /// source that cannot be seeded.
     timeout: usize,
     rng: fastrand::Rng,
 }
 
-/// What waits for the running write.
+/// The work that waits for the write in progress.
 #[derive(Default)]
 pub(crate) struct Storing {
     pub(crate) since: Time,
-    /// The number of its `Ready`; 0 for a compaction.
+    /// The number of the write's `Ready`; 0 for a compaction.
     number: u64,
     messages: Vec<eraftpb::Message>,
     committed: Vec<eraftpb::Entry>,
@@ -70,14 +75,14 @@ impl Timers {
         Self { ticked_at: now, slowest_sync, timeout: ELECTION_TICKS, rng }
     }
 
-    /// Returns the slowest recent sync.
+    /// Returns the duration of the slowest recent sync.
     pub(crate) fn sync(&self, now: Time) -> Duration {
         let (time, at) = self.slowest_sync;
         if now.since(at) < SYNC_KEPT { time } else { Duration::ZERO }
     }
 
-    /// Returns whether a tick is due, and counts it. On a slow disk ticks are longer, or each election
-    /// would time out before its votes are stored. Ticks that were missed are not made up for.
+    /// Returns whether a tick is due, and if so consumes it. Ticks are longer on a slow disk, or
+    /// each election would time out before its votes are stored. Missed ticks are skipped.
     fn take_tick(&mut self, now: Time) -> bool {
         let tick = (self.sync(now) / 3).clamp(Node::TICK, TICK_MAX);
         let since = now.since(self.ticked_at);
@@ -116,7 +121,7 @@ impl Node {
         }
     }
 
-    /// Does all that can be done without waiting for a write.
+    /// Does all the work that is possible without waiting for a write.
     pub(crate) fn advance(&mut self) {
         while self.storing.is_none() && !self.has_stopped {
             if self.raft.has_ready() {
@@ -126,7 +131,7 @@ impl Node {
             } else if self.timers.take_tick(self.now) {
                 self.tick();
             } else if let Some(message) = self.inbox.pop_front() {
-                // Entries that follow each other share a sync.
+                // Step consecutive appends together, so that they share a sync.
                 let is_append = |it: &eraftpb::Message| it.msg_type == MessageType::MsgAppend;
                 let count = self.inbox.iter().take_while(|next| is_append(next)).count();
                 let more: Vec<_> =
@@ -139,13 +144,14 @@ impl Node {
         self.release();
     }
 
-    /// Does what a node does when `raft` is idle. Returns whether that may have given it work.
+    /// Does the work of the node's role while `raft` is idle. Returns whether `raft` may now have
+    /// more work.
     fn act_on_role(&mut self) -> bool {
         let raft = &self.raft.raft;
         let is_alone =
             self.members().is_some_and(|it| it.has_single_voter() && it.has_vote(self.id));
         if is_alone && raft.state == StateRole::Follower && raft.leader_id == raft::INVALID_ID {
-            // It need not wait for a timeout.
+            // A single voter need not wait for an election timeout.
             return self.raft.campaign().is_ok() && self.raft.has_ready();
         }
         self.note_leader();
@@ -166,7 +172,7 @@ impl Node {
         self.tick_founding();
     }
 
-    /// Gives `raft` a message, unless it contradicts the log.
+    /// Passes a message to `raft`, unless the message contradicts the log.
     fn step_raft(&mut self, message: eraftpb::Message) {
         if self.is_barred(&message) {
             return;
@@ -186,7 +192,7 @@ impl Node {
         if is_beyond || message.term > raft.term + TERM_STEP_MAX && raft.term > 0 {
             return self.warn("a node names an index or term that cannot exist");
         }
-        // `raft` refuses replies of nodes that were removed.
+        // Ignore the error: `raft` refuses replies from nodes that were removed.
         self.raft.step(message).unwrap_or_default();
         self.check_leadership();
     }
@@ -199,20 +205,23 @@ impl Node {
         let committed = ready.take_committed_entries();
         let snapshot = serde_json::from_slice(&ready.snapshot().data).ok();
         if snapshot.is_some() && self.state().is_none() {
-            // These passed when the node had no group, so they may be of another one.
+            // The queued messages were accepted while the node had no group, so they may belong to
+            // another group.
             self.inbox.clear();
         }
         let (has_snapshot, log) = (snapshot.is_some(), self.raft.mut_store());
         snapshot.into_iter().for_each(|state| log.restore(state));
         ready.entries().iter().for_each(|entry| log.append(entry.clone()));
         ready.hs().into_iter().for_each(|hard_state| log.hard_state.clone_from(hard_state));
-        // After a restart, votes must not be counted by an older set of nodes (R38).
+        // Sync the commit of a membership change, so that after a restart votes are not counted by
+        // an older set of nodes (R38).
         let changes_nodes =
             committed.iter().any(|it| it.entry_type == EntryType::EntryConfChangeV2)
                 && !mutant!("a change of nodes applied before its commit is stored");
         let write = (ready.must_sync() || changes_nodes).then(|| {
             if has_snapshot {
-                // It takes no number: a crash may leave the old lines, which the next must follow.
+                // A snapshot takes no new serial number: a crash may leave the old log lines, and
+                // the next line must continue their numbering.
                 return Write::Replace(snapshot_text(self.id, self.serial, log));
             }
             self.serial += 1;
@@ -247,7 +256,8 @@ impl Node {
     /// Starts the log of an empty node with a new cluster's first state, and stores it.
     pub(crate) fn begin_log(&mut self, state: State) {
         let mut log = self.raft.store().clone();
-        // The node may have voted in a founding whose first node has lost its folder since.
+        // Keep a higher term: the node may have voted in an earlier founding, whose first node has
+        // since lost its folder.
         log.hard_state.term = log.hard_state.term.max(state.term);
         log.hard_state.commit = state.index;
         log.restore(state);
@@ -256,7 +266,7 @@ impl Node {
         self.store_snapshot();
     }
 
-    /// Replaces the folder's content by the log in memory.
+    /// Replaces the folder's content with the in-memory log.
     pub(crate) fn store_snapshot(&mut self) {
         let write = Write::Replace(snapshot_text(self.id, self.serial, self.raft.store()));
         self.begin_write(write, Storing { since: self.now, ..Storing::default() });
@@ -296,7 +306,8 @@ impl Node {
             self.send(to, Body::Raft(body));
         }
         if message.msg_type == MessageType::MsgSnapshot {
-            // If it is lost, the next append is rejected, and another is sent.
+            // Report success at once. If the snapshot is lost, the next append is rejected, and
+            // another snapshot is sent.
             self.raft.report_snapshot(message.to, SnapshotStatus::Finish);
         }
     }

@@ -17,19 +17,21 @@ use crate::members::{Members, NodeChange, NodeId, VOTER_COUNT_MAX};
 use crate::node::Node;
 use crate::state::Change;
 
-/// Committed entries that a learner may lack and still get a vote. It has them a moment later.
+/// Maximum number of committed entries that a learner may lack and still become a voter. It
+/// receives them a moment later.
 const LAG_MAX: u64 = 8;
 
 /// An operator's command to remove a node.
 pub(crate) struct Removal {
     ticket: Ticket,
     id: NodeId,
-    /// Whether an entry for it may be in the log.
+    /// Whether an entry for the removal may already be in the log.
     has_begun: bool,
 }
 
 impl Removal {
-    /// Returns the answer if the leadership ends first.
+    /// Returns the operator's answer for the case that the leadership ends before the removal is
+    /// complete.
     pub(crate) fn give_up(self) -> Action {
         Action::Answer(
             self.ticket,
@@ -57,7 +59,7 @@ impl Node {
         self.actions.push(Action::Answer(ticket, outcome));
     }
 
-    /// Takes the next step, unless a change is under way.
+    /// Takes the next membership step, unless a change is already in progress.
     pub(crate) fn reconfigure(&mut self) {
         let (Some(leader), Some(state)) = (&self.leader, self.state()) else { return };
         if self.raft.raft.has_pending_conf() {
@@ -109,10 +111,11 @@ impl Node {
         }
     }
 
-    /// Returns a change that needs no operator.
+    /// Returns a membership or address change that the leader makes by itself, without an operator.
     fn own_change(&self, members: &Members) -> Option<Change> {
         if let Some((id, address)) = self.has_new_address(members) {
-            // `raft` knows no addresses, so it does not tell whether this is proposed already.
+            // `raft` does not know about addresses, so it cannot tell whether this change is
+            // already proposed. Wait until the whole log is applied.
             let is_idle = self.raft.store().applied() == self.raft.raft.raft_log.last_index();
             return is_idle.then(|| Change::Address(id, address.clone()));
         }
@@ -120,7 +123,8 @@ impl Node {
         let mut new = self.peers.iter().filter(|(id, peer)| peer.wants_to_join && is_new(id));
         let new = new.find(|(id, _)| self.is_seen(self.now, **id));
         let join = new.map(|(id, peer)| NodeChange::Learner(*id, peer.address.clone()));
-        // A learner that is away gives way to a node at its address, or when there is no room.
+        // An absent learner is dropped if another node has taken its address, or if a new node
+        // needs its place.
         let is_full = join.as_ref().is_some_and(|join| members.after(join).is_none());
         let mut away = members.learners().filter(|id| !self.is_seen(self.now, *id));
         let stale = away.find(|id| is_full || self.is_replaced(members, *id));
@@ -129,7 +133,8 @@ impl Node {
         stale.map(NodeChange::Forget).or(join.filter(|_| !is_full)).or(promote).map(Change::Nodes)
     }
 
-    /// Returns a node that is heard from another address than the log has.
+    /// Returns a node whose reported address differs from its address in the log, with the new
+    /// address.
     fn has_new_address(&self, members: &Members) -> Option<(NodeId, &String)> {
         let seen = self.peers.iter().filter(|(id, _)| self.is_seen(self.now, **id));
         let mut told =
@@ -139,8 +144,8 @@ impl Node {
         })
     }
 
-    /// Returns the voters without `removed` and those that are replaced, and with as many learners as
-    /// fill their places or make the number odd.
+    /// Returns the desired set of voters. It drops `removed` and any replaced nodes, and adds as
+    /// many learners as are needed to fill their places or to make the number odd.
     fn wanted_voters(&self, members: &Members, removed: Option<NodeId>) -> BTreeSet<NodeId> {
         let is_kept = |id: &NodeId| Some(*id) != removed && !self.is_replaced(members, *id);
         let mut voters: BTreeSet<_> = members.voters.iter().copied().filter(is_kept).collect();
@@ -152,7 +157,7 @@ impl Node {
         voters
     }
 
-    /// Returns whether a node is away, and another one has caught up at its address.
+    /// Returns whether a node is away, and another node at the same address has caught up.
     fn is_replaced(&self, members: &Members, id: NodeId) -> bool {
         let address = members.addresses.get(&id);
         let mut others =
@@ -176,7 +181,8 @@ impl Node {
         self.raft.raft.raft_log.committed.saturating_sub(self.matched(id))
     }
 
-    /// Gives the leadership to the voter with the longest log. `raft` does not step down by itself.
+    /// Transfers the leadership to the voter with the longest log. `raft` does not step down by
+    /// itself.
     fn hand_over(&mut self) {
         let voters = self.members().into_iter().flat_map(|members| members.voters.iter().copied());
         let others = voters.filter(|id| *id != self.id && self.is_seen(self.now, *id));
@@ -186,7 +192,7 @@ impl Node {
         }
     }
 
-    /// Logs a change of nodes that was applied.
+    /// Logs a membership change that was applied.
     pub(crate) fn note_change(&mut self, before: &Members, change: &NodeChange) {
         let names = |ids: &BTreeSet<NodeId>| {
             let addresses = ids.iter().filter_map(|id| before.addresses.get(id));

@@ -1,8 +1,9 @@
-//! The connections of servers.
+//! Handles the connections of servers to this node.
 //!
-//! Every node welcomes a server and tells it the state of the group. The server speaks when the node
-//! announces that it leads, and the node closes all connections when that ends. So a leader executes
-//! only what was sent to this leadership (R35).
+//! Every node welcomes a server and tells it the state of the group. The server sends messages only
+//! after the node announces that it is the leader, and the node closes all connections when its
+//! leadership ends. So a leader executes only messages that were sent during its current leadership
+//! (R35).
 
 use cluster::coordinator::{self, ConnectionId, Coordinator};
 use cluster::lines::{Announcement, Leadership};
@@ -45,7 +46,8 @@ impl Node {
             Some(None) => self.coordinate(coordinator::Event::Received(connection, message)),
             Some(Some(objection)) => {
                 self.disconnect(connection);
-                // A deposed leader would take a server's newer map for a sign of an old folder.
+                // Prove the leadership first: a deposed leader would mistake a server's newer map
+                // for a sign that its own folder is old.
                 let object = Action::Object(connection, message.server(), objection);
                 self.queue_unproven(object, Action::Close(connection));
             }

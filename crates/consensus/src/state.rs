@@ -1,4 +1,4 @@
-//! The committed state: what all entries up to an index have made.
+//! The committed state: the result of applying all log entries up to an index.
 
 use cluster::coordinator::{Entry, Memory};
 use cluster::lines::{REPLICA_COUNT_MAX, Welcome, is_address};
@@ -7,33 +7,34 @@ use serde::{Deserialize, Serialize};
 
 use crate::members::{Members, NodeChange, NodeId};
 
-/// The highest index, term or version: exact in JSON, and far from an overflow.
+/// The highest allowed index, term or version. It is exact in JSON, and far from an overflow.
 pub(crate) const NUMBER_MAX: u64 = 1 << 53;
 
-/// The index of a group's first state. No entry of the log has it.
+/// The index of a group's first state. No log entry has this index.
 pub(crate) const FIRST_INDEX: u64 = 1;
 
-/// The committed state of a group. A snapshot is this, and never a coordinator's map (R34).
+/// The committed state of a group. A snapshot always holds this state, and never a coordinator's
+/// map (R34).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "Snapshot", try_from = "Snapshot")]
 pub struct State {
-    /// The cluster's number.
+    /// The cluster's id.
     pub cluster: u128,
     /// How often the ECS was rebuilt.
     pub generation: u64,
-    /// The last entry that it includes.
+    /// The index of the last entry that the state includes.
     pub index: u64,
-    /// That entry's term.
+    /// The term of the last entry that the state includes.
     pub term: u64,
-    /// The nodes.
+    /// The group's nodes.
     pub members: Members,
     /// The cluster's map.
     pub map: Map,
-    /// What else a coordinator starts from.
+    /// The rest of the state that a new coordinator starts from, besides the map.
     pub memory: Memory,
 }
 
-/// The content of an entry. A leader's first entry has none.
+/// The content of a log entry. A leader's first entry carries no change.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Change {
@@ -63,11 +64,11 @@ impl State {
     #[must_use]
     pub fn first(cluster: u128, generation: u64, map: Map, id: NodeId, address: String) -> Self {
         let (members, memory) = (Members::single(id, address), Memory::default());
-        // A node that joins lacks entry 1, so it is always sent a snapshot.
+        // A joining node lacks entry 1, so it is always sent a snapshot.
         Self { cluster, generation, index: FIRST_INDEX, term: 1, members, map, memory }
     }
 
-    /// Returns the cluster's number and shape.
+    /// Returns the welcome for servers: the cluster's id, slot count and replica count.
     #[must_use]
     pub fn welcome(&self) -> Welcome {
         let (slot_count, replica_count) = (self.map.slot_count(), self.map.replica_count());
@@ -77,7 +78,7 @@ impl State {
     /// Applies the next entry.
     ///
     /// # Errors
-    /// Why it does not fit. Nothing is changed then.
+    /// Returns why the entry cannot be applied. The state is then unchanged.
     pub(crate) fn apply(&mut self, term: u64, change: Option<&Change>) -> Result<(), String> {
         match change {
             None => {}
@@ -130,6 +131,7 @@ impl TryFrom<Snapshot> for State {
 
 /// Returns a value as one line of JSON.
 pub(crate) fn json(value: &impl Serialize) -> String {
-    // Numbers, texts, lists and maps with such keys always have a JSON form.
+    // This cannot fail: numbers, strings, lists, and maps with number or string keys always have a
+    // JSON form.
     serde_json::to_string(value).unwrap_or_default()
 }

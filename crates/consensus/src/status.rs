@@ -1,4 +1,4 @@
-//! What operators see of the group.
+//! Builds the status of the Raft group for operators.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,11 +11,11 @@ use crate::event::Action;
 use crate::members::{Members, NodeId};
 use crate::node::Node;
 
-/// Flags that are checked when a node joins, and may be left out afterwards.
+/// Flags that are checked when a node joins, and may be omitted afterwards.
 const FIXED_FLAGS: [&str; 2] = ["--slots", "--replicas"];
 
 impl Node {
-    /// Returns the group as this node sees it.
+    /// Returns the group's status as this node sees it.
     #[must_use]
     pub fn status(&self, now: Time) -> GroupStatus {
         let raft = &self.raft.raft;
@@ -34,7 +34,7 @@ impl Node {
         status.nodes =
             members.addresses.keys().map(|id| self.node_status(now, members, *id)).collect();
         status.nodes.sort_by(|a, b| a.address.cmp(&b.address));
-        // While the voters change, a decision needs a majority of the former ones too.
+        // While the voters change, a decision also needs a majority of the former voters.
         let spare_counts = [&members.voters, members.settled_voters()].map(|voters| {
             let seen_count = voters.iter().filter(|id| self.is_seen(now, **id)).count();
             seen_count.saturating_sub(voters.len() / 2 + 1)
@@ -66,7 +66,7 @@ impl Node {
         }
     }
 
-    /// Returns how long the running write has taken.
+    /// Returns how long the write in progress has been running.
     #[must_use]
     pub fn sync_age(&self, now: Time) -> Duration {
         self.storing.as_ref().map_or(Duration::ZERO, |storing| now.since(storing.since))

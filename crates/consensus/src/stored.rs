@@ -1,4 +1,5 @@
-//! What a node keeps in its folder: the format RCECS2. The host adds checksums and handles torn tails.
+//! The format RCECS2, in which a node stores its state in its folder. The host adds checksums and
+//! handles torn tails.
 //!
 //! ```text
 //! snapshot   "RCECS2, which needs Ringcask 0.1.4 or later"
@@ -7,10 +8,13 @@
 //! log        {"serial":13,"term":3,"vote":7,"commit":41,"entries":[{"index":42,"term":3,"change":{…}}]}
 //! ```
 //!
-//! One line of the log is one sync, so a crash keeps all of it or nothing. An entry cuts off an earlier
-//! one with its index, and all after that. Lines whose serial number the snapshot includes are skipped.
-//! The second line also has `server_cluster` if a server with a map has barred a founding (R83).
-//! Older versions fail on the snapshot's first line, and their error shows it.
+//! Each line of the log is written with one sync, so a crash keeps either the whole line or none of
+//! it. An entry replaces any earlier entry with the same index, and drops all entries after that
+//! one. Log lines whose serial number is already covered by the snapshot are skipped.
+//!
+//! The snapshot's second line also holds `server_cluster` if a server with a map has barred a
+//! founding (R83). Older versions fail on the snapshot's first line, and their error message shows
+//! that line.
 
 use raft::eraftpb::{self, HardState};
 use serde::de::DeserializeOwned;
@@ -28,12 +32,12 @@ pub const FORMAT: &str = "\"RCECS2, which needs Ringcask 0.1.4 or later\"";
 #[derive(Clone, Debug)]
 pub struct Stored {
     pub(crate) id: NodeId,
-    /// The number of the log's last line.
+    /// The serial number of the log's last line.
     pub(crate) serial: u64,
     pub(crate) log: Log,
 }
 
-/// One write.
+/// One write: a line of the log.
 #[derive(Serialize, Deserialize)]
 struct Record {
     serial: u64,
@@ -53,7 +57,8 @@ struct Head {
 }
 
 impl Stored {
-    /// Returns the content of a new folder: of a group's first node, or without a state of one that will join.
+    /// Returns the content of a new folder. `state` is set for a group's first node, and is `None`
+    /// for a node that will join a group.
     #[must_use]
     pub fn new(id: NodeId, state: Option<State>) -> Self {
         let mut log = Log::default();
@@ -64,10 +69,10 @@ impl Stored {
         Self { id, serial: 0, log }
     }
 
-    /// Reads the lines of a folder's two files.
+    /// Parses the lines of a folder's snapshot and log.
     ///
     /// # Errors
-    /// The first line that makes no sense.
+    /// Describes the first invalid line.
     pub fn read(snapshot: &[String], log: &[String]) -> Result<Self, Damage> {
         let at = |is_in_log, line| move |what| Damage { is_in_log, line, what };
         let [format, head, state] = snapshot else {
@@ -97,7 +102,7 @@ impl Stored {
         Ok(stored)
     }
 
-    /// Replays a write, and applies the entries that it knows to be committed.
+    /// Replays a write, and applies the entries that the write marks as committed.
     fn take(&mut self, record: &Record) -> Result<(), String> {
         let Record { serial, term, vote, commit, .. } = *record;
         for entry in &record.entries {
@@ -134,7 +139,7 @@ impl Stored {
         self.log.state.as_ref()
     }
 
-    /// Returns the term and the vote in it.
+    /// Returns the current term, and this node's vote in that term.
     #[must_use]
     pub fn vote(&self) -> (u64, Option<NodeId>) {
         (self.log.hard_state.term, NodeId::of(self.log.hard_state.vote))
@@ -146,13 +151,14 @@ impl Stored {
         self.log.last()
     }
 
-    /// Returns whether no other node can have counted on this folder.
+    /// Returns whether the node is the only member of its group, so that no other node can have
+    /// relied on this folder.
     #[must_use]
     pub fn is_single(&self) -> bool {
         self.state().is_some_and(|state| state.members.addresses.len() == 1)
     }
 
-    /// Gives the node of a group of one another id, because its folder is a copy (R37).
+    /// Gives the only node of a group a new id, because its folder is a copy (R37).
     pub fn renumber(&mut self, id: NodeId) {
         let Some(state) = &mut self.log.state else { return };
         let address = state.members.addresses.remove(&self.id).unwrap_or_default();

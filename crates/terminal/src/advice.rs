@@ -1,11 +1,11 @@
-//! Error messages that say what to do next.
+//! Adds advice to the client library's error messages, so that they say what to do next.
 
 use std::io;
 
 use client::Error;
 use protocol::{AUTH_REQUIRED, NOT_IN_DIALECT, TLS_REQUIRED, TOO_MANY_CONNECTIONS};
 
-/// Returns whether the other side runs, but the handshake or the login failed.
+/// Returns whether the peer is running, but the handshake or the login failed.
 pub fn is_turned_away(error: &Error) -> bool {
     match error {
         Error::Unreachable { source, .. } => source.kind() == io::ErrorKind::InvalidData,
@@ -13,7 +13,7 @@ pub fn is_turned_away(error: &Error) -> bool {
     }
 }
 
-/// Returns a message with advice.
+/// Returns an error's message, followed by advice if there is any.
 pub fn explain(error: &Error) -> String {
     let advice = match error {
         Error::Unreachable { source, .. } if source.kind() == io::ErrorKind::ConnectionRefused => {

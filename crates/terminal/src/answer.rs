@@ -1,4 +1,4 @@
-//! The answer to a command.
+//! The result of a `kvclient` command, as lines of text with an exit status.
 
 use std::io::{self, Write};
 
@@ -23,12 +23,12 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// Returns a result.
+    /// Returns a successful answer of one line.
     pub fn done(line: impl Into<String>) -> Self {
         Self::table(vec![line.into()], None)
     }
 
-    /// Returns a result of several lines, and its short form.
+    /// Returns a successful answer of several lines, with an optional one-line form for pipes.
     pub fn table(lines: Vec<String>, short: Option<String>) -> Self {
         Self { lines, short, status: Status::Done, is_error: false, complaint: None }
     }
@@ -44,7 +44,8 @@ impl Answer {
         Self { status, is_error: true, ..Self::done(message) }
     }
 
-    /// Returns the message for an unknown outcome. `advice` says how to find out.
+    /// Returns the answer for a write with an unknown outcome. `advice` says how to find out the
+    /// outcome.
     pub fn unknown(error: &Error, advice: &str) -> Self {
         let message = format!("{error}; it may or may not take effect: {advice}");
         Self::failed(Status::Unknown, message)

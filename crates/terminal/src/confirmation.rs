@@ -11,7 +11,7 @@ const YES: &str = "yes";
 /// Shows the `lines` and the `warning`, and asks the operator whether to continue.
 ///
 /// # Errors
-/// The command's answer, unless the operator agrees.
+/// Returns the command's failure if the operator does not agree.
 pub fn confirm(lines: &[String], warning: &str) -> Result<(), Answer> {
     let shown = lines.join("\n");
     if is_answered_yes(&format!("{shown}\n{warning} Continue? [{YES}/no] ")) {

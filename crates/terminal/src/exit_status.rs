@@ -8,7 +8,8 @@
 //! | 3 | a write may or may not have taken effect |
 //! | 130 | ended by Ctrl-C: by the signal, which shells report as 130. The outcome is reported first, as far as it is known |
 //!
-//! Of several commands, the worst outcome counts: the largest code.
+//! When several commands run, the worst outcome determines the exit code, which is the largest
+//! code.
 
 use std::fmt::Display;
 use std::io::{self, Write as _};

@@ -1,7 +1,8 @@
-//! How `kvclient` talks to people: the words that they type, and the keys, progress and errors that
-//! they see. The program and the crate `transfer` share it, so that all commands look alike.
+//! The terminal interface of `kvclient`: parses the words that people type, and formats the keys,
+//! progress and errors that they see. The program and the crate `transfer` share this crate, so
+//! that all commands look alike.
 //!
-//! This crate is internal to `kvclient`, and promises nothing: any release may change all of it.
+//! This crate is internal to `kvclient`, and has no stable API: any release may change all of it.
 
 pub mod advice;
 pub mod answer;

@@ -1,24 +1,26 @@
-//! Reads lines of a file or a pipe, with any bytes and limited length.
+//! Reads lines from a file or a pipe. Lines may contain any bytes, and have a limited length.
 //!
-//! Editors and spreadsheets save text in other forms than ours. A UTF-8 byte-order mark at the beginning of any line is dropped,
-//! because joined files have several. UTF-16, and lines that end in CR alone, are detected here so that the caller can refuse them.
+//! Editors and spreadsheets may save text in other encodings than ours. A UTF-8 byte-order mark is
+//! dropped at the start of any line, because concatenated files contain several. UTF-16, and lines
+//! that end in CR alone, are detected here so that the caller can refuse them.
 
 use std::fmt;
 use std::io::{self, BufRead, Read as _};
 
 use crate::show;
 
-/// The longest line in bytes, without its end: the longest key and value, with every byte written as an escape of four.
+/// Maximum length of a line in bytes, without its line ending. It fits the longest key and value,
+/// with every byte written as a four-byte escape.
 pub const LINE_LEN_MAX: usize = 4 * 16 * 1024 * 1024 + 8 * 1024;
 
 /// The byte-order mark of UTF-8.
 pub const MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// The error message for text that is [`is_utf_16`].
+/// The error message for text that [`is_utf_16`] detects.
 pub const UTF_16: &str =
     "the text is UTF-16; convert it to UTF-8 first, for example with iconv -f UTF-16 -t UTF-8";
 
-/// The error message for lines that are [`is_ended_by_cr`].
+/// The error message for lines that [`is_ended_by_cr`] detects.
 pub const ENDED_BY_CR: &str = "the lines end in carriage returns alone; convert them first, for example with \
                                       tr '\\r' '\\n'";
 
@@ -31,14 +33,15 @@ pub enum Line {
     TooLong,
 }
 
-/// Reads the next line into `line`, without its LF, CR LF or last CR, or a byte-order mark. `None` is the end of the input.
+/// Reads the next line into `line`. Strips a trailing LF, CR LF or CR, and a leading byte-order
+/// mark. Returns `None` at the end of the input.
 pub fn read(
     input: &mut impl BufRead,
     line: &mut Vec<u8>,
     len_max: usize,
 ) -> io::Result<Option<Line>> {
     line.clear();
-    // One more for the LF.
+    // Allow one more byte for the LF.
     let limit = u64::try_from(len_max).unwrap_or(u64::MAX).saturating_add(1);
     let mut taken = input.by_ref().take(limit).read_until(b'\n', line)?;
     let mut found = Line::Whole;
@@ -54,7 +57,8 @@ pub fn read(
     Ok((taken > 0).then_some(found))
 }
 
-/// Returns whether the first line of a text shows that it is UTF-16, by its byte-order mark or by a zero in its first letter.
+/// Returns whether a text is UTF-16, judging by its first line: a byte-order mark, or a zero byte
+/// in the first character.
 pub fn is_utf_16(first_line: &[u8]) -> bool {
     matches!(
         first_line,
@@ -62,13 +66,14 @@ pub fn is_utf_16(first_line: &[u8]) -> bool {
     )
 }
 
-/// Returns whether a line is in fact several that end in CR alone: after a CR there is a word that `is_verb`.
+/// Returns whether a line is in fact several lines that end in CR alone. The sign is a word after a
+/// CR for which `is_verb` holds.
 pub fn is_ended_by_cr(line: &[u8], is_verb: impl Fn(&[u8]) -> bool) -> bool {
     let first_word = |part: &[u8]| part.split(|&byte| byte == b' ').next().is_some_and(&is_verb);
     line.contains(&b'\r') && line.split(|&byte| byte == b'\r').skip(1).any(first_word)
 }
 
-/// How many lines of a kind there were.
+/// Counts the lines of some kind, and remembers the number of the first.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LineCount {
     /// The number of lines.
@@ -83,7 +88,7 @@ impl LineCount {
         self.count = self.count.saturating_add(1);
     }
 
-    /// Returns a note that these lines have `what`, if there are any.
+    /// Returns a note saying that these lines have `what`, if any were counted.
     pub fn note(&self, what: &str) -> Option<String> {
         (self.count > 0).then(|| format!("{self} {what}"))
     }

@@ -1,4 +1,5 @@
-//! Progress bars on standard error. They are hidden if that is not a terminal, and removed when they are dropped.
+//! Progress bars on standard error. They are hidden if standard error is not a terminal, and
+//! removed when they are dropped.
 
 use indicatif::{ProgressBar, ProgressStyle};
 
@@ -15,10 +16,11 @@ pub const RECORDS: &str =
 /// A count of keys whose total is not known.
 pub const KEYS_SO_FAR: &str = "{msg} {spinner} {human_pos} keys  {per_sec:0}";
 
-/// A sign for work without measurable progress.
+/// A spinner for work without measurable progress.
 pub const WAIT: &str = "{msg} {spinner} {elapsed}";
 
-/// Returns a bar of one of these forms, with the length of the work if it is known.
+/// Returns a progress bar. `form` is one of the templates above, and `len` is the total amount of
+/// work, if known.
 pub fn bar(form: &str, what: &'static str, len: Option<u64>) -> ProgressBar {
     let bar = len.map_or_else(ProgressBar::no_length, ProgressBar::new).with_message(what);
     match ProgressStyle::with_template(form) {
@@ -27,10 +29,10 @@ pub fn bar(form: &str, what: &'static str, len: Option<u64>) -> ProgressBar {
     }
 }
 
-/// A bar advances at one of so many steps, because it reads the clock each time.
+/// A bar is updated only once in this many steps, because each update reads the clock.
 const PACE_STEP_COUNT: u32 = 64;
 
-/// Advances a bar for work whose steps take less time than that would.
+/// Throttles the updates of a progress bar, for work whose steps take less time than an update.
 #[derive(Debug, Default)]
 pub struct Pace {
     step_count: u32,

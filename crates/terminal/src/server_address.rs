@@ -1,6 +1,6 @@
-//! Addresses of servers as people type them.
+//! Parses and formats server addresses as people type them.
 
-/// Joins an address and a port; an IPv6 address gets its brackets.
+/// Joins an address and a port. An IPv6 address is put in brackets.
 pub fn join(address: &str, port: u16) -> String {
     if address.contains(':') && !address.starts_with('[') {
         format!("[{address}]:{port}")

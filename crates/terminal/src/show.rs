@@ -10,14 +10,15 @@
 //! | (none) | `""` |
 //! | `a`, LF, `\`, 255 | `"a\n\\\xff"` |
 //!
-//! Control characters are never sent to the terminal, so that stored values cannot control it.
+//! Control characters are never sent to the terminal, so that stored values cannot inject escape
+//! sequences.
 
 use indicatif::HumanCount;
 
 use crate::ttl;
 use crate::words;
 
-/// Returns `value` as it is shown.
+/// Formats a value for display.
 pub fn value(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) if is_typable(text) => text.to_owned(),
@@ -25,7 +26,7 @@ pub fn value(bytes: &[u8]) -> String {
     }
 }
 
-/// Returns `key` as it is shown. A key with a space is in quotation marks too.
+/// Formats a key for display. Unlike a value, a key is also quoted if it contains a space.
 pub fn key(bytes: &[u8]) -> String {
     if bytes.contains(&b' ') { quoted(bytes) } else { value(bytes) }
 }
@@ -35,7 +36,7 @@ pub fn number(number: impl TryInto<u64>) -> String {
     HumanCount(number.try_into().unwrap_or(u64::MAX)).to_string()
 }
 
-/// Returns a number with its noun.
+/// Formats a count followed by its noun, in the plural if needed.
 pub fn count(count: impl TryInto<u64>, thing: &str) -> String {
     let count = number(count);
     let plural = if count == "1" { "" } else { "s" };

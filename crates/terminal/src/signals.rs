@@ -1,4 +1,5 @@
-//! Handles Ctrl-C while a request waits: the request is given up, and its outcome is reported as far as it is known.
+//! Handles Ctrl-C while a request is waiting: the request is cancelled, and its outcome is reported
+//! as far as it is known.
 //!
 //! | when | effect of Ctrl-C |
 //! |---|---|
@@ -6,8 +7,9 @@
 //! | a request waits | gives up the request; a second one before that is done ends the program |
 //! | otherwise | ends the program |
 //!
-//! The program then ends *by the signal*. Shells report this as status 130, and also end a loop around the program, which they
-//! would not do after a normal exit. Commands that must clean up, or say where to continue, treat SIGTERM and SIGHUP in the same way.
+//! The program then terminates *by the signal*. Shells report this as status 130, and also break
+//! out of a loop around the program, which they would not do after a normal exit. Commands that
+//! must clean up, or say where to continue, treat SIGTERM and SIGHUP in the same way.
 
 use std::fs;
 use std::io;
@@ -23,9 +25,9 @@ use signal_hook::low_level::emulate_default_handler;
 #[derive(Clone, Debug, Default)]
 pub struct Signals {
     interrupt: Interrupt,
-    /// Whether no request waits.
+    /// True while no request is waiting.
     is_at_rest: Arc<AtomicBool>,
-    /// The last signal.
+    /// The number of the last signal that arrived.
     signal: Arc<AtomicUsize>,
 }
 
@@ -35,13 +37,15 @@ impl Signals {
         Self::of(interrupt, [SIGINT])
     }
 
-    /// Does the same for SIGTERM and SIGHUP too, unless they are ignored, as with `nohup`.
+    /// Makes Ctrl-C, SIGTERM and SIGHUP raise `interrupt` while a request waits. SIGTERM and SIGHUP
+    /// are left alone if they are ignored, as with `nohup`.
     pub fn take_all(interrupt: Interrupt) -> io::Result<Self> {
         let others = [SIGTERM, SIGHUP].into_iter().filter(|signal| !is_ignored(*signal));
         Self::of(interrupt, others.chain([SIGINT]))
     }
 
-    /// Makes those of the three signals that are not ignored raise `interrupt` at any time.
+    /// Makes SIGINT, SIGTERM and SIGHUP raise `interrupt` at any time. Signals that are ignored are
+    /// left alone.
     pub fn take_for_good(interrupt: Interrupt) -> io::Result<Self> {
         let all = [SIGINT, SIGTERM, SIGHUP].into_iter().filter(|signal| !is_ignored(*signal));
         let signals = Self::of(interrupt, all)?;
@@ -52,7 +56,8 @@ impl Signals {
     fn of(interrupt: Interrupt, signals: impl IntoIterator<Item = i32>) -> io::Result<Self> {
         let own = Self { interrupt, is_at_rest: Arc::new(true.into()), signal: Arc::default() };
         for signal in signals {
-            // In this order, so that the first signal does not end the program.
+            // The handlers must be registered in this order, so that the first signal does not end
+            // the program.
             flag::register_conditional_default(signal, Arc::clone(&own.is_at_rest))?;
             flag::register_conditional_default(signal, own.interrupt.flag())?;
             let number = usize::try_from(signal).map_err(io::Error::other)?;
@@ -62,13 +67,13 @@ impl Signals {
         Ok(own)
     }
 
-    /// Ends the program by the signal that arrived.
+    /// Terminates the program with the signal that arrived.
     pub fn end_by_signal(&self) -> io::Result<()> {
         let signal = i32::try_from(self.signal.load(Ordering::SeqCst)).map_err(io::Error::other)?;
         emulate_default_handler(signal)
     }
 
-    /// Runs work, and ends the program afterwards if a signal has interrupted it.
+    /// Runs `work`, and afterwards terminates the program if a signal interrupted it.
     pub fn finish<T>(&self, work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
         let (outcome, was_interrupted) = self.during(work);
         if was_interrupted {
@@ -94,7 +99,7 @@ fn is_ignored(signal: i32) -> bool {
     ignored_signals(&status) >> (signal - 1) & 1 == 1
 }
 
-/// Returns the ignored signals from a process's status, one bit for each.
+/// Parses the bit mask of ignored signals from the text of `/proc/self/status`.
 fn ignored_signals(status: &str) -> u64 {
     let set = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     set.and_then(|set| u64::from_str_radix(set.trim(), 16).ok()).unwrap_or_default()

@@ -1,28 +1,30 @@
-//! Times to live as people type them: `--ttl 60`, `--ttl 1.5h`.
+//! Parses times to live as people type them: `--ttl 60`, `--ttl 1.5h`.
 
 use std::time::Duration;
 
 use process::units::{Bare, DurationError, YEAR, parse_duration_within};
 
-/// The option.
+/// The option's name.
 const OPTION: &[u8] = b"--ttl";
 
 /// The longest time to live. A longer one is a mistake.
 const TTL_MAX: Duration = YEAR.saturating_mul(100);
 
-/// Parses a time to live. A bare number is seconds.
+/// Parses a time to live. A number without a unit means seconds.
 pub fn parse(text: &str) -> Result<Duration, DurationError> {
     parse_duration_within(text, Bare::Seconds, Duration::from_millis(1)..=TTL_MAX)
 }
 
-/// Splits the option from the beginning of a typed text. Returns its value, and the text behind a space after it.
+/// Splits `--ttl` off the start of a typed text. Returns the option's value, and the text after the
+/// following space, if any.
 pub fn split_first(text: &[u8]) -> Option<(&[u8], Option<&[u8]>)> {
     let [b' ' | b'=', rest @ ..] = text.strip_prefix(OPTION)? else { return None };
     let mut parts = rest.splitn(2, |byte| *byte == b' ');
     Some((parts.next()?, parts.next()))
 }
 
-/// Splits the option from either end of a typed text. Returns its value, and the other text.
+/// Splits `--ttl` off either end of a typed text. Returns the option's value, and the remaining
+/// text.
 pub fn split(text: &[u8]) -> Option<(&[u8], Option<&[u8]>)> {
     split_first(text).or_else(|| {
         let text = text.trim_ascii_end();

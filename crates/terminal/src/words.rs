@@ -22,14 +22,15 @@ pub struct WordError {
     what: &'static str,
 }
 
-/// The error of a backslash with another letter.
+/// The error message for a backslash that is followed by an unknown character.
 const UNKNOWN_ESCAPE: &str = r#"unknown escape; known are \n \r \0 \xHH \\ \""#;
 
-/// The error of a word that goes on.
+/// The error message for text that follows a closing quotation mark.
 const TRAILING: &str = r#"text after the closing quotation mark; inside a word it is written \""#;
 
 impl WordError {
-    /// Returns this error for a longer text that has `offset` more bytes before it.
+    /// Shifts the error's position by `offset` bytes, for use with the longer text that the parsed
+    /// text was part of.
     #[must_use]
     pub fn moved_by(self, offset: usize) -> Self {
         Self { offset: self.offset.saturating_add(offset), ..self }
@@ -52,7 +53,7 @@ pub struct Split<'t> {
     pub rest: Option<&'t [u8]>,
 }
 
-/// Splits the first word from `text`, which begins with it.
+/// Splits the first word off `text`, which must begin with that word.
 pub fn split_word(text: &[u8]) -> Result<Split<'_>, WordError> {
     match held_together(text) {
         Some((word, [])) => return Ok(Split { word: word.into(), rest: None }),
@@ -92,14 +93,16 @@ pub fn value(rest: &[u8]) -> Result<Cow<'_, [u8]>, WordError> {
     Ok(Cow::Owned(word))
 }
 
-/// Returns the text between the `'` at the beginning of `text` and the next one, and the text after that.
+/// Splits a single-quoted word off the start of `text`. Returns the text between the two `'`, and
+/// the text after the closing one.
 fn held_together(text: &[u8]) -> Option<(&[u8], &[u8])> {
     let inner = text.strip_prefix(b"'")?;
     let (word, rest) = inner.split_at_checked(inner.iter().position(|&byte| byte == b'\'')?)?;
     Some((word, rest.strip_prefix(b"'")?))
 }
 
-/// Parses the quoted word at the beginning of `text`. Returns it, and its length with both marks.
+/// Parses the double-quoted word at the start of `text`. Returns the word, and its length in `text`
+/// including both quotation marks.
 fn unquote(text: &[u8]) -> Result<(Vec<u8>, usize), WordError> {
     let mut word = Vec::with_capacity(text.len());
     let mut offset = 1;
@@ -120,7 +123,8 @@ fn unquote(text: &[u8]) -> Result<(Vec<u8>, usize), WordError> {
     }
 }
 
-/// Returns the byte for `escape`, which follows a backslash, and the length of both.
+/// Decodes `escape`, the text after a backslash. Returns the byte, and the length of the escape
+/// including the backslash.
 fn unescape(escape: &[u8]) -> Option<(u8, usize)> {
     match escape {
         [b'n', ..] => Some((b'\n', 2)),
