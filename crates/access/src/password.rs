@@ -1,10 +1,10 @@
 //! Password hashing with Argon2id. Hashes are stored in the usual text form
 //! (`$argon2id$v=19$m=19456,t=2,p=1$salt$hash`).
 //!
-//! A hash deliberately takes 19 MiB and some tens of milliseconds. A process computes one hash at a
-//! time, so password guessing costs it at most one CPU (module `checker`). Once a password has been
-//! verified, it is recognised by a fast digest. So connection pools neither pay for the hash again
-//! nor wait behind someone who is guessing.
+//! A hash deliberately takes 19 MiB and on the order of ten milliseconds. A process computes one
+//! hash at a time, so password guessing costs it at most one CPU (module `checker`). Once a
+//! password has been verified, it is recognised by a fast digest. So connection pools neither pay
+//! for the hash again nor wait behind someone who is guessing.
 
 use std::fmt;
 use std::sync::{Mutex, OnceLock, PoisonError};

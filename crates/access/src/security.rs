@@ -1,4 +1,4 @@
-//! The certificates and users of a running server or ECS.
+//! The TLS certificates and the users of a running server or ECS.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,7 +16,8 @@ use crate::users::Users;
 /// How often the warning about a certificate is repeated.
 const WARNING_EVERY: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// Certificates and users, which follow their files. The default has neither, and lets everybody in.
+/// A process's certificates and users, which are reloaded when their files change. The default
+/// value has neither, and admits everyone.
 #[derive(Debug, Default)]
 pub struct Security {
     acceptor: Option<Acceptor>,
@@ -30,7 +31,8 @@ pub struct Security {
 }
 
 impl Security {
-    /// Reads the files, and again whenever they change. `secret` is that of the cluster.
+    /// Reads the files, and keeps reloading them when they change. `secret` is the cluster's
+    /// secret.
     ///
     /// # Errors
     /// If a file cannot be used, or a flag is missing that a cluster needs.
@@ -72,12 +74,14 @@ impl Security {
     }
 
     fn reload_certificates(&self) -> Result<(), Error> {
-        // The connector reads all files, so a wrong one changes neither side.
+        // Reload the connector first: it reads all the files, so an invalid file changes neither
+        // side.
         self.connector.iter().try_for_each(Connector::reload)?;
         Ok(self.acceptor.iter().try_for_each(Acceptor::reload)?)
     }
 
-    /// Logs what is wrong with the certificate, once a day. `warned` is the last one that it warned of.
+    /// Logs a warning about the certificate, at most once a day. `warned` holds the certificate and
+    /// the time of the last warning.
     fn warn_of_certificate(&self, warned: &mut Option<(Terms, Instant)>) {
         let Some(terms) = self.certificate() else { return };
         let is_due = warned.is_none_or(|(old, at)| old != terms || at.elapsed() >= WARNING_EVERY);
@@ -87,45 +91,46 @@ impl Security {
         }
     }
 
-    /// Returns the terms of the certificate in use, if there is one.
+    /// Returns the validity terms of the certificate in use, if there is one.
     #[must_use]
     pub fn certificate(&self) -> Option<Terms> {
         self.acceptor.as_ref()?.terms()
     }
 
-    /// Returns how many logins were refused since the start.
+    /// Returns how many logins were refused since the process started.
     #[must_use]
     pub fn refused_login_count(&self) -> u64 {
         self.users.as_deref().map_or(0, Users::refused_count)
             + application_password::refused_count()
     }
 
-    /// Returns what encrypts the connections of a listener.
+    /// Returns the TLS acceptor for incoming connections.
     #[must_use]
     pub fn acceptor(&self) -> Option<Acceptor> {
         self.acceptor.clone()
     }
 
-    /// Returns what encrypts connections to servers and the ECS.
+    /// Returns the TLS connector for connections to servers and the ECS.
     #[must_use]
     pub fn connector(&self) -> Option<Connector> {
         self.connector.clone()
     }
 
-    /// Says how many connections a port allows, so that logins that wait for their check leave most of them free.
+    /// Sets how many connections a port allows. Logins that wait for their password check may then
+    /// use only a small part of them.
     pub fn share_connections(&self, connection_count_max: usize) {
         if let Some(users) = &self.users {
             users.checker.share_connections(connection_count_max);
         }
     }
 
-    /// Returns the state of a new connection from `remote`.
+    /// Returns the login state of a new connection from `remote`.
     #[must_use]
     pub fn login(&self, remote: SocketAddr) -> Login {
         Login::new(self.users.clone(), remote)
     }
 
-    /// Returns the mode in the words of `--tls-mode`, or `off`.
+    /// Returns the TLS mode as `--tls-mode` spells it, or `off`.
     #[must_use]
     pub fn tls_mode(&self) -> &'static str {
         match self.mode {
@@ -147,8 +152,9 @@ impl Security {
         self.acceptor.as_ref().is_some_and(Acceptor::checks_clients)
     }
 
-    /// Checks that the process may listen on `address`: other machines get in only as the operator
-    /// has chosen. Logs what that choice leaves open.
+    /// Checks that the process may listen on `address`: other machines may get access only in ways
+    /// that the operator has chosen. Logs a warning about anything that this choice leaves
+    /// unprotected.
     ///
     /// # Errors
     /// `NoSecret` or `NoLogin`, unless `--insecure` is given.
@@ -160,7 +166,7 @@ impl Security {
             if self.lacks_secret {
                 return Err(Error::NoSecret { address });
             }
-            // A line `default nopass` in the file of users is a choice too.
+            // A line `default nopass` in the users file also counts as the operator's choice.
             if self.users.is_none() && !self.checks_certificates() {
                 return Err(Error::NoLogin { address });
             }

@@ -72,7 +72,7 @@ impl TlsFiles {
         Some(Identity { certificate: self.tls_cert.clone()?, key: self.tls_key.clone()? })
     }
 
-    /// Returns what encrypts connections to servers, if there are certificates.
+    /// Returns the TLS connector for connections to servers, if certificates are configured.
     ///
     /// # Errors
     /// If a file is missing or cannot be used.

@@ -1,4 +1,5 @@
-//! Reads small text files as editors save them: UTF-8 with or without a byte-order mark, UTF-16 with one, and any line ends.
+//! Reads small text files in the encodings that editors use: UTF-8 with or without a byte-order
+//! mark, or UTF-16 with one. Any line endings are accepted.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -8,10 +9,10 @@ use encoding_rs::{Encoding, UTF_8};
 
 use crate::error::Error;
 
-/// Longest file: some 30,000 users.
+/// Maximum length of a file, which is enough for about 30,000 users.
 const FILE_LEN_MAX: u64 = 4 << 20;
 
-/// Returns the text of a file, with LF as line end.
+/// Returns the text of a file, with line endings converted to LF.
 ///
 /// # Errors
 /// The file cannot be read, is too long, or has an unknown encoding.
@@ -19,7 +20,7 @@ pub fn read(path: &Path) -> Result<String, Error> {
     File::open(path).and_then(decode).map_err(|cause| Error::File { path: path.to_owned(), cause })
 }
 
-/// Returns the text of `input`, with LF as line end.
+/// Returns the text of `input`, with line endings converted to LF.
 pub(crate) fn decode(input: impl Read) -> io::Result<String> {
     let mut bytes = Vec::new();
     if input.take(FILE_LEN_MAX + 1).read_to_end(&mut bytes)? as u64 > FILE_LEN_MAX {
@@ -27,7 +28,8 @@ pub(crate) fn decode(input: impl Read) -> io::Result<String> {
     }
     let encoding = Encoding::for_bom(&bytes).map_or(UTF_8, |(encoding, _)| encoding);
     let text = encoding.decode_without_bom_handling_and_without_replacement(&bytes);
-    // UTF-16 without a mark, and UTF-32, can decode without an error, but then have NULs.
+    // UTF-16 without a byte-order mark, and UTF-32, can decode without an error, but the result
+    // then contains NULs.
     let text = text.filter(|text| !text.contains('\0'));
     let text = text.ok_or(io::Error::other("its encoding is unknown; save it as UTF-8"))?;
     Ok(text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n"))

@@ -1,4 +1,4 @@
-//! The users that a process knows now.
+//! The current set of users of a process, loaded from the users file.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,23 +12,24 @@ use crate::rights::Rights;
 use crate::text_file;
 use crate::users_file::{self, DEFAULT_USER, User};
 
-/// The name under which the ECS logs in at servers, with the cluster's secret as password. It has no rights, and no file can have it.
+/// The user name with which the ECS logs in at servers, using the cluster's secret as its password.
+/// This user has no permissions, and no users file can define it.
 pub const CLUSTER_USER: &str = "@cluster";
 
-/// The users of a file.
+/// The users from a users file.
 #[derive(Debug)]
 pub(crate) struct Users {
     path: PathBuf,
     by_name: RwLock<BTreeMap<String, Arc<User>>>,
     cluster: Arc<User>,
     pub(crate) checker: Checker,
-    /// Rises with each reload, so that connections notice one without a lock.
+    /// Increases with each reload, so that connections can detect a reload without a lock.
     version: AtomicU64,
     refused_count: AtomicU64,
 }
 
 impl Users {
-    /// Reads the file. `secret` is the cluster's, if it has one.
+    /// Reads the users file. `secret` is the cluster's secret, if there is one.
     pub(crate) fn load(path: &Path, secret: Option<&[u8]>) -> Result<Self, Error> {
         let password = Some(Arc::new(Password::exactly(secret)));
         let cluster = User { name: CLUSTER_USER.to_owned(), password, rights: Rights::default() };
@@ -43,14 +44,14 @@ impl Users {
         users.reload().map(|()| users)
     }
 
-    /// Reads the file again. After an error the old users stay.
+    /// Reads the file again. After an error the old users stay in effect.
     pub(crate) fn reload(&self) -> Result<(), Error> {
         let mut by_name = BTreeMap::from([(CLUSTER_USER.to_owned(), Arc::clone(&self.cluster))]);
         for mut user in users_file::parse(&self.path, &text_file::read(&self.path)?)? {
             if let Some(why) = user.rights.warning() {
                 log::warn!("{}: check the rights of {}: {why}", self.path.display(), user.name);
             }
-            // The old one remembers the right password.
+            // Keep the old `Password`, which has cached the digest of the correct password.
             if let Some(old) = self.find_same(&user) {
                 user.password.clone_from(&old.password);
             }
@@ -83,12 +84,12 @@ impl Users {
         by_name.values().filter(|user| user.name != CLUSTER_USER).cloned().collect()
     }
 
-    /// Returns the present user with the name and the password of `user`.
+    /// Returns the current user that has the same name and password as `user`, if there is one.
     pub(crate) fn find_same(&self, user: &User) -> Option<Arc<User>> {
         self.find(&user.name).filter(|found| found.password == user.password)
     }
 
-    /// Returns the user of connections that have not logged in, if they are let in.
+    /// Returns the user of connections that have not logged in, if such connections are allowed.
     pub(crate) fn anonymous(&self) -> Option<Arc<User>> {
         self.find(DEFAULT_USER).filter(|user| user.password.is_none())
     }

@@ -1,4 +1,4 @@
-//! The file of users: a line for each, with name, hash and rights.
+//! The format of the users file: one line per user, with a name, a password hash and permissions.
 //!
 //! ```text
 //! # Comments and blank lines are skipped.
@@ -17,25 +17,26 @@ use crate::password::Password;
 use crate::rights::Rights;
 use crate::text_file;
 
-/// The user of Redis clients that send only a password. With `nopass`, also of connections that have not logged in.
+/// The user of Redis clients that send only a password. With `nopass`, it is also the user of
+/// connections that have not logged in.
 pub const DEFAULT_USER: &str = "default";
 
-/// Longest name in bytes.
+/// Maximum length of a user name in bytes.
 const NAME_LEN_MAX: usize = 64;
 
 /// A user.
 #[derive(Debug)]
 pub(crate) struct User {
     pub(crate) name: String,
-    /// `None` takes any password.
+    /// `None` accepts any password.
     pub(crate) password: Option<Arc<Password>>,
     pub(crate) rights: Rights,
 }
 
-/// Checks that the file of users at `path` is valid, and lets `name` in with `password`.
+/// Checks that the users file at `path` is valid, and that `name` can log in with `password`.
 ///
 /// # Errors
-/// It does not.
+/// The file is unreadable or invalid, lacks the user, or has another password for the user.
 pub fn check_login(path: &Path, name: &str, password: &str) -> Result<(), Error> {
     let users = parse(path, &text_file::read(path)?)?;
     let refusal = |why: &str| Error::Invalid(format!("{} {why} {name}", path.display()));
@@ -47,7 +48,7 @@ pub fn check_login(path: &Path, name: &str, password: &str) -> Result<(), Error>
     Ok(())
 }
 
-/// Returns the users in `text`, which is that of the file at `path`.
+/// Parses the users in `text`, the content of the file at `path`.
 pub(crate) fn parse(path: &Path, text: &str) -> Result<Vec<User>, Error> {
     let (mut users, mut numbers) = (Vec::new(), BTreeMap::new());
     for (number, line) in (1..).zip(text.lines()) {
@@ -73,7 +74,7 @@ fn parse_line(line: &str) -> Result<Option<User>, String> {
     Ok(Some(User { name: name.to_owned(), password, rights: Rights::parse(words)? }))
 }
 
-/// Checks that a file can have a user of this name.
+/// Checks that `name` is a valid name for a user in a users file.
 pub(crate) fn check_name(name: &str) -> Result<(), String> {
     let is_valid = name.len() <= NAME_LEN_MAX
         && name.starts_with(char::is_alphanumeric)

@@ -1,12 +1,13 @@
-//! Adds applications to the settings, and changes them. Each function may be repeated after a crash.
+//! Adds applications to the settings, and changes them. Each function can safely be repeated after
+//! a crash.
 //!
-//! The password comes last (R126): [`reserve`] gives an entry its databases, the operator's program
-//! sets their form, and [`set_passwords`] lets clients in. After an error the settings may be half
-//! changed, so the caller must not store them.
+//! The password is set last (R126): [`reserve`] gives an entry its databases, the operator's
+//! program sets their placement, and [`set_passwords`] lets clients in. After an error the settings
+//! may be partly changed, so the caller must not store them.
 //!
-//! Limit: only a key above database 15 raises a folder's version (R120). Until then a standalone
-//! server before 0.1.15 opens the folder, and drops the applications at its next change of the
-//! settings.
+//! Limit: a folder's version is raised only by a key in a database above 15 (R120). Until then, a
+//! standalone server older than 0.1.15 can open the folder, and it drops the applications the next
+//! time it changes the settings.
 
 use eviction::Rule;
 use record_names::{DATABASE_COUNT, Pinned, STORED_DATABASE_COUNT};
@@ -15,19 +16,20 @@ use crate::error::Error;
 use crate::options::{LEN_MAX_DEFAULT, Options, Restored, check_name};
 use crate::settings::{Application, Durability, Kind, Milestone, Settings, Stage, Task, Work};
 
-/// Most passwords of an application: the old and the new one, while clients switch.
+/// Maximum number of passwords of an application: the old and the new one, while clients switch.
 pub const PASSWORD_COUNT_MAX: usize = 2;
 
-/// The hexadecimal digits of a password's digest.
+/// The number of hexadecimal digits in a password's digest.
 const DIGEST_LEN: usize = 64;
 
-/// What a change needs to know of the cluster.
+/// The facts about the cluster that a change needs.
 pub struct Facts<'f> {
     /// The [id](next_id) of a new entry.
     pub new_id: u64,
     /// The pinned databases.
     pub pinned: Pinned,
-    /// The plain clients' `notify-keyspace-events`, which adopted databases keep.
+    /// The `notify-keyspace-events` of clients without an application. Adopted databases keep this
+    /// setting.
     pub event_letters: &'f str,
     /// Returns whether a stored database is known to have no keys.
     pub is_empty: &'f mut dyn FnMut(u8) -> bool,
@@ -39,12 +41,13 @@ pub struct Facts<'f> {
 
 impl Facts<'_> {
     /// Returns whether a stored database is known to have neither keys nor indexes. Both belong to
-    /// the stored database, so its next owner would get them.
+    /// the stored database, so its next owner would inherit them.
     pub(crate) fn is_unused(&mut self, database: u8) -> bool {
         (self.is_empty)(database) && !(self.has_indexes)(database)
     }
 
-    /// Checks that the application `name` can give up the stored `database`, which it calls `number`.
+    /// Checks that the application `name` can give up the stored `database`, which its clients call
+    /// `number`.
     fn check_unused(&mut self, name: &str, number: usize, database: u8) -> Result<(), Error> {
         let name = name.to_owned();
         if !(self.is_empty)(database) {
@@ -57,8 +60,9 @@ impl Facts<'_> {
     }
 }
 
-/// Returns the id of an entry that a change of these settings adds or marks: the revision that will
-/// store the change. So an id tells whether its entry is older than a request (R126).
+/// Returns the id for an entry that the next change of these settings adds or marks. The id is the
+/// revision that will store the change, so it tells whether the entry is older than a request
+/// (R126).
 #[must_use]
 pub fn next_id(settings: &Settings) -> u64 {
     settings.revision + 1
@@ -67,7 +71,7 @@ pub fn next_id(settings: &Settings) -> u64 {
 /// Returns the entry of an application that is not being removed.
 ///
 /// # Errors
-/// There is no such entry, or it is being removed.
+/// There is no such application, or it is being removed.
 pub fn entry_mut<'s>(settings: &'s mut Settings, name: &str) -> Result<&'s mut Application, Error> {
     check_name(name)?;
     match settings.applications.get_mut(name) {
@@ -77,8 +81,8 @@ pub fn entry_mut<'s>(settings: &'s mut Settings, name: &str) -> Result<&'s mut A
     }
 }
 
-/// Adds an entry without a password, or takes the options of a half-added one anew. For an
-/// application that is ready it only reserves the databases that a later [`set`] needs.
+/// Adds an entry without a password, or applies the options again to a half-added entry. For an
+/// application that is ready, it only reserves the databases that a later [`set`] needs.
 ///
 /// # Errors
 /// The name or an option is invalid, or too few databases are free.
@@ -98,7 +102,8 @@ pub fn reserve(
         if let Some(restored) = &options.restored {
             begin_restore(settings, name, &mut entry, restored);
         }
-        // From now on the entry decides, so the setting ends with the application (R137).
+        // The entry now decides these databases' durability, so the setting ends when the
+        // application is removed (R137).
         settings.relaxed.retain(|database| !entry.databases.contains(database));
         insert(settings, name, entry);
     }
@@ -114,14 +119,16 @@ pub fn reserve(
     let entry = entry_mut(settings, name)?;
     entry.reserved.extend(more);
 
-    // Without a password no client can use a database before it has its form.
+    // The options can be applied now: without a password, no client can use a database before its
+    // placement is set.
     if entry.stage == Stage::Adding {
         set(settings, name, options, facts)?;
     }
     Ok(())
 }
 
-/// Adds a new entry. After a swap another application may have its libraries under this name.
+/// Adds a new entry. After a swap, another application may be storing its libraries under this
+/// name. The new entry then gets a different name for its libraries.
 pub(crate) fn insert(settings: &mut Settings, name: &str, mut entry: Application) {
     if settings.applications.iter().any(|(other, it)| it.libraries_name(other) == name) {
         entry.libraries = Some(format!("{name}.{}", entry.id));
@@ -129,7 +136,7 @@ pub(crate) fn insert(settings: &mut Settings, name: &str, mut entry: Application
     settings.applications.insert(name.to_owned(), entry);
 }
 
-/// Closes a new entry for the restore that adds it.
+/// Marks a new entry as closed, and records the restore that is adding it.
 fn begin_restore(settings: &Settings, name: &str, entry: &mut Application, restored: &Restored) {
     entry.is_closed = true;
     entry.sibling_of.clone_from(&restored.sibling_of);
@@ -144,8 +151,9 @@ fn begin_restore(settings: &Settings, name: &str, entry: &mut Application, resto
     });
 }
 
-/// Checks that an application can get another number of databases. A sibling that is being filled has
-/// the present number. And a new database needs a rule.
+/// Checks that an application's number of databases may change. It may not while a sibling is being
+/// filled, because the sibling has the current number. A new database also needs a rule that is
+/// common to the application.
 fn check_count_may_change(
     settings: &mut Settings,
     name: &str,
@@ -188,8 +196,9 @@ fn fresh_entry(
     Ok(Application { rule: Some(rule), ..Application::new(facts.new_id, kind, databases) })
 }
 
-/// Returns the entry of databases that go on as they are, with copies of their rules and events.
-/// These are plain ones, or those of an application whose entry was lost.
+/// Returns an entry that adopts existing databases unchanged, with copies of their rules and
+/// keyspace event settings. They are shared databases, or those of an application whose entry was
+/// lost.
 fn adopting_entry(
     settings: &Settings,
     adopted: &[u8],
@@ -236,7 +245,7 @@ fn adopting_entry(
     })
 }
 
-/// Returns the application that has or reserves a database.
+/// Returns the application that owns or has reserved a database.
 fn holder_of(settings: &Settings, database: u8) -> Option<&str> {
     let holds = |entry: &Application| {
         entry.databases.contains(&database) || entry.reserved.contains(&database)
@@ -244,8 +253,9 @@ fn holder_of(settings: &Settings, database: u8) -> Option<&str> {
     settings.applications.iter().find(|(_, entry)| holds(entry)).map(|(name, _)| name.as_str())
 }
 
-/// Returns databases that nobody holds and that have neither keys nor indexes. They are given in
-/// turn, so a number rests for as long as possible before it gets its next owner.
+/// Allocates databases that no application holds, and that have neither keys nor indexes. They are
+/// allocated round-robin, so that a number stays unused for as long as possible before it gets its
+/// next owner.
 pub(crate) fn take_free_databases(
     settings: &mut Settings,
     needed_count: usize,
@@ -268,8 +278,8 @@ pub(crate) fn take_free_databases(
     Ok(taken)
 }
 
-/// Changes the options that are given. More databases come from the reserved ones. Those that are
-/// given up become reserved, until [`release_reserved`].
+/// Applies the options that are given. Additional databases are taken from the reserved ones.
+/// Databases that are given up become reserved until [`release_reserved`].
 ///
 /// # Errors
 /// The application is unknown, or its databases cannot change as asked.
@@ -286,11 +296,11 @@ pub fn set(
         ref event_letters,
         is_pinned,
         ref denied,
-        // `set_rule` and `wanted_count` take these.
+        // `set_rule` and `wanted_count` handle these fields.
         len_max: _,
         policy: _,
         database_count: _,
-        // Only `reserve` takes these.
+        // Only `reserve` handles these fields.
         adopted: _,
         restored: _,
     } = *options;
@@ -315,8 +325,9 @@ pub fn set(
     }
 }
 
-/// Changes an application's limit and policy. Databases with different policies get one rule only
-/// if the operator names its policy, because any choice may evict a queue (R156).
+/// Changes an application's limit and policy. Databases with different policies get a common rule
+/// only if the operator names the policy, because any automatic choice might evict a queue's keys
+/// (R156).
 fn set_rule(settings: &mut Settings, name: &str, options: &Options) -> Result<(), Error> {
     let entry = entry_mut(settings, name)?;
     let new_kind = options.kind.filter(|kind| *kind != entry.kind);
@@ -354,11 +365,12 @@ fn set_database_count(
     Ok(())
 }
 
-/// Frees those of `given_up` that are still reserved. All servers must have ended the connections
-/// that could use them, so that an empty one stays empty.
+/// Frees the databases in `given_up` that are still reserved. All servers must have ended the
+/// connections that could use these databases, so that an empty database stays empty.
 ///
-/// If one has got keys or indexes meanwhile, none is freed. The application then gets that one back
-/// with those before it, because neither clients nor backups reach a reserved database.
+/// If any of them has gained keys or indexes meanwhile, none is freed. The application then gets
+/// that database back, along with the reserved ones before it, because neither clients nor backups
+/// can reach a reserved database.
 ///
 /// # Errors
 /// There is no such application.
@@ -377,11 +389,11 @@ pub fn release_reserved(
     Ok(())
 }
 
-/// Gives an application exactly these passwords, the oldest first, and makes it ready. A closed one
-/// needs none.
+/// Gives an application exactly these passwords, the oldest first, and makes it ready. A closed
+/// application needs no password.
 ///
 /// # Errors
-/// There are none or too many, a digest is invalid, or another application has one.
+/// There are no passwords or too many, a digest is invalid, or a password is already in use.
 pub fn set_passwords(settings: &mut Settings, name: &str, digests: &[String]) -> Result<(), Error> {
     let entry = entry_mut(settings, name)?;
     let mut digests = digests.to_vec();
@@ -399,7 +411,7 @@ pub fn set_passwords(settings: &mut Settings, name: &str, digests: &[String]) ->
     Ok(())
 }
 
-/// Checks that a digest has the right form, and that no other application has it.
+/// Checks that a digest is well-formed, and that no other application uses it.
 fn check_digest(settings: &Settings, name: &str, digest: &str) -> Result<(), Error> {
     let is_digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
     if digest.len() != DIGEST_LEN || !digest.bytes().all(is_digit) {
@@ -412,10 +424,11 @@ fn check_digest(settings: &Settings, name: &str, digest: &str) -> Result<(), Err
     }
 }
 
-/// Gives an application a password that only reads, or ends the one that it has (R161).
+/// Sets an application's read-only password, or with `None` revokes it (R161).
 ///
 /// # Errors
-/// It has another such password, the digest is invalid, or any application has it already.
+/// The application already has a different read-only password, the digest is invalid, or the
+/// password is already in use.
 pub fn set_read_only_password(
     settings: &mut Settings,
     name: &str,
@@ -435,10 +448,10 @@ pub fn set_read_only_password(
     Ok(())
 }
 
-/// Adds a password to those that an application has, and makes it ready.
+/// Adds a password to an application's passwords, and makes the application ready.
 ///
 /// # Errors
-/// Those of [`set_passwords`].
+/// The same errors as [`set_passwords`].
 pub fn add_password(settings: &mut Settings, name: &str, digest: &str) -> Result<(), Error> {
     let mut digests = entry_mut(settings, name)?.passwords.clone();
     if !digests.iter().any(|known| known == digest) {
@@ -447,7 +460,7 @@ pub fn add_password(settings: &mut Settings, name: &str, digest: &str) -> Result
     set_passwords(settings, name, &digests)
 }
 
-/// Which of two passwords is meant.
+/// Selects one of an application's two passwords.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Age {
     /// The one that was added first.
@@ -456,7 +469,7 @@ pub enum Age {
     New,
 }
 
-/// Drops one of two passwords. A single one stays.
+/// Drops one of two passwords. If the application has only one, it is kept.
 ///
 /// # Errors
 /// The application is unknown.

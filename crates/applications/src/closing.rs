@@ -1,4 +1,5 @@
-//! Closes applications so that no request is left, and swaps them (R157, R158).
+//! Closes applications so that none of their requests is left in flight, and swaps them (R157,
+//! R158).
 //!
 //! ```text
 //! await ─▶ Close ─▶ await ─▶ Fence ─▶ await ─┬─▶ done
@@ -6,16 +7,18 @@
 //!                                            └─▶ Exchange ─▶ await, for a swap
 //! ```
 //!
-//! `Close` has each server end the clients' connections, whose requests are still executed. Only
-//! then does `Fence` give the entries new ids, so that primaries refuse what a dead server has sent.
-//! In one step, primaries would refuse requests that a healthy server still has to answer.
+//! `Close` makes each server end the clients' connections, but their requests are still executed.
+//! Only afterwards does `Fence` give the entries new ids, so that primaries refuse late requests
+//! from a dead server. If both happened in one step, primaries would refuse requests that a healthy
+//! server still has to answer.
 //!
-//! The first wait finds a silent server before any client is disturbed. After any failure the host
-//! stores [`Undo`](ClosingChange::Undo).
+//! The first wait detects a silent server before any client is disturbed. After any failure the
+//! host stores [`Undo`](ClosingChange::Undo).
 //!
-//! A silent server that holds no slot is not waited for. The wait after `Fence` shuts it out until
-//! it has read the settings, and its old connections have ended (R177). A cluster whose format
-//! level has no fences yet waits for every server that may be running.
+//! The closing does not wait for a silent server that holds no slot. The step after `Fence` shuts
+//! such a server out until it has read the settings and its old connections have ended (R177). If
+//! the cluster's format level has no fences yet, the closing waits for every server that may be
+//! running.
 
 use crate::changes::{Facts, entry_mut};
 use crate::confirmation::{Confirmation, Needed};
@@ -24,29 +27,31 @@ use crate::settings::{Application, Milestone, Settings, Task};
 use crate::siblings::exchange_databases;
 use crate::work::{check_is_free, end, fence, members, reopen, work_mut};
 
-/// A change of the stored settings.
+/// A change that a closing makes to the stored settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClosingChange {
-    /// Changes nothing, and fails if the closing may not go on.
+    /// Changes nothing, and fails if the closing must not continue.
     Check,
     /// Marks the application and its partner as closed.
     Close,
-    /// Gives them new ids.
+    /// Gives the application and its partner new ids.
     Fence,
-    /// Checks that the application of a restore has no keys.
+    /// Checks that the target application of a restore has no keys.
     FindEmpty,
-    /// Exchanges their data, and opens those that were open.
+    /// Exchanges the data of the application and its partner, and reopens whichever was open
+    /// before.
     Exchange,
-    /// Ends the work and opens what was open, if nothing has been changed in it.
+    /// Ends the work and reopens the applications that were open, unless the work has already
+    /// changed their data.
     Undo,
 }
 
-/// What the host of a closing does next.
+/// The next step for the host of a closing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClosingStep {
-    /// The host [applies](Closing::apply) this to the stored settings.
+    /// The host [applies](Closing::apply) this change to the stored settings.
     pub change: ClosingChange,
-    /// It then has the servers confirm the settings.
+    /// The host then makes the servers confirm the settings, in these steps.
     pub confirmations: Vec<Confirmation>,
 }
 
@@ -54,23 +59,24 @@ pub struct ClosingStep {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Closing {
     name: String,
-    /// The id of the work that it is a step of. `None` for an operator's `app close`.
+    /// The id of the work of which this closing is a step. `None` for an operator's `app close`.
     work_id: Option<u64>,
     is_swap: bool,
-    /// The id of the entry, if an operator's closing has found it open.
+    /// The entry's id, if an operator's closing found the application open.
     open_id: Option<u64>,
-    /// The id that this closing has given it then, unless another command had given it one first.
+    /// The new id that this closing then gave the entry, unless another command changed the id
+    /// first.
     fenced_id: Option<u64>,
 }
 
 impl Closing {
-    /// Returns the closing of an application, for an operator or for the work that has `work_id`.
+    /// Returns a closing of an application, for an operator or for the work with `work_id`.
     #[must_use]
     pub fn close(name: &str, work_id: Option<u64>) -> Self {
         Self { name: name.to_owned(), work_id, is_swap: false, open_id: None, fenced_id: None }
     }
 
-    /// Returns the swap of the work that has `work_id`.
+    /// Returns a swap for the work with `work_id`.
     #[must_use]
     pub fn swap(name: &str, work_id: u64) -> Self {
         Self { is_swap: true, ..Self::close(name, Some(work_id)) }
@@ -101,10 +107,11 @@ impl Closing {
         [Check, Close, Fence, if self.is_swap { Exchange } else { FindEmpty }].map(step).into()
     }
 
-    /// Makes a change. After an error the settings may be half changed, and must not be stored.
+    /// Applies one change. After an error the settings may be partly changed, and must not be
+    /// stored.
     ///
     /// # Errors
-    /// Another command has come between, or the application of a restore has keys.
+    /// Another command has intervened, or the target application of a restore has keys.
     pub fn apply(
         &mut self,
         change: ClosingChange,
@@ -126,7 +133,8 @@ impl Closing {
         check_is_free(settings, &self.name)?;
         let entry = entry_mut(settings, &self.name)?;
         match change {
-            // The host makes a change again if another has come between, so each try notes anew.
+            // The host retries a change if another change has intervened, so each attempt records
+            // the id afresh.
             ClosingChange::Close => {
                 self.open_id = (!entry.is_closed).then_some(entry.id);
                 entry.is_closed = true;
@@ -138,7 +146,8 @@ impl Closing {
                 self.fenced_id = (self.open_id == Some(entry.id)).then_some(new_id);
                 fence(settings, &self.name, new_id)?;
             }
-            // With any other id, another operator may have been told that it is closed.
+            // Reopen only under an id that this closing knows. With any other id, another operator
+            // may have been told that the application is closed.
             ClosingChange::Undo if [self.open_id, self.fenced_id].contains(&Some(entry.id)) => {
                 entry.is_closed = false;
             }
@@ -157,7 +166,7 @@ fn apply_for_work(
 ) -> Result<(), Error> {
     let work = work_mut(settings, name, work_id)?;
     let is_restore = matches!(work.task, Task::Restore(_));
-    // A command repeats a request whose reply it has lost.
+    // The swap is already done: a command is repeating a request whose reply was lost.
     if work.milestone == Milestone::Swapped && !mutant!("a repeated command swaps again") {
         return Ok(());
     }
@@ -178,9 +187,10 @@ fn apply_for_work(
             fence(settings, name, facts.new_id)?;
             reopen(settings, name)
         }
-        // Clients must not find the half of a restore.
+        // Stay closed, because clients must not see a partial restore.
         ClosingChange::Undo if may_lack_keys => Ok(()),
-        // A copy is outdated once clients write again, so its command must not go on.
+        // A copy becomes outdated once clients write again, so the command that makes it must not
+        // continue.
         ClosingChange::Undo => end(settings, name, work_id, facts.new_id),
         ClosingChange::Check | ClosingChange::FindEmpty => Ok(()),
     }
@@ -195,7 +205,7 @@ fn close(settings: &mut Settings, name: &str, work_id: u64) -> Result<(), Error>
     Ok(())
 }
 
-/// Exchanges the databases and libraries of an application and its partner, with their forms.
+/// Exchanges the databases, libraries and placements of an application and its partner.
 fn exchange(
     settings: &mut Settings,
     name: &str,

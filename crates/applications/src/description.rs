@@ -1,4 +1,4 @@
-//! What an operator is told of an application. It has no digests of passwords.
+//! The description of an application that operators see. It contains no password digests.
 
 use crate::error::Error;
 use crate::options::Options;
@@ -6,49 +6,50 @@ use crate::settings::{Application, Durability, Kind, Settings, Stage, Work};
 use eviction::Rule;
 use serde::{Deserialize, Serialize};
 
-/// An entry as `APP LIST` shows it.
+/// An application's entry as `APP LIST` shows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Description {
-    /// Its name.
+    /// The application's name.
     pub name: String,
-    /// How far it has been added or removed.
+    /// Whether the application is being added, is ready, or is being removed.
     pub stage: Stage,
-    /// What it is used for.
+    /// What the application is used for.
     pub kind: Kind,
-    /// The stored databases that its clients call 0, 1, and so on.
+    /// The stored databases that the application's clients call 0, 1, and so on.
     pub databases: Vec<u8>,
-    /// The stored databases that are held for it besides.
+    /// Additional stored databases that are reserved for the application.
     pub reserved: Vec<u8>,
-    /// The limit and the policy that hold for its database 0.
+    /// The limit and the policy of the application's database 0.
     pub rule: Rule,
-    /// Whether that rule holds for all its databases. If not, each has its own.
+    /// Whether `rule` applies to all of the application's databases. If not, each has its own rule.
     pub has_own_rule: bool,
-    /// How many passwords it has.
+    /// How many passwords the application has.
     pub password_count: usize,
-    /// Its `notify-keyspace-events`.
+    /// The application's `notify-keyspace-events`.
     pub event_letters: String,
-    /// Whether its clients are told that they talk to a Redis Cluster.
+    /// Whether the application's clients are told that they talk to a Redis Cluster.
     pub has_cluster_clients: bool,
-    /// When its writes are answered.
+    /// When the application's writes are acknowledged.
     pub durability: Durability,
-    /// Its entry's id, for `APP USE`.
+    /// The id of the application's entry, for `APP USE`.
     pub id: u64,
-    /// Whether its databases are to be pinned, if its kind says otherwise.
+    /// Whether the databases should be pinned. Set only if that differs from the kind's default.
     #[serde(default)]
     pub pinning: Option<bool>,
-    /// Whether it has a password that only reads.
+    /// Whether the application has a read-only password.
     #[serde(default)]
     pub has_read_only_password: bool,
-    /// The commands that its clients may not give.
+    /// The commands that the application's clients may not run.
     #[serde(default)]
     pub denied: Vec<String>,
-    /// Whether its clients are kept out.
+    /// Whether the application is closed to its clients.
     #[serde(default)]
     pub is_closed: bool,
-    /// The application beside which a command has made this one.
+    /// If this is a sibling, the application for which a command created it.
     #[serde(default)]
     pub sibling_of: Option<String>,
-    /// The work in which it takes part, with the name of the application that this is for.
+    /// The work in which the application takes part, with the name of the application that owns the
+    /// work.
     #[serde(default)]
     pub work: Option<(String, Work)>,
 }
@@ -99,19 +100,20 @@ impl Description {
         }
     }
 
-    /// Returns whether its databases are to be pinned.
+    /// Returns whether the application's databases should be pinned.
     #[must_use]
     pub fn is_pinned(&self) -> bool {
         self.pinning.unwrap_or(self.kind.is_pinned())
     }
 
-    /// Returns the databases that plain clients reach too.
+    /// Returns the adopted databases, which clients without an application can reach too.
     #[must_use]
     pub fn adopted(&self) -> Vec<u8> {
         self.databases.iter().copied().filter(|it| *it < record_names::DATABASE_COUNT).collect()
     }
 
-    /// Returns whether it is only a cache: it is relaxed, and any of its keys may be evicted.
+    /// Returns whether the application is a pure cache: it is relaxed, and any of its keys may be
+    /// evicted.
     #[must_use]
     pub fn is_disposable(&self) -> bool {
         self.durability == Durability::Relaxed
@@ -119,7 +121,7 @@ impl Description {
             && self.rule.policy.evicts_any_key()
     }
 
-    /// Returns whether the application has every setting that `options` give.
+    /// Returns whether the application matches every setting that is given in `options`.
     #[must_use]
     pub fn agrees_with(&self, options: &Options) -> bool {
         let Options {
@@ -146,7 +148,7 @@ impl Description {
             && denied.as_ref().is_none_or(|it| *it == self.denied)
     }
 
-    /// Returns why no other command may begin to work on it, if that is so.
+    /// Returns the error for other commands if a task is already in progress on the application.
     #[must_use]
     pub fn busy(&self) -> Option<Error> {
         let (name, work) = self.work.as_ref()?;

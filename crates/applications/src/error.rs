@@ -5,23 +5,24 @@ use record_names::DATABASE_COUNT;
 use crate::changes::PASSWORD_COUNT_MAX;
 use crate::options::NAME_LEN_MAX;
 
-/// A refused change. `Display` is the text for the operator, and has no password or digest.
+/// A refused change. `Display` gives the text for the operator, which never contains a password or
+/// digest.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The name has the wrong form.
+    /// The name is not well-formed.
     #[error(
         "an application's name has 1 to {NAME_LEN_MAX} small letters, digits, `-` and `_`, and \
          begins with a letter or a digit"
     )]
     InvalidName,
-    /// Clients know the name as that of something else.
+    /// The name is reserved, because it means something else to clients.
     #[error("no application can be called {0}, because that is the name of {1}")]
     ReservedName(String, &'static str),
-    /// There is no entry of this name.
+    /// There is no application with this name.
     #[error("there is no application {0}")]
     Unknown(String),
-    /// The entry is half removed.
+    /// The application is being removed.
     #[error("{0} is being removed; `kvclient app remove {0}` finishes that")]
     BeingRemoved(String),
     /// The site was opened while it was being closed.
@@ -44,13 +45,14 @@ pub enum Error {
         /// How many the change needs.
         needed_count: usize,
     },
-    /// Too few databases are free, and this one would be if it were empty.
+    /// Too few databases are free. This database has no owner, and would be free if it were empty.
     #[error(
         "too few of the databases for applications are free and empty. Database {0} has keys or \
          indexes, and no owner; `kvclient app add NAME --adopt {0}` gives it one, which can be removed"
     )]
     Ownerless(u8),
-    /// A database to adopt is named twice, or is no plain one and has neither keys nor indexes.
+    /// A database to adopt is named twice, or it is not a shared database and has neither keys nor
+    /// indexes.
     #[error(
         "cannot adopt database {0}: expected different numbers from 0 to 15, or those of databases \
          that have keys or indexes and no owner"
@@ -59,7 +61,7 @@ pub enum Error {
     /// A database to adopt has an owner.
     #[error("database {0} belongs to the application {1} already")]
     Adopted(u8, String),
-    /// An existing application is to adopt other databases than it has.
+    /// An existing application was asked to adopt databases other than the ones it has.
     #[error("{0} has other databases, and adopts none after it was added")]
     OtherDatabases(String),
     /// More databases are asked for than were reserved.
@@ -70,7 +72,7 @@ pub enum Error {
     HasKeys {
         /// The application.
         name: String,
-        /// What its clients call the database.
+        /// The database's number as the application's clients see it.
         number: usize,
     },
     /// A database that is to be given up has search indexes.
@@ -78,10 +80,10 @@ pub enum Error {
     HasIndexes {
         /// The application.
         name: String,
-        /// What its clients call the database.
+        /// The database's number as the application's clients see it.
         number: usize,
     },
-    /// A digest has the wrong form.
+    /// A digest is not well-formed.
     #[error("a password's digest has 64 hexadecimal digits")]
     InvalidDigest,
     /// Another application has the password.
@@ -93,7 +95,7 @@ pub enum Error {
          ends the older one"
     )]
     PasswordCount(String),
-    /// There is a password that only reads already.
+    /// The application already has a read-only password.
     #[error(
         "{0} has a password that only reads; `kvclient app password {0} --drop-read-only` ends it"
     )]
@@ -110,30 +112,30 @@ pub enum Error {
          `kvclient app set {0} --policy`"
     )]
     NoCommonRule(String),
-    /// The entry is half added.
+    /// The application is only partly added.
     #[error("{0} is half added")]
     HalfAdded(String),
     /// An application is to be swapped with itself.
     #[error("a swap needs two applications")]
     SameApplication,
-    /// Another task is under way.
+    /// Another task is in progress.
     #[error(
         "a {task} of {name} is under way; if its command has ended, the same command finishes it, \
          and `kvclient app open {name}` ends it"
     )]
     Busy {
-        /// The application whose entry has the work.
+        /// The application whose entry records the work.
         name: String,
         /// The name of the task.
         task: &'static str,
     },
-    /// The work is no longer that of the command which asks.
+    /// The work no longer belongs to the command that sent the request.
     #[error("another command has taken over or ended the work on {0}")]
     TakenOver(String),
-    /// A connection is meant for an application as it was before a closing or a swap.
+    /// A connection expects the application as it was before a closing or a swap.
     #[error("{0} has been closed, swapped or replaced since this command began")]
     Replaced(String),
-    /// The application of a restore has got keys before it was closed.
+    /// The target application of a restore gained keys before it was closed.
     #[error("the application {0} has data")]
     NotEmpty(String),
 }

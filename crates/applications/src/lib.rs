@@ -1,7 +1,8 @@
-//! Lets one cluster stand for many Redises. An *application* is a named entry in the settings that
-//! all servers share, with passwords, a limit of data and databases of its own (R116 to R127).
+//! Multi-tenancy: lets one cluster replace many Redis instances. An *application* is a tenant. It
+//! is a named entry in the settings that all servers share, with its own passwords, data limit and
+//! databases (R116 to R127).
 //!
-//! This crate decides and does no I/O. `redis/src/applications/` runs it in a server.
+//! This crate makes the decisions, and does no I/O. `redis/src/applications/` runs it in a server.
 //!
 //! ```text
 //! APP … ─▶ changes ─▶ the stored Settings ─▶ each server's Logins ─▶ connections that must end

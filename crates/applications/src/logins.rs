@@ -1,14 +1,18 @@
-//! Makes sure that a password which is gone no longer works at a server (R117).
+//! Tracks the connections of applications at one server, and ensures that a revoked password stops
+//! working there (R117).
 //!
-//! A server gives each revision of the settings that it reads to [`Logins`], and closes the
-//! connections that this returns. It confirms a revision only when those have ended, with all their
-//! requests. So once every server has confirmed a change, nobody uses what the change has taken away.
+//! A server passes each revision of the settings that it reads to [`Logins`], and closes the
+//! connections that are returned. It confirms a revision only when those connections have ended,
+//! along with all their requests. So once every server has confirmed a change, nobody still uses
+//! what the change has revoked.
 //!
-//! A forwarded request can outlast its connection, if its sender gives up or crashes. So it carries
-//! the revision that gave it its databases, and the server that gets it checks that too (R126).
+//! A forwarded request can outlive its connection, if its sender gives up or crashes. So the
+//! request carries the revision under which it got its databases, and the receiving server checks
+//! that revision too (R126).
 //!
-//! A server that has not confirmed a change in time is behind the fence (R177). It lets no new
-//! connection in until the old ones have ended, because these could hear its messages.
+//! A server that has not confirmed a change in time is *behind the fence* (R177). It admits no new
+//! connection until the old ones have ended, because the old ones could receive the new
+//! connection's messages.
 
 use std::collections::BTreeMap;
 
@@ -16,46 +20,50 @@ use record_names::Numbering;
 
 use crate::settings::{Application, Settings, Stage};
 
-/// The number of a connection at its server.
+/// Identifies a connection within its server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ConnectionId(pub i64);
 
-/// Why a connection may use an application's databases.
+/// A connection's authorization to use an application's databases.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Grant {
     /// The application.
     pub name: String,
-    /// The id that its entry must have.
+    /// The id that the application's entry must have.
     pub id: u64,
-    /// The digest of the password that the client has shown; `None` for an administrator.
+    /// The digest of the password that the client has presented; `None` for an administrator.
     pub digest: Option<String>,
 }
 
 /// The connections of applications at one server.
 #[derive(Debug, Default)]
 pub struct Logins {
-    /// The revision of the settings that the server has read last; `None` before its first read.
+    /// The revision of the settings that the server read most recently; `None` before its first
+    /// read.
     revision: Option<u64>,
-    /// The highest revision that it has ever read. The stored one falls if the settings are lost.
+    /// The highest revision that the server has ever read. The stored revision goes back if the
+    /// settings are lost.
     highest_revision: u64,
     fence: u64,
     entries: BTreeMap<String, Application>,
-    /// The id of the entry whose requests may use each stored database.
+    /// For each stored database, the id of the entry whose requests may use it.
     owner_ids: BTreeMap<u8, u64>,
     open: BTreeMap<ConnectionId, Grant>,
-    /// The connections that were told to end, each with the revision that was in force before.
+    /// The connections that were told to end, each with the revision that was in force before it
+    /// was revoked.
     ending: BTreeMap<ConnectionId, u64>,
 }
 
 /// Returns the databases that requests may use under an entry's id, each with that id.
 fn owned_databases(entry: &Application) -> impl Iterator<Item = (u8, u64)> {
-    // A removal also empties the reserved ones.
+    // A removal also empties the reserved databases.
     let reserved = entry.reserved.iter().filter(|_| entry.stage == Stage::Removing);
     entry.databases.iter().chain(reserved).map(|database| (*database, entry.id))
 }
 
 impl Logins {
-    /// Takes the settings that the server has just read. Returns the connections that must be closed.
+    /// Applies the settings that the server has just read. Returns the connections that must be
+    /// closed.
     pub fn apply(&mut self, settings: &Settings) -> Vec<ConnectionId> {
         let earlier_revision = self.revision.replace(settings.revision).unwrap_or_default();
         self.highest_revision = self.highest_revision.max(settings.revision);
@@ -86,7 +94,7 @@ impl Logins {
         })
     }
 
-    /// Returns the revision of the settings that the server has read last, if any.
+    /// Returns the revision of the settings that the server read most recently, if any.
     #[must_use]
     pub fn revision(&self) -> Option<u64> {
         self.revision
@@ -98,20 +106,20 @@ impl Logins {
         self.highest_revision
     }
 
-    /// Returns whether a connection is left that has missed the fence.
+    /// Returns whether a connection is still open that was revoked by a revision up to the fence.
     #[must_use]
     pub fn is_behind_fence(&self) -> bool {
         self.ending.values().any(|revision| *revision < self.fence)
     }
 
-    /// Returns whether a stored database belongs to an entry that is newer than a revision.
+    /// Returns whether a stored database belongs to an entry that is newer than `revision`.
     #[must_use]
     pub fn has_newer_owner(&self, database: u8, revision: u64) -> bool {
         self.owner_ids.get(&database).is_some_and(|id| *id > revision)
     }
 
-    /// Returns whether a forwarded request comes too late: its sender had these databases at
-    /// `revision`, and a later revision has taken one away.
+    /// Returns whether a forwarded request is too late: its sender had these databases at
+    /// `revision`, but a later revision has taken one of them away.
     #[must_use]
     pub fn is_outdated(&self, numbering: Numbering, revision: u64) -> bool {
         let Some(home) = numbering.home() else { return false };
@@ -122,8 +130,8 @@ impl Logins {
         numbering.iter().skip(1).any(|database| self.owner_ids.get(&database) != Some(id))
     }
 
-    /// Returns the grant that a password gives, by its digest. It holds only while the application
-    /// is open.
+    /// Returns the grant for the password with this digest. The grant is valid only while the
+    /// application is open.
     #[must_use]
     pub fn grant_for(&self, digest: &str) -> Option<Grant> {
         let has_digest = |entry: &Application| entry.digests().any(|it| it == digest);
@@ -131,8 +139,8 @@ impl Logins {
         Some(Grant { name: name.clone(), id: entry.id, digest: Some(digest.to_owned()) })
     }
 
-    /// Lets a connection use an application, in place of any earlier one. Returns `false` if the
-    /// grant no longer holds, if the connection was told to end, or if the server is behind the
+    /// Lets a connection use an application, replacing any earlier grant. Returns `false` if the
+    /// grant is no longer valid, if the connection was told to end, or if the server is behind the
     /// fence.
     #[must_use]
     pub fn open(&mut self, connection: ConnectionId, grant: Grant) -> bool {
@@ -145,13 +153,13 @@ impl Logins {
         is_admitted
     }
 
-    /// Notes that a connection has left its application, and has no unanswered request.
+    /// Records that a connection has left its application, and has no unanswered request.
     pub fn close(&mut self, connection: ConnectionId) {
         self.open.remove(&connection);
         self.ending.remove(&connection);
     }
 
-    /// Returns the newest revision that no connection of this server outlasts; `None` before the
+    /// Returns the newest revision for which all revoked connections are closed; `None` before the
     /// first read.
     #[must_use]
     pub fn confirmed_revision(&self) -> Option<u64> {
@@ -161,7 +169,7 @@ impl Logins {
         self.ending.values().copied().chain(self.revision).min()
     }
 
-    /// Returns how many connections have logged in with a password.
+    /// Returns how many connections have logged in with the password that has this digest.
     #[must_use]
     pub fn count_with(&self, digest: &str) -> usize {
         self.open.values().filter(|grant| grant.digest.as_deref() == Some(digest)).count()

@@ -1,4 +1,5 @@
-//! What an operator asks of an application. `APP RESERVE` and `APP SET` take it as JSON.
+//! The settings that an operator requests for an application. `APP RESERVE` and `APP SET` take them
+//! as JSON.
 
 use crate::settings::{Durability, Kind, Moment};
 use eviction::Policy;
@@ -9,65 +10,72 @@ use crate::error::Error;
 /// The limit of a new application's data, unless the operator sets another (R123).
 pub const LEN_MAX_DEFAULT: u64 = 1 << 30;
 
-/// The longest name. It is part of addresses, labels of metrics and names in Kubernetes.
+/// Maximum length of an application's name. The name appears in addresses, metric labels and
+/// Kubernetes names.
 pub const NAME_LEN_MAX: usize = 40;
 
-/// The parts of an entry that are to be set. Those that are `None` stay, or get their defaults.
+/// The settings to change in an application's entry. A field that is `None` keeps its value, or
+/// gets its default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
-    /// What it is used for. A new kind brings its policy, unless one is given.
+    /// What the application is used for. A new kind also sets its default policy, unless a policy
+    /// is given.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<Kind>,
-    /// How many databases it has.
+    /// The number of databases.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub database_count: Option<u8>,
-    /// The plain databases that it takes over with their keys, as its databases 0, 1, and so on.
+    /// The shared databases that the application takes over with their keys, as its databases 0, 1,
+    /// and so on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub adopted: Option<Vec<u8>>,
-    /// The limit of its data in bytes; zero for none.
+    /// The application's data limit in bytes; zero for no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub len_max: Option<u64>,
-    /// What happens at that limit.
+    /// The eviction policy, which applies when the data limit is reached.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub policy: Option<Policy>,
-    /// When its writes are answered. A new kind brings its own, unless one is given.
+    /// When writes are acknowledged. If this is not given, a new kind sets its default durability.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub durability: Option<Durability>,
-    /// Whether its clients are told that they talk to a Redis Cluster.
+    /// Whether the application's clients are told that they talk to a Redis Cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub has_cluster_clients: Option<bool>,
-    /// Its `notify-keyspace-events`.
+    /// The application's `notify-keyspace-events`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub event_letters: Option<String>,
-    /// Whether its databases are pinned. A new kind brings its own form, unless one is given.
+    /// Whether the databases are pinned. If this is not given, a new kind sets its default
+    /// placement.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub is_pinned: Option<bool>,
-    /// The commands that its clients may not give.
+    /// The commands that the application's clients may not run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub denied: Option<Vec<String>>,
-    /// Set if a restore adds the application, which is then closed until its keys are there (R162).
+    /// Set if a restore adds the application, which then stays closed until its keys are restored
+    /// (R162).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restored: Option<Restored>,
 }
 
-/// What only a restore sets of a new entry.
+/// The settings of a new entry that only a restore sets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restored {
-    /// The moment from which its keys will come.
+    /// The restore point from which the application's keys will come.
     pub moment: Moment,
-    /// Whether the application stays closed after that.
+    /// Whether the application stays closed after the restore.
     pub stays_closed: bool,
-    /// The application beside which a command had made it.
+    /// If the saved application was a sibling, the application for which a command had created it.
     pub sibling_of: Option<String>,
-    /// The digest of its password that only reads. It is dropped if another application has it.
+    /// The digest of the read-only password. It is dropped if another application uses that
+    /// password.
     pub read_only_password: Option<String>,
 }
 
 /// Checks that an application can have this name.
 ///
 /// # Errors
-/// The name has the wrong form, is that of Redis's default user, or begins like a password.
+/// The name is not well-formed, is the name of Redis's default user, or begins like a password.
 pub fn check_name(name: &str) -> Result<(), Error> {
     let is_first = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit();
     let is_later = |letter: char| is_first(letter) || matches!(letter, '-' | '_');
@@ -77,7 +85,7 @@ pub fn check_name(name: &str) -> Result<(), Error> {
     if name == "default" {
         return Err(Error::ReservedName(name.to_owned(), "the user of clients that send none"));
     }
-    // Names are shown everywhere, so a password in the wrong place must not become one.
+    // Names are shown everywhere, so a misplaced password must not become a name.
     if name.starts_with("rca_") {
         return Err(Error::ReservedName("rca_…".to_owned(), "a password"));
     }

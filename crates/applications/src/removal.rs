@@ -1,12 +1,14 @@
-//! Removes an application so that its databases reach their next owner empty and unused (R126).
+//! Removes an application, ensuring that its databases are empty and unused when they reach their
+//! next owner (R126).
 //!
 //! ```text
 //! begin: no passwords, a new id ─▶ AwaitServers ─▶ Enter ─▶ DeleteKeys … ─▶ DeleteLibraries ─▶ Finish
 //! ```
 //!
-//! The host stops at the first step that fails, and a later removal begins again. The removing
-//! connection [enters](RemovalStep::Enter) the application like any other. So the new id of a later
-//! removal ends it, and that one waits for it: no slow removal deletes the next owner's keys.
+//! The host stops at the first step that fails, and a later removal starts from the beginning. The
+//! removing connection [enters](RemovalStep::Enter) the application like any other connection. So a
+//! later removal's new id revokes that connection, and the later removal waits until it has ended.
+//! A slow removal therefore never deletes the next owner's keys.
 
 use crate::changes::check_has_no_partner;
 use crate::confirmation::Needed;
@@ -15,17 +17,17 @@ use crate::logins::Grant;
 use crate::options::check_name;
 use crate::settings::{Settings, Stage};
 
-/// What the host of a removal does next.
+/// The next step for the host of a removal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RemovalStep {
     /// Wait until these servers have confirmed the stored settings that
     /// [`begin`](Removal::begin) has changed.
     AwaitServers(Needed),
-    /// Open this grant in the server's [`Logins`](crate::Logins), and keep it while deleting.
+    /// Open this grant in the server's [`Logins`](crate::Logins), and hold it while deleting.
     Enter(Grant),
     /// Delete all keys of this stored database.
     DeleteKeys(u8),
-    /// Delete the libraries of functions that are stored under this name.
+    /// Delete the function libraries that are stored under this name.
     DeleteLibraries(String),
     /// Close the grant, and change the stored settings with [`finish`](Removal::finish).
     Finish,
@@ -38,13 +40,15 @@ pub struct Removal {
     id: u64,
     databases: Vec<u8>,
     libraries: String,
-    /// Whether it is a sibling. Its databases have had no client since a confirmed closing.
+    /// Whether the application is a sibling. A sibling's databases have had no client since a
+    /// confirmed closing.
     has_no_clients: bool,
 }
 
 impl Removal {
-    /// Drops an application's passwords, marks its entry, and gives that a [`new_id`](crate::changes::next_id).
-    /// The host stores the settings before it takes any step.
+    /// Drops an application's passwords, marks its entry as being removed, and gives the entry a
+    /// [`new_id`](crate::changes::next_id). The host must store the settings before it takes any
+    /// step.
     ///
     /// # Errors
     /// There is no such application, or its data is being exchanged.
@@ -89,7 +93,7 @@ impl Removal {
     /// Drops the entry, which frees its name and its databases.
     ///
     /// # Errors
-    /// A later removal has taken over, and is still at work.
+    /// A later removal has taken over, and is still in progress.
     pub fn finish(&self, settings: &mut Settings) -> Result<(), Error> {
         match settings.applications.get(&self.name) {
             Some(entry) if entry.id != self.id => Err(Error::BeingRemoved(self.name.clone())),
@@ -102,8 +106,8 @@ impl Removal {
         }
     }
 
-    /// Makes the siblings that stay ordinary closed applications. Otherwise a new application of
-    /// this name would be offered a stranger's data as its own past.
+    /// Turns the application's remaining siblings into ordinary closed applications. Otherwise a
+    /// new application with the same name would be offered unrelated data as its own past.
     fn disown_siblings(&self, settings: &mut Settings) {
         for entry in settings.applications.values_mut() {
             if entry.stage == Stage::Ready {

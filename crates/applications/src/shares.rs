@@ -1,56 +1,60 @@
-//! How much of a server one application may hold (R123).
+//! Quotas: how much of a server's resources one application may hold (R123).
 //!
-//! One formula divides everything: an application may hold three quarters of what the others have
-//! left. So one that leaks stops at three quarters, the next at three sixteenths, and something is
-//! always left. Applications that all want more end with equal parts, if they can give some back.
+//! One formula divides every resource: an application may hold three quarters of what the others
+//! have left. So an application that leaks stops at three quarters, the next one at three
+//! sixteenths, and something is always left. Applications that all want more end up with equal
+//! parts, if they can release some of what they hold.
 //!
-//! Connections are counted at the login, against the lower of `--max-connections` and what the
-//! memory allows. No application gets the last 16, and `APP USE` is never refused. Disk and memory
-//! are divided only among two or more applications, or a quarter of the server would be kept for
-//! nobody.
+//! Connections are counted at login, against the lower of `--max-connections` and what the memory
+//! allows. No application gets the last 16 connections, and `APP USE` is never refused. Disk and
+//! memory have quotas only if there are two or more applications. Otherwise a quarter of the server
+//! would be reserved for nobody.
 //!
-//! A sibling that is being filled gets less, so that its copy costs no neighbour a write (R186).
+//! A sibling that is being filled gets a smaller quota, so that its copy never causes another
+//! application's write to be refused (R186).
 //!
-//! Two long scripts run at a server at once, if they are of different applications; plain clients
-//! count as one. A script waits about a millisecond for each that has just arrived. A third
-//! application waits until one of the two long scripts ends, and then goes first. While both are
-//! endless, that takes `--max-script-ms`.
+//! A server runs two long scripts at once if they belong to different applications. Clients without
+//! an application together count as one application. A script waits about a millisecond for each
+//! script that has just arrived. A third application waits until one of the two long scripts ends,
+//! and then goes first. If both scripts loop forever, that takes `--max-script-ms`.
 
 use eviction::{Amount, Databases, Holdings, Pool, Space, millionths};
 
 use crate::settings::{Application, Milestone, Settings};
 
-/// No application gets the last so many connections of a server. They are the operator's.
+/// Number of a server's connections that no application gets. They are reserved for the operator.
 const RESERVED_CONNECTION_COUNT: u64 = 16;
 
-/// A copy leaves this part of its room free, for the neighbours' writes and for what it stores
-/// between two rounds.
+/// A copy leaves its available space divided by this number free. The margin is for other
+/// applications' writes, and for what the copy stores between two rounds.
 const COPY_MARGIN_PART: u64 = 8;
 
-/// The names under which a server reports whether a change of form would fit into the sibling's
-/// shares. What is *held* is then the expected size of the whole copy.
+/// The name under which a server reports whether a change of placement would fit into the sibling's
+/// memory quota. The amount *held* is then the expected size of the whole copy.
 pub const MEMORY_FOR_COPY: &str = "memory for the whole copy";
-/// Likewise for the disk.
+/// The name under which a server reports whether a change of placement would fit into the sibling's
+/// disk quota.
 pub const DISK_FOR_COPY: &str = "disk for the whole copy";
 
-/// What an application holds of something, and how much of it the application may hold now.
+/// An application's quota of one resource: how much it holds, and how much it may hold now.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Share {
     /// What the application holds.
     pub held: u64,
-    /// The most that it may hold while the others hold what they do.
+    /// The most that the application may hold, given what the others hold now.
     pub limit: u64,
 }
 
 impl Share {
-    /// Returns the share of an application that has `held` of `whole`. `all_held` includes that.
+    /// Returns the quota of an application that holds `held` out of `whole`. `all_held` includes
+    /// `held`.
     #[must_use]
     pub fn of(whole: u64, all_held: u64, held: u64) -> Self {
         Self { held, limit: client_memory::share_limit(whole, all_held.saturating_sub(held)) }
     }
 
-    /// Returns the share of an application that has `held_count` connections at a server that can
-    /// take `free_count` more.
+    /// Returns the connection quota of an application that has `held_count` connections at a server
+    /// that can accept `free_count` more.
     #[must_use]
     pub fn of_connections(held_count: u64, free_count: u64) -> Self {
         let left_by_others = held_count.saturating_add(free_count);
@@ -59,36 +63,36 @@ impl Share {
         Self { limit: share.limit.min(unreserved_count), ..share }
     }
 
-    /// Returns whether the application may take so much more.
+    /// Returns whether the application may take `more` in addition to what it holds.
     #[must_use]
     pub fn admits(self, more: u64) -> bool {
         self.held.saturating_add(more) <= self.limit
     }
 
-    /// Returns how much of its share the application holds, in hundredths.
+    /// Returns how much of its quota the application holds, in percent.
     #[must_use]
     pub fn percent(self) -> u64 {
         self.held.saturating_mul(100) / self.limit.max(1)
     }
 }
 
-/// An application's shares of one server.
+/// An application's quotas at one server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Shares {
-    /// Its connections.
+    /// The quota of connections.
     pub connections: Share,
-    /// The bytes of its scripts of `SCRIPT LOAD`.
+    /// The quota of bytes for scripts loaded with `SCRIPT LOAD`.
     pub scripts: Share,
-    /// The bytes of its open transactions, watched keys, subscriptions and the like.
+    /// The quota of bytes for open transactions, watched keys, subscriptions and the like.
     pub client_memory: Share,
-    /// The memory of its keys that cannot be evicted. `None` while it is the only application.
+    /// The memory quota for keys that cannot be evicted. `None` while this is the only application.
     pub key_memory: Option<Share>,
-    /// Their bytes on the disk, likewise.
+    /// The disk quota for keys that cannot be evicted. `None` while this is the only application.
     pub disk: Option<Share>,
 }
 
 impl Shares {
-    /// Returns each share with what it is a share of.
+    /// Returns each quota with the name of its resource.
     pub fn iter(&self) -> impl Iterator<Item = (&'static str, Share)> {
         let all = [
             ("connections", Some(self.connections)),
@@ -101,22 +105,23 @@ impl Shares {
     }
 }
 
-/// An application's shares of a disk, or of the memory for keys.
+/// An application's quotas of one kind of space: the disk, or the memory for keys.
 ///
-/// Caches yield to data that must be kept, and have only a part of the room that it leaves (R93).
-/// So the two kinds of data are divided apart.
+/// Caches yield to data that must be kept, and get only a part of the space that such data leaves
+/// free (R93). So the two kinds of data have separate quotas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SpaceShare {
-    /// The data that cannot be evicted, against the whole space.
+    /// The quota for data that cannot be evicted, out of the whole space.
     pub kept: Share,
-    /// The data that can, against the part of all caches. `None` unless two applications evict.
+    /// The quota for evictable data, out of the space for all caches. `None` unless at least two
+    /// applications evict.
     pub evictable: Option<Share>,
 }
 
-/// An application's shares of one server's space for keys.
+/// An application's disk and memory quotas for keys at one server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyShares {
-    /// `None` if the disk does not tell its free space.
+    /// `None` if the disk does not report its free space.
     pub disk: Option<SpaceShare>,
     /// `None` if the memory has no limit.
     pub memory: Option<SpaceShare>,
@@ -133,7 +138,8 @@ impl KeyShares {
         self.spaces().any(|space| !space.kept.admits(0))
     }
 
-    /// Returns the millionths of the application's evictable data that must go.
+    /// Returns the fraction of the application's evictable data that must be evicted, in parts per
+    /// million.
     #[must_use]
     pub fn surplus_ppm(self) -> u64 {
         let caches = self.spaces().filter_map(|space| space.evictable);
@@ -142,25 +148,26 @@ impl KeyShares {
     }
 }
 
-/// Divides one server's disk and memory for keys.
+/// Divides one server's disk, and its memory for keys, into quotas.
 #[derive(Debug)]
 pub struct KeySpaces<'h> {
     holdings: &'h Holdings,
     evicting_pools: Vec<Pool>,
     all: Data,
-    /// What the applications can evict, if two or more can. Plain clients' caches do not count: they
-    /// have no share, and would displace all others.
+    /// The total evictable data of the applications, if two or more of them evict. The caches of
+    /// clients without an application do not count: they have no quota, and would displace all
+    /// others.
     caches: Option<Amount>,
 }
 
-/// What some databases take at a server.
+/// The space that a set of databases takes at a server.
 #[derive(Clone, Copy, Debug, Default)]
 struct Data {
     live: Amount,
     evictable: Amount,
 }
 
-/// Returns the bytes that an amount takes of the disk, or of the memory.
+/// Selects from an amount either its bytes on disk or its bytes in memory.
 type LenOf = fn(Amount) -> u64;
 
 impl Data {
@@ -171,7 +178,7 @@ impl Data {
 }
 
 impl<'h> KeySpaces<'h> {
-    /// Returns the spaces of a server that has measured `holdings` by these settings.
+    /// Returns the key spaces of a server that has measured `holdings` under these settings.
     #[must_use]
     pub fn new(settings: &Settings, holdings: &'h Holdings) -> Self {
         // Pauses do not matter here, so any time will do.
@@ -194,9 +201,9 @@ impl<'h> KeySpaces<'h> {
         Data { live: held.of(databases), evictable: parts.map(|part| held.evictable(part)).sum() }
     }
 
-    /// Returns the shares of an application, unless it has none. The only application starves no
-    /// other, so it may fill the space. Its siblings take nothing from its share, but have their own
-    /// (R159).
+    /// Returns an application's quotas, or `None` if it has none. A sole application starves no
+    /// other, so it may fill the space. An application's siblings do not count against its quota,
+    /// but have their own (R159).
     #[must_use]
     pub fn shares_of(&self, settings: &Settings, name: &str) -> Option<KeyShares> {
         if let Some((original, work)) = settings.work_with(name)
@@ -214,7 +221,8 @@ impl<'h> KeySpaces<'h> {
         Some(self.divide(settings.applications.get(name)?.mask(), spared))
     }
 
-    /// Returns the shares of the application that has `databases`, as if the `spared` ones were empty.
+    /// Returns the quotas of the application that owns `databases`, as if the `spared` databases
+    /// were empty.
     fn divide(&self, databases: Databases, spared: Databases) -> KeyShares {
         let own = self.data_of(databases);
         let spared = self.data_of(spared);
@@ -232,7 +240,8 @@ impl<'h> KeySpaces<'h> {
         })
     }
 
-    /// Returns the shares of the sibling `name`, which gets a copy of `original` or of its past.
+    /// Returns the quotas of the sibling `name`, which receives a copy of the current or past data
+    /// of `original`.
     fn shares_of_copy(&self, settings: &Settings, name: &str, original: &str) -> Option<KeyShares> {
         let own = self.data_of(settings.applications.get(name)?.mask());
         let originals = self.data_of(settings.applications.get(original)?.mask());
@@ -242,18 +251,21 @@ impl<'h> KeySpaces<'h> {
         let neighbours: Vec<_> = neighbours.map(|(_, it)| self.data_of(it.mask())).collect();
         Some(self.for_each_space(|space, len_of| {
             let held = len_of(own.live);
-            // Nothing is evicted from the original's data once that is closed.
+            // Count the original's evictable data too: nothing is evicted from the original once it
+            // is closed.
             let others_len =
                 self.all.kept_len(len_of).saturating_sub(held) + len_of(originals.evictable);
             let room_len = space.len_max.saturating_sub(others_len);
 
-            // A neighbour is within its share while a third of what it holds stays free. One that
-            // is over its share already must not prevent every rewind.
+            // Another application stays within its quota as long as the free space is at least a
+            // third of what it holds. An application that is already over its quota must not
+            // prevent every rewind.
             let needs = neighbours.iter().map(|data| data.kept_len(len_of).div_ceil(3));
             let needed_len = needs.filter(|len| *len <= room_len).max().unwrap_or(0);
             let share_len = client_memory::share_limit(room_len, needed_len);
 
-            // Caches and deleted keys yield their space only later, and a full server refuses all.
+            // Also limit by the space that is free now: caches and deleted keys release their space
+            // only later, and a full server refuses writes from all applications.
             let used_len_max = space.len_max - room_len / COPY_MARGIN_PART;
             let free_len = used_len_max.saturating_add(held).saturating_sub(space.used_len);
             SpaceShare { kept: Share { held, limit: share_len.min(free_len) }, evictable: None }

@@ -1,8 +1,10 @@
-//! How many databases a sibling gets, and which of them a swap exchanges (R185).
+//! Decides how many databases a sibling gets, and which of them a swap exchanges (R185). A
+//! *sibling* is the closed application that a rewind or a change of placement fills, and then swaps
+//! with the original.
 //!
-//! A sibling usually has as many databases as its application. While free ones are scarce, it is
-//! *short*: it ends with the last database that the application or the restore point uses. The
-//! application keeps its further databases through the swap, and through a swap back:
+//! A sibling usually has as many databases as its application. While free databases are scarce, the
+//! sibling is *short*: it ends with the last database that the application or the restore point
+//! uses. The application keeps its remaining databases through the swap, and through a swap back:
 //!
 //! ```text
 //!                 before the swap       after it
@@ -10,9 +12,9 @@
 //! shop-before     40 41                 16 17
 //! ```
 //!
-//! Clients may begin to use a further database before the swap. A rewind or a swap must not leave
-//! that data in the application, so the sibling first gets more databases, which are empty. A change
-//! of form has not copied the data, and leaves it where it is.
+//! Clients may begin to use one of the remaining databases before the swap. A rewind or a swap must
+//! not leave that data in the application, so the sibling first gets more databases, which are
+//! empty. A change of placement has not copied that data, and leaves it where it is.
 
 use record_names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
 
@@ -20,8 +22,8 @@ use crate::changes::{Facts, entry_mut, take_free_databases};
 use crate::error::Error;
 use crate::settings::{Application, Settings, Task};
 
-/// Returns whether a sibling of `count` databases would leave too few for the sibling of any other
-/// application. `held` are the stored databases that applications have or reserve.
+/// Returns whether a sibling with `count` databases would leave too few for the sibling of any
+/// other application. `held` are the stored databases that applications own or have reserved.
 pub fn is_scarce(held: impl Iterator<Item = u8>, count: usize) -> bool {
     let held_count = held.filter(|database| *database >= DATABASE_COUNT).count();
     let all_count = usize::from(STORED_DATABASE_COUNT - DATABASE_COUNT);
@@ -43,7 +45,7 @@ pub(crate) fn database_count(
     used_count(&entry.databases, needed_count.max(1), facts)
 }
 
-/// Returns the number of `databases` up to the last that has keys or indexes, and at least
+/// Returns the number of `databases` up to the last one that has keys or indexes, but at least
 /// `count_min`.
 fn used_count(databases: &[u8], count_min: usize, facts: &mut Facts<'_>) -> usize {
     let further = databases.get(count_min..).unwrap_or_default();
@@ -51,8 +53,9 @@ fn used_count(databases: &[u8], count_min: usize, facts: &mut Facts<'_>) -> usiz
     count_min + last_index.map_or(0, |index| index + 1)
 }
 
-/// Exchanges the databases of two closed applications for `task`. One without a password has no
-/// clients that need databases, so the other keeps those that it has more.
+/// Exchanges the databases of two closed applications for `task`. An application without a password
+/// has no clients that need databases, so the other application keeps any extra databases that it
+/// has.
 ///
 /// # Errors
 /// Too few databases are free.
@@ -72,7 +75,8 @@ pub(crate) fn exchange_databases(
         std::mem::swap(&mut long, &mut short);
     }
 
-    // The sibling of a rewind may have more databases than its application, which needs them all.
+    // The sibling of a rewind may have more databases than its application, and the application
+    // then needs all of them.
     let may_keep = long_name == name || matches!(task, Task::Swap(_));
     let has_no_clients = entry_mut(settings, short_name)?.passwords.is_empty();
     if facts.allows_short_siblings && may_keep && has_no_clients {

@@ -1,12 +1,13 @@
-//! Closes a whole site to its clients, so that a standby site can take over without a loss (R213).
+//! Closes a whole site to its clients, so that a standby site can take over without losing a write
+//! (R213).
 //!
 //! ```text
 //! store `Closing` ─▶ await the servers ─▶ raise the fence ─▶ await them ─▶ store `Closed`
 //! ```
 //!
 //! A connection becomes a *visitor* with its first request that may read or change data. A server
-//! that reads `Closing` admits no new visitor, ends the others, and confirms the revision only when
-//! they are gone. So `Closed` is written after every acknowledged write.
+//! that reads `Closing` admits no new visitor, disconnects the existing ones, and confirms the
+//! revision only when they are gone. So `Closed` is written after every acknowledged write.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,9 +18,9 @@ use crate::settings::{Settings, Site};
 /// A connection that has used the site's data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Visitor {
-    /// A connection of Redis's protocol.
+    /// A connection that uses Redis's protocol.
     Redis(ConnectionId),
-    /// A connection of the line protocol, by its number.
+    /// A connection that uses the line protocol, identified by its number.
     Lines(u64),
 }
 
@@ -27,28 +28,29 @@ pub enum Visitor {
 #[derive(Debug, Default)]
 pub struct Visitors {
     is_closed: bool,
-    /// The revision of the settings that the server has read last, or 0.
+    /// The revision of the settings that the server read most recently, or 0.
     revision: u64,
     fence: u64,
     present: BTreeSet<Visitor>,
-    /// The visitors that were told to leave, each with the revision that was in force before.
+    /// The visitors that were told to leave, each with the revision that was in force before the
+    /// closing.
     leaving: BTreeMap<Visitor, u64>,
 }
 
 impl Visitors {
-    /// Admits nobody until the settings are read. A server calls this if the site was closed when
-    /// the server stopped (R214).
+    /// Refuses all visitors until the settings are read. A server calls this if the site was closed
+    /// when the server stopped (R214).
     pub fn assume_closed(&mut self) {
         self.is_closed = true;
     }
 
-    /// Returns whether nobody is admitted.
+    /// Returns whether all visitors are refused.
     #[must_use]
     pub fn is_closed(&self) -> bool {
         self.is_closed
     }
 
-    /// Takes the settings that the server has just read. Returns the visitors that must leave.
+    /// Applies the settings that the server has just read. Returns the visitors that must leave.
     pub fn apply(&mut self, settings: &Settings) -> Vec<Visitor> {
         let earlier_revision = std::mem::replace(&mut self.revision, settings.revision);
         self.fence = settings.fence;
@@ -70,35 +72,37 @@ impl Visitors {
         !self.is_closed
     }
 
-    /// Notes that a visitor has no unanswered request, and will send none.
+    /// Records that a visitor has no unanswered request, and will send no more.
     pub fn leave(&mut self, visitor: Visitor) {
         self.present.remove(&visitor);
         self.leaving.remove(&visitor);
     }
 
-    /// Returns the newest revision that the server may confirm, while any visitor has yet to leave.
+    /// Returns the newest revision that the server may confirm. Returns `None` if no visitor still
+    /// has to leave.
     #[must_use]
     pub fn revision_max(&self) -> Option<u64> {
         self.leaving.values().copied().min()
     }
 
-    /// Returns whether a visitor is left that has missed the fence (R177).
+    /// Returns whether a visitor remains that was told to leave by a revision up to the fence
+    /// (R177).
     #[must_use]
     pub fn is_behind_fence(&self) -> bool {
         self.revision_max().is_some_and(|revision| revision < self.fence)
     }
 }
 
-/// Begins to close the site, unless it is closed.
+/// Begins to close the site, unless it is already closing or closed.
 pub fn begin_closing(settings: &mut Settings) {
     if settings.site.is_open() {
         settings.site = Site::Closing;
     }
 }
 
-/// Marks the site as closed, after the servers have confirmed the revision that had `Closing`, and
-/// the fence behind it. Changes nothing if any other change has come between, because the site may
-/// have been open meanwhile. The caller then begins again.
+/// Marks the site as closed, after the servers have confirmed the revision that stored `Closing`,
+/// and the fence that followed it. Changes nothing if any other change has intervened, because the
+/// site may have been open meanwhile. The caller then starts again.
 ///
 /// # Errors
 /// Another operator has opened the site.
@@ -106,7 +110,7 @@ pub fn finish_closing(settings: &mut Settings, confirmed_revision: u64) -> Resul
     if settings.site.is_open() {
         return Err(Error::SiteOpened);
     }
-    // An opening and a new closing would be two changes, besides the fence.
+    // The fence accounts for one more revision. Reopening and closing the site again would add two.
     if settings.revision <= confirmed_revision + 1 {
         settings.site = Site::Closed;
     }

@@ -1,4 +1,5 @@
-//! The tasks that take an operator's command several steps (R159, R160, R162).
+//! The multi-step tasks of operators' commands, and how a command resumes one after a crash (R159,
+//! R160, R162).
 //!
 //! | task | steps |
 //! |---|---|
@@ -7,17 +8,19 @@
 //! | change of form | `Prepare`, `Close`, `Fill`, `Swap`, `End` |
 //! | restore | `Close`, `Fill`, `End` |
 //!
-//! [`begin`] stores the task in the application's entry. After a crash it takes the work over: the
-//! work and its closed applications get new ids, so the earlier command can take no further step
-//! and write no further key. The steps then begin again, unless the swap is done.
+//! [`begin`] stores the task in the application's entry. After a crash, `begin` takes the work
+//! over: the work and its closed applications get new ids, so the earlier command can neither take
+//! another step nor write another key. The steps then start again from the first, unless the swap
+//! is already done.
 //!
-//! A sibling is never overwritten. It has a share (R123), and takes nothing from its application's.
-//! If a closing fails, the application is opened and the work ends in the same write. Otherwise a
-//! repeated request would swap in an outdated copy. The settings can be changed while a server's
-//! memory is full, so a sibling that has filled it does not keep its application closed.
+//! A sibling is never overwritten. It has its own quota (R123), and does not count against its
+//! application's quota. If a closing fails, one write both reopens the application and ends the
+//! work. Otherwise a repeated request would swap in an outdated copy. The settings can be changed
+//! even while a server's memory is full, so a sibling that has filled the memory does not keep its
+//! application closed.
 //!
-//! Backups and moments have no unfinished sibling and no work. They mark an application that is
-//! half restored, and only `--accept-risks` restores that.
+//! Backups and restore points contain no unfinished sibling and no work. They mark a half-restored
+//! application, which is restored only with `--accept-risks`.
 
 use serde::{Deserialize, Serialize};
 
@@ -29,22 +32,24 @@ use crate::removal::Removal;
 use crate::settings::{Application, Milestone, Settings, Stage, Task, Work};
 use crate::siblings;
 
-/// What an operator's command does next.
+/// The next step of an operator's command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Delete what an earlier command has put into the sibling, and give its databases their form.
+    /// Delete any data that an earlier command has put into the sibling, and set the placement of
+    /// the sibling's databases.
     Prepare,
-    /// Have a server [close](crate::Closing::close) the application.
+    /// Ask a server to [close](crate::Closing::close) the application.
     Close,
-    /// Store the keys and libraries: in the sibling, or in the application if there is none.
+    /// Store the keys and libraries in the sibling, or in the application itself if there is no
+    /// sibling.
     Fill,
-    /// Have a server [swap](crate::Closing::swap) the application with its partner.
+    /// Ask a server to [swap](crate::Closing::swap) the application with its partner.
     Swap,
-    /// Have a server [`end`] the work, and remove the sibling if that has marked it.
+    /// Ask a server to [`end`] the work, and then remove the sibling if it was marked for removal.
     End,
 }
 
-/// Returns the steps that are left for a command which has just begun this work or taken it over.
+/// Returns the remaining steps for a command that has just begun this work or taken it over.
 #[must_use]
 pub fn steps(work: &Work) -> &'static [Step] {
     use Step::{Close, End, Fill, Prepare, Swap};
@@ -62,12 +67,12 @@ pub fn steps(work: &Work) -> &'static [Step] {
     }
 }
 
-/// What a command is told after each step. Only these ids let it go on.
+/// The state that a command receives after each step. The command needs the ids in it to continue.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
     /// The work.
     pub work: Work,
-    /// The application that it is for.
+    /// The application that the work is for.
     pub application: Description,
     /// The other application of a swap, or the sibling.
     pub partner: Option<Description>,
@@ -94,8 +99,8 @@ pub(crate) fn check_is_free(settings: &Settings, name: &str) -> Result<(), Error
 }
 
 /// Returns the id with which an administrator's connection enters an application. A command that
-/// names the `expected` id never goes on in other data. Only such a command enters an application
-/// that is closed for a task.
+/// passes the `expected` id never continues on different data. Only such a command may enter an
+/// application that is closed for a task.
 ///
 /// # Errors
 /// The application is unknown, has another id, or is closed for a task.
@@ -112,7 +117,7 @@ pub fn id_to_enter(
     }
 }
 
-/// Returns the work on an application, if it is still that of the command which has `work_id`.
+/// Returns the work on an application, if it still belongs to the command with `work_id`.
 pub(crate) fn work_mut<'s>(
     settings: &'s mut Settings,
     name: &str,
@@ -128,7 +133,7 @@ pub(crate) fn members(settings: &Settings, name: &str) -> Vec<String> {
     [name.to_owned()].into_iter().chain(work.and_then(|work| work.partner.clone())).collect()
 }
 
-/// Gives new ids to those of an application and its partner that are closed.
+/// Gives a new id to the application and to its partner, each only if it is closed.
 pub(crate) fn fence(settings: &mut Settings, name: &str, new_id: u64) -> Result<(), Error> {
     for member in members(settings, name) {
         let entry = entry_mut(settings, &member)?;
@@ -148,8 +153,8 @@ pub(crate) fn reopen(settings: &mut Settings, name: &str) -> Result<(), Error> {
     Ok(())
 }
 
-/// Begins a task, or takes over the same one. Before the next step, the members of slots must
-/// confirm the change, so that no request of an earlier command is left.
+/// Begins a task, or takes over the same task from an earlier command. Before the next step, the
+/// members of all slots must confirm the change, so that no request of an earlier command is left.
 ///
 /// # Errors
 /// An application is not ready or takes part in other work, or too few databases are free.
@@ -198,14 +203,16 @@ fn check_may_begin(settings: &mut Settings, name: &str, task: &Task) -> Result<(
     if entry.stage == Stage::Adding {
         return Err(Error::HalfAdded(name.to_owned()));
     }
-    // The rules of single databases would go to the partner with them.
+    // Without a common rule, the rules of the individual databases would move to the partner along
+    // with the databases.
     if entry.rule.is_none() && !matches!(task, Task::Restore(_)) {
         return Err(Error::NoCommonRule(name.to_owned()));
     }
     check_is_free(settings, name)
 }
 
-/// Adds a closed application that has the rule of `name` and no password, and returns its name.
+/// Adds a sibling: a closed application with the rule of `name` and no password. Returns the
+/// sibling's name.
 fn add_sibling(
     settings: &mut Settings,
     name: &str,
@@ -233,14 +240,15 @@ fn add_sibling(
     Ok(free_name)
 }
 
-/// Returns `shop-before` for the first sibling, and then `shop-before-2`. A long name is shortened.
+/// Returns the name of a sibling: `shop-before` for the first one of `shop`, then `shop-before-2`.
+/// A long name is shortened.
 fn sibling_name(name: &str, number: u32) -> String {
     let suffix = if number == 1 { "-before".to_owned() } else { format!("-before-{number}") };
     format!("{name:.len$}{suffix}", len = NAME_LEN_MAX - suffix.len())
 }
 
-/// Ends the work that has `work_id`, whether it is done or given up. What the work has closed is
-/// opened, and a sibling that is not to stay is marked for its removal. It may be repeated.
+/// Ends the work with `work_id`, whether it is done or abandoned. Reopens the applications that the
+/// work has closed, and marks a temporary sibling for removal. The call can safely be repeated.
 ///
 /// # Errors
 /// Another command has taken the work over.
@@ -263,7 +271,7 @@ pub fn end(settings: &mut Settings, name: &str, work_id: u64, new_id: u64) -> Re
 /// Opens an application for an operator, and [ends](end) any work on it.
 ///
 /// # Errors
-/// The application is unknown, or is the partner in another one's work.
+/// The application is unknown, or is the partner in another application's work.
 pub fn open(settings: &mut Settings, name: &str, new_id: u64) -> Result<(), Error> {
     if let Some(work_id) = entry_mut(settings, name)?.work.as_ref().map(|work| work.id) {
         end(settings, name, work_id, new_id)?;

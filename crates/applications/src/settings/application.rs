@@ -1,6 +1,7 @@
 //! An application's entry in the [`Settings`](crate::Settings) that all servers share (R116).
 //!
-//! This file has only the stored form. The rest of the crate changes entries and logs clients in.
+//! This file defines only the stored form. The rest of the crate changes entries and logs clients
+//! in.
 
 use std::ops::Not;
 
@@ -11,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::settings::durability::Durability;
 use crate::settings::work::Work;
 
-/// What an application uses its Redis for. It is only a set of defaults: for the form, the
+/// What an application uses its Redis for. A kind is only a set of defaults for the placement, the
 /// policy and the durability (R156).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -25,7 +26,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Returns the kind's name, as in the flag that chooses it.
+    /// Returns the kind's name, as spelled in the flag that selects it.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -35,13 +36,13 @@ impl Kind {
         }
     }
 
-    /// Returns whether an application of this kind is pinned, unless an operator says otherwise.
+    /// Returns whether applications of this kind are pinned by default.
     #[must_use]
     pub fn is_pinned(self) -> bool {
         self == Self::Queue
     }
 
-    /// Returns the policy that an application of this kind has unless an operator sets another.
+    /// Returns the default policy for applications of this kind.
     #[must_use]
     pub fn policy(self) -> Policy {
         match self {
@@ -50,7 +51,7 @@ impl Kind {
         }
     }
 
-    /// Returns its durability, likewise.
+    /// Returns the default durability for applications of this kind.
     #[must_use]
     pub fn durability(self) -> Durability {
         match self {
@@ -60,80 +61,85 @@ impl Kind {
     }
 }
 
-/// How far an application has been added or removed (R126).
+/// Where an application is in its life cycle (R126).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Stage {
-    /// Its databases are reserved, and it has no password yet.
+    /// The application's databases are reserved, but it has no password yet.
     Adding,
     /// Clients can log in.
     Ready,
-    /// Its passwords are gone, and its keys are being deleted.
+    /// The application's passwords are revoked, and its keys are being deleted.
     Removing,
 }
 
-/// A named Redis inside the cluster.
+/// A tenant: a named, isolated Redis inside the cluster.
 ///
-/// A new setting begins as a field here. `APP SET`, `APP LIST` and backups have released JSON forms
-/// of their own. Each conversion among them and the flags names all fields, without `..`, so the
-/// compiler leads to every place that must take the setting or ignore it.
+/// To add a setting, start with a field here. `APP SET`, `APP LIST` and backups have their own
+/// released JSON formats. Each conversion between these formats and the flags names all fields,
+/// without `..`, so the compiler points to every place that must handle or ignore the new setting.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Application {
-    /// The revision that has added the entry, or has last closed, swapped or begun to remove it.
-    /// Connections end when it changes.
+    /// The revision that added the entry, or that most recently closed it, swapped it or began to
+    /// remove it. The application's connections end when this id changes.
     pub id: u64,
-    /// The id with which the entry was added, once it has another and is not being removed.
+    /// The id with which the entry was added. Set once the entry has a newer id, and cleared when
+    /// its removal begins.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_id: Option<u64>,
-    /// How far it has been added or removed.
+    /// Whether the application is being added, is ready, or is being removed.
     pub stage: Stage,
-    /// What it is used for.
+    /// What the application is used for.
     pub kind: Kind,
-    /// The stored databases that its clients call 0, 1, and so on. Only a swap changes the first.
+    /// The stored databases that the application's clients call 0, 1, and so on. Only a swap
+    /// changes the first one.
     pub databases: Vec<u8>,
-    /// Further databases that no other application can get: they wait for their form, or for the
-    /// last connection that could use them.
+    /// Additional databases that no other application can get. They are waiting for their placement
+    /// to be set, or for the last connection that could use them to end.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reserved: Vec<u8>,
-    /// The limit and the policy of all its databases together. `None` if version 0.1.15 has
-    /// adopted databases with different policies, each of which then has a rule of its own.
+    /// The limit and the policy of all the application's databases together. `None` if version
+    /// 0.1.15 adopted databases with different policies, each of which then has its own rule.
     pub rule: Option<Rule>,
-    /// The digests of its passwords in hexadecimal digits, the oldest first.
+    /// The hexadecimal digests of the application's passwords, the oldest first.
     pub passwords: Vec<String>,
-    /// Its `notify-keyspace-events`, with the letters that `A` stands for.
+    /// The application's `notify-keyspace-events`, with `A` expanded into the letters that it
+    /// stands for.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub event_letters: String,
-    /// Whether its clients are told that they talk to a Redis Cluster.
+    /// Whether the application's clients are told that they talk to a Redis Cluster.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub has_cluster_clients: bool,
-    /// When the writes to its databases are answered.
+    /// When writes to the application's databases are acknowledged.
     #[serde(default)]
     pub durability: Durability,
-    /// Whether its databases are to be pinned, if its kind says otherwise.
+    /// Whether the databases should be pinned. Set only if that differs from the kind's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pinning: Option<bool>,
-    /// The digest of the password that only reads (R161).
+    /// The digest of the read-only password (R161).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_only_password: Option<String>,
-    /// The commands that its clients may not give.
+    /// The commands that the application's clients may not run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub denied: Vec<String>,
-    /// Whether its clients are kept out (R157).
+    /// Whether the application is closed to its clients (R157).
     #[serde(default, skip_serializing_if = "Not::not")]
     pub is_closed: bool,
-    /// The name under which its libraries are stored, if that is not its own (R158).
+    /// The name under which the application's libraries are stored, if that differs from its own
+    /// name (R158).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub libraries: Option<String>,
-    /// The application beside which a command has made this one, until an operator opens it.
+    /// If this is a sibling, the application for which a command created it. Cleared when an
+    /// operator opens the sibling.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sibling_of: Option<String>,
-    /// What an operator's command is doing to it (R160).
+    /// The task that an operator's command is performing on the application (R160).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub work: Option<Work>,
 }
 
 impl Application {
-    /// Returns a half-added entry that has no rule yet.
+    /// Returns an entry in the stage `Adding`, without a rule.
     #[must_use]
     pub fn new(id: u64, kind: Kind, databases: Vec<u8>) -> Self {
         Self {
@@ -158,60 +164,65 @@ impl Application {
         }
     }
 
-    /// Gives it a new id, which ends its connections and its late requests (R126).
+    /// Gives the entry a new id, which ends its connections and invalidates its late requests
+    /// (R126).
     pub fn fence(&mut self, new_id: u64) {
         self.first_id = Some(self.identity());
         self.id = new_id;
     }
 
-    /// Returns a number that stays the same from its addition until its removal begins.
+    /// Returns a number that stays the same from the application's creation until its removal
+    /// begins.
     #[must_use]
     pub fn identity(&self) -> u64 {
         self.first_id.unwrap_or(self.id)
     }
 
-    /// Returns whether its databases are to be pinned.
+    /// Returns whether the application's databases should be pinned.
     #[must_use]
     pub fn is_pinned(&self) -> bool {
         self.pinning.unwrap_or(self.kind.is_pinned())
     }
 
-    /// Sets its kind, and whether its databases are to be pinned.
+    /// Sets the application's kind, and whether its databases should be pinned.
     pub fn set_kind_and_form(&mut self, kind: Kind, is_pinned: bool) {
         self.kind = kind;
         self.pinning = Some(is_pinned).filter(|it| *it != kind.is_pinned());
     }
 
-    /// Returns the name under which the libraries of the entry with this `name` are stored.
+    /// Returns the name under which the application's libraries are stored. `name` is the
+    /// application's own name.
     #[must_use]
     pub fn libraries_name<'a>(&'a self, name: &'a str) -> &'a str {
         self.libraries.as_deref().unwrap_or(name)
     }
 
-    /// Returns the digests of all its passwords.
+    /// Returns the digests of all the application's passwords, including the read-only one.
     pub fn digests(&self) -> impl Iterator<Item = &String> {
         self.passwords.iter().chain(&self.read_only_password)
     }
 
-    /// Returns whether plain clients reach any of its databases.
+    /// Returns whether the application has adopted any shared database, which clients without an
+    /// application can reach too.
     #[must_use]
     pub fn has_adopted(&self) -> bool {
         self.databases.iter().any(|database| Databases::PLAIN.has(*database))
     }
 
-    /// Returns the numbering of its connections; `None` if the entry is damaged.
+    /// Returns the database numbering for the application's connections; `None` if the entry is
+    /// damaged.
     #[must_use]
     pub fn numbering(&self) -> Option<Numbering> {
         Numbering::of_application(&self.databases)
     }
 
-    /// Returns its stored database 0.
+    /// Returns the stored number of the application's database 0.
     #[must_use]
     pub fn home(&self) -> u8 {
         self.databases.first().copied().unwrap_or_default()
     }
 
-    /// Returns its databases as a set, without the reserved ones.
+    /// Returns the application's databases as a set, without the reserved ones.
     #[must_use]
     pub fn mask(&self) -> Databases {
         Databases(self.numbering().map_or(0, |numbering| numbering.mask()))

@@ -1,15 +1,16 @@
-//! The setting that lets a cache's writes be answered before their syncs (R137).
+//! The durability setting, which lets a cache's writes be acknowledged before they are synced
+//! (R137).
 
 use serde::{Deserialize, Serialize};
 
-/// When a write to a database is answered.
+/// When a write to a database is acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Durability {
-    /// When all copies have synced it.
+    /// After all copies have synced the write.
     #[default]
     Synced,
-    /// When all copies have given it to their kernels.
+    /// After all copies have passed the write to their kernels.
     Relaxed,
 }
 
@@ -17,7 +18,7 @@ impl Durability {
     /// What a relaxed database can lose, as the end of a sentence for operators.
     pub const RISK: &str = "can lose the last 0.2 s of writes if all copies lose power";
 
-    /// Returns the word for it.
+    /// Returns the durability's name: `synced` or `relaxed`.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -26,10 +27,10 @@ impl Durability {
         }
     }
 
-    /// Parses that word, in any case.
+    /// Parses a durability's name, ignoring case.
     ///
     /// # Errors
-    /// It is another word.
+    /// The word is neither `synced` nor `relaxed`.
     pub fn parse(word: &[u8]) -> Result<Self, &'static str> {
         let mut all = [Self::Synced, Self::Relaxed].into_iter();
         all.find(|it| word.eq_ignore_ascii_case(it.name().as_bytes()))

@@ -1,7 +1,8 @@
-//! The settings that all servers of a cluster share. They are one system key, as JSON (R116).
+//! The settings that all servers of a cluster share. They are stored as JSON under one system key
+//! (R116).
 //!
-//! This folder has the stored form, and answers questions about it. The rest of the crate
-//! changes entries, and `eviction` gets the [`Rules`](eviction::Rules) that follow from them.
+//! This folder defines the stored form, and the queries on it. The rest of the crate changes
+//! entries, and `eviction` gets the [`Rules`](eviction::Rules) that are derived from them.
 //!
 //! | file | what it does |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! The settings of databases 0 to 15, as a backup has them (R156).
+//! The settings of the shared databases 0 to 15, in the form that a backup stores (R156).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,13 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::settings::stored::Settings;
 
-/// All that an operator can set for plain databases. The fields are those of [`Settings`].
+/// Everything that an operator can set for the shared databases. The fields mean the same as in
+/// [`Settings`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct PlainSettings {
-    /// The rule of the databases without their own.
+    /// The rule of the databases that have no rule of their own.
     pub cluster: Rule,
-    /// The rules of single databases.
+    /// The rules of individual databases.
     pub databases: BTreeMap<u8, Rule>,
     /// The databases that have their own channels.
     pub own_channels: BTreeSet<u8>,
@@ -26,7 +27,7 @@ pub struct PlainSettings {
 }
 
 impl PlainSettings {
-    /// Returns the rule that holds for a plain database.
+    /// Returns the rule that applies to a shared database.
     #[must_use]
     pub fn rule_of(&self, database: u8) -> Rule {
         self.databases.get(&database).copied().unwrap_or(self.cluster)
@@ -34,7 +35,7 @@ impl PlainSettings {
 }
 
 impl Settings {
-    /// Returns the settings of the plain databases.
+    /// Returns the settings of the shared databases.
     #[must_use]
     pub fn plain(&self) -> PlainSettings {
         let mut databases = self.databases.clone();

@@ -1,4 +1,5 @@
-//! The limit and the policy that hold for each database (R93, R156).
+//! Determines the *rule* of each database: its data limit and eviction policy. Databases that share
+//! one rule form a *pool* (R93, R156).
 //!
 //! | database | its rule |
 //! |---|---|
@@ -6,8 +7,9 @@
 //! | plain | its own, or else the cluster's |
 //! | any other | none: no limit, and nothing is evicted |
 //!
-//! Version 0.1.15 stored adopted databases without a rule. They count as plain ones until
-//! [`give_own_rules`](Settings::give_own_rules) has copied theirs, which each change does first.
+//! Version 0.1.15 stored adopted databases without a rule. They count as shared databases until
+//! [`give_own_rules`](Settings::give_own_rules) has copied their rules, which every change of the
+//! settings does first.
 
 use std::time::Duration;
 
@@ -17,24 +19,26 @@ use record_names::STORED_DATABASE_COUNT;
 use crate::settings::application::Application;
 use crate::settings::stored::Settings;
 
-/// How long a server may evict by the settings that it has read, from before that read. A change
-/// that [protects](Settings::protects_more_than) keys is acknowledged only after this time (R93).
+/// How long a server may evict according to the settings that it has read, counted from before that
+/// read. A change that [protects](Settings::protects_more_than) keys is acknowledged only after
+/// this time (R93).
 pub const LEASE: Duration = Duration::from_secs(1);
 
 impl Settings {
-    /// Returns the rule that holds for a database.
+    /// Returns the rule that applies to a database.
     #[must_use]
     pub fn rule_of(&self, database: u8) -> Rule {
         self.pool_of(database).rule
     }
 
-    /// Returns whether a database has another rule than the cluster's: its own, or its application's.
+    /// Returns whether a database has its own rule or its application's rule, instead of the
+    /// cluster's.
     #[must_use]
     pub fn has_own_rule(&self, database: u8) -> bool {
         self.own_pool_of(database).is_some()
     }
 
-    /// Returns the pool of a database, unless that is the cluster's.
+    /// Returns the pool of a database, unless the database is in the cluster's pool.
     fn own_pool_of(&self, database: u8) -> Option<Pool> {
         if let Some((_, entry)) = self.application_of(database)
             && let Some(rule) = entry.rule
@@ -47,7 +51,7 @@ impl Settings {
         Some(Pool { databases: Databases(1_u64.checked_shl(database.into())?), rule })
     }
 
-    /// Returns the pool of the databases that have the cluster's rule.
+    /// Returns the pool of the databases that use the cluster's rule.
     fn cluster_pool(&self) -> Pool {
         let may_inherit = |it: u8| Databases::PLAIN.has(it) || self.application_of(it).is_some();
         let databases = Databases::of(|it| may_inherit(it) && !self.has_own_rule(it));
@@ -76,9 +80,10 @@ impl Settings {
         pools
     }
 
-    /// Returns the rules by which servers evict and refuse at a time. A closed application has no
-    /// limit and loses no key, so that all its data can be restored or copied (R157). Plain clients
-    /// go on writing to adopted databases, so those keep their rule except during a task.
+    /// Returns the rules by which servers evict keys and refuse writes at `now_ms`. A closed
+    /// application has no limit and loses no key, so that all its data can be restored or copied
+    /// (R157). Clients without an application keep writing to adopted databases, so those keep
+    /// their rule, except during a task.
     #[must_use]
     pub fn rules(&self, now_ms: u64) -> Rules {
         let is_at_rest = |(name, entry): &(&String, &Application)| {
@@ -93,8 +98,8 @@ impl Settings {
         Rules { revision: self.revision, pools, paused: self.paused_databases(now_ms) }
     }
 
-    /// Returns one rule for several databases: the policy that evicts least, and room for all
-    /// their limits.
+    /// Returns one rule for several databases: the policy that evicts least, and a limit that
+    /// covers all their limits.
     #[must_use]
     pub fn merged_rule(&self, databases: &[u8]) -> Rule {
         let mut pools: Vec<Pool> = databases.iter().map(|it| self.pool_of(*it)).collect();
@@ -116,8 +121,8 @@ impl Settings {
         databases.iter().all(|database| self.rule_of(*database).policy == merged.policy)
     }
 
-    /// Gives each entry without a rule a copy of the one that holds for it. If the policies of its
-    /// databases differ, each database gets a copy of its own.
+    /// Gives each entry without a rule a copy of the rule that currently applies to it. If its
+    /// databases have different policies, each database gets a copy of its own rule instead.
     pub fn give_own_rules(&mut self) {
         let lacking = self.applications.iter().filter(|(_, entry)| entry.rule.is_none());
         let lacking: Vec<_> =
@@ -135,14 +140,15 @@ impl Settings {
         }
     }
 
-    /// Drops the rules of single databases that an application has had. A plain database keeps its
-    /// own, which holds again after the application's removal.
+    /// Drops the individual rules of an application's databases. A shared database keeps its own
+    /// rule, which applies again after the application is removed.
     pub fn forget_rules_of(&mut self, databases: &[u8]) {
         self.databases.retain(|it, _| Databases::PLAIN.has(*it) || !databases.contains(it));
     }
 
-    /// Returns the settings under which nothing is evicted from these databases, because a move fills
-    /// them. Their keys then count for no limit of a cache, so no other key is evicted for them.
+    /// Returns settings under which nothing is evicted from the `spared` databases, because a
+    /// migration is filling them. Their keys then count towards no cache's limit, so no other key
+    /// is evicted to make space for them.
     #[must_use]
     pub fn sparing(&self, spared: Databases) -> Self {
         let mut settings = self.clone();
@@ -156,7 +162,8 @@ impl Settings {
         settings
     }
 
-    /// Keeps these databases from being evicted before `until_ms`, and forgets the pauses that are over.
+    /// Pauses eviction from these databases until `until_ms`, and forgets the pauses that have
+    /// ended.
     pub fn pause(&mut self, databases: Databases, now_ms: u64, until_ms: u64) {
         self.pauses.retain(|_, end_ms| *end_ms > now_ms);
         if databases == Databases::PLAIN {
@@ -169,7 +176,7 @@ impl Settings {
         }
     }
 
-    /// Returns the databases that have a pause. Nothing is evicted from their pools.
+    /// Returns the databases whose eviction is paused. Nothing is evicted from their pools.
     #[must_use]
     pub fn paused_databases(&self, now_ms: u64) -> Databases {
         let plain = if now_ms < self.paused_until_ms { Databases::PLAIN.0 } else { 0 };
@@ -178,21 +185,22 @@ impl Settings {
         Databases(paused.fold(plain, |bits, (database, _)| bits | bit(*database)))
     }
 
-    /// Returns whether any limit or policy is set, or space is divided, so that servers must make
-    /// rounds.
+    /// Returns whether servers must run eviction rounds: some limit or policy is set, or space is
+    /// divided into quotas.
     #[must_use]
     pub fn is_active(&self) -> bool {
         self.applications.len() > 1 || self.pools().iter().any(|pool| pool.rule != Rule::default())
     }
 
-    /// Returns the databases whose policies go by how often keys are used.
+    /// Returns the databases whose policies depend on how often keys are used.
     #[must_use]
     pub fn counted_databases(&self) -> Databases {
         let counted = self.pools().into_iter().filter(|pool| pool.rule.policy.counts_uses());
         Databases(counted.fold(0, |bits, pool| bits | pool.databases.0))
     }
 
-    /// Returns whether these settings keep any key that `earlier` ones may evict at `now_ms`.
+    /// Returns whether these settings protect any key that the `earlier` settings may evict at
+    /// `now_ms`.
     #[must_use]
     pub fn protects_more_than(&self, earlier: &Self, now_ms: u64) -> bool {
         let newly_paused =

@@ -1,8 +1,8 @@
-//! Whether the whole site is closed to its clients, for a switch to a standby site (R213).
+//! The setting that closes a whole site to its clients, for a switch to a standby site (R213).
 
 use serde::{Deserialize, Serialize};
 
-/// How far a site is closed.
+/// Whether a site is open, closing or closed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Site {
@@ -11,7 +11,7 @@ pub enum Site {
     Open,
     /// The servers are ending their clients' connections, which may still write.
     Closing,
-    /// No client is left. A snapshot with this mark has every acknowledged write.
+    /// No client is left. A snapshot with this mark contains every acknowledged write.
     Closed,
 }
 

@@ -1,4 +1,4 @@
-//! The whole value of the settings, and its stored form.
+//! The `Settings` type, which holds all shared settings, and its JSON encoding.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,39 +10,44 @@ use crate::settings::durability::Durability;
 use crate::settings::site::Site;
 use crate::settings::work::Work;
 
-/// The settings of a cluster's databases: all that decides about eviction, their channels, and the
-/// applications that they belong to.
+/// The settings of a cluster's databases: everything that controls eviction, the databases'
+/// channels, and the applications that they belong to.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Settings {
-    /// Rises with each change.
+    /// Increases with each change.
     pub revision: u64,
-    /// A server that has confirmed only an earlier revision is shut out (R177).
+    /// The fence: a server that has confirmed only an earlier revision is shut out (R177).
     #[serde(skip_serializing_if = "is_zero")]
     pub fence: u64,
-    /// The rule of `CONFIG SET`, for all plain databases without their own.
+    /// The rule that `CONFIG SET` sets. It applies to all shared databases without their own rule.
     pub cluster: Rule,
-    /// The databases that have their own. The cluster's limit does not count their data.
+    /// The databases that have their own rule. Their data does not count towards the cluster's
+    /// limit.
     pub databases: BTreeMap<u8, Rule>,
     /// Nothing is evicted from databases 0 to 15 before this time, in milliseconds since 1970.
     pub paused_until_ms: u64,
-    /// Such times for single stored databases.
+    /// For individual stored databases, the time before which nothing is evicted from them.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub pauses: BTreeMap<u8, u64>,
-    /// Whether a change has protected keys, and nobody has waited out the [`LEASE`](crate::LEASE) since.
+    /// Whether a change has protected keys from eviction, and nobody has waited out the
+    /// [`LEASE`](crate::LEASE) since.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_lease_open: bool,
-    /// The databases whose clients' messages reach only each other (R104).
+    /// The databases with their own channels: their clients' messages reach only clients of the
+    /// same database (R104).
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub own_channels: BTreeSet<u8>,
-    /// The databases of no application whose writes are answered before their syncs (R137).
+    /// The databases without an application whose writes are acknowledged before they are synced
+    /// (R137).
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub relaxed: BTreeSet<u8>,
-    /// The plain databases that are pinned. The ECS decides that, and servers note it here for
-    /// backups and histories (R156).
+    /// The shared databases that are pinned. The ECS decides pinning, and servers record it here
+    /// for backups and histories (R156).
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub pinned: BTreeSet<u8>,
-    /// The plain clients' `notify-keyspace-events`, which servers note likewise.
+    /// The `notify-keyspace-events` of clients without an application. Servers record it here for
+    /// backups and histories.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub event_letters: String,
     /// The applications by their names (R116).
@@ -51,7 +56,7 @@ pub struct Settings {
     /// The stored database at which the search for a new application's databases begins.
     #[serde(skip_serializing_if = "is_zero")]
     pub next_database: u8,
-    /// Whether all clients are kept out, for a switch to another site (R213).
+    /// Whether the site is closed to all clients, for a switch to another site (R213).
     #[serde(skip_serializing_if = "Site::is_open")]
     pub site: Site,
 }
@@ -61,30 +66,30 @@ fn is_zero<T: Default + PartialEq>(number: &T) -> bool {
 }
 
 impl Settings {
-    /// Returns the settings in a stored value, or the default ones if there is none.
+    /// Parses the stored settings. Returns the default settings if no value is stored.
     ///
     /// # Errors
-    /// The value is damaged, or of a later version.
+    /// The value is damaged, or was written by a later version.
     pub fn from_stored(value: Option<&[u8]>) -> serde_json::Result<Self> {
         value.map_or_else(|| Ok(Self::default()), serde_json::from_slice)
     }
 
-    /// Returns the value that is stored.
+    /// Encodes the settings for storage.
     #[must_use]
     pub fn to_stored(&self) -> Vec<u8> {
         // Numbers and names can always be written as JSON.
         serde_json::to_vec(self).unwrap_or_default()
     }
 
-    /// Returns the application that has a stored database, with its name.
+    /// Returns the application that owns a stored database, with its name.
     #[must_use]
     pub fn application_of(&self, database: u8) -> Option<(&str, &Application)> {
         let found = self.applications.iter().find(|(_, entry)| entry.databases.contains(&database));
         found.map(|(name, entry)| (name.as_str(), entry))
     }
 
-    /// Returns the work under way in which an application takes part, with the name of the
-    /// application whose entry has it.
+    /// Returns the work in progress in which an application takes part, with the name of the
+    /// application whose entry records the work.
     #[must_use]
     pub fn work_with(&self, name: &str) -> Option<(&str, &Work)> {
         let mut all = self
@@ -94,7 +99,7 @@ impl Settings {
         all.find(|(owner, work)| *owner == name || work.partner.as_deref() == Some(name))
     }
 
-    /// Returns whether an application is a sibling that a command still fills, or will remove.
+    /// Returns whether an application is a sibling that a command is still filling, or will remove.
     #[must_use]
     pub fn is_temporary(&self, name: &str) -> bool {
         let Some(entry) = self.applications.get(name) else { return false };
@@ -107,7 +112,7 @@ impl Settings {
         Databases::of(|database| self.own_channels.contains(&database))
     }
 
-    /// Returns the relaxed databases, those of applications included.
+    /// Returns the relaxed databases, including those of applications.
     #[must_use]
     pub fn relaxed_databases(&self) -> Databases {
         let plain = Databases::of(|database| self.relaxed.contains(&database));
@@ -116,7 +121,7 @@ impl Settings {
         Databases(relaxed.fold(plain.0, |bits, entry| bits | entry.mask().0))
     }
 
-    /// Returns the databases that are only caches: they are relaxed, and may evict any key (R131).
+    /// Returns the databases that are pure caches: they are relaxed, and may evict any key (R131).
     #[must_use]
     pub fn disposable_databases(&self) -> Databases {
         let relaxed = self.relaxed_databases().iter();

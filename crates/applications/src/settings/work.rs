@@ -1,47 +1,48 @@
-//! What an operator's command is doing to an application. The entry has it, so that the same
-//! command can finish it after a crash (R160).
+//! The record of a multi-step task that an operator's command performs on an application. It is
+//! stored in the application's entry, so that repeating the command can finish the task after a
+//! crash (R160).
 
 use serde::{Deserialize, Serialize};
 
 use crate::settings::application::Application;
 
-/// The state of a backup or a history from which keys come.
+/// A restore point: the state of a backup or a history from which keys are restored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Moment {
-    /// Its time, in milliseconds since 1970.
+    /// The restore point's time, in milliseconds since 1970.
     pub time_ms: u64,
-    /// The words by which the operator has asked for it, such as `10m`.
+    /// The time as the operator typed it, such as `10m`.
     pub at: Option<String>,
-    /// The options that say which of its keys are stored, and how. Empty for a whole restore into an
+    /// The options that select which keys are restored, and how. Empty for a full restore into an
     /// empty store.
     #[serde(default)]
     pub options: String,
 }
 
-/// What a command is to achieve.
+/// The goal of an operator's command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Task {
-    /// Exchange the application's data with that of the application with this name (R158).
+    /// Exchange the application's data with that of the named application (R158).
     Swap(String),
-    /// Give the application the data of a moment (R159).
+    /// Replace the application's data with that of a restore point (R159).
     Rewind {
-        /// The moment.
+        /// The restore point.
         moment: Moment,
-        /// How many databases its sibling needs at least.
+        /// The minimum number of databases that the sibling needs.
         database_count: usize,
     },
-    /// Copy the application's data into the other form (R159).
+    /// Copy the application's data into the other placement (R159).
     Reshape {
         /// Whether the new databases are pinned.
         is_pinned: bool,
     },
-    /// Fill the application, which is empty, with the data of a moment (R162).
+    /// Fill the empty application with the data of a restore point (R162).
     Restore(Moment),
 }
 
 impl Task {
-    /// Returns the moment from which its keys come.
+    /// Returns the restore point from which the task's keys come, if there is one.
     #[must_use]
     pub fn moment(&self) -> Option<&Moment> {
         match self {
@@ -50,7 +51,8 @@ impl Task {
         }
     }
 
-    /// Returns whether two tasks have the same result, in whatever words they name their moment.
+    /// Returns whether two tasks have the same result, however the operator spelled their restore
+    /// points.
     #[must_use]
     pub fn is_same(&self, other: &Self) -> bool {
         match (self, other) {
@@ -60,7 +62,7 @@ impl Task {
         }
     }
 
-    /// Returns its name in a message.
+    /// Returns the task's name, for messages.
     #[must_use]
     pub fn name(&self) -> &'static str {
         match self {
@@ -72,45 +74,47 @@ impl Task {
     }
 }
 
-/// The last step of a task that must not be taken again.
+/// The last completed step of a task that must not be repeated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Milestone {
     /// The task is stored.
     Begun,
-    /// The application of a restore had no key after its closing. So all its keys are the restore's.
+    /// The target application of a restore had no keys after it was closed. So all its keys come
+    /// from the restore.
     FoundEmpty,
-    /// The data is exchanged.
+    /// The data has been exchanged.
     Swapped,
 }
 
-/// A task under way.
+/// A task in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Work {
-    /// The revision at which a command has last begun it or taken it over. Only that command knows
-    /// the id, and can take the next step.
+    /// The revision at which a command most recently began the work or took it over. Only that
+    /// command knows the id, so only it can take the next step.
     pub id: u64,
-    /// What is to be achieved.
+    /// The goal of the work.
     pub task: Task,
-    /// How far it has come.
+    /// How far the work has progressed.
     pub milestone: Milestone,
-    /// The application with which the data is exchanged: the other one of a swap, or a new sibling.
+    /// The application with which the data is exchanged: the other application of a swap, or a new
+    /// sibling.
     pub partner: Option<String>,
     /// The applications that the work has closed, and must open again.
     pub closed: Vec<String>,
 }
 
 impl Work {
-    /// Returns whether the application may have only a part of its keys. A rewind in place deletes
-    /// them before the servers find the application empty (R185).
+    /// Returns whether the application may hold only some of its keys. An in-place rewind deletes
+    /// the keys before the servers find the application empty (R185).
     #[must_use]
     pub fn may_lack_keys(&self) -> bool {
         let is_in_place = |moment: &Moment| moment.options.split(' ').any(|it| it == "--set-aside");
         self.milestone == Milestone::FoundEmpty || self.task.moment().is_some_and(is_in_place)
     }
 
-    /// Returns whether the `partner` is removed if the work ends now. Plain clients may still use
-    /// adopted databases, so those stay after a change of form.
+    /// Returns whether `partner` is removed if the work ends now. Clients without an application
+    /// may still use adopted databases, so those are kept after a change of placement.
     #[must_use]
     pub fn discards(&self, partner: &Application) -> bool {
         let is_swapped = self.milestone == Milestone::Swapped;
