@@ -1,4 +1,4 @@
-//! Tests of the folder: what is read back, what is cut off, what is refused.
+//! Tests of the ECS's folder: what is read back, what is truncated, and what is refused.
 
 use std::sync::Arc;
 
@@ -32,7 +32,8 @@ fn read(dir: &TempDir) -> Result<(Stored, u64), Error> {
     Ok(kept)
 }
 
-/// Returns the map that a node leads with when it starts from the folder, and the length of the log.
+/// Starts a node from the folder. Returns the map that it has once it is the leader, and the length
+/// of the log.
 fn resumed(dir: &TempDir) -> (Map, usize) {
     let (stored, len) = read(dir).unwrap();
     let mut node = node(cluster::Time(0), stored);
@@ -106,7 +107,7 @@ fn any_other_damage_of_the_log_is_refused_with_file_and_line() {
         }
         begin += len;
     }
-    // Whole lines follow zeros in the middle.
+    // Zeros in the middle of the log are followed by complete lines.
     let mut holed = bytes.clone();
     holed[lens[0]..lens[0] + lens[1]].fill(0);
     fs::write(dir.path().join("log"), &holed).unwrap();
@@ -118,7 +119,7 @@ fn any_other_damage_of_the_log_is_refused_with_file_and_line() {
     let twice = [&bytes[..lens[0]], &bytes[..]].concat();
     fs::write(dir.path().join("log"), twice).unwrap();
     assert_eq!(damage(read(&dir)), ("log".to_owned(), 2));
-    // A whole line is not a decision.
+    // A complete line that is not a decision.
     let mut strange = bytes.clone();
     write_line(&mut strange, "{}");
     fs::write(dir.path().join("log"), strange).unwrap();
@@ -149,7 +150,7 @@ fn a_snapshot_takes_the_log_s_place_wherever_a_crash_comes() {
     // A crash between the rename and the emptying of the log.
     Folder::take(dir.path()).unwrap().write_snapshot(&stored.snapshot()).unwrap();
     assert_eq!(resumed(&dir), (map.clone(), bytes.len()));
-    // A crash after both.
+    // A crash after both the rename and the emptying of the log.
     drop(Log::open(Folder::take(dir.path()).unwrap(), (&stored, len), Arc::default()).unwrap());
     assert_eq!(resumed(&dir), (map, 0));
 }

@@ -15,7 +15,7 @@ use super::*;
 use crate::service::{Service, config};
 use crate::testing::node;
 
-/// Far above the duration of any step.
+/// A timeout that is far longer than any step takes.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 
 struct Fixture {
@@ -120,7 +120,7 @@ fn nobody_is_told_before_it_is_durable_and_those_who_wait_share_a_sync() {
     let fixture = start();
     let mut first = fixture.server(1);
     register(&mut first, 1);
-    // All slots of the first server begin in one decision.
+    // A single decision assigns all slots to the first server.
     assert_eq!(fixture.given.recv_timeout(ANSWER_TIMEOUT), Ok(1));
     let mut others = [fixture.server(2), fixture.server(3)];
     for (index, line) in (2..).zip(&mut others) {

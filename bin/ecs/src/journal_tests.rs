@@ -17,7 +17,7 @@ struct Disk(Arc<Mutex<State>>);
 struct State {
     bytes: Vec<u8>,
     synced_len: usize,
-    /// Number of writes that still find the disk full, each after some bytes.
+    /// Number of writes that will still find the disk full. Each fails after writing some bytes.
     full_count: usize,
     is_failing_sync: bool,
     is_failing_write: bool,

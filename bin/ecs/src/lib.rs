@@ -9,17 +9,17 @@
 //! | module | |
 //! |---|---|
 //! | `args` | the command line |
-//! | `running` | start and stop, without the process around them |
-//! | `folder`, `migration` | the folder's files and how they are read; those of older versions |
+//! | `running` | startup and shutdown, without process-level setup |
+//! | `folder`, `migration` | the folder's files and how they are read; conversion of older versions' folders |
 //! | `journal` | makes decisions durable |
 //! | `host` | runs the node and executes its actions |
 //! | `node_links` | connections to the other nodes |
 //! | `service`, `verbs`, `reply`, `status` | connections and operators' commands |
-//! | `monitoring`, `metrics` | what monitors see |
-//! | `page` | what people see in a browser |
+//! | `monitoring`, `metrics` | metrics and health checks for monitors |
+//! | `page` | the web page |
 //! | `refusing_servers` | servers that refuse this ECS |
-//! | `spawn` | servers that the ECS starts and ends itself |
-//! | `server_survey`, `server_facts` | asks servers for their `info`; what follows from it |
+//! | `spawn` | servers that the ECS starts and stops itself |
+//! | `server_survey`, `server_facts` | polls servers for their `info`; the facts derived from it |
 //! | `open_ports` | processes without authentication |
 //! | `recover` | slots whose members are all lost |
 //! | `rebuild` | makes a new folder from the servers' maps |

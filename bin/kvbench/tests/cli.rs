@@ -1,5 +1,5 @@
-//! The program as a person or a script meets it: flags, figures, failures, exit codes; against a small server
-//! in the test process that tells the truth or does not.
+//! Tests of `kvbench` as a person or a script uses it: flags, results, failures and exit codes.
+//! They run against a fake server in the test process, which can be told to misbehave.
 
 #![cfg(test)]
 #![allow(unreachable_pub, reason = "nobody imports it")]
@@ -15,7 +15,7 @@ use serde_json::Value;
 
 const PROTOCOLS: [&str; 3] = ["ringcask", "redis", "memcached"];
 
-/// A key space so small that a fake server answers for all of it at once, and no warm-up.
+/// Flags for a quick run: a key space small enough for a fake server, and no warm-up.
 const SMALL: &str = "--keys 500 --warmup 0";
 
 fn kvbench(args: &str) -> Output {
@@ -115,7 +115,8 @@ fn an_honest_server_of_each_protocol_gets_a_clean_report() {
                 assert_eq!(run[count], 0, "{protocol} {mix}: {count}");
             }
             let ops = run["gets"].as_u64().unwrap() + run["sets"].as_u64().unwrap();
-            // Sets of read-modify-writes may go beyond the count by less than a batch a connection.
+            // The sets of read-modify-writes may exceed the count by less than one batch per
+            // connection.
             assert!((2000..2000 + 4 * 7).contains(&ops), "{protocol} {mix}: {ops}");
             assert!(run["ops_per_second"].as_f64().unwrap() > 0.0);
         }
@@ -210,10 +211,11 @@ fn at_a_fixed_rate_a_stall_counts_for_every_request_it_kept_waiting() {
         assert!(latency["max"].as_f64().unwrap() >= 490_000.0, "{latency}");
         latency["p90"].as_f64().unwrap()
     };
-    // In half a second of a thousand a second, 500 of 1,500 requests fall due and wait 250 ms at the median.
+    // During a stall of half a second at 1,000 requests a second, 500 of the 1,500 requests fall
+    // due. Their median wait is 250 ms.
     let paced = p90("--rate 1000 --duration 1500ms");
     assert!(paced > 200_000.0, "{paced}");
-    // A closed loop has only the one that it waited for, out of thousands.
+    // In a closed loop the stall delays only one request out of thousands.
     let closed = p90("--ops 5000");
     assert!(closed < 200_000.0, "{closed}");
 }

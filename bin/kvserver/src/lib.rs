@@ -5,14 +5,14 @@
 //! | module | |
 //! |---|---|
 //! | `args` | the command line |
-//! | `addresses` | what the server tells others of its addresses |
-//! | `running` | start and stop, without the process around them |
-//! | `copied_folder` | gives the copy of a standalone server's folder an id of its own |
+//! | `addresses` | the addresses that the server advertises |
+//! | `running` | startup and shutdown, without process-level setup |
+//! | `copied_folder` | gives a copy of a standalone server's folder its own id |
 //! | `shutdown` | what stops a server, and whether it leaves the ring first |
 //! | `first_line` | tells the connections of clients and servers apart |
 //! | `redis_ports` | the ports `--redis-port` and `--sentinel-port` |
 //! | `scheduling` | the priority of clients' threads |
-//! | `watchers` | the threads that keep Sentinel's answers and `INFO keyspace` recent |
+//! | `watchers` | the threads that keep Sentinel's answers and `INFO keyspace` up to date |
 //! | `monitoring` | metrics and health checks |
 //! | `memory/` | keeps the process within `--max-memory` |
 //! | `timed_service` | measures how long requests take |

@@ -1,4 +1,5 @@
-//! What a client sees: every reply in each dialect, pipelines, limits, what survives a restart.
+//! Tests of what a client sees: every reply in each dialect, pipelines, limits, and what survives a
+//! restart.
 #![cfg(test)]
 
 use std::collections::BTreeMap;
@@ -11,7 +12,7 @@ use std::time::Duration;
 
 use kvserver::{Args, Running};
 
-/// Far above what any reply takes.
+/// A timeout that is far longer than any reply takes.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 fn start(dir: &Path, flags: &str) -> Running {
@@ -36,7 +37,7 @@ impl Client {
         self.reader.get_mut().write_all(text).unwrap();
     }
 
-    /// Returns the next line as it is, its end included.
+    /// Returns the next line unchanged, including its line ending.
     fn raw_line(&mut self) -> String {
         let mut line = String::new();
         self.reader.read_line(&mut line).unwrap();
@@ -54,7 +55,7 @@ impl Client {
     }
 }
 
-/// Sends all requests at once and returns all that comes back.
+/// Sends all requests at once, and returns all replies.
 fn talk(server: &Running, requests: &str) -> String {
     let mut client = Client::connect(server);
     client.send(requests.as_bytes());
@@ -64,7 +65,8 @@ fn talk(server: &Running, requests: &str) -> String {
     replies
 }
 
-/// Checks rows of requests and replies under each sync policy: one after the other, and as one pipeline.
+/// Checks rows of requests and replies under each sync policy, both one at a time and as one
+/// pipeline.
 ///
 /// `ADDRESS` stands for the server's address.
 fn check_rows(dialect: &str, rows: &[(&str, &str)]) {
@@ -75,7 +77,7 @@ fn check_rows(dialect: &str, rows: &[(&str, &str)]) {
         let mut client = Client::connect(&server);
         let address = server.address().to_string();
         for (request, reply) in rows {
-            // A row without a request is what the server says first.
+            // A greeting row has no request: the server sends that line first.
             let found = if *request == GREETING { client.line() } else { client.ask(request) };
             assert_eq!(found, reply.replace("ADDRESS", &address), "{request}, --sync {sync}");
         }
@@ -278,10 +280,11 @@ fn ten_thousand_pipelined_puts_are_answered_in_order_and_survive_a_restart() {
     }
 }
 
-/// Keys that everybody asks for at once.
+/// Number of keys that all clients request at the same time.
 const SHARED_COUNT: usize = 50;
 
-/// Has eight clients ask at once for each of some keys, which `#` stands for; returns how many answers begin with `word`.
+/// Makes eight clients send `request` concurrently for each shared key, with `#` replaced by the
+/// key. Returns how many answers begin with `word`.
 fn count_told(server: &Running, request: &str, word: &str) -> usize {
     thread::scope(|scope| {
         let ask = || {
@@ -371,7 +374,7 @@ fn values_of_every_size_come_back_as_they_went_in() {
     server.stop().unwrap();
 }
 
-/// Scans with `count` entries an answer, each on a new connection if `is_fresh`.
+/// Scans all entries, `count` per answer. With `is_fresh`, each request uses a new connection.
 fn scan_all(server: &Running, count: u32, is_fresh: bool) -> BTreeMap<String, String> {
     let (mut found, mut cursor) = (BTreeMap::new(), "-".to_owned());
     let mut client = Client::connect(server);
@@ -476,7 +479,7 @@ fn info_answers_pairs_of_names_and_values() {
     server.stop().unwrap();
 }
 
-/// Waits until `info` says so of a metric.
+/// Waits until the metric `name` in `info` satisfies `is_so`.
 fn wait_for_metric(server: &Running, name: &str, is_so: impl Fn(u64) -> bool) {
     let mut client = Client::connect(server);
     let until = std::time::Instant::now() + PATIENCE;
@@ -497,7 +500,8 @@ fn large_requests_beyond_the_memory_for_them_wait_and_are_all_answered() {
     let folder = tempfile::tempdir().unwrap();
     let server = start(folder.path(), "--buffer-bytes 1MiB --sync never");
     let value = "v".repeat(3_000_000);
-    // In any order, the memory has room for two beginnings, and the one with the turn goes beyond it.
+    // In any order of arrival, the memory fits two partial requests, and the request whose turn it
+    // is exceeds the limit.
     let mut clients: Vec<_> = (0..5).map(|_| Client::connect(&server)).collect();
     for (number, client) in clients.iter_mut().enumerate() {
         client.send(format!("put k{number} {}", &value[..400_000]).as_bytes());
@@ -531,7 +535,7 @@ fn readers_of_large_values_beyond_the_memory_for_them_take_turns() {
     assert_eq!(writer.line(), "put_success k");
     let mut silent = Client::connect(&server);
     silent.send(b"get k\n");
-    // Its record is counted, which has a head and the key besides.
+    // The whole record is counted, including its header and key.
     wait_for_metric(&server, "reply_bytes", |len| (16_000_000..16_000_100).contains(&len));
     let mut late: Vec<_> = (0..3).map(|_| Client::connect(&server)).collect();
     for client in &mut late {

@@ -1,11 +1,11 @@
-//! Tests of the order of logins, in steps and without hashes.
+//! Tests of the order of logins. They step the queue, and compute no hashes.
 
 use super::*;
 
-/// The password that is right, for every user.
+/// The correct password of every user.
 const RIGHT: u64 = 0;
 
-/// A queue whose hashes end when the test says so.
+/// A login queue whose hashes finish when the test says so.
 struct Desk {
     queue: LoginQueue,
     now: Instant,
@@ -58,7 +58,8 @@ impl Desk {
         self.step(Event::Hashed { is_right: self.passwords[index] == RIGHT });
     }
 
-    /// Lets six new wrong passwords arrive from host 1 during one hash, for user 1 or for new names.
+    /// Sends six new wrong passwords from host 1 during one hash, either for user 1 or for new user
+    /// names.
     fn flood(&mut self, has_new_names: bool) {
         for _ in 0..6 {
             let number = self.passwords.len() as u64 + 100;
@@ -67,7 +68,8 @@ impl Desk {
         self.end_hash();
     }
 
-    /// Floods until `ticket` is told something. Returns that, and how many hashes it took.
+    /// Floods the queue until `ticket` gets an action. Returns the action, and how many hashes it
+    /// took.
     fn flood_until_told(&mut self, ticket: Ticket, has_new_names: bool) -> (Action, usize) {
         for count in 0..1000 {
             if let Some(action) = self.told.get(&ticket) {

@@ -12,16 +12,16 @@
 //! | file | what it does |
 //! |---|---|
 //! | `settings/` | the stored form: applications, and the rules of shared databases |
-//! | `options`, `description` | what an operator asks for, and is told |
+//! | `options`, `description` | the settings that an operator requests, and those that are shown |
 //! | `changes` | adds and changes entries, and chooses their databases |
-//! | `logins` | knows a server's connections of applications, and which must end |
+//! | `logins` | tracks a server's connections of applications, and decides which must end |
 //! | `confirmation` | which servers must confirm a change, and when the others are shut out |
 //! | `removal` | the steps of a removal |
 //! | `closing` | the steps by which a server closes and swaps applications |
-//! | `work` | the steps of a swap, a rewind, a change of form and a restore, which outlast a crash |
+//! | `work` | the steps of a swap, a rewind, a change of placement and a restore, which survive a crash |
 //! | `site` | how a whole site is closed, and which connections must end then |
 //! | `siblings` | how many databases a sibling gets, and which of them a swap exchanges |
-//! | `shares` | how much of a server one application may hold |
+//! | `shares` | quotas: how much of a server one application may hold |
 
 #[macro_use]
 extern crate mutant;

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | swap | `Swap`, `End` |
 //! | rewind | `Prepare`, `Fill`, `Swap`, `End` |
-//! | change of form | `Prepare`, `Close`, `Fill`, `Swap`, `End` |
+//! | change of placement | `Prepare`, `Close`, `Fill`, `Swap`, `End` |
 //! | restore | `Close`, `Fill`, `End` |
 //!
 //! [`begin`] stores the task in the application's entry. After a crash, `begin` takes the work

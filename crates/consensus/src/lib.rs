@@ -13,16 +13,16 @@
 //!
 //! | module | |
 //! |---|---|
-//! | `node`, `event` | the state machine, and what goes in and out |
+//! | `node`, `event` | the state machine, with its events and actions |
 //! | `ready` | drives the crate `raft`: time, messages, syncs, committed entries |
-//! | `leader` | one leadership: the coordinator, and its output that waits |
+//! | `leader` | runs the coordinator, and holds back its output until that is committed |
 //! | `servers` | connections of servers |
 //! | `founding` | how empty nodes with the same flags found a cluster |
 //! | `greetings`, `reconfigure` | how nodes find each other; who joins, votes and leaves |
-//! | `members`, `state` | what the log changes |
+//! | `members`, `state` | the membership and the committed state, which log entries change |
 //! | `log`, `stored` | the log in memory, and in the folder (RCECS2) |
-//! | `message` | lines between nodes, and the checks that keep nonsense from `raft` |
-//! | `status` | what operators see |
+//! | `message` | messages between nodes, and the checks that keep invalid ones from `raft` |
+//! | `status` | the group's status for operators |
 //!
 //! The rules are R32 to R39 and R83 of `docs/internals/ecs.md`. Raft is from Ongaro's thesis (2014), as TiKV's crate
 //! implements it.

@@ -1,4 +1,4 @@
-//! The process, and whoever speaks to it.
+//! Helpers that run the ECS as a process, and talk to it.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -8,14 +8,14 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-/// Far above what any step takes.
+/// A timeout that is far longer than any step takes.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
 pub(crate) fn command() -> Command {
     Command::new(env!("CARGO_BIN_EXE_ecs"))
 }
 
-/// Runs to the end, which must come by itself.
+/// Runs `ecs` with `arguments`, and waits for it to exit by itself.
 pub(crate) fn run(arguments: &[&str]) -> Output {
     command().args(arguments).stdin(Stdio::null()).output().unwrap()
 }
@@ -51,7 +51,7 @@ impl Ecs {
         Line::to(&self.address)
     }
 
-    /// Asks one thing on a connection of its own.
+    /// Sends one request on a new connection, and returns the reply.
     pub(crate) fn ask(&self, request: &str) -> String {
         let mut line = self.connect();
         line.send(request);
@@ -66,13 +66,13 @@ impl Ecs {
         kill_process(self.pid(), signal).unwrap();
     }
 
-    /// Ends it as a crash does.
+    /// Kills the process, as in a crash.
     pub(crate) fn kill(mut self) {
         self.child.kill().unwrap();
         self.child.wait().unwrap();
     }
 
-    /// Waits for the end; returns the exit code and standard error.
+    /// Waits for the process to exit. Returns its exit code and standard error.
     pub(crate) fn end(mut self) -> (Option<i32>, String) {
         let until = Instant::now() + PATIENCE;
         while self.child.try_wait().unwrap().is_none() {
@@ -87,7 +87,7 @@ impl Ecs {
 
 impl Drop for Ecs {
     fn drop(&mut self) {
-        // Most have ended before.
+        // Ignore errors: most processes have already exited.
         self.child.kill().unwrap_or_default();
         self.child.wait().map(|_| ()).unwrap_or_default();
         if std::thread::panicking() {
@@ -98,7 +98,7 @@ impl Drop for Ecs {
     }
 }
 
-/// A connection, by lines.
+/// A line-based connection.
 #[derive(Debug)]
 pub(crate) struct Line {
     reader: BufReader<TcpStream>,
@@ -112,7 +112,7 @@ impl Line {
         Self { reader: BufReader::new(stream) }
     }
 
-    /// Sends bytes as they are.
+    /// Sends raw bytes.
     pub(crate) fn write(&mut self, bytes: &[u8]) {
         self.reader.get_mut().write_all(bytes).unwrap();
     }
@@ -131,14 +131,14 @@ impl Line {
         self.write(format!("{text}\n").as_bytes());
     }
 
-    /// Reads a line; empty at the end of the stream, which a reset is too.
+    /// Reads a line. Returns an empty string at the end of the stream, or after a reset.
     pub(crate) fn line(&mut self) -> String {
         let mut line = String::new();
         self.reader.read_line(&mut line).map(|_| ()).unwrap_or_default();
         line.trim_end().to_owned()
     }
 
-    /// Reads to the end of the stream, which a reset is too.
+    /// Reads until the end of the stream, or a reset.
     pub(crate) fn rest(&mut self) -> String {
         let mut rest = Vec::new();
         self.reader.read_to_end(&mut rest).map(|_| ()).unwrap_or_default();

@@ -1,4 +1,5 @@
-//! The folder outlives the process: kill -9, torn tails, the log's cut, a disk that takes no more.
+//! Tests that the folder survives the process: kill -9, torn tails, log truncation, and a disk that
+//! fails writes.
 
 use std::io::Write as _;
 use std::process::Stdio;
@@ -36,7 +37,8 @@ fn whatever_was_told_before_a_kill_9_at_any_moment_is_still_decided_after_it() {
         let (mut asker, mut other) = (Played::welcomed(&ecs, 1), Played::welcomed(&ecs, 2));
         other.life = 1;
         other.register();
-        // Lives one after the other, sent without waiting for an answer: the kill comes somewhere among them.
+        // Send registrations of successive incarnations without waiting for answers, so that the
+        // kill lands somewhere among them.
         for _ in 0..told_count + 4 {
             life += 1;
             asker.life = life;
@@ -71,11 +73,11 @@ fn a_long_log_is_cut_behind_a_snapshot_and_nothing_is_lost() {
     let mut is_cut = false;
     let mut longest = log_len();
     while !is_cut {
-        // A complete server's new life is a new term of each of 4,096 slots.
+        // Each new incarnation of a complete server starts a new term in all 4,096 slots.
         server.life += 1;
         server.reconnect(&ecs);
         server.register();
-        // The sync that comes next finds the log cut.
+        // By the next sync, the log has been truncated.
         server.ask(Vec::new(), Vec::new());
         is_cut = log_len() < longest;
         longest = longest.max(log_len());
@@ -120,12 +122,12 @@ fn a_torn_tail_is_cut_off_with_a_warning_and_damage_ends_the_start() {
     assert!(texts.iter().all(|text| line.contains(text)), "{line}");
 }
 
-/// A limit on the length of files stands for a disk that fails a write: the system says `EFBIG`.
+/// A file size limit simulates a disk that fails a write: the system returns `EFBIG`.
 #[test]
 fn a_disk_that_fails_ends_it_with_an_error_and_nobody_is_told_what_is_not_durable() {
     let folder = tempfile::tempdir().unwrap();
     start_for_one(folder.path()).kill();
-    // The log may have 1,024 or 2,048 bytes; the first registration has more.
+    // The log is limited to 1,024 or 2,048 bytes, and the first registration needs more.
     let limited = format!(
         "trap '' XFSZ; ulimit -f 2; exec {} -p 0 -d {}",
         command().get_program().to_str().unwrap(),
@@ -142,7 +144,7 @@ fn a_disk_that_fails_ends_it_with_an_error_and_nobody_is_told_what_is_not_durabl
     assert_eq!(code, Some(1), "{told}");
     let last = told.lines().last().unwrap();
     assert!(last.starts_with("ecs: cannot write ") && last.contains("/log"), "{told}");
-    // What was written of it was never told, and is cut off.
+    // The partly written decision was never sent to anyone, and is truncated.
     let ecs = start(folder.path());
     assert_eq!(whole_map(&ecs).delta.to, Version(0));
     let mut server = Played::start(&ecs, 1);

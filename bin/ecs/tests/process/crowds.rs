@@ -1,11 +1,12 @@
-//! No client can stop it: crowds that say nothing, half lines, readers that do not read, and nonsense.
+//! Tests that no client can stop the ECS: many silent connections, partial lines, clients that do
+//! not read, and invalid input.
 
 use rustix::process::{Resource, getrlimit, setrlimit};
 
 use crate::common::{Ecs, Line};
 use crate::played::{PATIENT, Played, start};
 
-/// Lets this process have as many connections as it may.
+/// Raises this process's limit of open files to the maximum.
 fn raise_limit() {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
@@ -37,7 +38,8 @@ fn a_crowd_that_takes_all_places_does_not_keep_servers_out() {
 #[test]
 fn half_lines_and_replies_that_nobody_reads_hold_up_nobody_else() {
     let folder = tempfile::tempdir().unwrap();
-    // With one copy of each slot the whole map comes with the registration, and nothing while this server does not read.
+    // With one copy of each slot, the whole map arrives with the registration, so nothing is sent
+    // while this server does not read.
     let ecs = Ecs::start(folder.path(), &[&["--replicas", "1"], &PATIENT[..]].concat());
     let mut server = Played::start(&ecs, 1);
     let mut half: Vec<Line> = (0..50).map(|_| ecs.connect()).collect();
@@ -45,7 +47,7 @@ fn half_lines_and_replies_that_nobody_reads_hold_up_nobody_else() {
         line.write(b"sta");
     }
     let mut greedy = ecs.connect();
-    // Each map is about half a megabyte; it never reads one.
+    // Each map takes about half a megabyte, and this client never reads one.
     greedy.write(&b"map\n".repeat(1000));
     for _ in 0..20 {
         server.ask(Vec::new(), Vec::new());

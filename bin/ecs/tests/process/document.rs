@@ -1,4 +1,4 @@
-//! The comment of `verbs/mod.rs` names each command and each field that there is.
+//! Tests that the opening comment of `verbs/mod.rs` names every command and every field.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use crate::played::{Played, start};
 
 const DOCUMENT: &str = include_str!("../../src/verbs/mod.rs");
 
-/// Adds the names of all fields.
+/// Adds the names of all fields in `value` to `found`, recursively.
 fn names(value: &Value, found: &mut BTreeSet<String>) {
     match value {
         Value::Object(fields) => {

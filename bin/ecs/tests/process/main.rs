@@ -1,13 +1,14 @@
-//! The ECS as a process, spoken to over plain sockets: by servers that are played, by operators, by crowds and by nonsense.
+//! Tests of the ECS as a process, over plain sockets. Its peers are fake servers, operators, large
+//! numbers of clients, and senders of invalid input.
 //!
 //! | module | |
 //! |---|---|
-//! | `played` | a server that registers, takes maps and asks for what a primary asks for |
+//! | `played` | a fake server that registers, receives maps and sends a primary's requests |
 //! | `servers` | registration, maps, whole histories, secrets |
-//! | `crashes` | kill -9, restarts, torn tails, the log's cut, a disk that takes no more |
-//! | `crowds` | nonsense, slow writers and readers, idle connections |
-//! | `operators`, `document` | the verbs, and what is written about them |
-//! | `rebuilding` | a new folder from what the servers kept |
+//! | `crashes` | kill -9, restarts, torn tails, log truncation, a disk that fails writes |
+//! | `crowds` | invalid input, slow writers and readers, idle connections |
+//! | `operators`, `document` | the commands, and their documentation |
+//! | `rebuilding` | a new folder from the servers' maps |
 #![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,

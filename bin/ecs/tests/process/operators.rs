@@ -1,4 +1,5 @@
-//! What operators ask: each verb, how servers are named, and what is said to nonsense.
+//! Tests of operators' requests: each command, the ways to name a server, and the replies to
+//! invalid input.
 
 use cluster::Standing;
 use cluster::coordinator::Plan;

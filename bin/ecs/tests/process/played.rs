@@ -1,4 +1,5 @@
-//! A server that is played: it keeps a map, and as a primary asks for what a real one asks for when all is ready.
+//! A fake server. It keeps a map, and as a primary requests the changes that a real server would
+//! request once its copies are ready.
 
 use cluster::coordinator::{Status, WholeMap};
 use cluster::lines::{
@@ -9,15 +10,16 @@ use cluster::{Change, Delta, FromEcs, Incarnation, Map, Number, ServerId, ToEcs}
 
 use crate::common::{Ecs, Line};
 
-/// Settings of an ECS that changes nothing because of the time that a test takes.
+/// ECS flags with timeouts so long that none expires during a test.
 pub(crate) const PATIENT: [&str; 4] = ["--grace-ms", "600000", "--rejoin-grace-ms", "600000"];
 
-/// Starts an ECS of few slots that does not mind how long a test takes.
+/// Starts an ECS with few slots, whose timeouts never expire during a test.
 pub(crate) fn start(dir: &std::path::Path) -> Ecs {
     Ecs::start(dir, &[&["--slots", "16"], &PATIENT[..]].concat())
 }
 
-/// Starts an ECS whose slots shall have one copy: its first server gets them all at once, and none waits for others.
+/// Starts an ECS with one copy of each slot, so that its first server gets all slots at once,
+/// without waiting for other servers.
 pub(crate) fn start_for_one(dir: &std::path::Path) -> Ecs {
     Ecs::start(dir, &[&["--slots", "16", "--replicas", "1"], &PATIENT[..]].concat())
 }
@@ -35,7 +37,7 @@ pub(crate) struct Played {
 }
 
 impl Played {
-    /// Connects to the ECS and is welcomed.
+    /// Connects to the ECS, and reads its welcome.
     pub(crate) fn welcomed(ecs: &Ecs, name: u128) -> Self {
         let (line, welcome) = open(ecs, name, None);
         Self {
@@ -57,19 +59,19 @@ impl Played {
         played
     }
 
-    /// Connects again, to an ECS that may be another process.
+    /// Reconnects, possibly to a new ECS process.
     pub(crate) fn reconnect(&mut self, ecs: &Ecs) {
         self.line = open(ecs, self.id.0, None).0;
     }
 
-    /// Says a message.
+    /// Sends a message.
     pub(crate) fn say(&mut self, message: &ToEcs) {
         let mut line = Vec::new();
         write_to_ecs(&mut line, message);
         self.line.write(&line);
     }
 
-    /// Returns what it says when it registers.
+    /// Returns the server's registration message.
     pub(crate) fn registration(&self) -> ToEcs {
         ToEcs::Register {
             server: self.id,
@@ -83,7 +85,7 @@ impl Played {
         }
     }
 
-    /// Registers and takes the map.
+    /// Registers, and applies the map in the answer.
     pub(crate) fn register(&mut self) {
         self.say(&self.registration());
         loop {
@@ -95,7 +97,7 @@ impl Played {
         }
     }
 
-    /// Waits for the next message and takes what it tells of the map.
+    /// Waits for the next message, and applies any changes of the map in it.
     pub(crate) fn hear(&mut self) -> FromEcs {
         let line = self.line.message();
         let message = read_from_ecs(line.as_bytes()).unwrap_or_else(|e| panic!("{e}: {line}"));
@@ -108,7 +110,7 @@ impl Played {
         message
     }
 
-    /// Reads what is left when the connection is over.
+    /// Reads the remaining messages until the connection closes.
     pub(crate) fn rest(&mut self) -> String {
         self.line.last_messages()
     }
@@ -143,7 +145,8 @@ impl Played {
         }
     }
 
-    /// Returns what it would ask for as a primary to whom everything goes at once.
+    /// Returns the changes that the server would request as a primary if all copying finished
+    /// instantly.
     pub(crate) fn wishes(&self) -> Vec<Change> {
         let own = self.map.slots().filter(|(_, at)| at.primary_id() == Some(self.id));
         let wishes = own.filter_map(|(slot, at)| {
@@ -165,26 +168,27 @@ impl Played {
     }
 }
 
-/// A node repeats its announcement after each change of its group, and its own address is one.
+/// Returns whether a line is an announcement. A node repeats its announcement after each change of
+/// its group, including a change of its own address.
 fn is_announcement(line: &str) -> bool {
     Announcement::read(line.trim_end().as_bytes()).is_some()
 }
 
 impl Line {
-    /// Reads the next line that is no announcement.
+    /// Reads the next line that is not an announcement.
     pub(crate) fn message(&mut self) -> String {
         std::iter::repeat_with(|| self.line()).find(|line| !is_announcement(line)).unwrap()
     }
 
-    /// Reads to the end of the stream, and returns the lines that are no announcements.
+    /// Reads to the end of the stream, and returns the lines that are not announcements.
     pub(crate) fn last_messages(&mut self) -> String {
         self.rest().split_inclusive('\n').filter(|line| !is_announcement(line)).collect()
     }
 }
 
-/// Returns where a played server says that it listens.
+/// Returns the address that a fake server advertises.
 pub(crate) fn address(id: ServerId) -> String {
-    // The ECS asks its servers questions, and nobody can listen on port 0.
+    // The ECS sends queries to its servers, so use port 0, on which nobody can listen.
     format!("127.0.{}.{}:0", id.0 / 256, id.0 % 256)
 }
 
@@ -204,7 +208,8 @@ pub(crate) fn open(ecs: &Ecs, name: u128, secret: Option<&str>) -> (Line, Welcom
     (line, welcome)
 }
 
-/// Lets the servers ask for what they wish until every slot is as it shall be; a server that leaves asks nothing.
+/// Lets the servers request their changes until every slot is where it belongs. A leaving server
+/// requests nothing.
 pub(crate) fn settle(ecs: &Ecs, servers: &mut [Played]) {
     let until = std::time::Instant::now() + crate::common::PATIENCE;
     loop {
@@ -231,7 +236,7 @@ pub(crate) fn whole_map(ecs: &Ecs) -> WholeMap {
     json(&ecs.ask("map"), "map_success ")
 }
 
-/// Reads a reply that is JSON.
+/// Parses the JSON in a reply that begins with `verb`.
 pub(crate) fn json<T: serde::de::DeserializeOwned>(reply: &str, verb: &str) -> T {
     let text = reply.strip_prefix(verb).unwrap_or_else(|| panic!("{reply}"));
     serde_json::from_str(text).unwrap_or_else(|error| panic!("{error}: {reply}"))

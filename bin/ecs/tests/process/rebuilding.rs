@@ -1,4 +1,4 @@
-//! A new folder of the newest map that the servers kept.
+//! Tests of `ecs rebuild`, which builds a new folder from the newest map that the servers kept.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
@@ -11,19 +11,19 @@ use cluster::{Map, Version};
 use crate::common::{Ecs, run};
 use crate::played::{Played, settle, start, whole_map};
 
-/// Listens as a server does, for as many questions as `answers` has.
+/// Opens a listener for a fake server on a free port. Returns it with its address.
 fn listen() -> (TcpListener, String) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     (listener, address)
 }
 
-/// Answers `map` from now on with this text.
+/// Answers every `map` request with this text.
 fn answer(listener: TcpListener, text: String) {
     answer_each(listener, move |_| text.clone());
 }
 
-/// Answers `map` from now on, each time with the text for how often that was done before.
+/// Answers every `map` request with the result of `text`, which gets the number of earlier answers.
 fn answer_each(listener: TcpListener, text: impl Fn(usize) -> String + Send + 'static) {
     thread::spawn(move || {
         let mut count = 0;
@@ -31,12 +31,12 @@ fn answer_each(listener: TcpListener, text: impl Fn(usize) -> String + Send + 's
             let mut reader = BufReader::new(stream.unwrap());
             let mut line = String::new();
             reader.read_line(&mut line).unwrap();
-            // The lost ECS may have asked before it ended.
+            // The lost ECS may have sent this query before it ended.
             if line == "info\n" {
                 continue;
             }
             assert_eq!(line, "map\n");
-            // Who asks may have gone.
+            // The client may have disconnected.
             writeln!(reader.get_mut(), "{}\r", text(count)).unwrap_or_default();
             count += 1;
         }
@@ -47,7 +47,7 @@ fn told(whole: &WholeMap) -> String {
     format!("map_success {}", serde_json::to_string(whole).unwrap())
 }
 
-/// Runs a rebuild; returns its exit code, and what it said.
+/// Runs a rebuild. Returns its exit code and its output.
 fn rebuild(from: &[&str], dir: &Path, more: &[&str]) -> (Option<i32>, String) {
     let from = from.join(",");
     let arguments = ["rebuild", "--from", &from, "--dir", dir.to_str().unwrap()];
@@ -56,7 +56,8 @@ fn rebuild(from: &[&str], dir: &Path, more: &[&str]) -> (Option<i32>, String) {
     (output.status.code(), String::from_utf8(text).unwrap())
 }
 
-/// Three servers that know maps of different ages, the last of which listens nowhere; and the newest map.
+/// The remains of a cluster that lost its ECS: the newest map, and three servers with maps of
+/// different ages. The last server listens nowhere.
 struct Lost {
     newest: WholeMap,
     servers: Vec<Played>,
@@ -64,12 +65,12 @@ struct Lost {
     listeners: Vec<TcpListener>,
 }
 
-/// Returns what is left when the folder of an ECS is lost.
+/// Runs a cluster, and returns what remains after its ECS's folder is lost.
 fn lose() -> Lost {
     lose_after(|_, _| {})
 }
 
-/// The same, after something was done with the settled cluster.
+/// Like `lose`, but first calls `act` on the settled cluster.
 fn lose_after(act: impl FnOnce(&Ecs, &mut [Played])) -> Lost {
     let folder = tempfile::tempdir().unwrap();
     let ecs = start(folder.path());
@@ -92,7 +93,7 @@ fn lose_after(act: impl FnOnce(&Ecs, &mut [Played])) -> Lost {
 }
 
 impl Lost {
-    /// Returns the map as it was some versions before.
+    /// Returns an older version of the map.
     fn older(&self) -> WholeMap {
         let mut map = Map::new(16, 3);
         let mut delta = self.newest.delta.clone();
@@ -247,7 +248,8 @@ fn a_server_that_still_hears_an_ecs_is_waited_for() {
     let from = lost.addresses.clone();
     let from: Vec<_> = from.iter().map(String::as_str).collect();
     let mut listeners = std::mem::take(&mut lost.listeners).into_iter();
-    // The first reads on before it notices, and has a newer map by then.
+    // The first server keeps reading until it notices that the ECS is gone, and by then has a newer
+    // map.
     let (first, later) = (listeners.next().unwrap(), told(&lost.newest));
     let early = told(&hearing);
     answer_each(first, move |count| if count < 3 { early.clone() } else { later.clone() });

@@ -1,4 +1,5 @@
-//! Servers register, are told maps, ask for changes, come back, and are told apart.
+//! Tests of servers at the ECS: they register, receive maps, request changes, reconnect, and are
+//! told apart.
 
 use cluster::lines::write_to_ecs;
 use cluster::{Incarnation, Version};
@@ -101,7 +102,7 @@ fn what_no_server_says_is_refused_and_the_connection_closes() {
     line.send("register nonsense");
     assert!(line.message().starts_with("error server not 32"));
     assert_eq!(line.message(), "");
-    // Who speaks for another server is nobody.
+    // A connection that sends a message as another server is refused.
     let other = Played::welcomed(&ecs, 2).registration();
     let mut said = Vec::new();
     write_to_ecs(&mut said, &other);

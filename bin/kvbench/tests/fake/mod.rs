@@ -1,6 +1,8 @@
-//! A small server in the test's own process, of any of the three protocols, that behaves as it is told.
+//! A small fake server in the test process. It speaks any of the three protocols, and can be told
+//! to misbehave.
 //!
-//! Values of `kvbench` contain no line ends, so all three protocols can be read by lines here.
+//! The values of `kvbench` contain no line endings, so all three protocols can be read line by line
+//! here.
 
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader, ErrorKind, Write};
@@ -13,19 +15,19 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Manner {
     Honest,
-    /// Changes the last byte of each value it gives out.
+    /// Changes the last byte of each value that it returns.
     Lies,
-    /// Gives out the value that another key has.
+    /// Returns the value of another key.
     Mixes,
     /// Refuses every put.
     Refuses,
-    /// Does not know how a put ended.
+    /// Reports an unknown outcome for each put.
     Doubts,
     /// Closes the connection at this request.
     HangsUp(u64),
-    /// Keeps this request waiting so long, unless the client sends something or goes away.
+    /// Delays this request for this long, unless the client sends something or disconnects.
     Stalls(u64, Duration),
-    /// Says something before it is asked.
+    /// Sends a greeting before the first request.
     Greets,
 }
 
@@ -38,9 +40,9 @@ struct Request {
 struct Server {
     protocol: &'static str,
     manner: Manner,
-    /// What it answers to who asks which servers there are.
+    /// The reply to a request for the cluster's map.
     map: Arc<Mutex<String>>,
-    /// Copies that it says have a set.
+    /// The number of replicas that the server reports to `WAIT`.
     copies: u32,
     entries: Mutex<HashMap<String, String>>,
     requests: AtomicU64,
@@ -51,7 +53,7 @@ pub fn start(protocol: &'static str, manner: Manner) -> SocketAddr {
     serve(protocol, manner, 0, &Arc::default()).0
 }
 
-/// Starts a Redis that says that so many copies have each set.
+/// Starts a fake Redis which reports that `copies` replicas have each set.
 pub fn replicated(copies: u32) -> SocketAddr {
     serve("redis", Manner::Honest, copies, &Arc::default()).0
 }
@@ -106,14 +108,14 @@ fn serve(
     std::thread::spawn(move || {
         for stream in listener.incoming() {
             let server = Arc::clone(&server);
-            // A client that goes away ends its thread; nobody needs to know.
+            // A client that disconnects ends this thread. The result does not matter.
             std::thread::spawn(move || server.serve(stream.unwrap()));
         }
     });
     (address, started)
 }
 
-/// Answers nothing for `time`, but no longer than the client waits.
+/// Sends nothing for `time`, or until the client stops waiting.
 fn stall(stream: &TcpStream, time: Duration) -> Option<()> {
     stream.set_read_timeout(Some(time)).ok()?;
     let is_left_alone = stream.peek(&mut [0]).is_err_and(|e| e.kind() == ErrorKind::WouldBlock);
@@ -171,7 +173,7 @@ impl Server {
         }
     }
 
-    /// Returns what is answered to who asks for the map; something else by a server without.
+    /// Returns the reply to a request for the map, or an error reply if the server has no map.
     fn map(&self) -> String {
         let map = self.map.lock().unwrap().clone();
         if map.is_empty() { "error unknown request at column 1\r\n".into() } else { map }

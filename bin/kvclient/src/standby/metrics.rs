@@ -2,9 +2,9 @@
 //!
 //! | path | |
 //! |---|---|
-//! | `/metrics` | the ages of the folder's moments, for Prometheus |
+//! | `/metrics` | the ages of the folder's restore points, for Prometheus |
 //! | `/healthz` | 200 while the process runs |
-//! | `/readyz` | 200 once the folder has a moment that can be promoted |
+//! | `/readyz` | 200 once the folder has a restore point that can be promoted |
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;

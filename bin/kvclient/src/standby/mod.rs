@@ -5,8 +5,8 @@
 //! |---|---|
 //! | `flags` | the options |
 //! | `follow` | `--follow`, and its log |
-//! | `metrics` | what monitors see of a follower |
-//! | `promote` | `--finish`, and a folder that is built once |
+//! | `metrics` | a follower's endpoints for monitors |
+//! | `promote` | `--finish`, and a folder that is built in one pass |
 //!
 //! **Owns** these options, and the port for monitors.
 //!

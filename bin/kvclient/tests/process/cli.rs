@@ -1,4 +1,5 @@
-//! The client on the command line and in pipes: what it says, where, and how it exits.
+//! Tests of the client on the command line and in pipes: what it prints, on which stream, and its
+//! exit code.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -95,7 +96,8 @@ fn of_several_servers_the_first_that_answers_is_used() {
 
 #[test]
 fn an_option_behind_a_value_is_an_option_and_other_words_are_stored() {
-    // The server is named in front each time: were the options behind not found, nobody else's would be written to.
+    // The server is always named first, so that the test writes to no other server even if the
+    // later options are not recognised.
     let server = FakeServer::start();
     for (args, value) in [
         (&["put", "k", "hello", "--timeout", "20"][..], "hello"),

@@ -1,4 +1,4 @@
-//! `cluster …` against a coordinator that says what a test has it say.
+//! Tests of `cluster …` against a fake coordinator with scripted replies.
 
 use crate::support::ecs::FakeEcs;
 use crate::support::fake::{FakeServer, nobody};
@@ -7,7 +7,7 @@ use crate::support::{run, run_with_input};
 
 const ID: &str = "111d1b1be9d89649ff4fda5d9032821e";
 
-/// Returns the status of a cluster of one server, so many of whose slots are complete.
+/// Returns the status of a cluster of one server, with `complete` complete slots.
 pub(crate) fn status(complete: u16) -> String {
     format!(
         "status_success {{\"cluster\":\"d2da397110548b55e43d97bcee850f7a\",\"version\":14,\"slot_count\":4096,\
@@ -22,7 +22,7 @@ pub(crate) fn status(complete: u16) -> String {
 
 const VERDICT: &str = "all 4,096 slots are served; 4,096 have fewer than 3 copies; the ring has 1 server, and each slot should have 3 copies: start more servers";
 
-/// The status of a cluster of two servers, of which the second is gone and had nothing.
+/// The status of a cluster of two servers. The second is gone, and held no slots.
 const TWO: &str = r#"status_success {"cluster":"d2da397110548b55e43d97bcee850f7a","version":14,"slot_count":4096,
     "replica_count":2,"servers":[
     {"id":"111d1b1be9d89649ff4fda5d9032821e","address":"10.0.0.1:5153","standing":"serving","is_seen":true,
@@ -33,7 +33,7 @@ const TWO: &str = r#"status_success {"cluster":"d2da397110548b55e43d97bcee850f7a
     "slots":{"complete":4096,"without_primary":0,"with_learner":0,"short":0,"moving":0,"without_backup":0,
     "short_of_copies":0,"refusing_writes":0},"moves":[],"is_stopped":false,"hints":[],"later":1}"#;
 
-/// Returns that status, with changes to its text.
+/// Returns the status `TWO`, with `changes` applied to its text.
 fn two_servers(changes: &[(&str, &str)]) -> String {
     let line: String = TWO.lines().map(str::trim_start).collect();
     changes.iter().fold(line, |line, (from, to)| {
@@ -229,7 +229,8 @@ fn what_would_be_lost_is_shown_before_it_is() {
     }
 }
 
-/// Returns the status of two servers, with `count` times the second differing from the first.
+/// Returns the status of two servers, with `count` entries which say that the second differs from
+/// the first.
 fn differing(count: usize) -> String {
     let difference = format!(
         r#"{{"server":"22{}","address":"10.0.0.2:5153","primary":"{ID}","primary_address":"10.0.0.1:5153","slot_count":5}}"#,
@@ -424,9 +425,9 @@ fn the_prompt_has_the_same_commands() {
     terminal.type_line("cluster shrink");
     terminal.expect("usage: cluster <command>");
     terminal.type_line("cluster watch");
-    // A watch cuts its lines at the terminal's edge.
+    // `cluster watch` cuts its lines at the terminal's edge.
     terminal.expect(&VERDICT[..60]);
-    // Ctrl-C, which gives no signal here.
+    // Ctrl-C, which raises no signal here.
     terminal.press("\x03");
     terminal.expect("\x1b[?1049l");
     terminal.type_line("get k");

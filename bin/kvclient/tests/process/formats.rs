@@ -1,4 +1,5 @@
-//! CSV, TSV and JSON Lines as people, spreadsheets and programs save them: each is stored as it is meant, or refused with line and cause.
+//! Tests of CSV, TSV and JSON Lines as people, spreadsheets and programs save them. Each file is
+//! either stored as intended, or refused with its line and the cause.
 
 use crate::import::utf_16;
 use crate::support::fake::{FakeServer, VERSION};
@@ -11,11 +12,11 @@ fn import(server: &Standalone, format: &str, options: &[&str], text: &[u8]) -> R
     run_with_input(&[&fixed, options].concat(), text)
 }
 
-/// The table that every good form of a file means.
+/// The entries that every valid variant of the test file must produce.
 const MEANT: [(&str, &str); 3] =
     [("a", "1"), ("city", "Zürich; am See, \"oben\""), ("two", "line 1\nline 2")];
 
-/// Returns the table as rows with `separator` and `end`, below `above`.
+/// Formats the entries as rows with `separator` and the line ending `end`, after the text `above`.
 fn table(above: &str, separator: char, end: &str) -> String {
     let cell = |text: &str| format!("\"{}\"", text.replace('"', "\"\""));
     let rows = MEANT.map(|(key, value)| format!("{key}{separator}{}{end}", cell(value)));
@@ -179,7 +180,7 @@ fn utf_16_that_is_cut_off_or_damaged_ends_the_import_before_its_line() {
     let server = Standalone::start();
     let text = utf_16("\u{feff}key,value\na,1\nb,two\n", u16::to_le_bytes);
     let mut damaged = text.clone();
-    // A half of a surrogate pair, in the third line.
+    // Half of a surrogate pair, in the third line.
     let at = text.len() - 4;
     damaged[at..at + 2].copy_from_slice(&0xd800_u16.to_le_bytes());
     for bytes in [&text[..text.len() - 5], &damaged] {

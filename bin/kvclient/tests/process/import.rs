@@ -1,4 +1,5 @@
-//! Files of records as people, editors and spreadsheets save them: each is loaded as it is meant, or refused with the cause.
+//! Tests of importing files of records as people, editors and spreadsheets save them. Each file is
+//! either loaded as intended, or refused with the cause.
 
 use std::io::Write as _;
 use std::process::Stdio;
@@ -12,7 +13,7 @@ fn import(server: &Standalone, text: &[u8]) -> Ran {
     run_with_input(&["-s", &server.address, "import", "-"], text)
 }
 
-/// Returns text in UTF-16, each unit as `bytes` has it.
+/// Encodes text as UTF-16. `bytes` sets the byte order of each code unit.
 pub(crate) fn utf_16(text: &str, bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
     text.encode_utf16().flat_map(bytes).collect()
 }

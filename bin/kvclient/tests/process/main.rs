@@ -1,4 +1,5 @@
-//! `kvclient` as a process: one-shot commands, pipes and the prompt, against small servers of the tests.
+//! Tests of `kvclient` as a process: one-shot commands, pipes and the prompt, against small test
+//! servers.
 
 #![allow(
     clippy::unwrap_used,

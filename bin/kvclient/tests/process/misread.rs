@@ -1,4 +1,5 @@
-//! Files that are easy to misread. Each is stored as it is meant, with a note on what was assumed, or refused with a way out.
+//! Tests of files that are easy to misread. Each is either stored as intended, with a note on what
+//! was assumed, or refused with advice.
 
 use std::io::Write as _;
 
@@ -6,8 +7,8 @@ use crate::import::utf_16;
 use crate::support::standalone::Standalone;
 use crate::support::{Ran, run};
 
-/// Empties the server, and imports a file. `words` are its name and the options. Returns also the
-/// stored entries as `key=value`.
+/// Empties the server, and imports a file. `words` holds the file's name and the options. Also
+/// returns the stored entries as `key=value`.
 fn import(server: &Standalone, words: &str, bytes: &[u8]) -> (Ran, String) {
     server.clear();
     let folder = tempfile::tempdir().unwrap();
@@ -27,7 +28,7 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
     packer.finish().unwrap()
 }
 
-/// Checks a file as it is, in UTF-16, and compressed.
+/// Checks the import of a file in three forms: unchanged, in UTF-16, and compressed.
 fn check(server: &Standalone, words: &str, text: &str, code: i32, stored: &str, said: &str) {
     let (name, options) = words.split_at(words.find(' ').unwrap_or(words.len()));
     for (words, bytes) in [

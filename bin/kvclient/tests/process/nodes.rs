@@ -1,4 +1,4 @@
-//! `cluster …` against an ECS of several nodes, which say what a test has them say.
+//! Tests of `cluster …` against a fake ECS of several nodes with scripted replies.
 
 use crate::cluster::status;
 use crate::support::ecs::FakeEcs;

@@ -1,4 +1,4 @@
-//! `verify` and `restore`, on folders that an engine wrote.
+//! Tests of `verify` and `restore`, on folders that the storage engine wrote.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 use crate::support::{Ran, run};
 use bitcask::{Config, Lsn, SlotId, Store, Write};
 
-/// Keys written by these tests.
+/// Number of keys that these tests write.
 const KEY_COUNT: u64 = 200;
 
 fn slot() -> SlotId {
     SlotId::new(7).unwrap()
 }
 
-/// Opens the store in `folder`, made if it is not there.
+/// Opens the store in `folder`, creating it if needed.
 fn open(folder: &Path) -> Store {
     fs::create_dir_all(folder).unwrap();
     Store::open(folder, Config::default()).unwrap().0
@@ -41,12 +41,12 @@ fn data_file(folder: &Path) -> PathBuf {
     data.swap_remove(0)
 }
 
-/// Spoils a byte in the middle of a file, in a copy of its own.
+/// Corrupts a byte in the middle of a file. The file is replaced by a corrupted copy.
 fn spoil(path: &Path) {
     let mut bytes = fs::read(path).unwrap();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 0x10;
-    // A backup's file is linked to the original, which must stay as it is.
+    // A backup's file is a hard link to the original, which must stay intact.
     fs::remove_file(path).unwrap();
     fs::write(path, bytes).unwrap();
 }

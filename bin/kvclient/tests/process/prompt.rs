@@ -1,4 +1,4 @@
-//! The prompt, typed at through a pseudo-terminal.
+//! Tests of the prompt, driven through a pseudo-terminal.
 
 use std::fs;
 
@@ -186,7 +186,7 @@ fn ctrl_c_gives_up_the_request_that_waits_and_the_prompt_goes_on() {
     terminal.expect("it may or may not take effect: `get` shows whether it did");
     terminal.expect("> ");
 
-    // What was pasted behind a request that is given up is not wanted any more.
+    // Lines that were pasted after a cancelled request are dropped.
     terminal.press("\x1b[200~get silent\nput k pasted\x1b[201~\r");
     server.wait_until_asked(2);
     terminal.press(CTRL_C);
@@ -214,7 +214,8 @@ fn ctrl_c_ends_a_command_with_status_130_and_what_is_known_of_its_outcome() {
         ("get silent", "kvclient: gave up waiting for "),
     ] {
         let server = FakeServer::start();
-        // The shell, which the signal reaches too, stays to tell the status.
+        // The signal reaches the shell too. The shell traps it, so that it can report the exit
+        // status.
         let script = format!(
             "trap : INT; \"$0\" -s {} --timeout 600 {command}; echo status $?",
             server.address

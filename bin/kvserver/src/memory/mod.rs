@@ -2,11 +2,11 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `system` | finds the limits that the system sets, and measures the process against them |
+//! | `system` | finds the system's memory limits, and measures the process against them |
 //! | `sizes` | sizes caches and buffers from the limit |
 //! | `allocator` | sets up glibc for a small limit |
-//! | `watch` | the thread that takes readings, and applies what follows from them |
-//! | `recent_maximum` | hides a burst from eviction |
+//! | `watch` | the thread that measures the memory, and applies the resulting limits |
+//! | `recent_maximum` | keeps a short burst of requests from causing evictions |
 //!
 //! **Owns** the limit.
 //!

@@ -1,4 +1,4 @@
-//! Tests of the changes of entries.
+//! Tests of the changes to applications' entries.
 
 use eviction::Policy;
 
@@ -15,7 +15,7 @@ struct Site {
 type Change = fn(&mut Settings, &str, &Options, &mut Facts<'_>) -> Result<(), Error>;
 
 impl Site {
-    /// Makes a change as a server does: a refused one is not stored.
+    /// Applies a change as a server does: a refused change is not stored.
     fn change(&mut self, change: Change, name: &str, options: Options) -> Result<(), Error> {
         let is_empty = &mut |database| !self.filled.contains(&database);
         let pinned = Pinned::from_iter([5]);
@@ -132,7 +132,7 @@ fn a_database_with_keys_is_never_given_up_r126() {
     site.filled.clear();
     site.change(set, "a", with_count(1)).unwrap();
 
-    // A connection writes before its server has ended it.
+    // A connection writes before its server has closed the connection.
     let release: Change = |settings, name, _, it| release_reserved(settings, name, &[17, 18], it);
     site.filled = vec![18];
     site.change(release, "a", Options::default()).unwrap();
@@ -196,7 +196,7 @@ fn a_database_with_indexes_is_neither_given_up_nor_given_to_another_r126() {
     site.indexed = vec![19];
     assert_eq!(site.change(set, "a", with_count(1)), has_indexes);
 
-    // A connection creates one before its server has ended it.
+    // A connection creates an index before its server has closed the connection.
     site.indexed.clear();
     site.change(set, "a", with_count(1)).unwrap();
     site.indexed = vec![19];

@@ -7,10 +7,10 @@
 //! | file | what it does |
 //! |---|---|
 //! | `stored` | the whole value |
-//! | `application`, `work` | an application's entry, and what an operator's command is doing to it |
-//! | `pools` | the limit and the policy that hold for each database |
-//! | `plain` | the settings of databases 0 to 15, as a backup has them |
-//! | `durability` | when a write is answered |
+//! | `application`, `work` | an application's entry, and the task that an operator's command is performing on it |
+//! | `pools` | the limit and the policy that apply to each database |
+//! | `plain` | the settings of the shared databases 0 to 15, as a backup stores them |
+//! | `durability` | when a write is acknowledged |
 //! | `site` | whether the whole site is closed to its clients |
 //!
 //! **Owns** the stored form. **May call** nothing else in this crate.

@@ -4,7 +4,7 @@
 //! | database | its rule |
 //! |---|---|
 //! | an application's | that application's |
-//! | plain | its own, or else the cluster's |
+//! | shared (0 to 15) | its own, or else the cluster's |
 //! | any other | none: no limit, and nothing is evicted |
 //!
 //! Version 0.1.15 stored adopted databases without a rule. They count as shared databases until

@@ -46,7 +46,7 @@ impl Site {
             .unwrap();
     }
 
-    /// Makes a change as a server does: a refused one is not stored.
+    /// Applies a change as a server does: a refused change is not stored.
     fn change(
         &mut self,
         change: impl FnOnce(&mut Settings, &mut Facts<'_>) -> Result<(), Error>,
@@ -108,7 +108,7 @@ fn a_swap_exchanges_databases_libraries_and_forms_and_opens_only_what_was_open_r
     assert_eq!((&shop.passwords, shop.kind), (&before.passwords, before.kind));
     assert!(shop.id > before.id && shop.identity() == before.id);
 
-    // A new application of the old name must not get the libraries that `shop` has now.
+    // A new application with the old name must not get the libraries that `shop` now has.
     site.settings.applications.remove("next");
     site.add("next", Kind::Store);
     assert!(site.entry("next").libraries_name("next").starts_with("next."));
@@ -217,7 +217,8 @@ fn a_rewind_in_place_outlives_a_closing_that_fails_r185() {
 #[test]
 fn a_closing_that_fails_opens_the_application_unless_another_has_succeeded_r157() {
     use ClosingChange::{Close, Fence, Undo};
-    // The changes of the closing that fails, and before which of them the other one runs.
+    // Each case lists the changes of the failing closing, and the change before which the other
+    // closing runs.
     for (changes, other_at) in [
         (&[Close, Undo][..], None),
         (&[Close, Fence, Undo], None),

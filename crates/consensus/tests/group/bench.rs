@@ -1,4 +1,5 @@
-//! Nodes in virtual time. Messages and syncs take none, unless a test says so.
+//! A test bench that runs nodes in virtual time. Messages and syncs are instantaneous, unless a
+//! test says otherwise.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::num::NonZeroU64;
@@ -20,15 +21,16 @@ pub(crate) struct Machine {
     pub(crate) node: Option<Node>,
     pub(crate) folder: Folder,
     pub(crate) flags: BTreeMap<String, String>,
-    /// Its `--join`. By default it asks machine 0, which asks machine 1.
+    /// The machine's `--join`. By default a machine joins through machine 0, and machine 0 through
+    /// machine 1.
     pub(crate) join: Option<Vec<String>>,
     pub(crate) stop: Option<Stop>,
-    /// Its notes and warnings.
+    /// The notes and warnings that the machine's node has logged.
     pub(crate) log: Vec<String>,
     writing: Option<(Write, Time)>,
 }
 
-/// Machine 3 has the address `n3`.
+/// A set of numbered machines that each run one node. Machine 3 has the address `n3`.
 #[derive(Default)]
 pub(crate) struct Bench {
     pub(crate) machines: BTreeMap<usize, Machine>,
@@ -38,21 +40,21 @@ pub(crate) struct Bench {
     pub(crate) cut: BTreeSet<usize>,
     pub(crate) messages: VecDeque<(usize, Message)>,
     pub(crate) answers: BTreeMap<Ticket, Outcome>,
-    /// What was done with servers' connections.
+    /// The actions that nodes have issued for servers' connections.
     pub(crate) to_servers: Vec<Action>,
     /// Machines whose hellos name the format level of the last release.
     pub(crate) old: BTreeSet<usize>,
     count: u64,
 }
 
-/// Asserts that a story ends well, and badly with the defect.
+/// Asserts that a scenario ends well normally, and badly when the defect is planted.
 pub(crate) fn assert_needs(defect: &'static str, ends_well: impl Fn() -> bool) {
     assert!(ends_well(), "without a defect");
     let _planted = Planted::new(defect);
     assert!(!ends_well(), "{defect}");
 }
 
-/// Returns a message as a node of the last release sends it.
+/// Returns a message as a node of the last release would send it.
 fn of_last_release(message: &Message) -> Message {
     let [own, old] =
         [Level::OWN, Level::OLDEST].map(|level| format!(r#"}},"level":{}}}"#, level.0));
@@ -60,12 +62,12 @@ fn of_last_release(message: &Message) -> Message {
 }
 
 impl Bench {
-    /// Returns a group in which all of these nodes vote. Machine 0 leads.
+    /// Returns a group of `size` nodes that all vote. Machine 0 is the leader.
     pub(crate) fn of(size: usize) -> Self {
         Self::from(size, |_| ())
     }
 
-    /// The same, with a first state that `edit` has changed.
+    /// Like `of`, but `edit` changes the group's first state.
     pub(crate) fn from(size: usize, edit: impl FnOnce(&mut State)) -> Self {
         let (mut bench, id) = (Self::default(), NodeId(NonZeroU64::MAX));
         let mut state = State::first(7, 0, Map::new(4, 2), id, "n0".into());
@@ -81,7 +83,7 @@ impl Bench {
         bench
     }
 
-    /// Starts a machine from its folder. With an empty one it joins.
+    /// Starts a machine from its folder. A machine with an empty folder joins the group.
     pub(crate) fn start(&mut self, at: usize) {
         self.count += 1;
         let (machine, id) =
@@ -138,7 +140,7 @@ impl Bench {
         ticket
     }
 
-    /// Has the leader remove a machine's node, and returns the answer.
+    /// Asks the leader at machine `at` to remove the node `id`, and returns the answer.
     pub(crate) fn remove(&mut self, at: usize, id: NodeId) -> Outcome {
         let ticket = self.ask(at, |ticket| Event::Remove(ticket, id));
         self.wait(SECOND);
@@ -152,12 +154,12 @@ impl Bench {
         connection
     }
 
-    /// A new process of a server registers at a machine.
+    /// Registers a new process of a server at a machine.
     pub(crate) fn register(&mut self, at: usize, server: u128) {
         self.register_with(at, server, Level::OWN);
     }
 
-    /// The same for a server that states this format level.
+    /// Like `register`, for a server that states this format level.
     pub(crate) fn register_with(&mut self, at: usize, server: u128, level: Level) {
         let connection = self.connect(at);
         self.step(at, Event::Coordinator(coordinator::Event::Level(connection, level)));
@@ -215,7 +217,7 @@ impl Bench {
         next.map(|(at, event)| self.step(at, event)).is_some()
     }
 
-    /// Lets one tick pass, without delivering anything.
+    /// Advances time by one tick, without delivering any message.
     pub(crate) fn tick(&mut self) {
         self.now = self.now + Node::TICK;
         self.machines

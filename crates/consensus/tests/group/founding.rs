@@ -1,4 +1,4 @@
-//! Nodes with the same flags found one cluster, and never a second (R83).
+//! Tests that nodes with the same flags found one cluster, and never a second (R83).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -42,7 +42,7 @@ fn lose_disk(bench: &mut Bench, at: usize) {
     bench.start(at);
 }
 
-/// Returns the clusters that the running nodes have, founded or not.
+/// Returns the clusters that the running nodes have stored, whether founded or not.
 fn stored_clusters(bench: &Bench) -> BTreeSet<u128> {
     let nodes = bench.machines.values().filter_map(|machine| machine.node.as_ref());
     nodes.filter_map(|node| Some(node.state()?.cluster)).collect()
@@ -61,7 +61,7 @@ fn welcoming_clusters(bench: &mut Bench) -> BTreeSet<u128> {
     welcomes.collect()
 }
 
-/// Lets time pass until the first node has stored a cluster, and has told nobody yet.
+/// Advances time until the first node has stored a cluster, but has not told any other node yet.
 fn wait_for_proposal(bench: &mut Bench) {
     let until = bench.now + AMPLE;
     while stored_clusters(bench).is_empty() {
@@ -258,8 +258,8 @@ fn barred_nodes_join_a_rebuilt_cluster_r83() {
     assert_eq!(bench.voters(2), ["n0", "n1", "n2"]);
 }
 
-/// Starts nodes in any order, while they crash, are cut off, and a minority loses its disks.
-/// Messages are lost, doubled and reordered. Returns the clusters that have welcomed a server.
+/// Starts nodes in random order while they crash, are partitioned, and a minority loses its disks.
+/// Messages are lost, duplicated and reordered. Returns the clusters that have welcomed a server.
 fn run_with_faults(seed: u64) -> BTreeSet<u128> {
     let mut rng = Rng::with_seed(seed);
     let size = if rng.bool() { 3 } else { 5 };

@@ -1,4 +1,4 @@
-//! Elections, and what a leader tells whom.
+//! Tests of elections, and of which messages a leader sends to whom.
 
 use std::time::Duration;
 

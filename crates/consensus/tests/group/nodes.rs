@@ -1,4 +1,4 @@
-//! Nodes join, vote, are replaced and leave.
+//! Tests of membership: nodes join, vote, are replaced and leave.
 
 use cluster::coordinator::{Answer, NodeRole};
 use consensus::{Outcome, Stop, Stored};
@@ -91,7 +91,7 @@ fn a_removed_node_ends_also_if_it_was_away_and_a_spare_takes_its_vote() {
     bench.machine(2).node = None;
     bench.wait(2 * SECOND);
     assert_eq!((bench.remove(0, id), bench.voters(0)), (DONE, vec!["n0", "n1", "n3"]));
-    // It has never heard of the next leader.
+    // The removed node has never heard of the next leader.
     bench.machine(0).node = None;
     bench.start(2);
     bench.wait(SECOND);
@@ -165,7 +165,7 @@ fn an_old_node_holds_the_format_level_back_and_may_not_join_once_it_is_raised_r4
     bench.start(4);
     bench.wait(SECOND);
     assert!(matches!(&bench.machine(3).stop, Some(Stop::Refused(why)) if why.contains("0.1.17")));
-    // Node 4 has it from a snapshot, and the others from their logs.
+    // Node 4 has the format level from a snapshot, and the others from their logs.
     for at in [0, 1, 2, 4] {
         assert!(format!("{:?}", bench.machine(at).folder).contains("needs Ringcask 0.1.17"));
         bench.start(at);

@@ -1,5 +1,5 @@
-//! Fuzzes the nodes' messages: real ones, with fields changed, sent to any node in any state. Nonsense
-//! gets an error or ends the node, and never causes a panic (P7).
+//! Fuzzes the nodes' messages: real messages with changed fields are sent to any node in any state.
+//! An invalid message gets an error or stops the node, and never causes a panic (P7).
 //!
 //! `RINGCASK_SEEDS=20000 cargo test --workspace --test group -- --ignored` tries more messages.
 
@@ -53,7 +53,7 @@ fn spoil(value: &mut Value, rng: &mut Rng) {
     }
 }
 
-/// Makes elections, decisions, joins and removals happen. A node that has ended starts again.
+/// Triggers random elections, decisions, joins and removals. A node that has stopped is restarted.
 fn stir(bench: &mut Bench, rng: &mut Rng) {
     let at = rng.usize(..5);
     let other = bench.machine(rng.usize(..5)).node.as_ref().map(consensus::Node::id);
@@ -75,7 +75,8 @@ fn stir(bench: &mut Bench, rng: &mut Rng) {
     bench.tick();
 }
 
-/// Returns how many changed messages were taken and how many were refused.
+/// Runs one fuzzing round. Returns how many changed messages were accepted, and how many were
+/// refused.
 fn fuzz(seed: u64) -> (u64, u64) {
     let (mut bench, mut rng, mut counts) = (Bench::of(3), Rng::with_seed(seed), (0, 0));
     let mut seen: Vec<(usize, String)> = Vec::new();

@@ -1,4 +1,4 @@
-//! A group whose stored map is below the oldest format level (R155).
+//! Tests of a group whose stored map is below the oldest supported format level (R155).
 
 use cluster::coordinator::{self, Answer, Command};
 use cluster::{Delta, FromEcs, Level, Map, Version};
@@ -8,7 +8,7 @@ use crate::bench::{Bench, SECOND, assert_needs};
 
 const DONE: Outcome = Outcome::Answered(Answer::Done);
 
-/// Returns the map of servers 1 and 2, as a release of this level has stored it.
+/// Returns the map of servers 1 and 2, as a release with this format level would have stored it.
 fn map_at(level: Level) -> Map {
     let mut bench = Bench::of(1);
     call(&mut bench, &[1, 2]);
@@ -18,12 +18,12 @@ fn map_at(level: Level) -> Map {
     map
 }
 
-/// Returns three nodes with such a map.
+/// Returns a group of three nodes whose map has this format level.
 fn group_at(level: Level) -> Bench {
     Bench::from(3, |state| state.map = map_at(level))
 }
 
-/// Servers register at the leader. Returns how many of them are answered.
+/// Registers `servers` at the leader. Returns how many of them get an answer.
 fn call(bench: &mut Bench, servers: &[u128]) -> usize {
     bench.to_servers.clear();
     let leader = bench.leader().unwrap();
@@ -37,7 +37,7 @@ fn level(bench: &Bench) -> Level {
     bench.node(bench.leader().unwrap()).state().unwrap().map.level()
 }
 
-/// Restarts the group without machine 2, so that nobody knows which program that has.
+/// Restarts the group without machine 2, so that no node knows which version that machine runs.
 fn restart_without_third(bench: &mut Bench) {
     bench.machine(2).node = None;
     bench.start(0);

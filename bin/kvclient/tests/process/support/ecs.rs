@@ -1,4 +1,4 @@
-//! A coordinator in a thread that answers each line with what a test gave it.
+//! A fake coordinator in a thread, which answers each line with a reply that the test has set.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
@@ -11,7 +11,7 @@ pub(crate) struct FakeEcs {
 }
 
 impl FakeEcs {
-    /// Starts a coordinator on a free port, which answers the first of each pair with the second.
+    /// Starts a coordinator on a free port. `answers` holds pairs of a request and its reply.
     pub(crate) fn start(answers: &[(&str, &str)]) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();

@@ -1,5 +1,5 @@
-//! A server of the line protocol in a thread. It keeps what it is given in memory, and some keys
-//! make it fail.
+//! A fake line-protocol server in a thread. It stores records in memory, and certain keys make it
+//! fail.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead as _, BufReader, Write as _};
@@ -29,13 +29,13 @@ pub(crate) const FULL: &[u8] = b"full";
 /// A key whose put and delete have an unknown outcome.
 pub(crate) const DOUBTFUL: &[u8] = b"doubtful";
 
-/// A key of which nothing is ever answered.
+/// A key whose requests are never answered.
 pub(crate) const SILENT: &[u8] = b"silent";
 
 /// A key whose put makes the server close the connection without an answer.
 pub(crate) const BREAKS: &[u8] = b"breaks";
 
-/// What the connections of a server share.
+/// The state that the connections of a server share.
 #[derive(Default)]
 struct Shared {
     address: String,
@@ -43,9 +43,9 @@ struct Shared {
     /// The server that gets the connections in Redis's protocol, if there is one.
     redis_address: Option<String>,
     records: Mutex<BTreeMap<Vec<u8>, Vec<u8>>>,
-    /// Where the server says that its coordinator is, if it has one.
+    /// The coordinator's address that the server reports, if it has one.
     ecs: Mutex<Option<String>>,
-    /// Requests that were not answered, because they were about [`SILENT`].
+    /// Number of requests for [`SILENT`], which were not answered.
     asked: AtomicUsize,
 }
 
@@ -61,8 +61,9 @@ impl FakeServer {
         Self::start_with(VERSION, None)
     }
 
-    /// Starts a server that names this version, and relays Redis's protocol to `real`. So an import
-    /// makes its checks there, and then meets this server's faults with its strings.
+    /// Starts a server that reports this version, and relays Redis's protocol to `real`. So an
+    /// import makes its checks at the real server, and then meets this server's faults when it
+    /// stores its strings.
     pub(crate) fn in_front_of(real: &Standalone, version: &'static str) -> Self {
         Self::start_with(version, Some(real.address.clone()))
     }
@@ -86,7 +87,7 @@ impl FakeServer {
         server
     }
 
-    /// Lets the server know of a coordinator.
+    /// Sets the coordinator's address that the server reports.
     pub(crate) fn set_ecs(&self, address: &str) {
         *self.shared.ecs.lock().unwrap() = Some(address.to_owned());
     }
@@ -96,12 +97,12 @@ impl FakeServer {
         self.shared.records.lock().unwrap().get(key).cloned()
     }
 
-    /// Stores a record without being asked to.
+    /// Stores a record directly, without a request.
     pub(crate) fn insert(&self, key: &[u8], value: &[u8]) {
         self.shared.records.lock().unwrap().insert(key.into(), value.into());
     }
 
-    /// Waits until a number of requests were not answered.
+    /// Waits until `count` requests have been left unanswered.
     pub(crate) fn wait_until_asked(&self, count: usize) {
         let started_at = Instant::now();
         while self.shared.asked.load(SeqCst) < count {
@@ -116,7 +117,8 @@ impl FakeServer {
     }
 }
 
-/// An address at which nobody listens, and nobody else can begin to while this lives.
+/// An address at which nobody listens. While this value lives, nobody else can start to listen
+/// there.
 pub(crate) struct Nobody {
     pub(crate) address: String,
     _socket: OwnedFd,
@@ -130,7 +132,7 @@ pub(crate) fn nobody() -> Nobody {
     Nobody { address: address.to_string(), _socket: socket }
 }
 
-/// Serves or relays a connection, by the protocol of its first byte.
+/// Serves or relays a connection, depending on the protocol that its first byte shows.
 fn accept(stream: &TcpStream, shared: &Shared) {
     let mut first = [0];
     match (stream.peek(&mut first), &shared.redis_address) {
@@ -153,7 +155,7 @@ fn relay(client: &TcpStream, server: &TcpStream) {
     });
 }
 
-/// Answers the lines of one connection; as many together as arrived together.
+/// Answers the lines of one connection. Requests that arrive together are answered together.
 fn serve(stream: &TcpStream, shared: &Shared) {
     let mut reader = BufReader::new(stream);
     let mut writer = stream;

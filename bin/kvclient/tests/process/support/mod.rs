@@ -1,4 +1,5 @@
-//! Helpers of these tests: a small server in a thread, a real one, the client as a process, and a terminal.
+//! Helpers for these tests: a fake server in a thread, a real server, the client as a process, and
+//! a terminal.
 
 pub(crate) mod ecs;
 pub(crate) mod fake;
@@ -9,10 +10,11 @@ use std::io::Write as _;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-/// How long anything in these tests may take: far beyond what it does on a busy machine.
+/// A timeout for any step of these tests. It is far longer than a step takes on a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Returns the client, to be given arguments, with an environment of its own.
+/// Returns a command that runs the client without the user's home folder and colour settings. The
+/// caller adds the arguments.
 pub(crate) fn kvclient() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_kvclient"));
     command.env_remove("NO_COLOR").env_remove("XDG_STATE_HOME").env_remove("HOME");
@@ -54,7 +56,8 @@ pub(crate) fn run_with_input(args: &[&str], input: &[u8]) -> Ran {
     let mut stdin = child.stdin.take().unwrap();
     std::thread::scope(|scope| {
         scope.spawn(move || {
-            // A client that ends before it has read everything is judged by what it wrote.
+            // Ignore a failed write: a client that exits before it has read everything is judged by
+            // its output.
             drop(stdin.write_all(input));
         });
         child.wait_with_output().unwrap().into()

@@ -7,7 +7,7 @@ use harness::Server;
 use harness::resp::Resp;
 use resp::{Reply, read_reply};
 
-/// A `kvserver`, which ends with this value.
+/// A `kvserver` process, which is stopped when this value is dropped.
 pub(crate) struct Standalone {
     pub(crate) address: String,
     connection: RefCell<Resp>,
@@ -22,7 +22,7 @@ impl Standalone {
         Self { address: process.address().to_string(), connection, _process: process }
     }
 
-    /// Sends a command, and returns what `take` makes of its reply.
+    /// Sends a command, and converts its reply with `take`.
     fn ask<T>(&self, words: &[&[u8]], take: impl FnOnce(Reply<'_>) -> Option<T>) -> T {
         let bytes = self.connection.borrow_mut().ask(words);
         let (reply, _) = read_reply(&bytes).unwrap().unwrap();
@@ -34,12 +34,12 @@ impl Standalone {
         self.ask(words, |reply| (!matches!(reply, Reply::Error(_))).then_some(()));
     }
 
-    /// Returns the reply to a command that gives a number.
+    /// Sends a command, and returns its integer reply.
     pub(crate) fn number(&self, command: &str) -> i64 {
         self.connection.borrow_mut().number(command).unwrap()
     }
 
-    /// Deletes all keys. That is much quicker than the start of another server.
+    /// Deletes all keys, which is much faster than starting another server.
     pub(crate) fn clear(&self) {
         self.execute(&[b"FLUSHALL"]);
     }

@@ -1,4 +1,4 @@
-//! A pseudo-terminal with the client at its other end, typed at and read by a test.
+//! A pseudo-terminal that runs the client. A test types into it and reads its output.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -20,7 +20,7 @@ pub(crate) struct Terminal {
     keyboard: File,
     child: Child,
     arriving: Receiver<Vec<u8>>,
-    /// What the client wrote and no [`expect`](Self::expect) has passed yet.
+    /// The client's output that no [`expect`](Self::expect) has consumed yet.
     unread: String,
 }
 
@@ -30,8 +30,8 @@ impl Terminal {
         Self::run(kvclient().args(args), home, env)
     }
 
-    /// Starts what `script` says in a terminal that it controls: Ctrl-C is a signal, unless it is read as a key. `$0` is the
-    /// client.
+    /// Runs the shell `script` with a terminal as its controlling terminal, so that Ctrl-C raises a
+    /// signal unless it is read as a key. In the script, `$0` is the client.
     pub(crate) fn start_script(script: &str, home: &Path) -> Self {
         let mut command = Command::new("setsid");
         command.args(["--ctty", "sh", "-c", script, env!("CARGO_BIN_EXE_kvclient")]);
@@ -66,7 +66,7 @@ impl Terminal {
         let (sender, arriving) = channel();
         std::thread::spawn(move || {
             let mut buffer = [0; 4096];
-            // Ends with an error once the client has closed the terminal.
+            // The read fails once the client has closed the terminal.
             while let Ok(len) = screen.read(&mut buffer) {
                 if len == 0 || sender.send(buffer[..len].to_vec()).is_err() {
                     break;
@@ -76,18 +76,19 @@ impl Terminal {
         Self { keyboard, child, arriving, unread: String::new() }
     }
 
-    /// Types `keys` as they stand.
+    /// Types `keys` unchanged.
     pub(crate) fn press(&mut self, keys: &str) {
         self.keyboard.write_all(keys.as_bytes()).unwrap();
     }
 
-    /// Types a line and its end.
+    /// Types a line, followed by Enter.
     pub(crate) fn type_line(&mut self, line: &str) {
         self.press(line);
         self.press("\r");
     }
 
-    /// Waits until the client has written `text`, and returns everything up to its end.
+    /// Waits until the client has written `text`, and returns the output up to the end of that
+    /// text.
     pub(crate) fn expect(&mut self, text: &str) -> String {
         let started_at = Instant::now();
         loop {
@@ -113,7 +114,7 @@ impl Terminal {
 
 impl Drop for Terminal {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The client may have already exited.
         drop(self.child.kill());
         drop(self.child.wait());
     }
