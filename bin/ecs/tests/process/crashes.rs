@@ -77,7 +77,7 @@ fn a_long_log_is_cut_behind_a_snapshot_and_nothing_is_lost() {
         server.life += 1;
         server.reconnect(&ecs);
         server.register();
-        // By the next sync, the log has been truncated.
+        // Any truncation of the log is complete by the next sync.
         server.ask(Vec::new(), Vec::new());
         is_cut = log_len() < longest;
         longest = longest.max(log_len());

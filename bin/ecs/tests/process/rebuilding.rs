@@ -56,8 +56,8 @@ fn rebuild(from: &[&str], dir: &Path, more: &[&str]) -> (Option<i32>, String) {
     (output.status.code(), String::from_utf8(text).unwrap())
 }
 
-/// The remains of a cluster that lost its ECS: the newest map, and three servers with maps of
-/// different ages. The last server listens nowhere.
+/// The remains of a cluster that lost its ECS: the newest map, and three servers with their
+/// addresses and listeners.
 struct Lost {
     newest: WholeMap,
     servers: Vec<Played>,
