@@ -3,7 +3,7 @@
 //! | checked | when |
 //! |---|---|
 //! | a server leaves at its own request only if `--replicas` others remain (R149) | the coordinator logs |
-//! | the map asks for two copies from when all slots have three, until an operator leaves fewer than three servers (R150) | the same |
+//! | the map requires two copies once all slots have three, until an operator leaves fewer than three servers (R150) | the coordinator logs |
 //! | an acknowledged write is on as many copies as it must be (R10, R150) | a write is answered |
 
 use cluster::coordinator::Entry;
@@ -13,7 +13,8 @@ use crate::words;
 use crate::world::World;
 
 impl World {
-    /// Checks a decision that has just been applied. `needed_two` is what the map asked for before.
+    /// Checks the number of copies that the map requires after a decision has been applied.
+    /// `needed_two` tells whether the map required two copies before the decision.
     pub fn check_need_for_copies(&mut self, entry: &Entry, needed_two: bool) {
         let map = &self.ecs.map;
         let standings = map.known_servers().values().map(|server| server.standing);
@@ -34,7 +35,8 @@ impl World {
         }
     }
 
-    /// Checks a decision that is about to be applied.
+    /// Checks that a decision lets a server leave at its own request only if enough others remain.
+    /// Call it before the decision is applied.
     pub fn check_own_leave(&mut self, entry: &Entry) {
         let map = &self.ecs.map;
         let leaver = entry.delta.servers.iter().find(|(id, server)| {
@@ -50,8 +52,8 @@ impl World {
         }
     }
 
-    /// Checks that an acknowledged write is on enough complete copies. That all members have it is
-    /// checked when it is committed.
+    /// Checks that an acknowledged write is on enough complete copies. A separate check, at commit
+    /// time, verifies that all members have the write.
     pub(super) fn check_copies(&mut self, node: usize, slot: SlotId, reply: &Reply) {
         let is_written = matches!(reply, Reply::Stored(_) | Reply::Replaced(_) | Reply::Deleted);
         let Some(machine) = self.servers[node].machine.as_ref().filter(|_| is_written) else {

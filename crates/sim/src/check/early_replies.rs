@@ -1,20 +1,22 @@
-//! What must hold of writes that are answered before their syncs (R137 to R146).
+//! Checks the rules for writes that are answered before they are synced (R137 to R146).
 //!
-//! A record is *promised* from the moment at which its primary's reply point passes it. Later it is
-//! either committed, or *lost*: a primary's commit point passes it, and it was never published.
+//! A record is *promised* as soon as its primary's reply point passes it. Later the record is
+//! either committed or *lost*. It is lost if a primary's commit point passes it although it was
+//! never published.
 //!
 //! | rule | what must hold | when |
 //! |---|---|---|
-//! | R138, R140 | it changes keys of one relaxed database, and is no vote or flush | a record is promised |
-//! | R139, R142 | every member has written it | the same, and a member is added |
-//! | R143 | the promises that a member has not synced are from two stretches of 0.1 s | a record is promised |
-//! | R141 | its primary's permit does not cover its keys, and no keys are listed | while it is promised |
-//! | R137 | its write was marked | a put is answered |
-//! | R140 | a power cut or damage has taken it from each member, and nothing behind it was kept, unless it has rotted | it is lost |
+//! | R138, R140 | the record changes keys of one relaxed database, and is not a vote or a flush | a record is promised |
+//! | R139, R142 | every member has written the record | a record is promised, or a member is added |
+//! | R143 | the promised records that a member has not synced fit into two intervals of 0.1 s | a record is promised |
+//! | R141 | the primary's permit does not cover the record's keys, and no keys are listed | while a record is promised |
+//! | R137 | the write was marked as relaxed | a put is answered |
+//! | R140 | each member lost the record to a power cut or damage, and no later record was kept, unless the cause is rot | a record is lost |
 //!
-//! Only the reply point is taken from the state machine. A reply that goes beyond it meets the usual
-//! checks, and so does every read: a promised record counts as committed for them. Before the checks
-//! of the end, the replies that built on a lost record become *unknown*. All others stay as they are.
+//! These checks trust the state machine only for the reply point. All reads, and replies that go
+//! beyond the reply point, get the usual checks, which treat a promised record as committed. Before
+//! the final checks, the replies that depended on a lost record become *unknown*. All other replies
+//! stay as they are.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +31,8 @@ use crate::workloads::transactions::is_ledger;
 use crate::world::World;
 use crate::{tell, words};
 
-/// A slot may lose the writes of two syncs, and of this time during each. Clocks may be 1 % slow.
+/// A slot may lose the writes of two syncs, each of which covers at most this much time. The value
+/// allows for clocks that are 1 % slow.
 const STRETCH_MAX: Nanos = 102 * MS;
 const STRETCH_COUNT_MAX: usize = 2;
 
@@ -41,13 +44,13 @@ pub struct Promises {
     lost: BTreeSet<Lsn>,
     /// The highest commit point that any primary has had.
     settled_upto: Lsn,
-    /// The written records that each server has lost with its power, with a failed sync, or to damage.
+    /// The records that a server had written and then lost to a power cut, a failed sync or damage.
     wiped: BTreeSet<(usize, Lsn)>,
-    /// The records that rot has destroyed on a disk, which keeps those behind them.
+    /// The records that bit rot has destroyed on a disk. Rot leaves the later records intact.
     rotten: BTreeSet<Lsn>,
-    /// A list of the slot's keys that waits.
+    /// A listing of the slot's keys that is waiting to start.
     listing: Option<Listing>,
-    /// Who was answered by a record that was only promised then.
+    /// The operations whose replies depended on a record that was promised but not yet committed.
     recipients: Vec<(Lsn, Recipient)>,
 }
 
@@ -61,7 +64,7 @@ struct Promise {
     boot: u32,
 }
 
-/// A list of keys, which must have all that was promised when it began.
+/// A listing of keys. It must include every write that was promised when it began.
 #[derive(Debug)]
 struct Listing {
     mark: ListMark,
@@ -70,35 +73,36 @@ struct Listing {
     boot: u32,
 }
 
-/// What a reply was for.
+/// The operation that received a reply.
 #[derive(Debug)]
 enum Recipient {
     /// The operation of a sequential client that was under way at this time.
     Operation { client: usize, at: Nanos },
-    /// A command of the workload of pipelines.
+    /// A command of the pipelines workload.
     Command(usize),
-    /// Requests of the workload of transactions.
+    /// Requests of the transactions workload.
     Requests(Vec<usize>),
 }
 
 impl Promises {
-    /// Returns the records that are promised, and neither committed nor lost, in their order.
+    /// Returns the open promises: the records that are promised but neither committed nor lost, in
+    /// lsn order.
     pub fn records(&self) -> impl DoubleEndedIterator<Item = &Record> {
         self.open.values().flat_map(|promise| &promise.records)
     }
 
-    /// Returns the lsn of a key's newest such record.
+    /// Returns the lsn of a key's newest open promise.
     pub fn newest(&self, key: &[u8]) -> Option<Lsn> {
         let mut newest_first = self.records().rev();
         newest_first.find(|it| *it.key == *key && !it.is_request_only()).map(|it| it.lsn)
     }
 
-    /// Returns whether a key has such a record with this lsn.
+    /// Returns whether a key has an open promise with this lsn.
     pub fn has(&self, lsn: Lsn, key: &[u8]) -> bool {
         self.records().any(|record| record.lsn == lsn && *record.key == *key)
     }
 
-    /// Returns whether such a record, from `floor` on, leaves a key without a value.
+    /// Returns whether an open promise at or above `floor` leaves a key without a value.
     pub fn has_end(&self, key: &[u8], floor: Lsn, now_ms: u64) -> bool {
         self.records().any(|it| *it.key == *key && it.lsn >= floor && it.is_over(now_ms))
     }
@@ -108,12 +112,13 @@ impl Promises {
         self.lost.contains(&lsn)
     }
 
-    /// Returns whether a primary with this commit point, and without early replies, changes nothing.
+    /// Returns whether there is nothing to update for a primary that has this commit point and no
+    /// early replies.
     fn is_idle(&self, commit: Lsn) -> bool {
         self.open.is_empty() && self.listing.is_none() && commit <= self.settled_upto
     }
 
-    /// Returns the promised record that a reply builds on, if there is one.
+    /// Returns the promised record that a reply depends on, if there is one.
     fn basis_of(&self, attempt: &Attempt, reply: &Reply) -> Option<Lsn> {
         // A record's request number may be packed with its reply, so only the client is compared.
         let client = attempt.request().map(|(client, _)| client);
@@ -149,7 +154,8 @@ impl World {
         self.truth[at(slot)].newest(key).max(self.promises(slot).newest(key))
     }
 
-    /// Follows the reply points and commit points of the slots that a server leads, after its step.
+    /// Updates the promises from the reply points and commit points of the slots that a server
+    /// leads. Call it after each step of the server.
     pub fn check_promises_at(&mut self, node: usize) {
         if !self.plan.has_relaxed {
             return;
@@ -173,13 +179,14 @@ impl World {
         }
     }
 
-    /// Returns whether faults beyond the promises have taken data from a slot.
+    /// Returns whether a slot has lost data to faults that exceed what the cluster guarantees to
+    /// survive.
     fn has_given_up_data(&self, slot: SlotId) -> bool {
         let truth = &self.truth[at(slot)];
         truth.is_excused || truth.was_recovered() || self.forks.is_forked(slot)
     }
 
-    /// Ends the promises that a primary's commit point has passed.
+    /// Marks the promises that a primary's commit point has passed as committed or lost.
     fn settle_promises(&mut self, node: usize, slot: SlotId, members: &[ServerId]) {
         let commit = self.servers[node].disk.commit_point(slot);
         let promises = &mut self.promises[at(slot)];
@@ -204,7 +211,7 @@ impl World {
         }
     }
 
-    /// Returns why these members must not go on without a promised record.
+    /// Returns why the loss of a promised record by these members is a violation, if it is one.
     fn objection_to_loss(&self, slot: SlotId, lsn: Lsn, members: &[ServerId]) -> Option<String> {
         if self.has_given_up_data(slot) {
             return None;
@@ -213,7 +220,7 @@ impl World {
         if let Some(node) = nodes.find(|node| !self.has_lost(*node, slot, lsn)) {
             return Some(format!("although no power cut took it from s{}", node + 1));
         }
-        // A power cut takes the end of a log, but rot takes any record, and may hit its last copy.
+        // A power cut removes the end of a log, but rot can destroy any record, even its last copy.
         if self.promises(slot).rotten.contains(&lsn) {
             return None;
         }
@@ -273,7 +280,7 @@ impl World {
         records: &[Record],
         members: &[ServerId],
     ) -> Option<String> {
-        // What they change.
+        // Check which keys the records change.
         let keys = || records.iter().filter(|it| !it.is_request_only()).map(|it| &*it.key);
         let databases: BTreeSet<u8> =
             keys().filter_map(record_names::key_in).map(|it| it.0).collect();
@@ -284,7 +291,8 @@ impl World {
             return Some("R138: a write beyond one relaxed database is answered early".to_owned());
         }
 
-        // Who has them. The ECS may have removed a member, or added a learner, before the primary knows.
+        // Check which members have the records. The ECS may have removed a member, or added a
+        // learner, before the primary knows.
         let listed = self.ecs.map.slot(slot);
         let is_primary = listed.primary_id() == Some(self.servers[node].id);
         let counting = || listed.members().filter(|id| is_primary || members.contains(id));
@@ -292,14 +300,14 @@ impl World {
             return Some(format!("R139: a write is answered before s{} has written it", other + 1));
         }
 
-        // How much the slot may lose.
+        // Check how much the slot could lose.
         let mut nodes = counting().map(|id| self.node_of(id));
         let slow = nodes.find(|node| self.unsynced_stretches(*node, slot) > STRETCH_COUNT_MAX)?;
         Some(format!("R143: a write is answered while s{} has not synced those of 0.2 s", slow + 1))
     }
 
-    /// Returns how many stretches of time cover the promises that a member has not synced, and one
-    /// that is made now.
+    /// Returns how many intervals of `STRETCH_MAX` are needed to cover a member's unsynced promises
+    /// plus a promise made now.
     fn unsynced_stretches(&self, node: usize, slot: SlotId) -> usize {
         let disk = &self.servers[node].disk;
         let is_unsynced = |promise: &&Promise| {
@@ -316,7 +324,8 @@ impl World {
         stretch_ends.len()
     }
 
-    /// Checks that nobody may read only the published records of a primary that has promised more.
+    /// Checks that neither a permit nor a key listing lets a reader miss records that the primary
+    /// has promised but not yet published.
     fn check_published_reads(&mut self, node: usize, slot: SlotId) {
         let host = &self.servers[node];
         let Some(machine) = host.machine.as_ref() else { return };
@@ -329,7 +338,8 @@ impl World {
         let has_permit = permits.snapshot(slot, now).is_some()
             && promised.any(|record| permits.covers(slot, &record.key));
 
-        // One list at a time begins behind a promise, and is watched until it ends.
+        // Start a listing after a promise, and watch it until it ends. There is one listing at a
+        // time.
         promises.listing.take_if(|it| (it.node, it.boot) != (node, host.boot));
         if promises.listing.is_none()
             && let Some(upto) = promised_upto
@@ -351,8 +361,8 @@ impl World {
         }
     }
 
-    /// Checks that the members which the ECS adds have all that was promised. Call it before the
-    /// ECS's map has the decision.
+    /// Checks that the members which a decision adds have all promised records. Call it before the
+    /// decision is applied to the ECS's map.
     pub fn check_new_members(&mut self, entry: &Entry) {
         let complaint = entry.delta.slots.iter().find_map(|(slot, new)| {
             let old = self.ecs.map.slot(*slot);
@@ -380,15 +390,16 @@ impl World {
         disk.slots().into_iter().flat_map(of_slot).collect()
     }
 
-    /// Notes which of the records that a server had written a power cut has taken.
+    /// Notes which written records a server lost in a power cut. `before` holds the records that it
+    /// had written before the cut.
     pub fn note_power_cut(&mut self, node: usize, before: &BTreeSet<(SlotId, Lsn)>) {
         for (slot, lsn) in before.difference(&self.written_records(node)) {
             self.promises[at(*slot)].wiped.insert((node, *lsn));
         }
     }
 
-    /// Notes that damage has taken a record off a server's disk. The promise needs one disk that
-    /// keeps it.
+    /// Notes that damage has removed a record from a server's disk. A promised record must survive
+    /// as long as one disk keeps it.
     pub fn note_destroyed(&mut self, node: usize, slot: SlotId, lsn: Lsn) {
         self.promises[at(slot)].wiped.insert((node, lsn));
     }
@@ -399,7 +410,7 @@ impl World {
         self.promises[at(slot)].rotten.insert(lsn);
     }
 
-    /// Notes whom a server answers by a record that is only promised.
+    /// Notes the recipient of a reply that depends on a record which is promised but not committed.
     pub fn note_early_reply(&mut self, number: usize, reply: &Reply) {
         let attempt = &self.attempts[number];
         let slot = attempt.slot;
@@ -421,8 +432,8 @@ impl World {
         self.promises[at(slot)].recipients.extend(basis.zip(recipient));
     }
 
-    /// Makes the outcome of everything unknown whose reply built on a lost record. Call it when all
-    /// clients have their replies.
+    /// Changes the outcome to unknown for every operation whose reply depended on a lost record.
+    /// Call it when all clients have their replies.
     pub fn retract_lost_replies(&mut self) {
         for promises in &mut self.promises {
             let recipients = std::mem::take(&mut promises.recipients).into_iter();

@@ -1,23 +1,25 @@
-//! What must hold when disks go back in time, or copies change unnoticed (R100 to R103).
+//! Checks the rules for disks that are rolled back to an old image, and for copies that change
+//! unnoticed (R100 to R103).
 //!
 //! A slot *forks* when a primary that lacks committed records begins to serve it, or when a copy is
-//! forged. An image counts as forged if it has an uncommitted record that all members have lost
-//! since. Clients may then see old values, so the slot's keys are left to these checks. Until
-//! then every other check applies, also to restored servers.
+//! forged. An image counts as forged if it has an uncommitted record that all members have since
+//! lost. After a fork clients may see old values, so only the checks in this file apply to the
+//! slot's keys. Before a fork every other check applies too, even to restored servers.
 //!
 //! | checked | when |
 //! |---|---|
-//! | an old copy serves alone only after the rejoin grace, or when the good copies have answered | a slot forks |
-//! | no copy is called different or ahead without a fault that explains it | the ECS logs |
-//! | a dispute gets no new copy, and ends only by a comparison, an operator or a better copy | the same |
-//! | a primary that has committed writes gives way only on an operator's command | the same |
-//! | a wrong copy is set aside before it is reported as dropped | the same |
+//! | an old copy serves on its own only after the rejoin grace, or when the good copies have answered | a slot forks |
+//! | no copy is marked as different or ahead without a fault that explains it | the ECS logs |
+//! | a disputed slot gets no new copy, and only a comparison, an operator or a better copy ends the dispute | the ECS logs |
+//! | a primary that has committed writes is replaced only on an operator's command | the ECS logs |
+//! | a wrong copy is set aside before it is reported as dropped | the ECS logs |
 //! | a dispute lasts only if both sides took writes, a copy was forged, or the better one has holes | the operator looks |
 //! | the good history has won, unless an operator has discarded it | the end |
 //!
-//! One loss is excused at the end: no good copy had stored a commit point for any of the records
-//! that the old one lacks and the good one still has, so they could not be told from leftovers.
-//! [`losses`](super::losses) checks that they are set aside.
+//! The final check excuses one kind of loss. It concerns records that the old copy lacks and a good
+//! copy still has. If no good copy had stored a commit point for any of them, they could not be
+//! told from uncommitted leftovers. [`losses`](super::losses) checks that such records are set
+//! aside.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,28 +34,28 @@ use crate::queue::Nanos;
 use crate::words;
 use crate::world::World;
 
-/// What is known of old and forged copies.
+/// The checker's knowledge of old and forged copies.
 #[derive(Debug, Default)]
 pub struct Forks {
     by_slot: BTreeMap<SlotId, Fork>,
-    /// Whether any disk has been restored or cut.
+    /// Whether any disk has been restored from an image or truncated.
     pub has_lost_records: bool,
-    /// For each restored server and slot: the newest record at the time of the restore. The server
-    /// may have acknowledged these before it lost them.
+    /// For each restored server and slot: the slot's newest lsn at the time of the restore. The
+    /// server may have acknowledged records up to this lsn and then lost them.
     lost_upto: BTreeMap<(usize, SlotId), Lsn>,
-    /// The commit point with which a server has first reported its copy as behind, since the last
-    /// restore.
+    /// For each server and slot: the commit point at which the server first reported its copy as
+    /// behind since the last restore.
     reported_behind: BTreeMap<(usize, SlotId), Lsn>,
     /// The last member of each slot whose removal a serving primary has requested, and in which epoch.
     removals: BTreeMap<SlotId, (Epoch, ServerId)>,
     /// The primaries that have begun their term with an unverified copy, and do not serve yet.
     pub(super) comparing: BTreeSet<(usize, SlotId)>,
-    /// The slots of which an operator has discarded a good copy.
+    /// The slots for which an operator has discarded a good copy.
     given_up: BTreeSet<SlotId>,
-    /// The copies that are marked wrong, and whose files were not set aside since.
+    /// The copies that are marked wrong, and whose files have not been set aside yet.
     not_set_aside: BTreeSet<(usize, SlotId)>,
-    /// The clients of which an image has brought back an abandoned request. A comparison covers
-    /// keys only, so the copies of that slot may go on remembering different requests of them.
+    /// The clients for which an image has brought back an abandoned request. A comparison covers
+    /// only keys, so the slot's copies may keep remembering different requests of these clients.
     abandoned_clients: BTreeSet<(SlotId, u64)>,
 }
 
@@ -62,16 +64,17 @@ pub struct Forks {
 struct Fork {
     /// Each key's newest committed record before the fork. Empty after a forgery.
     good: Vec<Record>,
-    /// The former members that had all of those.
+    /// The former members that had all records in `good`.
     keepers: Vec<usize>,
     /// The first committed record that the old copy lacked.
     first_lost: Lsn,
     is_forged: bool,
     /// Whether the present primary has a history that lacks good records.
     is_old: bool,
-    /// The epoch in which that history began to serve.
+    /// The epoch in which the present primary's history began to serve.
     began_in: Epoch,
-    /// Whether it has appended a record since, and whether it has committed one.
+    /// Whether the present history has appended a record since `began_in`, and whether it has
+    /// committed one.
     has_appended: bool,
     has_committed: bool,
 }
@@ -92,7 +95,8 @@ impl Forks {
         !self.by_slot.is_empty()
     }
 
-    /// Returns whether a serving primary has given up a member, and the ECS may still follow that.
+    /// Returns whether a serving primary has requested a member's removal in this epoch. The ECS
+    /// may still grant the request.
     pub fn is_given_up(&self, slot: SlotId, epoch: Epoch, member: ServerId) -> bool {
         self.removals.get(&slot) == Some(&(epoch, member))
     }
@@ -102,14 +106,14 @@ impl Forks {
         self.abandoned_clients.contains(&(slot, client))
     }
 
-    /// Returns whether a server may have acknowledged a record before a restore took it.
+    /// Returns whether a server may have acknowledged a record and then lost it in a restore.
     pub fn may_have_lost(&self, node: usize, slot: SlotId, lsn: Lsn) -> bool {
         self.lost_upto.get(&(node, slot)).is_some_and(|upto| lsn <= *upto)
     }
 }
 
 impl World {
-    /// Notes that a server's disk has gone back in time.
+    /// Notes that a server's disk has been rolled back.
     pub fn note_restore(&mut self, node: usize) {
         self.tally.restores += 1;
         self.forks.reported_behind.clear();
@@ -153,7 +157,8 @@ impl World {
                 self.note_leftovers(node, slot);
                 let disk = &self.servers[node].disk;
                 let mut commit = disk.commit_point(slot);
-                // The start of a term names no record, and merges may have dropped those before it.
+                // The lsn that starts a term belongs to no record, and merges may have dropped the
+                // records before it.
                 if commit.counter() == 0 {
                     let held = disk.records(slot, Lsn(0), commit);
                     commit = held.iter().map(|record| record.lsn).max().unwrap_or_default();
@@ -176,16 +181,17 @@ impl World {
         self.has(node, slot, record) && !is_missed && !self.has_skipped(node, slot, record)
     }
 
-    /// Returns whether damage hides a slot's last committed record from a server. If that is a
-    /// tombstone which ends no value there, nothing is lost, but the server cannot know that.
+    /// Returns whether damage hides a slot's last committed record from a server. If the record is
+    /// a tombstone that deletes no value on that server, nothing is lost, but the server cannot
+    /// know this.
     fn misses_last_record(&self, node: usize, slot: SlotId) -> bool {
         let last = self.truth[usize::from(slot.index())].last_committed();
         let disk = self.servers[node].disk.model();
         disk.zip(last).is_some_and(|(disk, last)| disk.is_hidden(slot, last))
     }
 
-    /// Returns whether a server has written over a committed value that it never had. The step in
-    /// which an old copy begins to serve may already do that.
+    /// Returns whether a server has overwritten a committed value that it never had. This can
+    /// happen as early as the step in which an old copy begins to serve.
     fn has_skipped(&self, node: usize, slot: SlotId, record: &Record) -> bool {
         let host = &self.servers[node];
         let term_start = self.ecs.map.slot(slot).term.lsn(0);
@@ -204,7 +210,8 @@ impl World {
             && !had_it()
     }
 
-    /// Returns whether a server has all of the history that a slot had before it forked, if it has.
+    /// Returns whether a server has all records that a slot had committed before its fork, or all
+    /// committed records if the slot has not forked.
     fn is_good(&self, node: usize, slot: SlotId) -> bool {
         match self.forks.by_slot.get(&slot) {
             Some(fork) => fork.good.iter().all(|record| self.really_has(node, slot, record)),
@@ -212,7 +219,8 @@ impl World {
         }
     }
 
-    /// Looks at a step that has changed a server's copy, before the usual checks do.
+    /// Detects and tracks forks after a step that changed a server's copy. Runs before the usual
+    /// checks.
     pub(super) fn watch_history(&mut self, node: usize, slot: SlotId) {
         let has_compared_in_vain =
             self.forks.comparing.contains(&(node, slot)) && !self.has_all_committed(node, slot);
@@ -256,8 +264,8 @@ impl World {
         }
     }
 
-    /// Returns whether a replica lacks committed records, and takes its copy for whole. It takes the
-    /// commit point of a primary that is not verified yet.
+    /// Returns whether a replica lacks committed records but believes that its copy is complete.
+    /// Such a replica adopts the commit point of a primary that is not verified yet.
     fn has_old_replica(&self, slot: SlotId, listed: &Slot) -> bool {
         self.servers.iter().enumerate().any(|(node, host)| {
             listed.backups.contains(&host.id)
@@ -266,14 +274,14 @@ impl World {
         })
     }
 
-    /// Notes that a primary which lacks committed records serves, if the rules allow that. If they
-    /// do not, the usual checks fail next.
+    /// Records a fork, in which a primary serves although it lacks committed records, if the rules
+    /// allow the fork. If they do not, the usual checks fail next.
     fn begin_fork(&mut self, node: usize, slot: SlotId, listed: &Slot) {
         let nodes = 0..self.servers.len();
         let keepers: Vec<usize> = nodes.filter(|it| self.has_all_committed(*it, slot)).collect();
         let is_heard_out = |keeper: &usize| {
             let id = self.servers[*keeper].id;
-            // A restart takes an operator's `leave` back, and the primary may not know of that yet.
+            // A restart cancels an operator's `leave`, and the primary may not know that yet.
             let is_leaving = [&self.ecs.map, &self.servers[node].map].iter().any(|map| {
                 map.known_servers()
                     .get(&id)
@@ -283,11 +291,12 @@ impl World {
             let has_answered = mark.is_none_or(|it| it.state != CopyState::Unchecked);
             has_answered && mark.is_none_or(|it| it.checked_in == listed.term) || is_leaving
         };
-        // Clocks differ by a hundredth.
+        // Allow for clock rates that differ by 1 %.
         let grace = self.plan.settings.rejoin_grace.as_nanos() as Nanos * 98 / 100;
         let has_waited = self.now >= self.servers[node].started_at + grace;
         let is_alone = listed.backups.is_empty();
-        // A tombstone that is hidden from a replica counts as held, but no comparison has brought it.
+        // A tombstone that damage hides from a replica counts as held, but no comparison has
+        // transferred it.
         let machine = self.servers[node].machine.as_ref();
         let has_compared = machine.is_some_and(|machine| !machine.is_unverified(slot));
         let has_good_member = keepers.iter().map(|it| &self.servers[*it]).any(|host| {
@@ -299,7 +308,7 @@ impl World {
         }
 
         let truth = &self.truth[usize::from(slot.index())];
-        // Only a former member is asked, and not a copy that was given up as surplus before.
+        // The cluster asks only former members, not copies that it gave up earlier as surplus.
         let is_marked = |keeper: &usize| listed.marks.of(self.servers[*keeper].id).is_some();
         let fork = Fork {
             good: truth.newest_records().cloned().collect(),
@@ -307,7 +316,7 @@ impl World {
             first_lost: self.first_lost(slot, listed),
             is_old: true,
             began_in: listed.term,
-            // The start of a term can write.
+            // The step that starts a term can append records.
             has_appended: !self.servers[node].disk.pending(slot).is_empty(),
             ..Fork::default()
         };
@@ -318,8 +327,8 @@ impl World {
         crate::tell!(self, "FORK of slot {} at s{}, which {lost}", slot.index(), node + 1);
     }
 
-    /// Returns the lsn of the first committed record that a slot's members lack: beyond their logs,
-    /// or else within them.
+    /// Returns the lsn of the first committed record that all of a slot's members lack. Searches
+    /// beyond the ends of their logs first, and then within the logs.
     fn first_lost(&self, slot: SlotId, listed: &Slot) -> Lsn {
         let nodes = 0..self.servers.len();
         let members: Vec<usize> =
@@ -335,12 +344,13 @@ impl World {
         let truth = &self.truth[usize::from(slot.index())];
         let beyond = truth.committed_above(log_end).find(is_lost);
         let within = || truth.newest_records().filter(is_lost).min_by_key(|record| record.lsn);
-        // The raised commit point of a damaged replica can pass for a record that no log has.
+        // A damaged replica's raised commit point can make it seem to have a record that is in no
+        // log.
         let unlogged = || truth.committed_above(log_end).next();
         beyond.or_else(within).or_else(unlogged).map(|record| record.lsn).unwrap_or_default()
     }
 
-    /// Looks at the marks in a decision of the ECS.
+    /// Checks the marks on copies in a decision of the ECS.
     pub fn check_marks(&mut self, entry: &Entry) {
         for (slot, new) in &entry.delta.slots {
             let old = self.ecs.map.slot(*slot).clone();
@@ -352,7 +362,7 @@ impl World {
             }
             self.losses.has_had_dispute |= new.marks.is_disputed();
             self.follow_wrong_copies(*slot, &old, new);
-            // The copy that takes over may be old too. It has the others checked anew.
+            // The copy that takes over may be old too. It requests a new check of the other copies.
             if new.marks.replaced_in > old.marks.replaced_in {
                 let is_asked_again = |node: usize| new.marks.of(self.servers[node].id).is_some();
                 self.forks
@@ -370,7 +380,7 @@ impl World {
         why: &str,
     ) -> Option<String> {
         let fork = self.forks.by_slot.get(&slot);
-        // Damage can take the last record of all members, while an absent copy still has it.
+        // Damage can destroy the last record at all members, while an absent copy still has it.
         let is_primary_damaged = || {
             let primary = self.servers.iter().position(|it| Some(it.id) == new.primary_id());
             primary.is_some_and(|node| {
@@ -426,7 +436,7 @@ impl World {
                 let is_of_old_history = fork.is_some_and(|fork| fork.is_old) && new.is_member(id);
                 // A good copy may have joined the old history.
                 let is_keeper = fork.is_some_and(|fork| fork.keepers.contains(&node));
-                // If each side lacks something, the alarm is all that the cluster can do.
+                // If each side lacks some records, the cluster can only raise the alarm.
                 let has_no_good_copy = fork.is_some_and(|fork| !self.has_witness(slot, fork));
                 if is_keeper || has_no_good_copy || !is_of_old_history && self.is_good(node, slot) {
                     self.forks.given_up.insert(slot);
@@ -456,7 +466,7 @@ impl World {
         !self.forks.is_forked(slot) && rivals.any(|node| !self.has_all_committed(node, slot))
     }
 
-    /// Looks at the disputes that the cluster has not ended by itself, long after the faults.
+    /// Checks that each dispute which is still open long after the faults has a valid reason.
     pub fn check_lasting_disputes(&mut self) {
         let is_unexplained = |(slot, listed): &(SlotId, &Slot)| {
             let is_whole = |mark: &&Mark| mark.learned_in == Epoch(0);
@@ -464,7 +474,8 @@ impl World {
             let Some(mark) = ahead.find(is_whole) else { return false };
             let has_written = match self.forks.by_slot.get(slot) {
                 Some(fork) => fork.has_appended,
-                // The copy that is ahead may have leftovers, which an old disk has made suspect.
+                // The copy that is ahead may have uncommitted leftovers, which became suspect
+                // because of an old disk.
                 None => {
                     let truth = &self.truth[usize::from(slot.index())];
                     let primary =
@@ -473,9 +484,10 @@ impl World {
                         && primary.is_some_and(|node| self.has_all_committed(node, *slot))
                 }
             };
-            // A mark that has just been made has had no time yet.
+            // The cluster has had no time yet to resolve a new mark.
             let has_lasted = listed.changed <= self.ecs.version_at_last_look;
-            // An only member that restarts with an unverified copy waits for an operator (R81).
+            // A slot's only member waits for an operator if it restarts with an unverified copy
+            // (R81).
             let is_waiting = listed.primary.is_none() && self.is_beyond_repair(*slot);
             has_lasted && !has_written && !is_waiting
         };
@@ -486,7 +498,7 @@ impl World {
         }
     }
 
-    /// Returns whether some good copy of a fork could show what the old one lacks.
+    /// Returns whether some good copy of a forked slot could prove that the old copy lacks records.
     fn has_witness(&self, slot: SlotId, fork: &Fork) -> bool {
         fork.keepers.iter().any(|keeper| {
             let reported = self.forks.reported_behind.get(&(*keeper, slot));
@@ -506,7 +518,7 @@ impl World {
         listed.primary.is_none() && self.is_beyond_repair(slot) && fork.keepers.iter().any(is_kept)
     }
 
-    /// Looks whether an old history has won.
+    /// Checks that no old history has won over a good one.
     pub fn check_forks(&mut self) {
         let mut lost = None;
         for (slot, fork) in self.forks.by_slot.iter().filter(|(_, it)| it.is_old && !it.is_forged) {

@@ -1,6 +1,7 @@
-//! What clients asked and were told, with times: all that the checkers look at.
+//! The history of a run: the clients' requests and replies, with their times. It is the checkers'
+//! only input.
 //!
-//! One operation is one line of JSON, in the order in which they were called:
+//! Each operation is stored as one line of JSON, in the order of the calls:
 //!
 //! ```text
 //! {"client":3,"key":"h1-0","op":"put","value":"3.17","call":2000000,"ret":2900000,"status":"ok","outcome":"stored","version":"4.12"}
@@ -21,8 +22,8 @@
 //! | `attempts` | how often it was sent |
 //! | `ends` | of a put: when its value ends, in nanoseconds from the start |
 //!
-//! The first seven fields are enough for the checkers; without the others they see less. Every value of a key is written by
-//! one operation only: values tell operations apart.
+//! The checkers need only the first seven fields, but detect more with the others. Each value of a
+//! key is written by only one operation, so a value identifies its write.
 
 use std::fmt;
 use std::io::{self, BufRead, Write};
@@ -31,7 +32,7 @@ use std::str::FromStr;
 use cluster::{Bytes, Lsn};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// What was asked.
+/// The kind of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
@@ -43,25 +44,26 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Returns whether it may change anything.
+    /// Returns whether an operation of this kind may change data.
     pub fn is_write(self) -> bool {
         self != Self::Get
     }
 }
 
-/// What is certain.
+/// Whether an operation took effect, as far as its client knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Status {
-    /// It was done.
+    /// The operation took effect.
     Ok,
-    /// Nothing was done.
+    /// The operation definitely had no effect.
     Fail,
-    /// It takes effect once, at any time after its call, or never.
+    /// The outcome is unknown. The operation takes effect once, at any time after its call, or
+    /// never.
     Info,
 }
 
-/// What the client was told.
+/// The reply that a client received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Told {
@@ -74,7 +76,7 @@ pub enum Told {
     /// The condition did not hold.
     Condition,
     Refused,
-    /// Refused as older than what the client asked last.
+    /// Refused because the request is older than the client's latest one.
     Old,
     Unknown,
 }
@@ -113,17 +115,17 @@ pub struct Operation {
 }
 
 impl Operation {
-    /// Returns the lsn that the client was told.
+    /// Returns the lsn in the operation's reply.
     pub fn lsn(&self) -> Option<Lsn> {
         self.version.map(|version| version.0)
     }
 
-    /// Returns whether it returned before `other` was called.
+    /// Returns whether this operation returned before `other` was called.
     pub fn is_before(&self, other: &Self) -> bool {
         self.ret.is_some_and(|ret| ret < other.call)
     }
 
-    /// Returns whether it may have changed something.
+    /// Returns whether the operation may have changed data.
     pub fn may_write(&self) -> bool {
         self.op.is_write() && self.status != Status::Fail
     }
@@ -159,13 +161,13 @@ impl fmt::Display for Operation {
     }
 }
 
-/// How many operations ended how.
+/// The number of operations with each status.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     pub ok: usize,
     pub fail: usize,
     pub info: usize,
-    /// Still waiting.
+    /// Operations that still wait for a reply.
     pub open: usize,
 }
 
@@ -180,7 +182,8 @@ impl History {
         Self::default()
     }
 
-    /// Notes a call and returns its number, to be ended with. Until then its outcome is unknown.
+    /// Records a call, and returns the number by which the caller later completes the operation.
+    /// Until then the outcome is unknown.
     pub fn call(&mut self, operation: Operation) -> usize {
         self.operations.push(operation);
         self.operations.len() - 1
@@ -197,7 +200,7 @@ impl History {
         &self.operations
     }
 
-    /// Returns every key that was asked for, once, in their order.
+    /// Returns all keys in the history, sorted and without duplicates.
     pub fn keys(&self) -> Vec<Bytes> {
         let mut keys: Vec<Bytes> = self.operations.iter().map(|o| o.key.clone()).collect();
         keys.sort_unstable();
@@ -205,8 +208,8 @@ impl History {
         keys
     }
 
-    /// Takes back the outcome of the operation that a client had under way at a time. A write's
-    /// becomes unknown, and a read has failed.
+    /// Retracts the outcome of the operation that a client had in progress at time `at`. A write's
+    /// outcome becomes unknown, and a read counts as failed.
     pub fn retract(&mut self, client: u32, at: u64) {
         let mut begun = self.operations.iter_mut().filter(|it| it.call <= at);
         let Some(operation) = begun.rfind(|it| it.client == client) else { return };
@@ -221,7 +224,7 @@ impl History {
         }
     }
 
-    /// Removes all operations of some keys.
+    /// Removes all operations on the keys that `is_forgotten` selects.
     pub fn forget_keys(&mut self, is_forgotten: impl Fn(&[u8]) -> bool) {
         self.operations.retain(|operation| !is_forgotten(&operation.key));
     }
@@ -240,7 +243,7 @@ impl History {
         counts
     }
 
-    /// Writes the lines.
+    /// Writes the history as lines of JSON.
     pub fn write(&self, out: &mut impl Write) -> io::Result<()> {
         for operation in &self.operations {
             serde_json::to_writer(&mut *out, operation)?;
@@ -249,7 +252,7 @@ impl History {
         Ok(())
     }
 
-    /// Reads the lines, in any order.
+    /// Reads a history from lines of JSON, which may be in any order.
     pub fn read(input: impl BufRead) -> Result<Self, String> {
         let mut operations = Vec::new();
         for (index, line) in input.lines().enumerate() {
@@ -319,7 +322,7 @@ impl FromStr for If {
     }
 }
 
-/// Bytes as text.
+/// Serializes bytes as a string.
 mod text {
     use super::*;
 
@@ -332,7 +335,7 @@ mod text {
     }
 }
 
-/// Bytes as text, or null.
+/// Serializes optional bytes as a string or null.
 mod maybe_text {
     use super::*;
 
@@ -345,7 +348,7 @@ mod maybe_text {
     }
 }
 
-/// What can be written as a word, or null.
+/// Serializes an optional value as a string or null, through `Display` and `FromStr`.
 mod maybe_word {
     use super::*;
 

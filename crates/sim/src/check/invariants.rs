@@ -1,21 +1,23 @@
-//! What must be true at every step, and what the world knows of the truth to say so.
+//! The invariants that the simulator checks during a run, and the ground truth about each slot that
+//! it keeps for these checks.
 //!
 //! | checked | when |
 //! |---|---|
 //! | a (slot, lsn) names one record over the whole run, or a pair that changes together (R19, R25) | a record is appended |
 //! | a write is durable at all members of the primary's epoch when it is committed (R10) | a primary publishes |
-//! | nothing is published that no primary committed (R2) | anybody publishes, or starts |
-//! | the commit point's two promises | it moves, or a server starts |
-//! | versions and epochs never fall; no map is ahead of the log (R9) | a map comes into force |
+//! | nothing is published that no primary committed (R2) | a server publishes, or starts |
+//! | a server has the committed records up to its commit point, and no key's newest record there is uncommitted | the commit point moves, or a server starts |
+//! | versions and epochs never fall; no map is ahead of the log (R9) | a map takes effect |
 //! | a new primary was a member before (R17); versions have no gap | the coordinator logs |
 //! | a read sees at least what was committed when its request arrived (R13, R14) | a read is answered |
-//! | where a permit is, the machine would serve a read itself (R13, R14) | a machine was stepped |
-//! | one primary at most can serve reads, and who can read knows the last commit | every so many steps |
-//! | a server looks at every slot for which it has something to do | the same |
-//! | nobody can read in an older epoch while a newer one's primary takes writes without it (R21) | the same, and all the time in an ambush |
+//! | a permit allows only reads that the state machine would serve itself (R13, R14) | a state machine was stepped |
+//! | at most one primary can serve reads, and a server that can read has the last commit | every few steps |
+//! | a server overlooks no slot for which it has work | every few steps |
+//! | no server can read in an older epoch while a newer epoch's primary takes writes without it (R21) | every few steps, and constantly in a one-way partition |
 //!
-//! A record counts as *committed* from the moment at which a server that is primary by its own map publishes it.
-//! `early_replies` follows the records of relaxed databases that are answered before that.
+//! A record counts as *committed* as soon as it is published by a server that is primary according
+//! to its own map. `early_replies` tracks the records of relaxed databases, which are answered
+//! before then.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,21 +41,24 @@ use crate::workloads::pairs::is_of_pair;
 use crate::workloads::transactions::is_of_transactions;
 use crate::world::World;
 
-/// What names a record in its slot. One that only carries the request of another has the other's name.
+/// Identifies a record within its slot. A record that only carries another record's request has
+/// that record's name.
 type Name = (Lsn, Bytes);
 
-/// What the world knows of one slot.
+/// The ground truth about one slot.
 #[derive(Debug, Default)]
 pub struct SlotTruth {
     named: BTreeMap<Name, Record>,
     committed: BTreeSet<Name>,
     by_key: BTreeMap<Bytes, BTreeSet<Lsn>>,
     last: Option<Name>,
-    /// The values that a comparison has ended with a tombstone of their own lsn (R81).
+    /// The values that a comparison has deleted with a tombstone that has the value's own lsn
+    /// (R81).
     ended_by_comparison: BTreeSet<Name>,
-    /// What is remembered of requests up to here may differ since an operator recovered the slot.
+    /// Up to this lsn the copies may remember different requests, because an operator recovered the
+    /// slot.
     recovered_at: Lsn,
-    /// Whether its last complete copy is gone as the plan allows.
+    /// Whether the slot's last complete copy was lost in a way that the plan allows.
     pub is_excused: bool,
 }
 
@@ -68,7 +73,7 @@ impl SlotTruth {
         self.by_key.keys()
     }
 
-    /// Returns the committed lsns of a key, and those of the clearings that end it.
+    /// Returns the committed lsns of a key, and those of the clearings that delete it.
     fn lsns(&self, key: &[u8]) -> impl Iterator<Item = &BTreeSet<Lsn>> {
         let clearings = self.by_key.get(CLEARING).filter(|_| is_cleared(key));
         self.by_key.get(key).into_iter().chain(clearings)
@@ -131,7 +136,7 @@ impl SlotTruth {
             true => self.named[*name].request == record.request,
             false => !(may_be_batched(&name.1) && may_be_batched(&record.key)),
         };
-        // Only the first of a batch's names can be of another kind.
+        // Only the first name of an atomic batch can be of another kind.
         let count = if record.is_request_only() { usize::MAX } else { 2 };
         let name = self.names_of(record.lsn).take(count).find(is_it).cloned();
         name.unwrap_or_else(|| (record.lsn, record.key.clone()))
@@ -146,9 +151,10 @@ impl SlotTruth {
         own.unwrap_or_else(|| &self.named[&(lsn, CLEARING.into())])
     }
 
-    /// Returns whether `record` is a tombstone that says the same as a newer, committed record
-    /// which a merge may have dropped. A tombstone below `floor` waits only for older values (R5),
-    /// so a restart may bring back an older tombstone, also one that was never committed (R20).
+    /// Returns whether `record` is a tombstone with the same effect as a newer, committed record
+    /// that a merge may have dropped. A tombstone below `floor` is kept only while older values
+    /// exist (R5). So a restart may bring back an older tombstone, even one that was never
+    /// committed (R20).
     fn is_uncovered_tombstone(&self, record: &Record, floor: Lsn, now_ms: u64) -> bool {
         if record.value.is_some() || is_clearing(&record.key) {
             return false;
@@ -162,7 +168,7 @@ impl SlotTruth {
     }
 }
 
-/// What was last seen of a server.
+/// A server's map version, epochs and commit points when it was last checked.
 #[derive(Debug)]
 pub struct Seen {
     version: Version,
@@ -171,7 +177,7 @@ pub struct Seen {
 }
 
 impl Seen {
-    /// Returns what is seen of a server that has not begun.
+    /// Returns the state for a server that has not started yet.
     pub fn new(slot_count: u16) -> Self {
         let count = usize::from(slot_count);
         Self { version: Version(0), epochs: vec![Epoch(0); count], commits: vec![Lsn(0); count] }
@@ -213,7 +219,7 @@ impl World {
         }
     }
 
-    /// Looks at what a server's step did to its disk.
+    /// Checks the changes that a server's step made to its disk.
     pub fn check_step(&mut self, node: usize) {
         let comparing = self.forks.comparing.iter().filter(|(of, _)| *of == node);
         for (_, slot) in comparing.copied().collect::<Vec<_>>() {
@@ -253,8 +259,8 @@ impl World {
         *self.servers[node].disk.step() = Step { appends, publishes, ..Step::default() };
     }
 
-    /// Returns whether a record is the tombstone with which a comparison has ended a value, because a
-    /// newer record was hidden. It has the lsn of that value, committed or not (R81).
+    /// Returns whether a record is a tombstone with which a comparison deleted a value because a
+    /// newer record was hidden. Such a tombstone has the lsn of that value, committed or not (R81).
     fn is_made_by_comparison(&self, slot: SlotId, record: &Record) -> bool {
         let truth = &self.truth[at(slot)];
         record.value.is_none()
@@ -270,10 +276,10 @@ impl World {
         let truth = &mut self.truth[at(slot)];
         let name = truth.name_of(record);
         let known = truth.named.entry(name).or_insert_with(|| record.clone());
-        // A record's request may also go about without the record.
-        // A value past its end may have become a tombstone.
+        // A record's request may also be sent without the record. An expired value may have become
+        // a tombstone.
         let is_ended = record.value.is_none() && known.is_over(self.now / MS);
-        // A comparison brings a tombstone and its request apart (R81).
+        // A comparison transfers a tombstone and its request separately (R81).
         let has_unnamed_damage = self.plan.has_rot || self.plan.has_images;
         let is_compared = has_unnamed_damage && record.value.is_none() && record.request.is_none();
         let is_same = known == record
@@ -301,16 +307,17 @@ impl World {
         let Some(machine) = host.machine.as_ref() else { return };
         let members = machine.map().slot(slot).clone();
         if members.primary != Some((host.id, machine.incarnation())) {
-            // What was overridden (R20) may pass unseen.
+            // An overridden record (R20) may be published if nobody can see it.
             let client = record.request.map_or(0, |request| request.client);
             let is_seen = host.disk.newest(slot, &record.key).is_some_and(|entry| entry.lsn == lsn)
                 || host.disk.request(slot, client).is_some_and(|entry| entry.lsn == lsn);
-            // A learner gets its primary's old tombstones before it gets the floor.
+            // A learner gets its primary's old tombstones before it gets the tombstone floor.
             let primary = self.servers.iter().find(|it| Some(it.id) == members.primary_id());
             let floor = primary.map(|it| it.disk.tombstone_floor(slot)).unwrap_or_default();
             let is_copied_tombstone = members.learner_id() == Some(host.id)
                 && self.truth[at(slot)].is_uncovered_tombstone(record, floor, self.now / MS);
-            // An old image can bring back a leftover. No read sees it under a pending record (R14).
+            // An old image can bring back an uncommitted leftover. No read sees the leftover while
+            // a pending record covers it (R14).
             let is_covered = self.forks.has_lost_records
                 && host.disk.newest_of(slot, &record.key) > Some(lsn)
                 || self.is_overridden_by_comparison(node, slot, record);
@@ -326,11 +333,11 @@ impl World {
             return self.fail(text);
         }
         if self.truth[at(slot)].newest(&record.key) > Some(lsn) {
-            // It was overridden (R20) before anybody knew of it.
+            // The record was overridden (R20) before anybody saw it.
             return;
         }
         if self.plan.policy == Policy::Always {
-            // Who is a member no more, though the primary does not know yet, may have dropped its copy.
+            // A removed member may have dropped its copy before the primary learns of the removal.
             let now = self.ecs.map.slot(slot);
             let lacks = self.servers.iter().enumerate().position(|(index, other)| {
                 members.is_member(other.id)
@@ -364,7 +371,7 @@ impl World {
         }
     }
 
-    /// The commit point's promises, for as far as it moved.
+    /// Checks the commit point's guarantees for the range of lsns that it has just passed.
     fn check_commit(&mut self, node: usize, slot: SlotId) {
         let upto = self.servers[node].disk.commit_point(slot);
         let before = std::mem::replace(&mut self.servers[node].seen.commits[at(slot)], upto);
@@ -383,7 +390,8 @@ impl World {
         let range = truth.committed.range((Lsn(above.0 + 1), Bytes::from([]))..);
         let names = range.take_while(|(lsn, _)| *lsn <= upto);
         let mut records = names.map(|name| &truth.named[name]);
-        // An old image that is also unverified serves nothing until a comparison has mended it (R81).
+        // An old image that is also unverified serves nothing until a comparison has repaired it
+        // (R81).
         let is_mended_later =
             |r: &Record| disk.has_unnamed_damage() && self.forks.may_have_lost(node, slot, r.lsn);
         let lacks = |r: &&Record| is_newest(r) && !self.has(node, slot, r) && !is_mended_later(r);
@@ -405,15 +413,19 @@ impl World {
         }
     }
 
-    /// Returns whether a server has a committed record or a newer one of its key, or need not have it: below the floor a
-    /// tombstone may be gone, with the values that it hid, and is not sent to who lacks it. An older tombstone may still lie
-    /// in another file and be the key's newest record after a restart: the key is absent either way.
+    /// Returns whether a server has a committed record, has a newer record of the same key, or does
+    /// not need the record.
+    ///
+    /// Below the floor a tombstone may be gone, along with the values that it hid, and it is not
+    /// sent to servers that lack it. An older tombstone may still be in another file and become the
+    /// key's newest record after a restart. The key is absent either way.
     pub(super) fn has(&self, node: usize, slot: SlotId, record: &Record) -> bool {
         let (truth, disk) = (&self.truth[at(slot)], &self.servers[node].disk);
         if disk.holds(slot, record, false) {
             return true;
         }
-        // Its own: with a lower one it would take a delta later, and what the tombstone hid would come back.
+        // Use the server's own floor. With a lower floor the server would later accept a delta, and
+        // the values that the tombstone hid would come back.
         let floor = disk.tombstone_floor(slot).max(record.lsn);
         let lsns = truth.by_key.get(&record.key);
         let mut newer = lsns.into_iter().flat_map(|lsns| lsns.range(record.lsn..floor));
@@ -421,7 +433,8 @@ impl World {
             && disk.newest(slot, &record.key).is_none_or(|entry| !entry.is_live)
     }
 
-    /// Returns whether a record at or below a server's commit point may be its key's newest there.
+    /// Returns whether a record at or below a server's commit point is allowed to be its key's
+    /// newest record on that server.
     fn may_be_newest(&self, node: usize, slot: SlotId, record: &Record) -> bool {
         let truth = &self.truth[at(slot)];
         if truth.is_committed(record) || self.is_made_by_comparison(slot, record) {
@@ -432,8 +445,9 @@ impl World {
             || truth.is_uncovered_tombstone(record, floor, self.now / MS)
     }
 
-    /// An old image may have a leftover. If it is unverified too, its comparison brings the record
-    /// that has overridden the leftover, before it serves (R81).
+    /// Returns whether a record is an uncommitted leftover in an old image that is also unverified.
+    /// Before such a copy serves, its comparison fetches the record that overrode the leftover
+    /// (R81).
     fn is_overridden_by_comparison(&self, node: usize, slot: SlotId, record: &Record) -> bool {
         let machine = self.servers[node].machine.as_ref();
         self.forks.has_lost_records
@@ -441,8 +455,10 @@ impl World {
             && self.truth[at(slot)].newest(&record.key) > Some(record.lsn)
     }
 
-    /// A record at or below the commit point that is its key's newest there must be committed, or hidden by a newer one
-    /// above: merges may have dropped what overrode it (R20) once that was replaced itself.
+    /// Checks a record at or below a server's commit point. If it is its key's newest record up to
+    /// that point, it must be committed, or be hidden by a newer record above the commit point. The
+    /// second case arises when the record that overrode it (R20) was itself replaced and then
+    /// dropped by a merge.
     fn check_own(&mut self, node: usize, slot: SlotId, record: &Record) {
         let disk = &self.servers[node].disk;
         let (lsn, upto) = (record.lsn, disk.commit_point(slot));
@@ -458,7 +474,7 @@ impl World {
         }
     }
 
-    /// Looks at what a server found when it started.
+    /// Checks the map and the records that a server recovered at its start.
     pub fn check_start(&mut self, node: usize) {
         let version = self.servers[node].map.version();
         self.servers[node].seen.commits.fill(Lsn(0));
@@ -484,7 +500,7 @@ impl World {
         }
     }
 
-    /// Looks at a map that came into force at a server.
+    /// Checks a map that has taken effect at a server.
     pub fn check_map(&mut self, node: usize, version: Version) {
         let newest = self.ecs.map.version();
         let host = &mut self.servers[node];
@@ -515,7 +531,7 @@ impl World {
         }
     }
 
-    /// Looks at a decision of the coordinator.
+    /// Checks a decision of the coordinator.
     pub fn check_decision(&mut self, entry: &Entry) {
         let map = &self.ecs.map;
         let mut wrong = None;
@@ -557,7 +573,7 @@ impl World {
         }
     }
 
-    /// Looks at an answer as it is given.
+    /// Checks a reply at the time when the server sends it.
     pub fn check_reply(&mut self, node: usize, attempt: usize, reply: &Reply) {
         self.check_copies(node, self.attempts[attempt].slot, reply);
         let attempt = &self.attempts[attempt];
@@ -607,7 +623,7 @@ impl World {
         }
     }
 
-    /// Looks whether a server permits reads that its machine would refuse (R13, R14).
+    /// Checks that a server's permits allow no read that its state machine would refuse (R13, R14).
     pub fn check_permits(&mut self, node: usize) {
         let host = &self.servers[node];
         let Some(machine) = host.machine.as_ref() else { return };
@@ -632,7 +648,7 @@ impl World {
         }
     }
 
-    /// Looks at one slot everywhere.
+    /// Checks one slot's invariants on all servers.
     pub fn look_at(&mut self, slot: SlotId) {
         if self.plan.has_pairs {
             self.check_pair(slot);
@@ -688,8 +704,8 @@ impl World {
         }
     }
 
-    /// Returns who takes writes of the slot in a newer epoch in which this one, who can read, is nothing (R21): what it reads
-    /// would be old from the first of them on.
+    /// Returns a server that takes the slot's writes in a newer epoch in which `reader` holds no
+    /// copy (R21). From the first such write on, `reader` would serve stale data.
     fn newer_without(&self, reader: &Host, slot: SlotId, status: &SlotStatus) -> Option<usize> {
         let is_newer = |host: &Host| {
             let Some(machine) = host.machine.as_ref() else { return false };
@@ -701,9 +717,9 @@ impl World {
         self.servers.iter().position(is_newer).map(|other| other + 1)
     }
 
-    /// Returns what still keeps the cluster from being whole, once all faults have ended.
+    /// Returns why the cluster has not fully recovered yet, once all faults have ended.
     pub fn unfinished(&self) -> Option<String> {
-        // What was asked of a slot that nobody can serve stays unknown.
+        // Requests to a slot that no server can serve keep their unknown outcome.
         let is_excused = |client: &Client| {
             let slot = client.key().map(|key| slot_of(key, self.plan.slots));
             slot.is_some_and(|slot| self.truth[at(slot)].is_excused)
@@ -750,8 +766,8 @@ impl World {
         let of_members = self.servers.iter().filter(is_member);
         let floor =
             of_members.map(|host| host.disk.tombstone_floor(slot)).max().unwrap_or_default();
-        // Below the floor a tombstone may be gone here and still be there.
-        // A comparison with a forged copy leaves a tombstone where the others have nothing.
+        // Below the floor, one member may have dropped a tombstone that another still has. A
+        // comparison with a forged copy leaves a tombstone where the other members have nothing.
         let has_all_tombstones = !self.forks.is_forked(slot);
         let must_be = |r: &&Record| !r.is_over(now_ms) || r.lsn >= floor && has_all_tombstones;
         for (node, host) in self.servers.iter().enumerate() {
@@ -777,7 +793,7 @@ impl World {
             if !a.iter().filter(must_be).map(what).eq(b.iter().filter(must_be).map(what)) {
                 return Some(format!("{} and s{} differ", words::name(first.id), node + 1));
             }
-            // Requests of before a recovery are not merged.
+            // Remembered requests from before an operator's recovery are not merged.
             let above = self.truth[at(slot)].recovered_at;
             let [a, b] = [first, host].map(|host| {
                 let mut entries = host.disk.requests(slot, above);
@@ -792,8 +808,9 @@ impl World {
         None
     }
 
-    /// Takes for the truth of a slot what is left of it, since an operator has given up the rest: what was committed up to `upto`, and
-    /// these records and remembered requests.
+    /// Resets a slot's ground truth to the data that survives, after an operator has given up the
+    /// rest. The survivors are everything committed up to `upto`, the records in `left`, and the
+    /// remembered `requests`.
     pub fn begin_truth_anew(
         &mut self,
         slot: SlotId,
@@ -818,7 +835,7 @@ impl World {
         truth.recovered_at = truth.committed.last().map(|(lsn, _)| *lsn).unwrap_or_default();
     }
 
-    /// Looks for committed writes that no member has any more.
+    /// Checks at the end of a run that no committed write is lost.
     pub fn check_end(&mut self) {
         if self.ecs.map.level() < cluster::Level::OLDEST {
             self.fail("R48: a cluster of new servers lacks the format level".into());

@@ -1,25 +1,32 @@
-//! Every key is a linearizable register: a search for an order of its operations that explains every answer.
+//! Checks that each key is a linearizable register, by searching for an order of its operations
+//! that explains every reply.
 //!
-//! The search is todc-utils' [`WGLChecker`] (Wing and Gong, 1993, with Lowe's memory of what was tried). This module turns a
-//! key's history into steps on a register that holds one value, or none (a value is a number: each is written by one
-//! operation), and takes care of four things that the search knows nothing of:
+//! The search is todc-utils' [`WGLChecker`] (Wing and Gong, 1993, with Lowe's memoization). This
+//! module turns a key's history into steps on a register that holds one value or none. A number
+//! stands for each value, since each is written by only one operation. The module also handles four
+//! things that the search does not:
 //!
-//! **Unknown outcomes.** The search needs an end for each operation. A write whose value somebody saw took effect before that
-//! was told: it gets the end of the first sighting, which loses nothing. A write that nobody saw, and a delete, ends at
-//! the end of time and applies whatever it finds. That it may also never happen needs no choice: put behind everything
-//! else it changes no answer. First such writes are left out, as if they had not happened, which mostly explains
-//! everything; only if it does not, they are put in.
+//! **Unknown outcomes.** The search needs a return time for each operation. If a client saw an
+//! unknown write's value, the write took effect before that reply. So the write gets the return
+//! time of the first sighting, which rules out no valid order. An unknown delete, or an unknown
+//! write that nobody saw, returns at the end of time and applies to any value. The case in which it
+//! never happens needs no extra branch, because it changes no reply when it is ordered last. The
+//! first search leaves such writes out, which usually explains everything. They are added only if
+//! that search fails.
 //!
-//! **Length.** The search takes time with the square of the length. A history is cut where nothing was under way and one operation,
-//! alone in time, shows what the key held: the next piece begins with that. Writes with no end forbid a cut after
-//! their call.
+//! **Length.** The search's time is quadratic in the length of the history. So a history is split
+//! after each operation that overlaps no other and shows the key's value. The next piece starts
+//! with that value. No split is possible after the call of a write that never returns.
 //!
-//! **A limit.** The search has none, so the register counts its steps and, after [`STEP_COUNT_MAX`], agrees to none: the search
-//! unwinds, and what was found is *undecided*, which is an error too.
+//! **A limit.** The search has no limit of its own, so the register counts its steps and rejects
+//! all after [`STEP_COUNT_MAX`]. The search then unwinds, and the result is *undecided*, which is
+//! also an error.
 //!
-//! **Versions.** A conditional put names a version; the history says whose value that is. The version of a value may rise without a
-//! write (R20), so a put over a version may fail although the value is the one that was meant; what it met is checked.
-//! An unknown put over a version applies if that value is there, and else does nothing.
+//! **Versions.** A conditional put names a version, and the history tells which value has that
+//! version. A value's version may rise without a write (R20). So such a put may fail although the
+//! expected value is present, and the checker verifies the version that the put found. A
+//! conditional put with an unknown outcome applies if the expected value is present, and otherwise
+//! does nothing.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -33,15 +40,16 @@ use super::OfKey;
 use super::order::{sightings, writers};
 use crate::check::history::{If, Kind, Operation, Status, Told};
 
-/// Steps that the search may take for one piece of a history. Those of the simulator take some hundred. The search remembers
-/// each step, in twice as many bytes as the piece has operations.
+/// The most steps that the search may take for one piece of a history. The simulator's pieces take
+/// a few hundred. The search remembers each step, at a cost of two bytes for each operation in the
+/// piece.
 const STEP_COUNT_MAX: u64 = 300_000;
 
-/// A value's number; zero is none.
+/// The number that stands for a value. Zero means no value.
 type Value = u32;
 const NONE: Value = 0;
 
-/// What must be there.
+/// The value that a step requires in the register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Before {
     Anything,
@@ -62,11 +70,11 @@ impl Before {
 /// A step on the register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
-    /// Shows what is there.
+    /// Observes the register's value.
     Read(Before),
-    /// Replaces it.
+    /// Replaces the register's value.
     Set(Before, Value),
-    /// Replaces it, or does nothing when something else is there.
+    /// Replaces the register's value if the precondition holds, and otherwise does nothing.
     SetIf(Before, Value),
 }
 
@@ -74,7 +82,7 @@ thread_local! {
     static STEPS: Cell<u64> = const { Cell::new(0) };
 }
 
-/// The register.
+/// The sequential specification of a register, for the search.
 struct Register;
 
 impl Specification for Register {
@@ -101,7 +109,7 @@ impl Specification for Register {
     }
 }
 
-/// A step with its times.
+/// A step with its call and return times.
 #[derive(Clone, Copy, Debug)]
 struct Timed {
     call: u64,
@@ -109,7 +117,7 @@ struct Timed {
     step: Step,
 }
 
-/// When what has no end ends.
+/// The return time of an operation that never returns.
 const NEVER: u64 = u64::MAX;
 
 /// Checks one key.
@@ -128,7 +136,7 @@ pub fn check(operations: &OfKey<'_>) -> Result<(), String> {
     Err("not linearizable: no order of these operations explains every answer".to_owned())
 }
 
-/// Returns the end of the operation up to which the history is first without an explanation, if it is.
+/// Returns the earliest return time at which the history fails the check, or `None` if it passes.
 pub fn first_bad(operations: &OfKey<'_>) -> Option<u64> {
     let mut ends: Vec<u64> = operations.iter().filter_map(|o| o.ret).collect();
     ends.sort_unstable();
@@ -136,7 +144,8 @@ pub fn first_bad(operations: &OfKey<'_>) -> Option<u64> {
         let until: Vec<Operation> = operations.iter().filter_map(|o| as_of(o, end)).collect();
         check(&until.iter().collect()).is_err()
     };
-    // A history that has no explanation has none when it goes on: the first bad end can be found by halving.
+    // If a prefix is not linearizable, no longer prefix is. So a binary search finds the first bad
+    // return.
     let index = ends.partition_point(|end| !is_bad(*end));
     ends.get(index).copied()
 }
@@ -147,7 +156,7 @@ fn as_of(operation: &Operation, time: u64) -> Option<Operation> {
     match operation.call <= time {
         false => None,
         true if is_over => Some(operation.clone()),
-        // A get that was not answered yet says nothing; its value is not known yet.
+        // A get without a reply has no value yet, and so tells nothing.
         true if operation.op == Kind::Get => None,
         true => Some(Operation {
             ret: None,
@@ -174,7 +183,7 @@ fn steps(operations: &OfKey<'_>) -> Result<Vec<Timed>, String> {
     Ok(steps)
 }
 
-/// Which number each value has, and whose value each version is.
+/// Maps each value to its number, and each version to the number of its value.
 struct Names<'a> {
     numbers: BTreeMap<&'a Bytes, Value>,
     owners: BTreeMap<Lsn, Value>,
@@ -205,18 +214,19 @@ impl<'a> Names<'a> {
         Self { numbers, owners, first_seen }
     }
 
-    /// Returns when the value that the operation wrote was seen first.
+    /// Returns when a client first saw the value that `operation` wrote.
     fn first_seen(&self, operation: &Operation) -> Option<u64> {
         let number = self.numbers.get(operation.value.as_ref()?)?;
         self.first_seen.get(number).copied()
     }
 
-    /// Returns what must be there for `lsn` to be its version.
+    /// Returns the value that the register must hold if its version is `lsn`.
     fn holder(&self, lsn: Lsn) -> Before {
         self.owners.get(&lsn).map_or(Before::Something, |value| Before::Only(*value))
     }
 
-    /// Returns the operation's step; `None` if it neither changes nor shows anything.
+    /// Returns the operation's step, or `None` if the operation neither changes nor observes the
+    /// value.
     fn step(&self, operation: &Operation) -> Result<Option<Step>, String> {
         let value = match &operation.value {
             None => NONE,
@@ -241,7 +251,7 @@ impl<'a> Names<'a> {
         })
     }
 
-    /// Returns what a conditional put asked to be there.
+    /// Returns the value that a conditional put requires.
     fn asked(&self, operation: &Operation) -> Before {
         match operation.condition {
             Some(If::Absent) => Before::Only(NONE),
@@ -251,7 +261,7 @@ impl<'a> Names<'a> {
     }
 }
 
-/// Returns what an acknowledged write says was there.
+/// Returns what an acknowledged write's reply tells about the previous value.
 fn before(operation: &Operation) -> Before {
     match operation.told {
         Some(Told::Stored | Told::Missing) => Before::Only(NONE),
@@ -260,7 +270,8 @@ fn before(operation: &Operation) -> Before {
     }
 }
 
-/// Returns whether an order explains every answer; `None`: undecided.
+/// Returns whether some order of the steps explains every reply, or `None` if the search hit its
+/// limit.
 fn explains(steps: &[Timed]) -> Option<bool> {
     let mut is_decided = true;
     for (state, piece) in pieces(steps) {
@@ -274,7 +285,8 @@ fn explains(steps: &[Timed]) -> Option<bool> {
     is_decided.then_some(true)
 }
 
-/// Cuts the steps where one, alone in time, shows what the register holds after it: each piece with what it begins with.
+/// Splits the steps after each step that overlaps no other and shows the register's value. Returns
+/// each piece with its initial value.
 fn pieces(steps: &[Timed]) -> Vec<(Value, &[Timed])> {
     let mut pieces = Vec::new();
     let (mut state, mut begin, mut busy_until) = (NONE, 0, 0);
@@ -292,7 +304,7 @@ fn pieces(steps: &[Timed]) -> Vec<(Value, &[Timed])> {
     pieces
 }
 
-/// Returns what is there after the step, if it shows it.
+/// Returns the register's value after `step`, if the step determines it.
 fn shows(step: Step) -> Option<Value> {
     match step {
         Step::Read(Before::Only(value)) | Step::Set(_, value) => Some(value),
@@ -300,7 +312,8 @@ fn shows(step: Step) -> Option<Value> {
     }
 }
 
-/// Returns the calls and ends in their order. What ends when another begins overlaps it.
+/// Returns a piece's calls and returns in time order. A step that returns at the instant of
+/// another's call overlaps it.
 fn entries(state: Value, piece: &[Timed]) -> History<Step> {
     let first = Step::Set(Before::Anything, state);
     let mut entries = vec![(0, Action::Call(first)), (0, Action::Response(first))];

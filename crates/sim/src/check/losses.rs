@@ -1,18 +1,21 @@
-//! No acknowledged value vanishes, also where a slot has forked and the other checks have ended (R103).
+//! Checks that no acknowledged value vanishes, even in a slot that has forked and to which the
+//! other checks no longer apply (R103).
 //!
-//! The checker follows the last record that any server has written for each key, in whichever
-//! history. If that is a committed value without a deadline, nobody has deleted or evicted the key.
+//! The checker tracks the last record that any server has written for each key, on either side of a
+//! fork. If that record is a committed value without an expiry, nobody has deleted or evicted the
+//! key.
 //!
 //! | checked | when |
 //! |---|---|
-//! | some disk or folder aside has the value, whatever health says | a forked slot is looked at |
-//! | a member or a folder aside has it | the end, when the cluster is healthy |
-//! | a folder aside has each committed record of a copy's tail (R180) | the copy reports on itself |
-//! | no server sets files aside unless a disk has lost records, copies have differed, or one has had a tail | it does |
+//! | some disk or set-aside folder has the value, whatever health reports | a forked slot is checked |
+//! | a member or a set-aside folder has the value | the end, when the cluster is healthy |
+//! | a set-aside folder has each committed record of a copy's tail (R180) | the copy reports on itself |
+//! | no server sets files aside unless a disk has lost records, copies have differed, or a copy has had a tail | files are set aside |
 //!
-//! Two losses are exempt. One is a value that a checked copy had only as a pending record before
-//! the end of the primary's log. The other is confirmed by an operator: a recovery, or a good copy's server that
-//! was told to leave. The key that a forgery removes is not followed, because the fault has deleted it.
+//! Two kinds of loss are exempt. The first is a value that a checked copy had only as a pending
+//! record before the end of the primary's log. The second is a loss that an operator has confirmed,
+//! by a recovery or by telling a good copy's server to leave. A key that a forgery removes is not
+//! tracked, because the fault itself deleted it.
 
 use std::collections::BTreeMap;
 
@@ -24,17 +27,17 @@ use crate::words;
 use crate::workloads::clearings::is_cleared;
 use crate::world::World;
 
-/// The values that must not vanish, and the folders in which they may be.
+/// The values that must not vanish, and the set-aside folders that may hold them.
 #[derive(Debug, Default)]
 pub struct Losses {
     last_written: BTreeMap<SlotId, BTreeMap<Bytes, Written>>,
-    /// Each server's disk at each moment at which its files were set aside.
+    /// A snapshot of a server's disk for each time that its files were set aside.
     folders_aside: Vec<SimStorage>,
     /// Whether any slot has been disputed.
     pub(super) has_had_dispute: bool,
 }
 
-/// The record of a key with the highest lsn.
+/// A key's record with the highest lsn.
 #[derive(Debug)]
 struct Written {
     record: Record,
@@ -48,7 +51,7 @@ impl Losses {
         self.last_written.get_mut(&slot)?.get_mut(key)
     }
 
-    /// Stops following a key's last value, because a forgery has removed it.
+    /// Stops tracking a key's last value, because a forgery has removed it.
     pub fn note_forged(&mut self, slot: SlotId, key: &[u8]) {
         if let Some(written) = self.written_mut(slot, key) {
             written.is_exempt = true;
@@ -93,8 +96,8 @@ impl World {
         }
     }
 
-    /// Returns the lsns of a marked copy's pending records between the end of a restarted primary's
-    /// log and the term of that primary.
+    /// Returns the lsns of a marked copy's tail: its pending records between the end of a restarted
+    /// primary's log and the start of that primary's term.
     fn tail_of(&self, node: usize, slot: SlotId) -> Vec<Lsn> {
         let host = &self.servers[node];
         let mark = host.machine.as_ref().and_then(|it| it.map().slot(slot).marks.of(host.id));
@@ -103,8 +106,8 @@ impl World {
         lsns.filter(|lsn| *lsn > mark.log_end && *lsn <= mark.checked_in.lsn(0)).collect()
     }
 
-    /// Checks that a folder aside has the committed records of a tail whose server reports in
-    /// `epoch`. After the report, the primary may overwrite them.
+    /// Checks that the committed records of a copy's tail are in a set-aside folder when its server
+    /// reports in `epoch`. After the report, the primary may overwrite them.
     pub(super) fn check_tail_is_aside(&mut self, node: usize, slot: SlotId, epoch: Epoch) {
         let host = &self.servers[node];
         let is_current = host.machine.as_ref().is_some_and(|it| it.map().slot(slot).epoch == epoch);
@@ -124,7 +127,8 @@ impl World {
         }
     }
 
-    /// Keeps a server's files in a folder aside, and checks that it had a reason.
+    /// Keeps a snapshot of the files that a server sets aside, and checks that the server had a
+    /// reason to do so.
     pub(super) fn keep_folder_aside(&mut self, node: usize) {
         self.tally.folders_aside += 1;
         let has_tail = self.ecs.map.slots().any(|(slot, listed)| {
@@ -139,12 +143,12 @@ impl World {
         }
     }
 
-    /// Looks whether each value of a slot is still on some disk.
+    /// Checks that each value of a slot is still on some disk.
     pub(super) fn check_values_exist(&mut self, slot: SlotId) {
         self.check_values(slot, |_, _| true);
     }
 
-    /// Looks whether the members of each slot have all its values that are in no folder aside.
+    /// Checks that each slot's members have all of its values that are not in a set-aside folder.
     pub fn check_losses(&mut self) {
         let slots: Vec<SlotId> = self.losses.last_written.keys().copied().collect();
         for slot in slots {
@@ -156,10 +160,11 @@ impl World {
         }
     }
 
-    /// Fails if a value is in no folder aside, and on none of the servers that count.
+    /// Fails the run if a value is neither in a set-aside folder nor on a server that `counts`
+    /// selects.
     fn check_values(&mut self, slot: SlotId, counts: impl Fn(&Self, &Host) -> bool) {
         let truth = &self.truth[usize::from(slot.index())];
-        // An excused slot has no primary, so health fails.
+        // An excused slot has no primary, so the health check fails.
         if truth.is_excused || truth.was_recovered() {
             return;
         }

@@ -1,22 +1,24 @@
-//! Checks of what clients were told, against the promises P1 to P3 and R24.
+//! The checkers, which test the replies that clients received against the promises P1 to P3 and
+//! R24.
 //!
 //! | module | asks | by |
 //! |---|---|---|
-//! | `linear` | is every key a linearizable register? | a search, that of todc-utils |
-//! | `unique` | is every key that was written once there, unless deleted, and gone for good once deleted? | one look at each read |
-//! | `mortal` | is every value with an end there until then, and gone from then on? | one look at each read |
-//! | `order` | do versions only rise, and does nobody read what was not yet written? | one sweep over a key's events |
+//! | `linear` | is every key a linearizable register? | todc-utils' search |
+//! | `unique` | is every write-once key present until it is deleted, and absent ever after? | one test of each read |
+//! | `mortal` | is every expiring value present until its expiry, and absent afterwards? | one test of each read |
+//! | `order` | do versions only rise, and is no value read before it is written? | one sweep over a key's events |
 //! | `once` | did every write take effect at most once, and every acknowledged one exactly once? | values, versions, counters |
 //!
-//! [`serial`] checks histories of transactions, which have a form of their own.
+//! [`serial`] checks histories of transactions, which have their own format.
 //!
-//! All but the first know nothing of the search: a mistake would have to be made twice. They are cheap and come first; what
-//! they say is also shorter to read. All work on a [`History`] alone, so as well on one that was read from a file.
+//! The other checkers are independent of `linear`'s search, so one bug in a checker cannot hide a
+//! violation. They run first, because they are cheap and their messages are shorter. All checkers
+//! need only a [`History`], so they also work on one that was read from a file.
 //!
 //! **Owns** the clients' histories, and what is known to be committed.
 //!
-//! **May call** `hosts/` and `workloads/`, to read their state and to take back replies; `faults/`,
-//! to tell it of an early reply.
+//! **May call** `hosts/` and `workloads/`, to read their state and to retract replies; `faults/`,
+//! to report an early reply.
 
 #[cfg(feature = "simulator")]
 mod copies;
@@ -46,14 +48,15 @@ use cluster::Bytes;
 
 use crate::check::history::{History, Operation};
 
-/// What was looked at without a complaint.
+/// Counts of the keys that passed the checks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
-    /// Keys.
+    /// All keys that were checked.
     pub key_count: usize,
     /// Keys that were written once.
     pub unique_count: usize,
-    /// Those of them that nobody read after their last write: nothing was found out about their end.
+    /// The write-once keys that nobody read after their last write, so that their final state is
+    /// unchecked.
     pub unread_count: usize,
 }
 
@@ -69,7 +72,8 @@ fn by_key(history: &History) -> BTreeMap<&Bytes, OfKey<'_>> {
     keys
 }
 
-/// Runs every check. An error is the text of what went against a promise; so is a search that found no end.
+/// Runs every check. The error describes the violated promise, or says that the search hit its
+/// limit.
 pub fn check(history: &History) -> Result<Summary, String> {
     let mut summary = Summary::default();
     for (key, operations) in by_key(history) {
@@ -101,16 +105,16 @@ fn check_key(key: &[u8], operations: &OfKey<'_>, summary: &mut Summary) -> Resul
     }
 }
 
-/// Operations that a complaint shows around its end.
+/// The most operations that an error message shows.
 const SHOWN_COUNT_MAX: usize = 30;
 
-/// Returns the complaint with the operations that led to it.
+/// Returns the error message followed by the operations that led to the error.
 fn explain(key: &[u8], operations: &OfKey<'_>, complaint: &str) -> String {
     let mut text = format!("key {}: {complaint}\n", String::from_utf8_lossy(key));
     let skipped = operations.len().saturating_sub(SHOWN_COUNT_MAX);
     let first_bad = if key.starts_with(b"m") { None } else { linear::first_bad(operations) };
     let (shown, end) = match first_bad {
-        // The search can say where it first fails; the rest would only distract.
+        // Stop at the search's first failure. Later operations would only distract.
         Some(end) => (operations.iter().take_while(|o| o.call <= end).collect::<Vec<_>>(), end),
         None => (operations.iter().skip(skipped).collect(), u64::MAX),
     };

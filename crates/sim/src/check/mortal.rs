@@ -1,14 +1,14 @@
-//! Values with an end: each is put once, by one client, and nobody deletes it.
+//! Checks expiring values. Each is put once, by one client, and is never deleted.
 //!
-//! | what | when |
+//! | violation | when |
 //! |---|---|
-//! | phantom, wrong | it is there, though its put was never carried out; or with another value |
-//! | lost | it is not there before its end, though its put was acknowledged before, or it was seen before |
-//! | immortal | it is there for somebody who asked after its end |
-//! | resurrected | it is there, though it was seen to be gone before |
+//! | phantom, wrong | the key is present although its put was never executed; or it has another value |
+//! | lost | the key is absent before its expiry, although its put was acknowledged or its value was seen earlier |
+//! | immortal | a read that was called after the expiry finds the key |
+//! | resurrected | the key is present although an earlier read saw that it was gone |
 //!
-//! An end is a time on the clock on the wall, and here all clocks are the history's own. A register with a clock inside is
-//! no matter of the search in `linear`.
+//! An expiry is a wall-clock time. This checker takes all clocks to be the history's clock. The
+//! search in `linear` does not model a register that depends on a clock.
 
 use super::OfKey;
 use crate::check::history::{Kind, Operation, Status};

@@ -1,12 +1,15 @@
-//! Exactly once (R24): a write takes effect at most once, however often it was sent, and exactly once if acknowledged.
+//! Checks exactly-once writes (R24): a write takes effect at most once, however often it was sent,
+//! and exactly once if it was acknowledged.
 //!
-//! * A condition that does not hold *because of the operation's own effect* is a retry that was not recognised.
+//! * If a condition fails *because of the operation's own effect*, the server did not recognise a
+//!   retry.
 //! * A request is never refused as old while its client has sent no later one.
-//! * Counters go up by one with each conditional put that took effect, and by nothing else. So every number is written by
-//!   exactly one of them, and the last number read lies between those acknowledged and those that may have taken effect.
+//! * A counter rises by one with each conditional put that takes effect, and in no other way. So
+//!   exactly one put writes each number, and a number that is read lies between the count of
+//!   acknowledged puts and the count of puts that may have taken effect.
 //!
-//! That one value has one version, but for repairs, is looked at in `order`; that no value comes back once it was overwritten,
-//! by the search.
+//! `order` checks that a value has only one version, except after repairs. The search in `linear`
+//! checks that an overwritten value never comes back.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +27,7 @@ pub fn check(key: &[u8], operations: &OfKey<'_>) -> Result<(), String> {
     if key.starts_with(b"c") { counts_are_exact(operations) } else { Ok(()) }
 }
 
-/// What an answer says of itself.
+/// Checks that a reply is consistent with its own request.
 fn check_answer(operation: &Operation) -> Result<(), String> {
     let Some(told) = operation.told else { return Ok(()) };
     let complaint = match (operation.condition, told) {

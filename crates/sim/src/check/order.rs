@@ -1,12 +1,16 @@
-//! Versions of a key only rise; and nobody reads what was not yet written, or was refused.
+//! Checks that a key's versions only rise, and that nobody reads a value whose write was refused or
+//! has not been called yet.
 //!
-//! A slot's lsns are given in the order of its writes, and the highest of a key wins (R1). So in real time:
+//! A slot assigns lsns in the order of its writes, and a key's highest lsn wins (R1). So in real
+//! time:
 //!
 //! * a read returns no lower version than any that was read or acknowledged before it was called;
-//! * a write that was called after a version was seen gets a higher one;
-//! * a value is read only after its write was called, and never if that was definitely refused;
-//! * one version is of one value, and one value of one version. A value that is proposed again, to override what a
-//!   returning server holds (R20), gets a second version: always of a later epoch.
+//! * a write that was called after a version was seen gets a higher version;
+//! * a value is read only after its write was called, and never if the write was definitely
+//!   refused;
+//! * each version has one value, and each value has one version. The exception is a value that is
+//!   proposed again to override what a returning server holds (R20). It gets a second version,
+//!   always in a later epoch.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +32,7 @@ pub fn writers<'a>(operations: &OfKey<'a>) -> BTreeMap<&'a Bytes, &'a Operation>
     writes.filter_map(|&o| Some((o.value.as_ref()?, o))).collect()
 }
 
-/// Returns the reads and writes that tell a version together with its value.
+/// Returns the successful reads and writes that show both a value and its version.
 pub fn sightings<'a>(
     operations: &OfKey<'a>,
 ) -> impl Iterator<Item = (&'a Operation, &'a Bytes, Lsn)> {
@@ -74,11 +78,12 @@ fn versions_fit_values(operations: &OfKey<'_>) -> Result<(), String> {
     Ok(())
 }
 
-/// Sweeps over calls and returns in their order, and carries the highest version seen by anybody who has returned.
+/// Sweeps over calls and returns in time order, and tracks the highest version that any returned
+/// operation has seen.
 fn versions_rise(operations: &OfKey<'_>) -> Result<(), String> {
     let mut returns: Vec<(u64, Lsn)> = Vec::new();
     for operation in operations.iter().filter(|o| o.status != Status::Info) {
-        // A condition that did not hold shows the version that is there.
+        // A failed condition shows the current version.
         if let (Some(ret), Some(lsn)) = (operation.ret, operation.lsn()) {
             returns.push((ret, lsn));
         }

@@ -1,8 +1,10 @@
-//! Clients and checkers tried without a cluster: one server that is right, or wrong in one known way.
+//! Tests the clients and the checkers without a cluster, against one model server that is either
+//! correct or has one known flaw.
 //!
-//! The server is a table of values and a table of requests, and changes both in an instant. The net loses requests and replies, delays
-//! them, and reports losses. What is left to go wrong is the clients' own judgement of what is certain, and the checkers'. A
-//! right server must never be blamed; each [`Flaw`] must be found.
+//! The server is a table of values and a table of requests, and changes both atomically. The
+//! network loses and delays requests and replies, and reports losses. So only two things can go
+//! wrong: the clients' judgement of which outcomes are certain, and the checkers. The checkers must
+//! never blame a correct server, and must find each [`Flaw`].
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -20,23 +22,23 @@ use crate::workloads::client::{Client, ClientAction, ClientEvent, Mix};
 const MS: u64 = 1_000_000;
 const SLOT_COUNT: u16 = 8;
 
-/// A way to be wrong, rarely.
+/// A bug that the model server shows now and then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Flaw {
     None,
-    /// A retry is carried out again.
+    /// A retry is executed again.
     NoRequests,
-    /// An acknowledged write is not carried out.
+    /// An acknowledged write is not executed.
     Lost,
     /// A read returns the value before the last.
     Stale,
     /// A deleted value comes back.
     Resurrected,
-    /// A refused write is carried out.
+    /// A refused write is executed.
     RefusedAndDone,
-    /// A condition is not looked at.
+    /// A condition is ignored.
     Unconditional,
-    /// A value is told past its end.
+    /// A value is returned after its expiry.
     Immortal,
 }
 
@@ -114,7 +116,8 @@ impl World {
                 match self.rng.u8(0..20) {
                     0 => self.plan(at, client, Planned::Tell(ClientEvent::Lost { attempt })),
                     1 => {
-                        // The client learns of the loss, and what it sent arrives all the same.
+                        // The client is told that its request was lost, but the request arrives
+                        // anyway.
                         self.plan(at, client, Planned::Tell(ClientEvent::Lost { attempt }));
                         let at = now + self.delay();
                         self.plan(at, client, Planned::Arrive { attempt, slot, key, ask });

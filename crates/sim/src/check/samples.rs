@@ -1,11 +1,12 @@
-//! Small histories written by hand: bad ones that must be caught, good ones that must pass.
+//! Small sample histories: bad ones that the checkers must catch, and good ones that must pass.
 //!
-//! One operation a line: `client key op value call ret status told version [if=absent|if=version]`, with `-` for nothing;
-//! an operation without an end has `-` as its `ret`.
+//! Each line is one operation:
+//! `client key op value call ret status told version [if=absent|if=version]`. A `-` stands for a
+//! missing field. An operation that has not returned has `-` as its `ret`.
 
 use crate::check::history::{History, Operation};
 
-/// Reads the lines.
+/// Parses a sample history.
 pub fn parse(lines: &str) -> History {
     lines.lines().map(str::trim).filter(|line| !line.is_empty()).map(parse_line).collect()
 }
@@ -32,8 +33,8 @@ fn parse_line(line: &str) -> Operation {
     serde_json::from_str(&json).unwrap_or_else(|error| panic!("{line}: {error}"))
 }
 
-/// A name, the history, and words of the complaint. Where the name begins with `versions:`, a register without versions would
-/// not notice.
+/// The bad histories, each with a name and a part of the expected error message. If the name begins
+/// with `versions:`, a register without versions would not show the violation.
 pub const BAD: &[(&str, &str, &str)] = &[
     (
         "an acknowledged write is lost",
@@ -231,7 +232,7 @@ pub const BAD: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// A name and the history.
+/// The good histories, each with a name.
 pub const GOOD: &[(&str, &str)] = &[
     (
         "one after the other",

@@ -1,4 +1,5 @@
-//! Strict serializability of transactions over several keys, by their dependency graph (Adya, 1999).
+//! Checks that multi-key transactions are strictly serializable, by means of their dependency graph
+//! (Adya, 1999).
 //!
 //! The versions of each key are numbered in the order in which they were committed. Version 0 is the
 //! state before the first write. A history is strictly serializable if these edges form no cycle:
@@ -7,7 +8,7 @@
 //! |---|---|
 //! | the writer of a version | its readers, and the writer of the next one |
 //! | a reader of a version | the writer of the next one |
-//! | a transaction | all that were called after it had returned, and those that must follow it |
+//! | a transaction | all transactions that were called after it returned, and those that list it in `follows` |
 
 use std::collections::BTreeMap;
 
@@ -18,18 +19,19 @@ pub type Version = (usize, usize);
 #[derive(Clone, Debug, Default)]
 pub struct Transaction {
     pub call: u64,
-    /// `None` if its client was never told.
+    /// The return time, or `None` if the client got no reply.
     pub ret: Option<u64>,
     pub reads: Vec<Version>,
-    /// Reads of these versions or of earlier ones.
+    /// Reads that saw these versions or earlier ones.
     pub reads_upto: Vec<Version>,
     pub writes: Vec<Version>,
-    /// The transactions that its connection sent before it, and that it must not overtake.
+    /// The earlier transactions of the same connection, which this one must not overtake.
     pub follows: Vec<usize>,
 }
 
-/// Returns the predecessors of each node. Behind the transactions comes one node for each return,
-/// so that real time needs no edge for each pair.
+/// Returns the predecessors of each node in the dependency graph. The transactions come first,
+/// followed by one node for each return, so that real-time order needs no edge for each pair of
+/// transactions.
 fn graph(all: &[Transaction]) -> Vec<Vec<usize>> {
     let numbered = || all.iter().enumerate();
     let writers: BTreeMap<Version, usize> =
@@ -55,7 +57,7 @@ fn graph(all: &[Transaction]) -> Vec<Vec<usize>> {
     before
 }
 
-/// Checks a history. The error is a cycle: each of its transactions must come before the next.
+/// Checks a history. The error is a cycle of transactions, each of which must come before the next.
 pub fn check(all: &[Transaction]) -> Result<(), Vec<usize>> {
     let mut before = graph(all);
     let (mut is_seen, mut is_done) = (vec![false; before.len()], vec![false; before.len()]);

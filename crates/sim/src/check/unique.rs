@@ -1,22 +1,23 @@
-//! Keys that are put once, by one client, some deleted once, and read at the end: the cheap, independent check.
+//! A cheap, independent checker for write-once keys. Each key is put once by one client, may be
+//! deleted once, and is read at the end.
 //!
-//! With one put and at most one delete, each read can be judged by itself, from the times alone:
+//! With one put and at most one delete, each read can be checked on its own, from the times alone:
 //!
-//! | what | when |
+//! | violation | when |
 //! |---|---|
-//! | phantom | it is there, though its put was never asked, not yet asked, or definitely refused |
-//! | wrong | it is there with another value |
-//! | lost | it is not there, though its put was acknowledged before, or it was seen before, and no delete may have been carried out |
-//! | resurrected | it is there, though its delete was acknowledged before, or it was seen to be gone before |
+//! | phantom | the key is present although its put was never called, not yet called, or definitely refused |
+//! | wrong | the key has another value |
+//! | lost | the key is absent although its put was acknowledged or its value was seen earlier, and no delete can have been executed |
+//! | resurrected | the key is present although its delete was acknowledged or it was seen to be gone earlier |
 //! | twice | the only put *replaced* a value |
 //!
-//! Put and delete are by the same client, one after the other. An unknown delete may take effect late, an unknown put as
-//! well, even after the delete: then nothing is certain but what reads show.
+//! The same client sends the put and then the delete. Either may take effect late if its outcome is
+//! unknown, and the put may even follow the delete. In that case only the reads give certainty.
 
 use super::OfKey;
 use crate::check::history::{Kind, Operation, Status, Told};
 
-/// Checks one key. Returns whether somebody read it when all its writes were over.
+/// Checks one key. Returns whether the key was read after all its writes had returned.
 pub fn check(operations: &OfKey<'_>) -> Result<bool, String> {
     let put = one(operations, |o| matches!(o.op, Kind::Put | Kind::Cas))?;
     let delete = one(operations, |o| o.op == Kind::Delete)?;
@@ -70,10 +71,11 @@ fn check_found(
     if read.value != put.value {
         return Err(format!("wrong: another value than was put: {read}"));
     }
-    // A delete that was acknowledged after the put was, and came before this read.
+    // Look for a delete that took effect after the put, and returned before this read.
     let was_deleted = delete.is_some_and(|delete| {
         let is_sure = delete.status == Status::Ok && delete.is_before(read);
-        // A late put may come after a delete; but not one that was acknowledged before the delete began.
+        // A late put may follow the delete, unless the put was acknowledged before the delete
+        // began.
         is_sure
             && (put.status == Status::Ok && put.is_before(delete)
                 || delete.told == Some(Told::Deleted))
@@ -87,7 +89,7 @@ fn check_found(
     }
 }
 
-/// Returns whether the value was surely there at some time before `read` was called.
+/// Returns whether the value was certainly present at some time before `read` was called.
 fn was_there(read: &Operation, put: &Operation, reads: &[&Operation]) -> bool {
     put.status == Status::Ok && put.is_before(read)
         || reads.iter().any(|earlier| earlier.value.is_some() && earlier.is_before(read))

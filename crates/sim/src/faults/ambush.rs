@@ -1,4 +1,6 @@
-//! Ambushes: whoever was handed a slot hears the others and is heard by nobody who matters, then hears nobody.
+//! One-way partitions (*ambushes*) that strike just after a slot's hand-over. At first the new
+//! primary receives the other servers' messages, but they receive nothing from it or from the
+//! coordinator. Then the new primary receives nothing from them either.
 //!
 //! ```text
 //! logged: t is primary                          +30 … 100 ms                     +1.2 … 1.3 s
@@ -6,11 +8,13 @@
 //!   │                              │ others ⇏ t ─────────────────────────────────┤
 //! ```
 //!
-//! The others do not learn of the hand-over: a backup goes on reading on a grant of the primary before, of which the
-//! new one knows nothing. The new one has every reason to have that backup removed, and may take writes without it once it
-//! is: not before every such grant is over (R21). Random partitions hardly ever fall together like this.
+//! The other servers do not learn of the hand-over. A replica keeps serving reads on a lease from
+//! the previous primary, which the new primary does not know about. The new primary has good reason
+//! to request that replica's removal, and may then take writes without it, but only after every
+//! such lease has expired (R21). Random partitions hardly ever line up like this.
 //!
-//! Only where nothing else is wrong: another fault would mostly spoil it.
+//! An ambush starts only when no other fault is active, because another fault would usually spoil
+//! it.
 
 use cluster::SlotId;
 use cluster::coordinator::Entry;
@@ -19,28 +23,28 @@ use crate::faults::schedule::Active;
 use crate::queue::{MS, Nanos, What};
 use crate::world::World;
 
-/// How long messages of the new primary are held, at least and at most.
+/// The shortest and longest time for which the new primary's outgoing messages are held back.
 const DEAF_FOR: (Nanos, Nanos) = (1_200 * MS, 1_300 * MS);
-/// After which time it hears nobody either.
+/// The range of delays after which the new primary's incoming messages are blocked too.
 const OPEN_FOR: (Nanos, Nanos) = (30 * MS, 100 * MS);
-/// For how long it hears nobody.
+/// The range of times for which the new primary's incoming messages are blocked.
 const CLOSED_FOR: (Nanos, Nanos) = (1_100 * MS, 1_150 * MS);
-/// How long the slot is looked at all the time.
+/// How long the slot is checked continuously.
 const WATCHED_FOR: Nanos = 1_500 * MS;
 
-/// An ambush that goes on.
+/// An ambush in progress.
 #[derive(Clone, Debug)]
 pub struct Ambush {
     /// The slot that was handed over.
     pub slot: SlotId,
-    /// Until when it is looked at.
+    /// The time until which the slot is checked continuously.
     pub until: Nanos,
-    /// What is to be blocked when it closes.
+    /// The links to the new primary, which are blocked when the ambush closes.
     then: Vec<(usize, usize)>,
 }
 
 impl World {
-    /// Lies in wait for whoever was just handed a slot.
+    /// Starts an ambush of the new primary, with some probability, if `entry` hands a slot over.
     pub fn ambush(&mut self, entry: &Entry) {
         let mut handed = entry.delta.slots.iter().filter(|(slot, next)| {
             let before = self.ecs.map.slot(*slot);
@@ -70,7 +74,7 @@ impl World {
         self.queue.push(self.now + open_for, What::AmbushCloses);
     }
 
-    /// The new primary hears nobody any more.
+    /// Blocks the other servers' messages to the new primary.
     pub fn close_ambush(&mut self) {
         let Some(ambush) = self.faults.ambush.as_mut().filter(|_| !self.faults.is_over) else {
             return;
@@ -86,7 +90,7 @@ impl World {
         self.phase(what, Active::Blocked(ways), span.0, span.1);
     }
 
-    /// Returns the slot that is looked at all the time, if an ambush goes on.
+    /// Returns the slot to check continuously, if an ambush is in progress.
     pub fn ambushed(&self) -> Option<SlotId> {
         self.faults
             .ambush

@@ -1,5 +1,5 @@
-//! Servers that stall while their heartbeats go on (R16): a disk that stands still, a machine that makes no step, data
-//! connections on which nothing passes.
+//! Servers that stall while their heartbeats continue (R16): a hung disk, a state machine that
+//! makes no step, or data connections that pass nothing.
 //!
 //! ```text
 //! stalls ──▶ no progress for the limit ──▶ no grants ──▶ leases end ──▶ another primary, or no backup
@@ -7,8 +7,9 @@
 //!   └─ nothing else goes wrong meanwhile ─────────────────────── NOTICED_MAX ─────────────────┘ looked at here
 //! ```
 //!
-//! What only takes its time breaks no promise of safety, and at the end all is well again; so it is looked at here: if nothing
-//! else was wrong, no write may have waited for [`NOTICED_MAX`] while the slot's members are what they were.
+//! A delay breaks no safety promise, and the cluster has recovered by the end of the run. So this
+//! file has its own check: if no other fault was active, no write may have waited for
+//! [`NOTICED_MAX`] while the slot's members are unchanged.
 
 use std::time::Duration;
 
@@ -19,10 +20,10 @@ use crate::plan::Kind;
 use crate::queue::{MS, Nanos, SECOND, What};
 use crate::world::World;
 
-/// How long a write may wait: 3 s without progress, 0.7 s for leases, and 1.3 s for prepares that are
-/// slow, clocks, and an outcome that has to be asked for twice.
+/// How long a write may wait: 3 s without progress, 0.7 s for leases, and 1.3 s for slow prepares,
+/// clock drift, and an outcome that has to be requested twice.
 const NOTICED_MAX: Nanos = 5_000 * MS;
-/// How much longer the world is left alone to see it.
+/// How long after `NOTICED_MAX` the check runs.
 const WATCHED_LONGER: Nanos = SECOND;
 
 /// A server that is watched while it stalls.
@@ -31,12 +32,12 @@ pub struct Watch {
     kind: Kind,
     node: usize,
     boot: u32,
-    /// Slots that it holds with others, in which epoch.
+    /// The slots that the server shares with other members, with their epochs.
     slots: Vec<(SlotId, Epoch)>,
 }
 
 impl World {
-    /// A server stalls.
+    /// Makes a server stall.
     pub fn stall(&mut self, kind: Kind, node: usize) {
         let is_watched = self.is_calm() && self.are_disks_fast() && self.faults.rng.bool();
         let watched_for = NOTICED_MAX + WATCHED_LONGER;
@@ -68,13 +69,13 @@ impl World {
         self.queue.push(self.now + watched_for, What::HangSeen);
     }
 
-    /// Returns whether no sync of the last minute was slow enough to lengthen a limit much (R28).
+    /// Returns whether no sync of the last minute was slow enough to extend a timeout much (R28).
     fn are_disks_fast(&self) -> bool {
         let slowest = self.servers.iter().map(|host| host.beats.vitals(self.now).syncs.slowest);
         slowest.max() < Some(Duration::from_millis(50))
     }
 
-    /// Looks whether a stall was noticed.
+    /// Checks that the cluster has reacted to the watched stall.
     pub fn check_hang(&mut self) {
         let Some(Watch { kind, node, boot, slots }) = self.faults.watch.take() else {
             return;
@@ -90,9 +91,10 @@ impl World {
         }
         let same =
             slots.into_iter().filter(|(slot, epoch)| self.ecs.map.slot(*slot).epoch == *epoch);
-        // Writes do not even reach a machine that is stuck.
+        // Writes do not even reach a stuck state machine.
         let is_blocked = |slot: &SlotId| kind == Kind::Stuck || self.waits(*slot);
-        // A member that has just restarted is not left alone before the rejoin grace (R100).
+        // A member that has just restarted does not become the only member until the rejoin grace
+        // has passed (R100).
         let grace = self.plan.settings.rejoin_grace.as_nanos() as Nanos;
         let is_awaited = |slot: &SlotId| {
             let listed = self.ecs.map.slot(*slot);
@@ -110,7 +112,7 @@ impl World {
         }
     }
 
-    /// Returns whether a write waits at the slot's primary for longer than it may.
+    /// Returns whether a write has waited at the slot's primary for longer than `NOTICED_MAX`.
     fn waits(&self, slot: SlotId) -> bool {
         let primary = self.ecs.map.slot(slot).primary_id();
         let Some(host) = self.servers.iter().find(|host| Some(host.id) == primary) else {

@@ -1,13 +1,14 @@
-//! Disks that go back in time, and copies that change unnoticed (R99 to R103): `simulate --images`.
+//! Disks that are rolled back to an old image, and copies that change unnoticed (R99 to R103).
+//! `simulate --images` turns these faults on.
 //!
 //! | fault | what happens |
 //! |---|---|
 //! | a restore | servers start from old images of their disks, alone or after a power cut, in any order |
-//! | | half of the images are from a moment at which the server was copying a slot |
+//! | | half of the images were taken while the server was copying a slot |
 //! | a cut | a server starts without its newest synced records, and knows that some are missing |
 //! | a forgery | a key vanishes from one copy, and nothing but a comparison can show it |
 //!
-//! A restore or a cut leaves each slot one member that has all committed records.
+//! After a restore or a cut, each slot still has one member with all committed records.
 //! [`forks`](crate::check::forks) says what must hold.
 
 use std::collections::BTreeSet;
@@ -25,13 +26,14 @@ use crate::world::World;
 /// The most images that are kept of one disk.
 const IMAGE_COUNT_MAX: usize = 3;
 
-/// One in this many steps of a learner that change its copy replaces its image of a copy.
+/// When a learner's step changes its copy, a new `image_of_copy` is taken with a chance of one in
+/// this number.
 const COPY_IMAGE_ODDS: u8 = 6;
 
 /// How often the operator looks for copies that differ, once the faults have ended.
 const LOOK_EVERY: Nanos = 3 * SECOND;
 
-/// What a server's disk held at one moment.
+/// A snapshot of a server's disk.
 #[derive(Clone, Debug)]
 pub struct Image {
     disk: SimStorage,
@@ -44,7 +46,7 @@ impl Image {
     /// Returns what a server's disk would hold after a power cut now.
     fn of(host: &Host, now: Nanos) -> Option<Self> {
         let disk = host.disk.model().filter(|disk| !disk.is_failed())?;
-        // A server that has never registered has no folder of a cluster.
+        // The folder of a server that has never registered belongs to no cluster.
         if !host.map.known_servers().contains_key(&host.id) || host.owes {
             return None;
         }
@@ -64,7 +66,7 @@ impl Plan {
     pub fn with_images(seed: u64) -> Self {
         let plan = Self::new(seed);
         let weight = plan.kinds.iter().map(|(_, weight)| weight).sum::<u32>();
-        // These would take the last good copy.
+        // These faults would destroy the last good copy.
         let is_kept = |(kind, _): &(Kind, u32)| !matches!(kind, Kind::Lose | Kind::Damage);
         let kinds = plan.kinds.iter().copied().filter(is_kept);
         let replica_count = plan.settings.replica_count.max(2);
@@ -82,9 +84,10 @@ impl Plan {
 }
 
 impl World {
-    /// Begins one of this file's faults at a server, or only takes images.
+    /// Starts a random restore, cut or forgery at a server, or none. Then takes images of all
+    /// disks.
     pub(super) fn strike_disk(&mut self, node: usize) {
-        // What is committed in a forked slot is not known, so no copy is known to be good.
+        // In a forked slot the committed records are unknown, so no copy is known to be good.
         if self.forks.is_any_forked() {
             return;
         }
@@ -163,7 +166,7 @@ impl World {
         }
     }
 
-    /// Gives a server that is down an old image of its disk, if there is one.
+    /// Replaces a stopped server's disk with an old image, if there is one.
     fn restore(&mut self, node: usize) {
         let host = &self.servers[node];
         let of_copy = host.image_of_copy.as_ref().filter(|_| self.faults.rng.bool());
@@ -185,8 +188,9 @@ impl World {
         self.note(format!("s{} is restored from an image of {age_ms} ms ago", node + 1));
     }
 
-    /// Returns an image's pending records that the members have gone on without, because earlier
-    /// faults took them away. Nothing has overwritten these, so only a comparison can show them.
+    /// Returns an image's pending records that the members lost in earlier faults and have
+    /// continued without. Nothing has overwritten these records, so only a comparison can detect
+    /// them.
     fn abandoned_records(&self, image: &SimStorage, slot: SlotId) -> Vec<Record> {
         let truth = &self.truth[usize::from(slot.index())];
         let members = self.servers.iter().filter(|it| self.ecs.map.slot(slot).is_member(it.id));
@@ -203,7 +207,7 @@ impl World {
         pending.into_iter().filter(is_abandoned).cloned().collect()
     }
 
-    /// Ends a server, and takes the newest records of some slots off its disk.
+    /// Kills a server, and removes the newest records of some slots from its disk.
     fn cut_file(&mut self, node: usize) {
         if !self.can_spare_disk(node) || self.servers[node].machine.is_none() {
             return;
@@ -245,8 +249,8 @@ impl World {
         self.note(format!("{key} of slot {} vanishes from s{}", slot.index(), node + 1));
     }
 
-    /// The operator names one side of a dispute as wrong, without knowing which is, and looks again
-    /// later.
+    /// Makes the operator discard a random side of a dispute, without knowing which side is wrong.
+    /// Schedules the next such inspection.
     pub fn settle_disputes(&mut self) {
         self.queue.push(self.now + LOOK_EVERY, What::SettleDisputes);
         self.check_lasting_disputes();

@@ -1,8 +1,9 @@
-//! Load: writers of large values and of long scripts, steps that take time, and disks that are always slow.
+//! Simulates heavy load: writers of large values, long scripts, steps that take time, and disks
+//! that are always slow.
 //!
-//! | checked in a run with load alone | rule |
+//! | checked in a run with load and no faults | rule |
 //! |---|---|
-//! | no fault, no removal: nobody is accused | R16, R28 |
+//! | no server is accused, and so none is removed | R16, R28 |
 //! | no outcome is unknown | R26 |
 //! | records do not pile up on the way to a peer | R26 |
 //! | small writes get through while large ones wait | R26 |
@@ -24,21 +25,22 @@ use crate::words;
 use crate::workloads::client::slot_of;
 use crate::world::World;
 
-/// A writer's pause after each answer.
+/// A writer's pause after each reply.
 const PAUSE: Nanos = 100 * MS;
 
-/// How many syncs a new data file takes, during which the machine makes no step.
+/// The number of syncs needed to start a new data file. The state machine makes no step during
+/// them.
 const NEW_FILE_SYNC_COUNT: u64 = 5;
 
-/// The writers of the load.
+/// The state of the clients that generate the load.
 #[derive(Debug, Default)]
 pub struct Crowd {
     value: Option<Bytes>,
-    /// Scripts that have run and whose time is not charged yet.
+    /// The number of scripts that have run but whose time has not been charged yet.
     script_count: Arc<AtomicU64>,
     /// Whether a write was sent while its slot lacked a member.
     has_met_joins: bool,
-    /// Writes that were done.
+    /// The number of writes that were not refused.
     pub done_count: u64,
 }
 
@@ -65,7 +67,7 @@ impl Compute for Script {
 }
 
 impl World {
-    /// Plans the writers' first writes.
+    /// Schedules the writers' first writes.
     pub fn begin_load(&mut self) {
         self.net.bandwidth = self.plan.strain.bandwidth;
         self.crowd.value = Some(vec![b'v'; self.plan.strain.value_len].into());
@@ -74,7 +76,7 @@ impl World {
         }
     }
 
-    /// A writer sends a write to its key's primary.
+    /// Sends a writer's next write to its key's primary.
     pub fn write_bulk(&mut self, writer: usize) {
         if self.faults.is_over {
             return;
@@ -94,16 +96,17 @@ impl World {
         self.ask(Owner::Bulk(writer), 0, node, slot, key, ask);
     }
 
-    /// A writer is answered.
+    /// Handles the reply to a writer, and checks that no records pile up on the way to a peer.
     pub fn bulk_answered(&mut self, writer: usize, attempt: usize, reply: &Reply) {
         self.crowd.done_count += u64::from(!matches!(reply, Reply::Refused(_)));
         self.queue.push(self.now + PAUSE, What::Bulk { writer });
         let strain = &self.plan.strain;
-        // A follower that joins under load is sent all pending records at once.
+        // A replica that joins under load is sent all pending records at once.
         let Some(bandwidth) = strain.bandwidth.filter(|_| !self.crowd.has_met_joins) else {
             return;
         };
-        // The window covers a round trip of one value. One more value may begin, and each epoch may send one again.
+        // The send window covers one value's round trip. One more value may start, and each epoch
+        // may resend one.
         let slowest_sync = strain.syncs.into_iter().max().unwrap_or(0);
         let backlog_max =
             4 * (strain.value_len as u64 * SECOND / bandwidth + slowest_sync) + SECOND;
@@ -114,7 +117,7 @@ impl World {
         }
     }
 
-    /// Makes a server's machine busy for the time of the step that it has just made.
+    /// Keeps a server's state machine busy for the duration of the step that it has just made.
     pub fn charge_step(&mut self, node: usize) {
         let (strain, host) = (&self.plan.strain, &mut self.servers[node]);
         host.beats.step_count += 1;
@@ -125,14 +128,14 @@ impl World {
         }
     }
 
-    /// Returns how long a server's syncs take at least.
+    /// Returns the minimum duration of a server's syncs.
     pub fn least_sync(&self, node: usize) -> Nanos {
         let node =
             if self.plan.has_relaxed && !self.plan.strain.is_load_alone { node % 3 } else { node };
         self.plan.strain.syncs.get(node).copied().filter(|_| !self.faults.is_over).unwrap_or(0)
     }
 
-    /// Now and then a server on a slow disk begins a new data file.
+    /// Now and then makes a server with a slow disk start a new data file.
     pub fn begin_data_file(&mut self, node: usize) {
         let (each, host) = (self.least_sync(node), &mut self.servers[node]);
         if each > 0 && host.locked_until < self.now + MS && host.rng.u8(0..10) == 0 {
@@ -142,7 +145,7 @@ impl World {
         }
     }
 
-    /// Looks at an accusation.
+    /// Fails the run if a server accuses a peer although load or an orderly stop is the only cause.
     pub fn check_accusation(&mut self, node: usize, peer: ServerId, cause: Cause) {
         let what = format!("s{} accuses {}: {cause}", node + 1, words::name(peer));
         tell!(self, "{what}");
@@ -151,7 +154,8 @@ impl World {
         }
     }
 
-    /// Looks whether an answer is one that load may cause.
+    /// Checks that a run with load and no faults causes no unknown outcome and refuses no small
+    /// write.
     pub fn check_outcome(&mut self, attempt: usize, reply: &Reply) {
         let (strain, attempt) = (&self.plan.strain, &self.attempts[attempt]);
         let is_small = matches!(attempt.owner, Owner::Client(_));

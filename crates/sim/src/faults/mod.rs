@@ -1,17 +1,17 @@
-//! What goes wrong in a run, and what strains a cluster without being a fault.
+//! The faults that a run injects, and the load that strains a cluster without being a fault.
 //!
 //! | file | what it does |
 //! |---|---|
 //! | `schedule` | draws faults from the plan, begins them and ends them |
 //! | `ambush`, `hang` | one-way partitions at a hand-over; servers that stall |
 //! | `load`, `strain` | heavy writers, little bandwidth and slow disks |
-//! | `restarts`, `zones` | stops in good order; servers that change their zones |
+//! | `restarts`, `zones` | orderly stops; servers that change their zones |
 //! | `rot` | bits that flip in several copies |
 //! | `images` | old images of disks, cut files and forged copies |
 //! | `relaxed` | relaxed databases, and crashes between a reply and its sync |
 //! | `operator` | restarts servers and changes the ring |
 //!
-//! **Owns** the faults that are in force.
+//! **Owns** the active faults.
 //!
 //! **May call** `hosts/`, to break and repair them; `check/`, to tell it what a fault has done.
 
