@@ -154,8 +154,7 @@ impl World {
         }
     }
 
-    /// Checks that a run with load and no faults causes no unknown outcome and refuses no small
-    /// write.
+    /// Checks that a reply is one that load without faults is allowed to cause.
     pub fn check_outcome(&mut self, attempt: usize, reply: &Reply) {
         let (strain, attempt) = (&self.plan.strain, &self.attempts[attempt]);
         let is_small = matches!(attempt.owner, Owner::Client(_));

@@ -1,8 +1,10 @@
-//! Relaxed and synced databases share slots, under any workload (R137 to R146): `simulate --relaxed`.
+//! Runs in which relaxed and synced databases share slots, under any workload (R137 to R146).
+//! `simulate --relaxed` turns them on.
 //!
-//! Clients mark their writes to relaxed databases, as their servers would. Syncs take up to 40 ms, so
-//! that much happens between a reply and its sync. Drawn faults would still seldom meet that time, so
-//! now and then a fault follows an early reply at once. `check/early_replies.rs` has what must hold.
+//! Clients mark their writes to relaxed databases, as their servers would. Syncs take up to 40 ms,
+//! so that much can happen between a reply and its sync. Random faults would still seldom hit that
+//! interval, so now and then a fault is injected right after an early reply.
+//! `check/early_replies.rs` has the rules that must hold.
 
 use cluster::coordinator::Settings;
 use cluster::{Durability, SlotId};
@@ -15,14 +17,15 @@ use crate::plan::{Kind, Plan, Policy, Under};
 use crate::queue::{MS, Nanos, SECOND, What};
 use crate::world::World;
 
-/// How long faults come in a seed of its own.
+/// How long faults are injected in a plan from `with_relaxed`.
 const FAULTY_FOR: Nanos = 4 * SECOND;
 
-/// The least time between two faults that follow early replies. The cluster must get to serve again.
+/// The minimum time between two faults that follow early replies. It lets the cluster start serving
+/// again.
 const STRIKE_PAUSE: Nanos = SECOND;
 
 impl Plan {
-    /// Returns the plan of a short seed with relaxed databases, and with a drawn workload.
+    /// Returns the plan of a short run with relaxed databases and a random workload.
     pub fn with_relaxed(seed: u64) -> Self {
         let plain = Self::new(seed);
         let plan = match plain.rng(140).u8(..64) {
@@ -54,12 +57,13 @@ impl Plan {
         .relaxed()
     }
 
-    /// Returns this plan with relaxed databases. Under another policy no write waits for a sync.
+    /// Returns this plan with relaxed databases. The sync policy becomes `Always`, because under
+    /// the other policies no write waits for a sync.
     pub fn relaxed(self) -> Self {
         let mut rng = self.rng(141);
         let times_ms = [[0, 0, 0], [0, 5, 40], [3, 5, 10], [10, 20, 40]][rng.usize(..4)];
         let drawn = [(); 3].map(|()| times_ms[rng.usize(..3)] * MS);
-        // A slow disk holds up its server, which the checks of runs without faults do not expect.
+        // A slow disk delays its server, which the checks of fault-free runs do not expect.
         let syncs = if self.kinds.is_empty() { self.strain.syncs } else { drawn };
         let shared = Some(self.shared_database());
         Self {
@@ -76,7 +80,7 @@ impl Plan {
         self.has_relaxed && self.synced_database != Some(database)
     }
 
-    /// Returns the mark that a server gives to a Redis client's write of this key.
+    /// Returns the durability with which a server marks a Redis client's write of this key.
     pub fn durability_of(&self, name: &[u8]) -> Durability {
         match record_names::key_in(name) {
             Some((database, _)) if self.is_relaxed(database) => Durability::Relaxed(database),
@@ -86,8 +90,9 @@ impl Plan {
 }
 
 impl World {
-    /// Returns the mark of an attempt. The workloads with real commands mark their own, and the
-    /// third sequential client stands for the line protocol, whose writes always wait.
+    /// Returns an attempt's durability. Workloads with real commands mark their own writes. The
+    /// third sequential client stands for the line protocol, whose writes always wait for their
+    /// sync.
     pub fn durability_of(&self, owner: Owner, name: &[u8]) -> Durability {
         match owner {
             Owner::Client(2) => Durability::Synced,
@@ -98,7 +103,7 @@ impl World {
         }
     }
 
-    /// Now and then plans a fault for the time between a slot's early reply and its sync.
+    /// Now and then schedules a fault between a slot's early reply and its sync.
     pub fn risk_strike_after_early_reply(&mut self, slot: SlotId) {
         let has_crashes = self.plan.kinds.iter().any(|it| matches!(it.0, Kind::Kill | Kind::Power));
         let is_due = self.is_time_for_faults() && self.now >= self.faults.struck_at + STRIKE_PAUSE;
@@ -110,7 +115,7 @@ impl World {
         }
     }
 
-    /// Ends some members of a slot, or lets the disk of one stand still.
+    /// Crashes some members of a slot, or hangs one member's disk.
     pub fn strike_members(&mut self, slot: u16) {
         let members = self.ecs.map.slot(SlotId::new(slot).unwrap()).members();
         let nodes: Vec<_> = members.map(|id| self.node_of(id)).collect();
@@ -121,13 +126,13 @@ impl World {
         let others = nodes.iter().copied().filter(|node| *node != one);
         let soon = 300 * MS;
         match self.faults.rng.u8(..8) {
-            // The slot may lose writes.
+            // After these crashes the slot may lose writes.
             0..3 => nodes.iter().for_each(|node| self.end_for(*node, Crash::Power, soon)),
             3 => {
                 self.end_for(one, Crash::Power, soon);
                 others.for_each(|node| self.end_for(node, Crash::Kill, 20 * SECOND));
             }
-            // It must keep them.
+            // After these faults the slot must keep its writes.
             4 => nodes.iter().for_each(|node| self.end_for(*node, Crash::Kill, soon)),
             5 => {
                 self.end_for(one, Crash::Kill, soon);
@@ -142,7 +147,7 @@ impl World {
         }
     }
 
-    /// Ends a server at once, for a drawn time of up to `time_max`.
+    /// Crashes a server now, and restarts it after a random time of up to `time_max`.
     fn end_for(&mut self, node: usize, crash: Crash, time_max: Nanos) {
         if self.servers[node].machine.is_some() {
             let after = self.faults.span(time_max / 10, time_max);

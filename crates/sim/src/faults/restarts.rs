@@ -1,11 +1,11 @@
-//! Restarts: servers get SIGTERM while clients work at them, and are started again (R58).
+//! Orderly restarts: servers get SIGTERM while clients use them, and are then started again (R58).
 //!
 //! | checked | in |
 //! |---|---|
 //! | a stopping server accuses nobody | every run |
-//! | a stop ends in time | runs without faults, also if the ECS is down or all servers stop |
-//! | no fault, no removal: nobody is accused who has not ended as a member | the same |
-//! | a server ends as a member where it is the last or writes need it, and nowhere else | rolling restarts |
+//! | a stop finishes in time | runs without faults, even if the ECS is down or all servers stop |
+//! | no server is accused, unless it was still a member when it exited | runs without faults |
+//! | a server stays a member at its exit only where it is the last one or writes need it | rolling restarts |
 //! | the ring stays as it is, and no other server becomes a learner | rolling restarts |
 //! | no routed command has an unknown outcome | rolling restarts with a copy to spare |
 //!
@@ -22,19 +22,19 @@ use crate::plan::{FAULTS_FROM, Plan};
 use crate::queue::{MS, Nanos, SECOND, What};
 use crate::world::World;
 
-/// How often the host of a stopping server looks at its clients and its state machine.
+/// How often the host of a stopping server checks its clients and its state machine.
 const CHECK_EVERY: Nanos = 10 * MS;
 
-/// The deadline of the host's drain.
+/// The longest time that a host spends draining its clients.
 const DRAIN_MAX: Nanos = 10 * SECOND;
 
 /// How long a stop may take without faults, besides the drain.
 const STOP_MAX: Nanos = 4 * SECOND;
 
-/// The restarts of a run.
+/// The kind of restarts in a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Restarts {
-    /// One server at a time, when the cluster is whole. There are no faults.
+    /// One server at a time, once the cluster has fully recovered. There are no faults.
     Rolling,
     /// All servers at nearly the same moment. There are no faults.
     Together,
@@ -58,11 +58,11 @@ enum Clients {
     Gone,
 }
 
-/// What the restarts of a run remember.
+/// The state of a run's restarts.
 #[derive(Debug)]
 pub struct Restarter {
     rng: Rng,
-    /// The servers that were members when they last ended, so that others may accuse them.
+    /// The servers that were still members when they last exited. Other servers may accuse them.
     ended_as_members: Vec<ServerId>,
     /// Whether a server has stopped because it could not leave.
     has_any_stayed: bool,
@@ -149,9 +149,10 @@ impl World {
         self.queue.push(self.now, What::Terminate { node });
     }
 
-    /// A server gets SIGTERM.
+    /// Sends SIGTERM to a server.
     pub fn terminate(&mut self, node: usize) {
-        // A stall that is watched alone may have begun since the signal was planned.
+        // A watched stall, which must be the only fault, may have begun since the signal was
+        // scheduled.
         let host = &self.servers[node];
         if host.machine.is_none() || host.stop.is_some() || !self.is_time_for_faults() {
             return;
@@ -161,7 +162,7 @@ impl World {
         self.give(node, [Event::Stop]);
     }
 
-    /// A server that was told to leave stays on the ring, and stops (R149).
+    /// Stops a server that was told to leave but must stay on the ring (R149).
     pub fn stay(&mut self, node: usize, obstacle: LeaveObstacle) {
         self.note(format!("s{} stops without leaving: {obstacle}", node + 1));
         self.faults.leaving.remove(&node);
@@ -177,7 +178,7 @@ impl World {
         self.queue.push(self.now + CHECK_EVERY, What::Stopping { node, boot: host.boot });
     }
 
-    /// A server's state machine has asked for the drain.
+    /// Starts draining a server's clients, at the request of its state machine.
     pub fn begin_drain(&mut self, node: usize) {
         let stop = self.servers[node].stop.as_mut().expect("it was told to stop");
         stop.clients = Clients::Draining { since: self.now };
@@ -185,7 +186,7 @@ impl World {
         self.check_roles(node);
     }
 
-    /// The host of a stopping server takes its next step.
+    /// Executes the next step of a server's stop.
     pub fn continue_stop(&mut self, node: usize, boot: u32) {
         if !self.is_alive(node, boot) {
             return;
@@ -219,9 +220,9 @@ impl World {
         has_stops && self.servers.iter().any(is_away)
     }
 
-    /// Returns whether slots take writes without one of their servers.
+    /// Returns whether slots still take writes when one of their servers is down.
     fn has_spare_copy(&self) -> bool {
-        // The default of two copies holds only where there are three.
+        // The default minimum of two copies applies only where there are three.
         let min_copies = self.plan.settings.min_copies.unwrap_or(1);
         self.plan.servers.min(self.plan.settings.replica_count) > min_copies
     }
@@ -254,7 +255,7 @@ impl World {
         }
     }
 
-    /// Returns whether an accusation is one that a stop must not cause.
+    /// Returns whether an accusation is one that an orderly stop must never cause.
     pub fn is_blame_for_stop(&self, node: usize, accused: ServerId) -> bool {
         self.servers[node].stop.is_some()
             || self.plan.has_only_restarts() && !self.restarter.ended_as_members.contains(&accused)

@@ -1,8 +1,10 @@
-//! Bits that flip in several copies of a slot at once (R80, R81): `simulate --rot`.
+//! Bit rot: bits that flip in several copies of a slot at once (R80, R81). `simulate --rot` turns
+//! it on.
 //!
-//! A fault damages records at several holders, and leaves one readable copy of each at a member. At
-//! a start, some of a server's damaged records are hidden from it. Half of the seeds have no scrub
-//! before the faults end, so reads, reports and copies meet the damage first.
+//! Each fault damages records at several of the slot's holders, and leaves one readable copy of
+//! each record at a member. When a server starts, some of its damaged records are hidden from it.
+//! Half of the seeds run no scrub before the faults end, so that reads, reports and copying find
+//! the damage first.
 //!
 //! In the end every member must be able to read all its records. A slot is excused only if no server
 //! has a readable copy of some record any more, or if its only member's copy is unverified. If
@@ -21,7 +23,7 @@ impl Plan {
     pub fn with_rot(seed: u64) -> Self {
         let plan = Self::new(seed);
         let weight = plan.kinds.iter().map(|(_, weight)| weight).sum::<u32>();
-        // A server that is lost for good would take readable copies with it.
+        // A permanently lost server would take readable copies with it.
         let kinds = plan.kinds.iter().copied().filter(|(kind, _)| *kind != Kind::Lose);
         let more =
             [(Kind::Damage, weight), (Kind::Kill, weight / 4), (Kind::PowerAll, weight / 16)];
@@ -51,10 +53,10 @@ impl World {
         host.disk.model().filter(|_| matches!(host.state, State::Up | State::Down))
     }
 
-    /// Damages some records of one slot, each at all holders but one member, or at fewer.
+    /// Damages some records of one slot. Each record stays readable on at least one member.
     pub(super) fn rot(&mut self) {
         let Some(slot) = SlotId::new(self.faults.rng.u16(0..self.plan.slots)) else { return };
-        // A surplus member may be removed before anybody can meet the damage.
+        // A surplus member may be removed before any server finds the damage.
         let stays = |id: &ServerId| self.ecs.map.ideal(slot).contains(id);
         let members: Vec<ServerId> = self.ecs.map.slot(slot).members().filter(stays).collect();
         for _ in 0..self.faults.rng.usize(1..=4) {
@@ -78,8 +80,8 @@ impl World {
         }
     }
 
-    /// Hides some damaged records from a server that starts. Returns whether it may register as
-    /// complete in spite of all that is hidden.
+    /// Hides some damaged records from a starting server. Returns whether the server may still
+    /// register as complete.
     pub fn hide_damage(&mut self, node: usize) -> bool {
         let slots: Vec<SlotId> = self.ecs.map.slots().map(|(slot, _)| slot).collect();
         let has_rot = self.plan.has_rot;
@@ -113,9 +115,9 @@ impl World {
         !is_hidden_elsewhere && disks.any(|disk| disk.can_supply(slot, record))
     }
 
-    /// Notes the keys that a server's step has logged as perhaps deleted. Ends the run when a
-    /// primary has verified its copy, and one of them has really come back: that is the limit of
-    /// R81. A value that comes back without being named fails the usual checks.
+    /// Notes the keys that a server's step has logged as possibly deleted. Ends the run if one of
+    /// them has really come back after the primary verified its copy, which is the known limit of
+    /// R81. A value that comes back without being logged fails the usual checks.
     pub fn watch_doubtful_keys(&mut self, node: usize, actions: &[Action]) {
         for action in actions {
             if let Action::Notice(Notice::MayBeDeleted(slot, key)) = action {
@@ -140,7 +142,7 @@ impl World {
         }
     }
 
-    /// Lets a server meet all its damage, if the plan has a scrub at this time.
+    /// Makes a server discover all its damage, if the plan has a scrub at this time.
     pub fn scrub(&mut self, node: usize) {
         let is_due = self.healed_at > 0 || self.plan.seed.is_multiple_of(2);
         if let Some(disk) = self.servers[node].disk.model_mut().filter(|_| is_due) {
@@ -148,7 +150,7 @@ impl World {
         }
     }
 
-    /// Returns whether a member of a slot lacks a record that it cannot get from anybody.
+    /// Returns whether a member of a slot lacks a record that no server can supply.
     pub fn is_beyond_repair(&self, slot: SlotId) -> bool {
         let listed = self.ecs.map.slot(slot);
         let sources = self.ecs.map.known_servers().keys();
@@ -164,7 +166,7 @@ impl World {
             listed.former.clone()
         };
         let is_unverified = |host: &Host| {
-            // The damage ends without a comparison where the copy is empty, but the ECS still waits.
+            // An empty copy's damage is cleared without a comparison, but the ECS still waits.
             let is_empty = host.disk.is_empty(slot) && host.disk.commit_point(slot) == Lsn(0);
             let is_given_up = listed.primary.is_none() && host.was_unverifiable && is_empty;
             last == [host.id] && (host.disk.has_unnamed_damage() || is_given_up)

@@ -1,4 +1,5 @@
-//! Faults, drawn from the plan: what begins when, for how long, and what ends it.
+//! The fault schedule: draws random faults from the plan, starts them, and ends them after a random
+//! time.
 
 use std::collections::BTreeSet;
 
@@ -17,10 +18,10 @@ use crate::queue::{MS, Nanos, SECOND, What};
 use crate::tell;
 use crate::world::World;
 
-/// A fault that goes on.
+/// A fault in progress.
 #[derive(Clone, Debug)]
 pub enum Active {
-    /// Ways that are blocked.
+    /// These links are blocked, each given as (sender, receiver).
     Blocked(Vec<(usize, usize)>),
     /// Every message is slow.
     SlowNet,
@@ -30,11 +31,11 @@ pub enum Active {
     SlowEcsDisk(usize),
     /// A server's disk is full.
     FullDisk(usize),
-    /// A server's memory has a limit that its keys are near.
+    /// A server's keys are near its memory limit.
     FullMemory(usize),
-    /// A server's disk stands still.
+    /// A server's disk hangs.
     Hung(usize),
-    /// A server's machine makes no step.
+    /// A server's state machine makes no step.
     Stuck,
     /// Nothing passes on a server's data connections.
     Choked(usize),
@@ -45,20 +46,20 @@ pub enum Active {
 /// The faults of a run.
 #[derive(Debug)]
 pub struct Faults {
-    /// Draws of all faults.
+    /// The random number generator for all faults.
     pub rng: Rng,
     active: Vec<Option<Active>>,
-    /// Until when each node stands still.
+    /// The time until which each node is paused.
     pub paused_until: Vec<Nanos>,
-    /// What was done, for the report.
+    /// A description of each fault so far, for the report.
     pub told: Vec<String>,
     lost_count: usize,
     lost_at: Nanos,
     /// Servers that were asked to leave.
     pub leaving: BTreeSet<usize>,
-    /// The ambush that goes on.
+    /// The ambush in progress.
     pub ambush: Option<Ambush>,
-    /// What a disk that stands still is watched for.
+    /// The stall that is being watched.
     pub watch: Option<Watch>,
     /// When a fault last followed an early reply.
     pub struck_at: Nanos,
@@ -66,11 +67,11 @@ pub struct Faults {
     pub is_over: bool,
 }
 
-/// How long the cluster gets after a server was lost before the next may be.
+/// The minimum time between two permanent losses of servers.
 const RESTORE_MIN: Nanos = 12 * SECOND;
 
 impl Faults {
-    /// Returns no faults yet.
+    /// Returns the initial state, without faults.
     pub fn new(node_count: usize, rng: Rng) -> Self {
         Self {
             rng,
@@ -87,7 +88,7 @@ impl Faults {
         }
     }
 
-    /// Draws a time between two, short ones more often.
+    /// Draws a log-uniform duration between `from` and `to`, so that short ones are more likely.
     pub fn span(&mut self, from: Nanos, to: Nanos) -> Nanos {
         let share = self.rng.f64();
         (from as f64 * (to as f64 / from as f64).powf(share)) as Nanos
@@ -106,13 +107,13 @@ impl Faults {
 }
 
 impl World {
-    /// Tells what is done.
+    /// Records a fault in the trace and in the report.
     pub fn note(&mut self, what: String) {
         tell!(self, "FAULT {what}");
         self.faults.told.push(format!("{:.3} s  {what}", self.now as f64 / 1e9));
     }
 
-    /// Begins the next fault and plans the one after.
+    /// Starts the next fault, and schedules the one after it.
     pub fn next_fault(&mut self) {
         if self.faults.is_over {
             return;
@@ -170,7 +171,8 @@ impl World {
         }
     }
 
-    /// Notes a fault that goes on for a drawn time; returns for how long.
+    /// Registers an active fault, and schedules its end after a random duration. Returns the
+    /// duration.
     pub fn phase(&mut self, what: String, active: Active, from: Nanos, to: Nanos) -> Nanos {
         let span = self.faults.span(from, to);
         self.note(format!("{what} for {} ms", span / MS));
@@ -248,7 +250,7 @@ impl World {
         self.queue.push(self.now + after, What::EcsStart { boot: self.ecs.boot });
     }
 
-    /// Draws a server, or a place of the ECS.
+    /// Picks a random server or node of the ECS.
     fn any_party(&mut self) -> usize {
         let parties = self.parties();
         parties[self.faults.rng.usize(0..parties.len())]
@@ -259,7 +261,7 @@ impl World {
         self.pause_node(node);
     }
 
-    /// Makes a process stand still for a drawn time.
+    /// Pauses a process for a random time.
     pub fn pause_node(&mut self, node: usize) {
         let span = self.faults.span(100 * MS, 3 * SECOND);
         self.note(format!("{} stands still for {} ms", self.node_name(node), span / MS));
@@ -267,7 +269,7 @@ impl World {
         *until = (*until).max(self.now + span);
     }
 
-    /// Returns a node's name in the story.
+    /// Returns a node's name in the trace.
     pub fn node_name(&self, node: usize) -> String {
         if let Some(machine) = self.group.as_ref().and_then(|it| node.checked_sub(it.first_node)) {
             return crate::hosts::group::address(machine);
@@ -289,7 +291,7 @@ impl World {
         }
         let a = self.faults.rng.usize(0..count);
         let others = count + 1 + self.clients.len();
-        // Servers mostly; now and then the coordinator or a client.
+        // The other end is usually a server, and sometimes the coordinator or a client.
         let b = match self.faults.rng.u8(0..10) {
             0..6 => self.faults.rng.usize(0..count),
             6..9 => count,
@@ -310,7 +312,7 @@ impl World {
         self.separate(self.parties().into_iter().filter(|b| *b != a).map(|b| (a, b)).collect());
     }
 
-    /// Draws for each server, and the coordinator, on which side it is.
+    /// Partitions the servers and the coordinator into two random sides.
     fn split(&mut self) {
         let parties = self.parties();
         let count = parties.len();
@@ -330,12 +332,13 @@ impl World {
         }
     }
 
-    /// Returns whether faults may come: nobody waits to see what comes of one alone.
+    /// Returns whether a new fault may start. None may while the effect of a single fault is being
+    /// watched.
     pub fn is_time_for_faults(&self) -> bool {
         self.now >= FAULTS_FROM && !self.faults.is_over && self.faults.watch.is_none()
     }
 
-    /// Returns whether nothing is wrong now.
+    /// Returns whether no fault is active, apart from wrong clocks.
     pub fn is_calm(&self) -> bool {
         self.faults.active.iter().flatten().all(|active| matches!(active, Active::WrongClock(_)))
             && self.faults.paused_until.iter().all(|until| *until <= self.now)
@@ -347,8 +350,9 @@ impl World {
             && self.servers.iter().all(|host| host.is_well())
     }
 
-    /// Cuts off one of a slot's holders at the moment in which the coordinator changes them: it serves clients on with what
-    /// it knew, while the others go on with what it does not know. Most of what systems lost they lost here.
+    /// Now and then cuts off one of a slot's holders just as the coordinator changes them. That
+    /// server keeps serving clients with its old map, while the others continue with the new one.
+    /// This is where other systems have lost most of their data.
     pub fn strike_at_change(&mut self, entry: &Entry) {
         let is_time = self.is_time_for_faults();
         if !is_time || self.faults.rng.u8(0..100) >= self.plan.cut_percent {
@@ -398,7 +402,7 @@ impl World {
         }
     }
 
-    /// Connections across a partition are given up after a while, mostly by one end.
+    /// Schedules the timeout of each connection across a partition. Usually one end gives up first.
     fn doom(&mut self, a: usize, b: usize) {
         for conn in self.net.between(a, b) {
             let after = self.faults.span(50 * MS, 3 * SECOND);
@@ -407,7 +411,7 @@ impl World {
         }
     }
 
-    /// An end gives a connection up, if nothing can pass there still.
+    /// Makes one end give up a connection, if the partition still blocks it.
     pub fn give_up(&mut self, conn: usize, first: usize) {
         let [a, b] = self.net.conns[conn].nodes;
         if self.net.is_cut(a, b) {
@@ -433,8 +437,8 @@ impl World {
         }
     }
 
-    /// A record on a disk can be read no more, where another member has it: one at a time, as a cluster
-    /// that reads its disks now and then has it.
+    /// Makes a record on a server's disk unreadable, if another member has it. Only one record is
+    /// damaged at a time, as in a cluster that scrubs its disks regularly.
     fn damage(&mut self, node: usize) {
         if self.is_any_torn() {
             return;
@@ -453,7 +457,7 @@ impl World {
         }
     }
 
-    /// Returns whether a record anywhere cannot be read.
+    /// Returns whether any server has an unreadable record.
     fn is_any_torn(&self) -> bool {
         let is_torn = |host: &Host| self.ecs.map.slots().any(|(id, _)| host.disk.is_damaged(id));
         self.servers.iter().any(is_torn)
@@ -466,7 +470,7 @@ impl World {
         }
     }
 
-    /// Returns how many others are on the ring, are not lost, and were not asked to leave.
+    /// Returns how many other servers are on the ring, are not lost, and were not asked to leave.
     pub fn staying(&self, id: ServerId) -> usize {
         let stays = |(node, host): &(usize, &Host)| {
             let is_on = self.ecs.map.ring().contains(host.id);
@@ -478,7 +482,8 @@ impl World {
         self.servers.iter().enumerate().filter(stays).count()
     }
 
-    /// A server is lost for good, if enough remain: at most one less than there are copies at a time.
+    /// Destroys a server permanently, if enough remain. Fewer servers are lost than a slot has
+    /// copies.
     fn lose(&mut self, node: usize) {
         let copies = self.plan.settings.replica_count;
         let is_early = self.faults.lost_count > 0 && self.now < self.faults.lost_at + RESTORE_MIN;
@@ -507,7 +512,7 @@ impl World {
         self.servers.iter().any(|host| host.id == id && host.state == State::Up)
     }
 
-    /// All faults end and everybody is started again.
+    /// Ends all faults and restarts all processes.
     pub fn heal(&mut self) {
         tell!(self, "HEAL");
         self.faults.is_over = true;

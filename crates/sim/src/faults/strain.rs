@@ -1,4 +1,4 @@
-//! What slows a cluster down or sets its servers apart, without being a fault.
+//! Conditions that slow a cluster down or make its servers differ, but are not faults.
 //!
 //! Seeds differ in bandwidth, the cost of a step, the lengths of leases, firewalls that refuse
 //! connections, and servers without heartbeats.
@@ -10,21 +10,22 @@ use crate::queue::{MS, Nanos};
 /// The strain of a run.
 #[derive(Clone, Debug, Default)]
 pub struct Strain {
-    /// Whether the run has no faults, so that nobody may be accused and no outcome be unknown.
+    /// Whether the run has no faults, so that no server may be accused and no outcome may be
+    /// unknown.
     pub is_load_alone: bool,
-    /// Bytes a second from one server to another, if that is limited.
+    /// The bytes per second from one server to another, if there is a limit.
     pub bandwidth: Option<u64>,
-    /// How long each step of a server's machine takes, at most.
+    /// The maximum duration of a step of a server's state machine.
     pub step_cost: Nanos,
-    /// How long each server's syncs take at least.
+    /// The minimum duration of each server's syncs.
     pub syncs: [Nanos; 3],
-    /// Writers that send one write after the other.
+    /// The number of writers, each of which sends one write at a time.
     pub writer_count: usize,
-    /// The length of their values.
+    /// The length of the writers' values.
     pub value_len: usize,
-    /// How long their scripts take; 0 if they send puts.
+    /// How long each of the writers' scripts takes, or 0 if they send puts.
     pub script_cost: Nanos,
-    /// Whether connections across a partition are refused, as if the server had ended.
+    /// Whether connections across a partition are refused, as if the server had exited.
     pub has_firewalls: bool,
     /// Whether the servers' leases have different lengths.
     pub has_uneven_leases: bool,
@@ -42,7 +43,7 @@ impl Strain {
         }
     }
 
-    /// Draws the load of a run without faults: one kind of writers, on disks that may be slow.
+    /// Draws the load of a run without faults: one kind of writer, on disks that may be slow.
     pub fn draw_load(rng: &mut Rng) -> Self {
         let writers = match rng.u8(0..5) {
             0 => Self::huge_values(),
@@ -63,17 +64,17 @@ impl Strain {
         Self { is_load_alone: true, step_cost: 100_000, ..Self::default() }
     }
 
-    /// Returns one writer whose values take longer to arrive than a stall may last.
+    /// Returns a load of one writer, whose values take longer to arrive than a stall may last.
     pub fn huge_values() -> Self {
         Self { bandwidth: Some(200_000), writer_count: 1, value_len: 1 << 20, ..Self::load() }
     }
 
-    /// Returns fifty writers of large values on a slow network.
+    /// Returns a load of fifty writers of large values on a slow network.
     pub fn crowd() -> Self {
         Self { bandwidth: Some(200_000), writer_count: 50, value_len: 64 << 10, ..Self::load() }
     }
 
-    /// Returns writers of scripts that take so long each.
+    /// Returns a load of writers whose scripts each take `script_cost`.
     pub fn scripts(writer_count: usize, script_cost: Nanos) -> Self {
         Self { writer_count, script_cost, ..Self::load() }
     }

@@ -1,4 +1,5 @@
-//! Zones: servers state them, some change theirs, and every ring must spread the copies (R59).
+//! Simulates zones. Servers declare their zones, some change them, and every ring must spread each
+//! slot's copies over the zones (R59).
 //!
 //! Half of the seeds with faults put the servers into up to four zones. In some of them a server
 //! changes its zone at each start.
@@ -14,9 +15,9 @@ use crate::world::World;
 /// The zones of a run.
 #[derive(Clone, Debug)]
 pub struct ZonePlan {
-    /// The zone of each server, by its place.
+    /// The zone of each server, by the server's index.
     pub zones: Vec<u32>,
-    /// A server that is in another zone after each start.
+    /// A server that is in a different zone after each start.
     pub nomad: Option<usize>,
 }
 
@@ -35,14 +36,14 @@ impl ZonePlan {
 }
 
 impl World {
-    /// Returns the event by which the server on a connection states its zone, if it has one.
+    /// Returns the event with which the server on a connection declares its zone, if it has one.
     pub fn stated_zone(&self, conn: usize) -> Option<Event> {
         let connection = &self.net.conns[conn];
         let zone = self.plan.zones.as_ref()?.zone(connection.nodes[0], connection.boots[0]);
         Some(Event::Zone(ConnectionId(conn as u64), zone))
     }
 
-    /// The operator has the copies spread, where a server may have changed its zone.
+    /// Makes the operator run `spread`, if a server may have changed its zone.
     pub fn spread(&mut self) {
         if self.plan.zones.as_ref().is_some_and(|plan| plan.nomad.is_some()) {
             let room = self.servers.iter().map(|host| (host.id, u64::MAX)).collect();
@@ -50,7 +51,8 @@ impl World {
         }
     }
 
-    /// Checks that no zone has two copies of a slot more than one that could take another.
+    /// Checks that each slot's copies are spread evenly: no zone has two more of them than a zone
+    /// that could take another copy.
     pub fn check_zones(&mut self) {
         let map = &self.ecs.map;
         let (Some(plan), Some(placed)) = (&self.plan.zones, map.ring().zones()) else { return };

@@ -1,8 +1,9 @@
-//! The clients' host: their requests and answers on the way, and lost connections.
+//! The host of the simulated clients: it delivers their requests and replies, and breaks their
+//! connections.
 //!
-//! Each attempt of a client is a request on a way of its own. Between a client and a server that cannot hear each other it
-//! is held, dropped, or answered into nothing; the client then learns at some moment that its
-//! connection is gone, while the request may still arrive.
+//! Each attempt of a client travels as an independent request. If a partition separates the client
+//! from the server, the request is held or dropped, or its reply is lost. At some point the client
+//! then learns that its connection is broken, although the request may still arrive.
 
 use cluster::txn::Step;
 use cluster::{Ask, Bytes, Durability, Lsn, OpId, Reply, SlotId};
@@ -13,20 +14,20 @@ use crate::words;
 use crate::workloads::client::{ClientAction, ClientEvent};
 use crate::world::World;
 
-/// Who asked.
+/// The sender of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
     /// A client.
     Client(usize),
     /// A measuring probe.
     Probe,
-    /// A test, which looks at the attempt itself.
+    /// A test, which inspects the attempt itself.
     Test,
-    /// Who counts pairs up.
+    /// The workload that increments pairs of keys.
     Pair,
-    /// Who clears slots.
+    /// The workload that clears slots.
     Clearer,
-    /// Who uses the database whose form changes.
+    /// A client of the database whose placement changes.
     Visitor,
     /// The thread of a server that deletes expired values.
     Expirer(usize),
@@ -40,30 +41,30 @@ pub enum Owner {
     Applications(usize),
 }
 
-/// One attempt.
+/// One attempt to send a request and get its reply.
 #[derive(Debug)]
 pub struct Attempt {
-    /// Who asked.
+    /// The sender of the request.
     pub owner: Owner,
-    /// The number its owner gave it.
+    /// The number that the owner gave the attempt.
     pub number: u64,
-    /// The node asked.
+    /// The server that the request is sent to.
     pub node: usize,
     /// The key's slot.
     pub slot: SlotId,
     /// The key.
     pub key: Bytes,
-    /// What for.
+    /// The requested operation.
     pub ask: Ask,
-    /// The mark that its client's server has given it (R137).
+    /// The durability with which the client's server has marked the request (R137).
     pub durability: Durability,
-    /// When it was sent.
+    /// When the request was sent.
     pub sent_at: Nanos,
     /// The newest acknowledged lsn of the key when the request arrived.
     pub floor: Option<Lsn>,
-    /// It does not arrive before this time.
+    /// The request does not arrive before this time.
     pub held_until: Nanos,
-    /// The attempt that travels behind it on the same link.
+    /// The attempt that follows this one on the same link.
     next: Option<usize>,
     /// The reply, once the server has made one.
     pub reply: Option<Reply>,
@@ -74,7 +75,7 @@ pub struct Attempt {
 }
 
 impl Attempt {
-    /// Returns the id of its request, if it is a write that has one.
+    /// Returns the request id, if the attempt is a write that has one.
     pub fn request(&self) -> Option<(u64, u64)> {
         match &self.ask {
             Ask::Put { request, .. }
@@ -91,7 +92,7 @@ impl Attempt {
     }
 }
 
-/// Returns a step without its purpose and its time.
+/// Returns a step without its `Drain` and `Timed` wrappers.
 pub fn bare(step: &Step) -> &Step {
     match step {
         Step::Drain(inner) | Step::Timed(_, _, inner) => bare(inner),
@@ -99,13 +100,13 @@ pub fn bare(step: &Step) -> &Step {
     }
 }
 
-/// Least time between two maps told to a client.
+/// The minimum time between two maps sent to a client.
 const MAP_EVERY: Nanos = 10 * MS;
-/// How often a way that is blocked is tried again.
+/// How often delivery over a blocked link is retried.
 const AGAIN: Nanos = 40 * MS;
 
 impl World {
-    /// Steps a client and carries out what it says.
+    /// Steps a client and executes its actions.
     pub fn step_client(&mut self, client: usize, event: ClientEvent) {
         let mut actions = std::mem::take(&mut self.client_actions);
         self.clients[client].step(self.now, event, &mut self.history, &mut actions);
@@ -119,7 +120,8 @@ impl World {
                 ClientAction::AskMap { server } => {
                     let node = self.servers.iter().position(|host| host.id == server);
                     let at = self.now + 2 * self.net.delay();
-                    // A client that learns nothing new shall not fill the world with its asking.
+                    // A client that learns nothing new must not flood the simulation with requests
+                    // for the map.
                     let told_at = self.told_at.entry(client).or_default();
                     let at = at.max(*told_at + MAP_EVERY);
                     *told_at = at;
@@ -133,7 +135,7 @@ impl World {
         self.client_actions = actions;
     }
 
-    /// Sends an attempt on its way.
+    /// Sends a request to a server.
     pub fn ask(
         &mut self,
         owner: Owner,
@@ -146,7 +148,7 @@ impl World {
         self.ask_behind(None, (owner, number), node, (slot, key), ask);
     }
 
-    /// Sends an attempt that is executed after the one `before` it, or not at all.
+    /// Sends a request that is executed after the attempt `before`, or not at all.
     pub fn ask_behind(
         &mut self,
         before: Option<usize>,
@@ -185,7 +187,8 @@ impl World {
         }
     }
 
-    /// Lets the attempt behind this one arrive, now and then in another read of the link.
+    /// Delivers the attempt that follows this one. Now and then it arrives later, in a separate
+    /// read of the link.
     fn send_next(&mut self, attempt: usize) {
         if let Some(next) = self.attempts[attempt].next {
             let delay = if self.net_rng.u8(..4) == 0 { self.net.delay() } else { 0 };
@@ -209,7 +212,7 @@ impl World {
         }
     }
 
-    /// The client's connection will be found broken.
+    /// Schedules the client to find its connection broken within the given time.
     pub fn lose_attempt(&mut self, attempt: usize, within: Nanos) {
         let a = &mut self.attempts[attempt];
         if !std::mem::replace(&mut a.is_losing, true) {
@@ -222,7 +225,7 @@ impl World {
         }
     }
 
-    /// A request arrives.
+    /// Handles the arrival of a request at its server.
     pub fn request(&mut self, attempt: usize) {
         let a = &self.attempts[attempt];
         let (node, owner) = (a.node, a.owner);
@@ -236,7 +239,8 @@ impl World {
             }
             return;
         }
-        // Servers ask for permits for Redis clients, and plans with pairs or transactions are those that have such clients.
+        // Servers request permits only for Redis clients, which exist in plans with pairs or
+        // transactions.
         let wants_permits = self.plan.has_pairs || self.plan.has_transactions;
         if wants_permits && matches!(a.ask, Ask::Get) && self.servers[node].rng.bool() {
             self.step(node, cluster::Event::PermitWanted(a.slot));
@@ -270,7 +274,7 @@ impl World {
         }
     }
 
-    /// Gives an operation to the machine.
+    /// Passes an operation to a server's state machine.
     pub fn ask_machine(&mut self, node: usize, attempt: usize) {
         let a = &self.attempts[attempt];
         let (slot, key, ask) = (a.slot, a.key.clone(), a.ask.clone());
@@ -280,7 +284,7 @@ impl World {
         );
     }
 
-    /// A server answers.
+    /// Checks a server's reply, and sends it to the client.
     pub fn reply(&mut self, node: usize, op: OpId, reply: Reply) {
         let attempt = op.0 as usize;
         assert!(
@@ -307,7 +311,7 @@ impl World {
         self.queue.push(at, What::Answer { attempt });
     }
 
-    /// An answer arrives.
+    /// Handles the arrival of a reply at its client.
     pub fn answer(&mut self, attempt: usize) {
         let a = &self.attempts[attempt];
         if a.is_done {
@@ -330,7 +334,7 @@ impl World {
             Owner::Client(client) => {
                 let slot = self.attempts[attempt].slot;
                 *self.unanswered.entry((client, slot)).or_default() -= 1;
-                // Whoever was told nothing for certain will ask again under the same number.
+                // A client that got no definite reply will retry with the same request number.
                 if !matches!(reply, Reply::Unknown | Reply::Refused(_)) {
                     self.forget_client(client, slot);
                 }
@@ -349,8 +353,9 @@ impl World {
         }
     }
 
-    /// Now and then a client says that it needs to be remembered no more in a slot (R24): it may, once every attempt there was
-    /// answered. One that was lost may still arrive, and would be carried out again.
+    /// Now and then makes a client tell a slot to forget its last request (R24). A client may do so
+    /// once all its attempts in the slot were answered. A lost attempt could still arrive, and
+    /// would be executed again.
     fn forget_client(&mut self, client: usize, slot: SlotId) {
         if self.unanswered.get(&(client, slot)) != Some(&0) || self.net_rng.u8(0..32) > 0 {
             return;
@@ -364,7 +369,7 @@ impl World {
         }
     }
 
-    /// A client finds its connection broken.
+    /// Tells an attempt's owner that its connection is broken.
     pub fn lost(&mut self, attempt: usize) {
         let a = &mut self.attempts[attempt];
         if std::mem::replace(&mut a.is_done, true) {
@@ -398,7 +403,7 @@ impl World {
         }
     }
 
-    /// A server that can be reached tells a client its map.
+    /// Sends a client the map of a server that it can reach.
     pub fn tell_map(&mut self, client: usize, node: usize) {
         let me = self.client_node(Owner::Client(client));
         let can = |node: usize| self.servers[node].machine.is_some() && !self.net.is_cut(me, node);

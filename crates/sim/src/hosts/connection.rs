@@ -1,4 +1,4 @@
-//! A client's connection to a server, with the shipped [`Router`] that sends its commands on.
+//! A client's connection to a server, with the production [`Router`] that forwards its commands.
 
 use std::ops::Range;
 
@@ -16,20 +16,20 @@ pub struct Connection {
     pub node: usize,
     pub boot: u32,
     pub router: Router,
-    /// The commands of its present pipeline, and the next one to be answered.
+    /// The numbers of the current pipeline's commands, and of the next command to be answered.
     pub ids: Range<usize>,
     pub next: usize,
     pub well_at: Time,
 }
 
-/// What a router wants of the workload.
+/// An action of the router that the workload must handle.
 #[derive(Debug)]
 pub enum Routed {
-    /// A try of the command with this number.
+    /// An attempt to execute the command with this number.
     Try(usize, Try),
     /// A command's reply, and whether the client is told that it may send the pipeline again (R31).
     Reply { id: usize, reply: Reply, may_repeat: bool },
-    /// A tick when the server's clock has gone on by so much.
+    /// A request for a tick after this much time on the server's clock.
     WakeIn(Nanos),
 }
 
@@ -41,18 +41,18 @@ impl Connection {
         Self { node, boot: host.boot, router, ids: 0..0, next: 0, well_at: Time(0) }
     }
 
-    /// Returns whether its server still runs, and has not closed it for a stop.
+    /// Returns whether the server still runs, and has not closed the connection in order to stop.
     pub fn is_open(&self, hosts: &[Host]) -> bool {
         let host = &hosts[self.node];
         host.boot == self.boot && (host.takes_requests() || !self.router.is_idle())
     }
 
-    /// Returns whether it waits for replies of this server.
+    /// Returns whether the connection waits for replies from this server.
     pub fn is_busy_at(&self, node: usize) -> bool {
         self.node == node && !self.router.is_idle()
     }
 
-    /// Returns the events that submit a pipeline, whose commands have the numbers from `first` on.
+    /// Returns the events that submit a pipeline, whose commands are numbered from `first`.
     pub fn submit(&mut self, first: usize, commands: Vec<Route>) -> Vec<RouterEvent> {
         (self.ids, self.next) = (first..first + commands.len(), first);
         let submits = commands
@@ -61,7 +61,7 @@ impl Connection {
         [RouterEvent::PipelineEnded].into_iter().chain(submits).chain([RouterEvent::Tick]).collect()
     }
 
-    /// Steps its router, unless its server has ended. Memory is granted at once.
+    /// Steps the router, unless the server has exited. Claims for memory are granted at once.
     pub fn route(
         &mut self,
         hosts: &[Host],

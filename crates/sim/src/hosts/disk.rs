@@ -1,4 +1,5 @@
-//! A model of the storage engine's contract, strict about its use and as unkind as the contract allows.
+//! A model of the storage engine's contract. It asserts that callers keep the contract, and behaves
+//! as badly as the contract allows.
 //!
 //! ```text
 //! held:    every record in the files, by lsn and key position 0: found at the start, durable
@@ -6,13 +7,17 @@
 //! commit:  as told ▲ kept: surely on disk           what a crash leaves lies between them, and never ahead of the sync
 //! ```
 //!
-//! A *kill* of the process leaves all that was written (the page cache survives), and drops what was only staged; a *power* loss cuts a random
-//! piece off what was not really synced. Records that a newer, durable one of their key replaced may be
-//! merged away at any moment, tombstones below the floor too, so that a wrong floor or a commit point that runs ahead shows.
-//! The last record of a client's request is never merged away. A crash brings back each key's first tombstone that has gone.
+//! A *kill* of the process keeps all written records, because the page cache survives, and drops
+//! those that were only staged. A *power* loss drops a random suffix of the records that were not
+//! really synced.
 //!
-//! Records may be damaged, as `damage` says (R4). A value past its end is a tombstone from the next
-//! merge on that `expiry` allows.
+//! A merge may at any time remove a record that a newer, durable record of its key has replaced, or
+//! a tombstone below the floor. This exposes a wrong floor, or a commit point that runs ahead. The
+//! last record of a client's request is never merged away. A crash brings back the first removed
+//! tombstone of each key.
+//!
+//! Records may be damaged, as the `damage` module describes (R4). An expired value becomes a
+//! tombstone at the first merge that the `expiry` module allows.
 
 mod damage;
 mod expiry;
@@ -33,40 +38,42 @@ use damage::Damage;
 pub use expiry::Renewals;
 use moments::KeptSlot;
 
-/// What a key takes in memory besides its bytes, as in the engine.
+/// The memory that a key needs besides its bytes, as in the engine.
 const KEY_HEAD_LEN: u64 = 33;
 
 /// How a server's process ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Crash {
-    /// The process is killed; what it wrote stays in the page cache.
+    /// The process is killed. Its writes stay in the page cache.
     Kill,
-    /// The machine loses power; what was not synced is lost from some point on.
+    /// The machine loses power. Unsynced writes are lost from some point on.
     Power,
 }
 
-/// What a step of the machine did to its storage.
+/// The changes that one step of the state machine made to its storage.
 #[derive(Clone, Debug, Default)]
 pub struct Step {
-    /// What it appended.
+    /// The appended records.
     pub appends: Vec<(SlotId, Record)>,
-    /// What it published.
+    /// The published records.
     pub publishes: Vec<(SlotId, Record)>,
-    /// The values that a comparison has ended with a tombstone of their own lsn (R81).
+    /// The values that a comparison has deleted with a tombstone that has the value's own lsn
+    /// (R81).
     pub ended: Vec<(SlotId, Record)>,
-    /// Slots it changed, as bits.
+    /// The changed slots, as a bit set.
     pub touched: u64,
 }
 
-/// What host and checks need of a server's storage, besides what its machine does.
+/// The operations on a server's storage that the host and the checks need, besides those of the
+/// state machine.
 pub trait Disk: Storage + std::fmt::Debug {
-    /// Sets what the clock on the wall shows, in milliseconds.
+    /// Sets the wall-clock time, in milliseconds.
     fn set_clock(&mut self, now_ms: u64);
-    /// Damages a record of a slot that is durable, if it can; returns its key.
+    /// Damages a durable record of a slot, if there is one, and returns its key.
     fn damage(&mut self, slot: SlotId) -> Option<Bytes>;
     /// Returns whether a record of the slot is damaged.
     fn is_damaged(&self, slot: SlotId) -> bool;
-    /// Returns the model, if it is one and not the engine.
+    /// Returns the model, or `None` if this storage is the real engine.
     fn model(&self) -> Option<&SimStorage> {
         None
     }
@@ -74,7 +81,7 @@ pub trait Disk: Storage + std::fmt::Debug {
     fn model_mut(&mut self) -> Option<&mut SimStorage> {
         None
     }
-    /// Returns the engine, if it is that and not the model.
+    /// Returns the real engine, or `None` if this storage is the model.
     fn engine(&self) -> Option<&Store> {
         None
     }
@@ -82,40 +89,42 @@ pub trait Disk: Storage + std::fmt::Debug {
     fn set_full(&mut self, full: bool);
     /// Sets how tight the memory for keys is (R78).
     fn set_memory_pressure(&mut self, pressure: MemoryPressure);
-    /// Returns the bytes of memory that its keys and tombstones take.
+    /// Returns the bytes of memory that keys and tombstones use.
     fn keys_len(&self) -> u64;
-    /// Makes a full disk take some puts even then, if it can (R65).
+    /// Gives the disk a reserve, from which it accepts some puts when it is full (R65). Not every
+    /// disk supports this.
     fn keep_reserve(&mut self) {}
-    /// Returns whether it was given more than that reserve takes.
+    /// Returns whether more was written than the reserve holds.
     fn has_overflowed(&self) -> bool {
         false
     }
-    /// A sync fails: the disk takes nothing any more.
+    /// Makes a sync fail, after which the disk accepts no more writes.
     fn fail(&mut self);
     /// Returns whether a write or sync failed.
     fn is_failed(&self) -> bool;
-    /// Everything before `position` is given to the kernel. From the first call on, a model stages
-    /// what is appended until the next call.
+    /// Hands everything before `position` to the kernel. After the first call, the model stages
+    /// appended records until the next call.
     fn write(&mut self, _: Position) {}
     /// Returns whether a record is appended and not written, so that a kill would drop it.
     fn is_staged(&self, _: SlotId, _: &Record) -> bool {
         false
     }
-    /// Everything before `position` reaches the platter.
+    /// Syncs everything before `position` to the disk.
     fn synced(&mut self, position: Position);
-    /// Everything before `position` is told durable.
+    /// Notes that everything before `position` was reported as durable.
     fn tell(&mut self, position: Position);
-    /// Returns whether the slot is here.
+    /// Returns whether the storage has the slot.
     fn has(&self, slot: SlotId) -> bool;
-    /// Returns whether it holds the record or a newer one of its key, durable as far as was told if `is_durable`.
+    /// Returns whether the storage holds the record or a newer one of its key. With `is_durable`,
+    /// only records that were reported as durable count.
     fn holds(&self, slot: SlotId, record: &Record, is_durable: bool) -> bool;
     /// Returns the lsn of the key's newest record, pending or not.
     fn newest_of(&self, slot: SlotId, key: &[u8]) -> Option<Lsn>;
-    /// Returns the records in `(above, upto]` that are held, or were in this life.
+    /// Returns the records in `(above, upto]` that are held, or were held in this incarnation.
     fn records(&self, slot: SlotId, above: Lsn, upto: Lsn) -> Vec<&Record>;
     /// Returns the published records of a slot by key, tombstones too.
     fn published(&self, slot: SlotId) -> Vec<Record>;
-    /// Returns a page of a database's keys, and the next cursor. Only the engine can.
+    /// Returns a page of a database's keys, and the next cursor. Only the engine supports this.
     fn keys_from(
         &self,
         _: u8,
@@ -125,19 +134,19 @@ pub trait Disk: Storage + std::fmt::Debug {
     ) -> (Vec<Vec<u8>>, Option<ScanHash>) {
         unreachable!("the model has no parts")
     }
-    /// Merges what is worth it.
+    /// Runs a merge, if one is worthwhile.
     fn merge(&mut self);
-    /// Loses what the crash takes and recovers what is left; positions begin anew.
+    /// Simulates a crash and the recovery after it. Positions restart from zero.
     fn crash(&mut self, crash: Crash);
-    /// A step has ended: what it has staged is written.
+    /// Ends a step of the state machine, and writes the records that it has staged.
     fn end_step(&mut self) {}
-    /// Returns what the present step did; the checks empty it.
+    /// Returns the changes of the current step. The checks clear them.
     fn step(&mut self) -> &mut Step;
 }
 
-/// What can be asked of a record here.
+/// Tells whether a record leaves its key without a value.
 pub trait Ends {
-    /// Returns whether it is no value, or no more.
+    /// Returns whether the record is a tombstone or has expired.
     fn is_over(&self, now_ms: u64) -> bool;
 }
 
@@ -165,15 +174,16 @@ struct Held {
     record: Record,
 }
 
-/// What names a record in its slot: beside one with a key there may be one of the same lsn that only carries its request.
+/// Identifies a record within its slot. A record with a key may share its lsn with a record that
+/// only carries its request.
 type Name = (Lsn, Bytes);
 
-/// Returns what names a record.
+/// Returns a record's name.
 fn name(record: &Record) -> Name {
     (record.lsn, record.key.clone())
 }
 
-/// Returns the least name of an lsn.
+/// Returns the smallest name with this lsn.
 fn first(lsn: Lsn) -> Name {
     thread_local! {
         static EMPTY: Bytes = Bytes::from([]);
@@ -188,25 +198,25 @@ struct Slot {
     pending: BTreeSet<Name>,
     newest: BTreeMap<Bytes, Lsn>,
     requests: BTreeMap<u64, RequestEntry>,
-    /// Requests without their records, whose names are taken by other requests of their atomic
-    /// batch. They are never pending.
+    /// Request-only records whose name is already used by another request of their atomic batch.
+    /// They are never pending.
     further_requests: Vec<Held>,
     commit: Lsn,
     kept: Lsn,
-    /// Commit points not surely kept yet, each with the position that must be synced first.
+    /// Commit points that may not be durable yet, each with the position that must be synced first.
     later: VecDeque<(Lsn, u64)>,
-    /// Those that are kept for certain once their position is synced.
+    /// Commit points that are certainly durable once their position is synced.
     forced: VecDeque<(Lsn, u64)>,
     floor: Lsn,
     request_floor: Lsn,
     damage: Damage,
-    /// The first tombstone of each key that has gone in this life.
+    /// The first tombstone of each key that was removed in this incarnation.
     gone: BTreeMap<Bytes, Record>,
-    /// Its records at the moment of a recorder.
+    /// The slot's records in a recorder's snapshot.
     moment: Option<KeptSlot>,
 }
 
-/// What is in force and not durable yet, and how to take it back.
+/// A change that is in effect but not durable yet, with the data needed to undo it.
 #[derive(Clone, Debug)]
 enum Undo {
     Drop(SlotId, Box<Slot>),
@@ -217,32 +227,33 @@ enum Undo {
 /// The storage of one server.
 #[derive(Clone, Debug)]
 pub struct SimStorage {
-    /// What a crash may take back: the last of these.
+    /// The changes that are not durable yet. A crash may undo any suffix of them.
     undos: Vec<Undo>,
     slots: Vec<Option<Box<Slot>>>,
     rng: Rng,
     appended: u64,
-    /// Given to the kernel. `None`: all that is appended.
+    /// The position up to which records were handed to the kernel. `None` means all appended
+    /// records.
     written: Option<u64>,
-    /// Really on the platter.
+    /// The position up to which records are really synced.
     synced: u64,
-    /// Told durable under the policy.
+    /// The position up to which records were reported as durable under the sync policy.
     told: u64,
     full: bool,
     memory_pressure: MemoryPressure,
     reserve: Option<Reserve>,
     failed: bool,
-    /// Whether a start has missed records, and the copies were not compared since.
+    /// Whether a recovery has missed records, and the copies have not been compared since.
     has_unnamed_damage: bool,
-    /// Whether that damage is a cut.
+    /// Whether the missed records were cut off the end of a file.
     pub has_damaged_end: bool,
-    /// The writes under way in the whole cluster, for the next merge.
+    /// The writes in progress in the whole cluster, which the next merge must respect.
     pub renewals: Renewals,
     now_ms: u64,
     step: Step,
 }
 
-/// Slots that the bits of `touched` can name.
+/// The number of slots that fit into the bit set `touched`.
 const SLOT_COUNT_MAX: u16 = 64;
 
 impl SimStorage {
@@ -282,7 +293,7 @@ impl SimStorage {
         self.slots[usize::from(slot.index())].as_deref_mut().expect("the slot was not created")
     }
 
-    /// Takes back what never came to the disk, the newest first.
+    /// Undoes a random suffix of the changes that are not durable, newest first.
     fn take_back(&mut self) {
         let first = self.rng.usize(0..=self.undos.len());
         for undo in self.undos.drain(..).skip(first).rev() {
@@ -422,7 +433,8 @@ impl Disk for SimStorage {
     fn newest_of(&self, slot: SlotId, key: &[u8]) -> Option<Lsn> {
         let s = self.get(slot)?;
         let held = s.held.keys().rev().find(|(_, k)| **k == *key).map(|(lsn, _)| *lsn);
-        // As in `holds`, a hidden record counts until the copy is compared. It serves nothing before (R81).
+        // As in `holds`, a hidden record counts until the copy is compared. The copy serves nothing
+        // before then (R81).
         held.max(s.damage.newest_hidden(key))
     }
 
@@ -438,7 +450,7 @@ impl Disk for SimStorage {
         names.map(|(key, lsn)| s.held[&(*lsn, key.clone())].record.clone()).collect()
     }
 
-    /// Drops tombstones below the floor, some of them.
+    /// Drops a random part of the tombstones below the floor.
     fn merge(&mut self) {
         self.undos.clear();
         self.remove_expired_values();
@@ -493,8 +505,8 @@ impl Slot {
         }
     }
 
-    /// Keeps a record that only carries a request, if another request has its name. Returns whether
-    /// it has done so.
+    /// Stores a request-only record separately, if another request already has its name. Returns
+    /// whether it did.
     fn keep_further_request(&mut self, position: u64, record: &Record) -> bool {
         let is_other = |twin: &Held| twin.record.request != record.request;
         let is_further =
@@ -547,7 +559,7 @@ impl Slot {
         }
     }
 
-    /// Drops a tombstone with all that it hides.
+    /// Drops a tombstone and all records that it hides.
     fn drop_tombstone(&mut self, key: &Bytes) {
         let Some(upto) = self.newest.remove(key) else { return };
         let range = self.held.range(..=(upto, key.clone()));
@@ -570,7 +582,7 @@ impl Slot {
         }
     }
 
-    /// Returns the commit point that the crash leaves.
+    /// Returns a random commit point that could survive a crash.
     fn commit_left(&self, rng: &mut Rng, synced: u64) -> Lsn {
         let count = self.later.iter().take_while(|(_, position)| *position <= synced).count();
         let left = match rng.u8(0..3) {
@@ -584,7 +596,8 @@ impl Slot {
 
     fn recover(&mut self, rng: &mut Rng, synced: u64, cut: u64) {
         self.drop_tombstones(rng, synced);
-        // Merges: what a durable, published, newer record of the key replaced may be gone.
+        // Simulate merges: a record may be gone if a newer, durable, published record of its key
+        // has replaced it.
         let is_replaced = |(name, _): &(&Name, &Held)| {
             let newest = self.newest(&name.1);
             !self.pending.contains(*name)
@@ -612,7 +625,7 @@ impl Slot {
         self.index(rng);
     }
 
-    /// Builds what memory knows from the files, as a start does.
+    /// Rebuilds the in-memory index from the files, as recovery does.
     fn index(&mut self, rng: &mut Rng) {
         self.newest.clear();
         self.requests.clear();
@@ -656,7 +669,8 @@ impl Storage for SimStorage {
         self.get(slot).is_none_or(|s| s.held.is_empty())
     }
 
-    /// Always nothing, so that rings are cut by slots, and a seed tells the same story whatever its records weigh.
+    /// Always returns 0, so that rings are divided by slot count, and a seed's run does not depend
+    /// on the sizes of its records.
     fn slot_len(&self, _slot: SlotId) -> u64 {
         0
     }
@@ -723,7 +737,7 @@ impl Storage for SimStorage {
         self.append_group(slot, std::slice::from_ref(record))
     }
 
-    /// They have one position, so a crash takes all of them or none.
+    /// The records share one position, so a crash keeps all of them or none.
     fn append_group(&mut self, slot: SlotId, records: &[Record]) -> Result<Position, Refused> {
         if self.failed {
             return Err(Refused::Failed);
@@ -830,7 +844,7 @@ impl Storage for SimStorage {
         Some(Entry { lsn: held.record.lsn, is_live: !held.record.is_over(self.now_ms) })
     }
 
-    /// Like the engine it counts in memory, so a key whose record cannot be read counts too.
+    /// Like the engine, the model counts in memory, so a key with an unreadable record counts too.
     fn key_count(&self, slot: SlotId, database: u8) -> usize {
         let is_counted = |key: &&Bytes| {
             record_names::key_in(key).is_some_and(|(of, _)| of == database)

@@ -1,7 +1,8 @@
-//! The coordinator's host: its durable log, its connections, its crashes.
+//! The coordinator's host, which simulates its durable log, its connections and its crashes.
 //!
-//! The log is written synchronously: what follows an entry among the actions is carried out only with the entry durable.
-//! A crash in the middle of a step keeps the entry it was writing, or not.
+//! The log is written synchronously: the actions that follow a log entry are executed only once the
+//! entry is durable. A crash in the middle of a step may keep or lose the entry that was being
+//! written.
 
 use std::time::Duration;
 
@@ -19,17 +20,17 @@ use crate::world::World;
 /// The coordinator and its folder.
 #[derive(Debug)]
 pub struct EcsHost {
-    /// The machine, while the process runs.
+    /// The state machine, while the process runs.
     pub machine: Option<Coordinator>,
     /// The log, as it is on the disk.
     log: Vec<Entry>,
     /// The snapshot, as it is on the disk.
     snapshot: Option<String>,
-    /// The map as the log has it.
+    /// The map that results from the log.
     pub map: Map,
-    /// Lives of the process so far.
+    /// The number of the process's current incarnation.
     pub boot: u32,
-    /// Whether the process dies in its next step that does anything.
+    /// Whether the process dies in its next step that has any actions.
     pub is_dying: bool,
     settings: Settings,
     rate_ppm: i64,
@@ -42,7 +43,7 @@ pub struct EcsHost {
     /// The map's version when the operator last looked for copies that differ.
     pub version_at_last_look: Version,
     actions: Vec<Action>,
-    /// Its own draws.
+    /// The host's own random number generator.
     pub rng: Rng,
 }
 
@@ -68,13 +69,13 @@ impl EcsHost {
         }
     }
 
-    /// Returns what its clock shows.
+    /// Returns the time on the host's clock.
     pub fn local(&self, now: Nanos) -> Time {
         local(now, self.rate_ppm, self.offset)
     }
 }
 
-/// Returns what a clock shows that runs `ppm` millionths fast.
+/// Returns the time on a clock that runs `ppm` parts per million fast.
 pub fn local(now: Nanos, ppm: i64, offset: u64) -> Time {
     let drift = now as i64 * ppm / 1_000_000;
     Time(now.wrapping_add_signed(drift) + offset)
@@ -96,7 +97,8 @@ impl World {
         let at = ecs.machine.as_ref().map(|m| m.map().version());
         assert_eq!(at, Some(ecs.map.version()), "the coordinator's log gives another map");
         if ecs.rng.u8(0..4) == 0 && !ecs.log.is_empty() {
-            // A crash between the snapshot and the cut leaves entries that it covers.
+            // A crash between the snapshot and the log's truncation leaves entries that the
+            // snapshot covers.
             ecs.snapshot = Some(ecs.machine.as_ref().unwrap().snapshot());
             if ecs.rng.bool() {
                 ecs.log.clear();
@@ -107,7 +109,7 @@ impl World {
         self.queue.push(self.now + MS, What::EcsTick { boot });
     }
 
-    /// Ends the coordinator's process.
+    /// Crashes the coordinator's process.
     pub fn crash_ecs(&mut self) {
         if self.ecs.machine.take().is_none() {
             return;
@@ -136,7 +138,7 @@ impl World {
         }
     }
 
-    /// The coordinator's tick.
+    /// Gives the coordinator a tick, and schedules the next one.
     pub fn tick_ecs(&mut self, boot: u32) {
         if self.ecs.machine.is_some() && self.ecs.boot == boot {
             self.queue.push(self.now + 99 * MS, What::EcsTick { boot });
@@ -144,7 +146,8 @@ impl World {
         }
     }
 
-    /// Has a request tell of the tide, where there is one.
+    /// Replaces the slot loads in a server's request with those of the plan's tide, if the plan has
+    /// one.
     fn flooded(&self, event: Event) -> Event {
         match event {
             Event::Received(
@@ -180,7 +183,7 @@ impl World {
         }
     }
 
-    /// Steps the coordinator and carries out what it says.
+    /// Steps the coordinator and executes its actions.
     pub fn step_ecs(&mut self, event: Event) {
         let event = self.flooded(event);
         let now = self.ecs.local(self.now);
@@ -244,14 +247,14 @@ impl World {
         }
     }
 
-    /// Tells a registering server the rejoin grace. That line leaves together with the answer, so it
+    /// Tells a registering server the rejoin grace. The line is sent together with the reply, so it
     /// has no delay of its own.
     pub fn state_grace(&mut self, ConnectionId(id): ConnectionId, grace: Duration) {
         let node = self.net.conns[id as usize].nodes[0];
         self.servers[node].stated_grace = Some(grace);
     }
 
-    /// An entry is durable.
+    /// Checks a decision, appends it to the durable log, and applies it to the map.
     pub fn log(&mut self, entry: Entry) {
         tell!(self, "ecs logs  {}: {}", entry.why, crate::words::delta(&entry.delta));
         self.tally.elastic += u64::from(entry.why.starts_with("elastic"));

@@ -1,4 +1,4 @@
-//! The shipped storage of a server: the adapter of `node` and the engine, on a simulated disk.
+//! A server's production storage, which is `node`'s adapter and the engine, on a simulated disk.
 //!
 //! ```text
 //! machine ──Storage──▶ EngineStorage ──▶ NodeStorage ──▶ Store ──▶ SimDisk: a kill keeps all, a power cut any part of what is unsynced
@@ -6,17 +6,20 @@
 //!                          └─ ledger: what was appended in this life or found at its start, with positions
 //! ```
 //!
-//! The simulated sync's end syncs the store. Commit points are kept at random moments, or with the log where they must be; merges,
-//! hint files and rotations of very small files come all the time. A process often dies in the middle of such work,
-//! at any operation of the disk. A failed sync is a real EIO, which poisons the store.
+//! The store is synced when the simulated sync ends. Commit points are persisted at random times,
+//! or with the log where that is required. Files are very small, so merges, hint files and
+//! rotations are frequent. A process often dies in the middle of such work, at any disk operation.
+//! A failed sync is a real EIO, which poisons the store.
 //!
-//! What a server may rely on is checked here as well, at every publish, read and restart: bytes come back as they went in;
-//! what was durable is here after a crash, or something newer of its key, and so is a commit point that had to be kept.
-//! A batch that was committed at once is here whole or not at all.
+//! This file also checks the storage's guarantees at every publish, read and restart. Bytes are
+//! read back as they were written. A durable record, or a newer one of its key, survives a crash,
+//! and so does a commit point that had to be kept. A batch that was committed at once survives
+//! whole or not at all.
 //!
-//! Left out: running out of space at the disk, since a file of this size is full long before the engine looks at the free space:
-//! puts are refused here, as the model does. Expiry of values, whose clock is not the simulator's: clients ask for none. Damaged
-//! records, which the engine's own tests have.
+//! Three things are left out. The disk never runs out of space, because files this small are full
+//! long before the engine checks the free space; puts are refused here instead, as in the model.
+//! Values do not expire, because the engine's clock is not the simulator's, so clients set no
+//! expiry. Records are never damaged, which the engine's own tests cover.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -37,48 +40,49 @@ use node::{NodeStorage, engine_slot as id};
 use crate::hosts::disk::{Crash, Disk, Step, record_of};
 use crate::workloads::clearings::is_cleared;
 
-/// A record of the ledger: before which position it was appended; 0: found at the start.
+/// A record in the ledger, with the position before which it was appended. Position 0 means that
+/// recovery found it.
 #[derive(Debug)]
 struct Noted {
     position: u64,
     record: Record,
     is_pending: bool,
-    /// Whether it counted as durable as soon as it was written.
+    /// Whether the record counted as durable as soon as it was written.
     is_immediate: bool,
 }
 
-/// What names a record in its slot.
+/// Identifies a record within its slot.
 type Name = (Lsn, Bytes);
 
 /// The storage of one server.
 #[derive(Debug)]
 pub struct EngineStorage {
     world: SimWorld,
-    /// `None` between two lives only.
+    /// The store and its adapter. `None` only between two incarnations.
     store: Option<(Store, NodeStorage)>,
     rng: Rng,
     slot_count: u16,
     ledger: BTreeMap<SlotId, BTreeMap<Name, Noted>>,
-    /// The atomic batches that this life has committed at once.
+    /// The atomic batches that this incarnation has committed at once.
     batches: Vec<Vec<(SlotId, Name)>>,
-    /// Commit points that are kept once their position is told durable.
+    /// Commit points that must survive once their position is reported as durable.
     forced: VecDeque<(SlotId, Lsn, u64)>,
-    /// Told durable under the policy.
+    /// The position up to which records were reported as durable under the sync policy.
     told: u64,
-    /// Really synced.
+    /// The position up to which records are really synced.
     synced: u64,
     full: bool,
     failed: bool,
     step: Step,
 }
 
-/// Returns a record of the engine as the machines have it.
+/// Converts a record of the engine to the state machines' type.
 fn record(from: bitcask::Record) -> Record {
     let bitcask::Record { key, lsn, value, expires_at_ms, request } = from;
     Record { lsn, key: key.into(), value: value.map(Into::into), expires_at_ms, request }
 }
 
-/// Small files, so that rotations and merges are met.
+/// Returns a configuration with small files, so that rotations and merges happen.
 pub(crate) fn config(rng: &mut Rng) -> Config {
     Config {
         sync: SyncPolicy::Always,
@@ -139,7 +143,7 @@ impl EngineStorage {
         Ok(())
     }
 
-    /// Takes a record that was written into the ledger.
+    /// Adds a written record to the ledger.
     fn note(&mut self, slot: SlotId, record: &Record, position: u64, is_pending: bool) {
         self.touch(slot);
         let noted =
@@ -148,19 +152,19 @@ impl EngineStorage {
         self.step.appends.push((slot, record.clone()));
     }
 
-    /// Takes a record into the ledger that was committed as soon as it was written.
+    /// Adds a record to the ledger that was committed as soon as it was written.
     fn note_committed(&mut self, slot: SlotId, record: Record) {
-        // It has no position of its own: the sync of the next one includes it.
+        // The record has no position of its own. The sync of the next position includes it.
         self.note(slot, &record, self.appended().0 + 1, false);
         self.step.publishes.push((slot, record));
     }
 
-    /// Opens the store in a new life and takes what it has into the ledger.
+    /// Opens the store for a new incarnation, and fills the ledger with its records.
     fn open(&mut self) {
         // The store draws its id from the thread's generator.
         let seed = self.rng.u64(..);
         fastrand::seed(seed);
-        // Half of the lives have tables that split into tiny parts (R108).
+        // Half of the incarnations have tables that split into tiny parts (R108).
         bitcask::limit_parts(if seed.is_multiple_of(2) { 4 } else { usize::MAX });
         let disk = Arc::new(self.world.folder("/store"));
         let opened = Store::open_on(disk, config(&mut self.rng));
@@ -183,7 +187,7 @@ impl EngineStorage {
         }
     }
 
-    /// Unless the disk has failed, what the engine refuses is wrong.
+    /// Unwraps a result of the engine. An error is a bug, unless the disk has failed.
     fn demand<T>(&self, what: &str, done: Result<T, Error>) -> Option<T> {
         match done {
             Ok(done) => Some(done),
@@ -196,12 +200,12 @@ impl EngineStorage {
         self.ledger.get(&slot)?.get(&(lsn, Bytes::from(key)))
     }
 
-    /// Returns the lsn of the newest clearing that ends a key, pending or not.
+    /// Returns the lsn of the newest clearing that deletes a key, pending or not.
     fn clearing_of(&self, slot: SlotId, key: &[u8]) -> Option<Lsn> {
         is_cleared(key).then(|| self.newest_of(slot, CLEARING))?
     }
 
-    /// Returns whether the record of this name was appended before what was told durable.
+    /// Returns whether the record with this name was reported as durable.
     fn is_told(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> bool {
         self.noted(slot, lsn, key)
             .is_none_or(|noted| noted.position <= self.told || noted.is_immediate)
@@ -217,7 +221,8 @@ impl EngineStorage {
         );
     }
 
-    /// Returns the names of what was appended before `upto` and is of use, each with whether it is a tombstone.
+    /// Returns the names of the records that were appended before `upto` and are still needed, each
+    /// with whether it is a tombstone.
     fn names(&self, upto: u64) -> Vec<(SlotId, Name, bool)> {
         let mut names = Vec::new();
         for (slot, ledger) in &self.ledger {
@@ -234,7 +239,8 @@ impl EngineStorage {
         names
     }
 
-    /// Checks what a new life found against what the last one was promised: names, and commit points kept before `synced`.
+    /// Checks that recovery found what the last incarnation was promised: the records in `names`,
+    /// and the commit points kept before `synced`.
     fn check_survived(&self, names: &[(SlotId, Name, bool)], synced: u64) {
         for (slot, (lsn, key), is_tombstone) in names {
             let is_free = *is_tombstone && *lsn < self.tombstone_floor(*slot);
@@ -251,7 +257,7 @@ impl EngineStorage {
         }
     }
 
-    /// Checks that a crash has left each batch whole, or nothing of it.
+    /// Checks that each batch has survived a crash whole or not at all.
     fn check_batches(&self) {
         for batch in &self.batches {
             // Below the floor, a key may be missing because its tombstone was merged away.
@@ -262,7 +268,7 @@ impl EngineStorage {
         }
     }
 
-    /// Does something that takes several operations of the disk.
+    /// Runs a random maintenance job that takes several disk operations.
     fn work(&mut self) -> Result<(), Error> {
         match self.rng.u8(0..4) {
             0 => self.store().maintain(),
@@ -307,7 +313,8 @@ impl Disk for EngineStorage {
     fn fail(&mut self) {
         self.failed = true;
         if self.store().durable() < self.store().appended() {
-            // The next operation is the sync's, unless all there is to do is a commit point that was kept since.
+            // The next disk operation belongs to the sync, unless the only unsynced data is a
+            // commit point that has since been persisted.
             let at = self.world.op_count() + 1;
             self.world.fail(Fault::lasting(at, FaultKind::Eio));
             let is_told = self.store().sync().is_err();
@@ -412,7 +419,7 @@ impl Disk for EngineStorage {
         let synced = std::mem::take(&mut self.synced);
         let names = self.names(if crash == Crash::Kill { u64::MAX } else { synced });
         if !self.failed && self.rng.bool() {
-            // It dies at work.
+            // Crash in the middle of a maintenance job.
             self.world.crash_at(self.world.op_count() + self.rng.u64(1..30));
             drop(self.work());
         }
@@ -476,7 +483,8 @@ impl Storage for EngineStorage {
         self.adapter().is_empty(slot)
     }
 
-    /// Always nothing, so that rings are cut by slots, and a seed tells the same story whatever its records weigh.
+    /// Always returns 0, so that rings are divided by slot count, and a seed's run does not depend
+    /// on the sizes of its records.
     fn slot_len(&self, _slot: SlotId) -> u64 {
         0
     }

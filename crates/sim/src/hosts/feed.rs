@@ -1,8 +1,9 @@
-//! The host of the shipped [`Feed`], which does what `node` does in a real server (R70, R71).
+//! The host of the production [`Feed`] of keyspace events. It does what `node` does in a real
+//! server (R70, R71).
 //!
-//! Each server has one subscriber, who subscribes again at once when it is disconnected. An operator
-//! switches notifications on, before the faults or among them. Frames keep their order on a link. They
-//! are lost in partitions and now and then besides, and some are very late.
+//! Each server has one subscriber, which subscribes again as soon as it is disconnected. An
+//! operator turns notifications on, before or during the faults. Frames keep their order on a link.
+//! They are lost in partitions and sometimes at random, and some arrive very late.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,7 +25,7 @@ const ROUND: Nanos = Feed::ROUND.as_nanos() as Nanos;
 /// How long a round waits for answers.
 const ANSWER_WAIT_MAX: Nanos = SECOND;
 
-/// Something of the feed that happens at a server.
+/// An event for a server's feed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Happening {
     Round { boot: u32 },
@@ -37,15 +38,16 @@ pub struct Feeds {
     servers: Vec<Host>,
     letters: Vec<Letter>,
     last_arrivals: BTreeMap<(usize, usize), Nanos>,
-    /// All subscriptions that there ever were.
+    /// All subscriptions of the run, including those that have ended.
     pub subscriptions: Vec<Subscription>,
-    /// When the operator asks which server, and when the setting was acknowledged.
+    /// When the operator sends the setting and to which server, and when the setting was
+    /// acknowledged.
     asked_at: Nanos,
     asked_node: usize,
     pub in_force_at: Option<Nanos>,
-    /// Of a thousand letters, how many are lost, and how many are late.
+    /// How many messages in a thousand are lost. As many again are late.
     mishap_rate: u32,
-    /// How much later than other messages any letter may be.
+    /// The maximum extra delay of the feed's messages, compared with other messages.
     jitter: Nanos,
     rng: Rng,
 }
@@ -53,12 +55,13 @@ pub struct Feeds {
 #[derive(Debug)]
 struct Host {
     feed: Feed,
-    /// The index of its subscription.
+    /// The index of the server's current subscription.
     subscription: Option<usize>,
-    /// The letters of this round that are not answered yet, and how long it waits for them.
+    /// This round's unanswered messages, and the time until which the server waits for their
+    /// answers.
     awaited: BTreeSet<usize>,
     awaited_until: Nanos,
-    /// The servers that have answered with the setting that this one has.
+    /// The servers whose answers carried the same setting as this server has.
     holders: BTreeSet<usize>,
 }
 
@@ -66,30 +69,32 @@ struct Host {
 struct Letter {
     from: usize,
     to: usize,
-    /// The lives of both.
+    /// The incarnations of the sender and the receiver.
     boots: [u32; 2],
     setting: Setting,
     frame: Option<Vec<u8>>,
     is_answered: bool,
 }
 
-/// What a subscriber has heard on one connection.
+/// The events that a subscriber has received on one connection.
 #[derive(Debug, Default)]
 pub struct Subscription {
     pub node: usize,
     pub boot: u32,
     pub since: Nanos,
     pub is_disconnected: bool,
-    /// Whether a primary has stopped waiting for its server, which ends the promise of order.
+    /// Whether a primary has stopped waiting for the subscriber's server, which ends the guarantee
+    /// of order.
     pub has_lagged: bool,
     /// The events of each key.
     pub heard: BTreeMap<Bytes, Vec<Vec<u8>>>,
-    /// The keys that it has read, if the plan has caches.
+    /// The keys that the subscriber has read, if the plan has caches.
     pub cache: BTreeMap<Bytes, CachedKey>,
 }
 
 impl Plan {
-    /// Returns the plan of a seed with keyspace notifications. A tenth has only rolling restarts.
+    /// Returns the plan of a seed with keyspace notifications. One seed in ten has only rolling
+    /// restarts.
     pub fn with_events(seed: u64) -> Self {
         let plan = Self::with_crowds(seed);
         let plan = Self {
@@ -204,7 +209,7 @@ impl World {
         }
     }
 
-    /// Ends a server's last round, and makes the next.
+    /// Ends a server's current round, and starts the next by sending its new events.
     pub fn send_events(&mut self, node: usize) {
         let feeds = &mut self.feeds;
         for index in std::mem::take(&mut feeds.servers[node].awaited) {
@@ -251,7 +256,8 @@ impl World {
         self.broadcast(node, None);
     }
 
-    /// Now and then has a primary look whether a key has expired, whatever its state.
+    /// Now and then makes a primary check whether a random key has expired, whatever the key's
+    /// state.
     fn expire_values(&mut self, node: usize) {
         if self.feeds.in_force_at.is_none() || self.faults.is_over || self.feeds.rng.u8(..4) > 0 {
             return;
@@ -271,7 +277,7 @@ impl World {
         }
     }
 
-    /// Has a server's subscriber fill its cache, and now and then has the server evict keys.
+    /// Makes a server's subscriber fill its cache, and now and then makes the server evict keys.
     fn use_caches(&mut self, node: usize) {
         if !self.plan.has_caches || self.feeds.in_force_at.is_none() {
             return;
@@ -354,7 +360,7 @@ impl World {
 
     fn hear_frame(&mut self, node: usize, frame: &Frame) {
         match self.feeds.servers[node].feed.hear(frame) {
-            // This subscriber hears all classes of all databases, so every gap concerns it.
+            // This subscriber listens to all classes of all databases, so every gap concerns it.
             Verdict::Deliver if !frame.collected.events.gaps.is_empty() => self.subscribe(node),
             Verdict::Deliver => {
                 let index = self.feeds.servers[node].subscription.unwrap();

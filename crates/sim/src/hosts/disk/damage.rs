@@ -1,9 +1,10 @@
-//! Damage in the model of the storage: records that cannot be read, and records that a start misses.
+//! Damage in the model of the storage: records that cannot be read, and records that recovery
+//! misses.
 //!
 //! | a record is | memory knows its name | the server knows of the damage |
 //! |---|---|---|
 //! | *damaged* | yes | after a read or a scrub, until the next start |
-//! | *hidden* | no: its key has an older record, or none | that there is some, until the copies are compared (R81) |
+//! | *hidden* | no: its key has an older record, or none | only that damage exists, until the copies are compared (R81) |
 //!
 //! Repairs are durable at once. The engine's own tests crash between a repair and its sync.
 
@@ -20,7 +21,7 @@ use super::{Ends, Held, Name, SimStorage, Slot, name};
 pub(super) struct Damage {
     /// The records that cannot be read.
     unreadable: BTreeSet<Name>,
-    /// Those that the server has met. Reads add to them.
+    /// The unreadable records that the server has discovered. Failed reads add to them.
     known: RefCell<BTreeSet<Name>>,
     hidden: BTreeMap<Name, Record>,
 }
@@ -36,7 +37,7 @@ impl Damage {
         self.known.get_mut().remove(name);
     }
 
-    /// Returns whether a read of a record fails. The server knows of the damage then.
+    /// Returns whether a read of a record fails. If so, the server now knows of the damage.
     pub(super) fn fails_read(&self, name: &Name) -> bool {
         let is_unreadable = self.unreadable.contains(name);
         if is_unreadable {
@@ -45,7 +46,7 @@ impl Damage {
         is_unreadable
     }
 
-    /// Returns whether a record is hidden, or a newer one of its key or its client.
+    /// Returns whether this record, or a newer record of the same key or client, is hidden.
     pub(super) fn hides(&self, record: &Record) -> bool {
         let client = |record: &Record| record.request.map(|request| request.client);
         self.hidden.values().filter(|hidden| hidden.lsn >= record.lsn).any(|hidden| {
@@ -58,7 +59,7 @@ impl Damage {
         self.hidden.values().filter(|hidden| *hidden.key == *key).map(|hidden| hidden.lsn).max()
     }
 
-    /// Forgets what the server has met, because its process has ended.
+    /// Forgets the damage that the server had discovered, because its process has ended.
     pub(super) fn restart(&mut self) {
         self.known.get_mut().clear();
     }
@@ -82,7 +83,7 @@ impl Slot {
         known.iter().for_each(|name| self.damage.remove(name));
     }
 
-    /// Returns those that the server knows of.
+    /// Returns the damaged records that are still needed and that the server knows of.
     fn known_damaged(&self) -> std::cell::RefMut<'_, BTreeSet<Name>> {
         let mut known = self.damage.known.borrow_mut();
         known.retain(|name| self.is_current(name));
@@ -114,7 +115,7 @@ impl SimStorage {
         self.slots.iter().flatten().flat_map(|s| s.damage.hidden.values())
     }
 
-    /// Returns whether a key reads differently from its hidden record, which nothing has brought back.
+    /// Returns whether a hidden record, which nothing has restored, makes its key read differently.
     pub fn misses(&self, slot: SlotId, record: &Record) -> bool {
         let Some(s) = self.get(slot).filter(|s| s.damage.hides(record)) else { return false };
         let mut held = s.held.iter().rev().filter(|((_, key), _)| *key == record.key);
@@ -148,7 +149,7 @@ impl SimStorage {
         self.get(slot).is_some_and(|s| s.is_current(&name) && !s.damage.unreadable.contains(&name))
     }
 
-    /// Flips a bit of a record, if the slot has it on the disk.
+    /// Flips a bit of a record, if the slot has a readable copy on disk. Returns whether it has.
     pub fn flip(&mut self, slot: SlotId, record: &Record) -> bool {
         let is_there = self.readable(slot).into_iter().any(|held| name(held) == name(record));
         if is_there {
@@ -157,8 +158,8 @@ impl SimStorage {
         is_there
     }
 
-    /// Makes a starting server miss a damaged record, as if its head were hit and there were no hint
-    /// file.
+    /// Makes a starting server miss a damaged record, as if the record's header were corrupt and
+    /// there were no hint file.
     pub fn hide(&mut self, slot: SlotId, record: &Record) {
         let mut rng = self.rng.fork();
         let s = self.at_mut(slot);
@@ -207,7 +208,8 @@ impl SimStorage {
         Some(RecordName { lsn, key })
     }
 
-    /// Stores a record in the place of its twin, or publishes it.
+    /// Stores a record in place of the record with the same name, and publishes it unless that one
+    /// is pending.
     pub(super) fn replace(&mut self, slot: SlotId, record: &Record) -> Result<(), Refused> {
         if self.failed {
             return Err(Refused::Failed);
@@ -227,7 +229,7 @@ impl SimStorage {
         let s = self.at_mut(slot);
         s.damage.remove(&name);
         let is_pending = s.pending.contains(&name);
-        // The engine keeps a request apart from its record.
+        // The engine stores a request separately from its record.
         let request = s.held.get(&name).and_then(|twin| twin.record.request).or(record.request);
         s.held.insert(
             name.clone(),
@@ -247,11 +249,11 @@ impl SimStorage {
         Ok(())
     }
 
-    /// Forgets the hidden records. From now on the checks demand them of this server again.
+    /// Forgets the hidden records. From now on the checks require this server to have them again.
     pub(super) fn end_unnamed_damage(&mut self) {
         self.has_unnamed_damage = false;
         self.has_damaged_end = false;
-        // The engine makes all that durable before it removes the damaged file.
+        // The engine makes all these changes durable before it removes the damaged file.
         self.undos.clear();
         self.slots.iter_mut().flatten().for_each(|s| s.damage.hidden.clear());
     }
@@ -261,7 +263,7 @@ impl SimStorage {
         let published = s.held.iter().filter(|((lsn, key), _)| s.newest.get(key) == Some(lsn));
         let mut listed = Vec::<Record>::new();
         for (_, Held { record, .. }) in published.filter(|((lsn, _), _)| *lsn > above) {
-            // Fewer than are asked for, so that the caller must come again.
+            // Return fewer records than requested, so that the caller must ask again.
             let is_enough = listed.len() >= count_max.min(3);
             if is_enough && listed.last().is_some_and(|last| last.lsn < record.lsn) {
                 break;

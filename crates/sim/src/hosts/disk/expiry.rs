@@ -1,7 +1,7 @@
-//! When the model's merges turn an expired value into a tombstone.
+//! Decides when the model's merges turn an expired value into a tombstone.
 //!
 //! The engine waits a minute, so that a read can still wait for the value's renewal (R76). Few runs
-//! last that long. So the model waits the minute only while a renewal may be under way at some
+//! last that long. So the model waits the minute only while a renewal may be in progress at some
 //! server, and otherwise half a second.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,7 +50,7 @@ impl Renewals {
 }
 
 impl SimStorage {
-    /// Makes tombstones of the values that have expired long enough ago.
+    /// Replaces the values that expired long enough ago with tombstones.
     pub(super) fn remove_expired_values(&mut self) {
         for (index, slot) in self.slots.iter_mut().enumerate() {
             let Some(slot) = slot else { continue };

@@ -1,8 +1,9 @@
-//! What the model does for a recorder, in place of the engine's kept entries and of `node`'s jobs
-//! (R129, R130).
+//! The model's snapshots for a history's recorder. They stand in for the engine's kept entries and
+//! for `node`'s jobs (R129, R130).
 //!
-//! It copies a slot's records when a moment begins. The engine keeps only those that are replaced,
-//! so only these count against the limit, and only these are read from the copy.
+//! The model copies a slot's records when a snapshot begins. The engine keeps only the records that
+//! are replaced later, so only those count against the limit, and only those are read from the
+//! copy.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,14 +18,14 @@ use super::{Disk as _, KEY_HEAD_LEN, Name, SimStorage, Slot, name};
 /// The memory of a kept entry, as in the engine.
 const KEPT_ENTRY_LEN: usize = 128;
 
-/// A slot as it was at a moment.
+/// A slot's state in a snapshot.
 #[derive(Clone, Debug)]
 pub(super) struct KeptSlot {
     id: MomentId,
-    /// Its lower end rises as the recorder reads.
+    /// The lsns that the snapshot keeps. The lower end rises as the recorder reads.
     range: Kept,
     records: Vec<Record>,
-    /// Those of them that could not be read. A repair does not reach this copy.
+    /// The snapshot's records that were unreadable. Repairs do not reach this copy.
     damaged: BTreeSet<Name>,
     len_max: usize,
 }
@@ -34,7 +35,7 @@ impl Slot {
         self.newest.get(&record.key).is_some_and(|newest| *newest > record.lsn)
     }
 
-    /// Returns what is kept for a moment, unless that is void here.
+    /// Returns the slot's state in a snapshot, unless the snapshot is incomplete for this slot.
     fn kept_for(&self, id: MomentId) -> Option<&KeptSlot> {
         let kept = self.moment.as_ref().filter(|kept| kept.id == id)?;
         let unread = kept.records.iter().filter(|record| record.lsn > kept.range.above);
@@ -42,12 +43,13 @@ impl Slot {
         (len <= kept.len_max).then_some(kept)
     }
 
-    /// The engine has a tombstone in memory.
+    /// Returns whether a record can be read. A tombstone always can, because the engine has it in
+    /// memory.
     fn is_readable(&self, record: &Record) -> bool {
         record.value.is_none() || !self.damage.fails_read(&name(record))
     }
 
-    /// Returns the first records of a range, and takes their bytes off `len_left`.
+    /// Returns the first records of a range, and subtracts their bytes from `len_left`.
     fn read_range(&mut self, range: Range, read: &Read, len_left: &mut usize) -> Option<SlotPage> {
         let Range { slot, above, mut upto, .. } = range;
         if self.commit < upto || self.pending.first().is_some_and(|(lsn, _)| *lsn <= upto) {
@@ -57,8 +59,8 @@ impl Slot {
         let kept = kept.filter(|kept| kept.range.above <= above && upto <= kept.range.upto);
         let is_exact = kept.is_some();
 
-        // The model's merges remove a value half a second after its end, and the engine's later than
-        // any moment lasts.
+        // The model's merges remove a value half a second after its expiry. The engine's merges
+        // wait longer than any snapshot lasts.
         let is_removed = |it: &Record| {
             let current = self.newest(&it.key);
             it.expires_at_ms.is_some() && current.is_none_or(|held| held.record.value.is_none())
@@ -92,7 +94,7 @@ impl Slot {
 }
 
 impl SimStorage {
-    /// Ends the last moment, and begins one with these slots.
+    /// Ends the previous snapshot, and begins one of these slots.
     pub(super) fn keep_moment(&mut self, id: MomentId, ranges: &[Kept], len_max: usize) {
         self.slots.iter_mut().flatten().for_each(|slot| slot.moment = None);
         for &range in ranges {
