@@ -3,22 +3,22 @@
 //! | where | what it has |
 //! |---|---|
 //! | `world`, `queue`, `run` | whole clusters in virtual time, and the loop that runs them |
-//! | `plan` | what a seed decides |
-//! | `hosts/` | the processes, disks and network around the shipped state machines |
+//! | `plan` | the configuration that a seed determines |
+//! | `hosts/` | the processes, disks and network around the production state machines |
 //! | `workloads/` | the clients |
-//! | `recording/` | a recorder beside any of them, and what must hold of its history |
+//! | `recording/` | a history's recorder, which runs beside any workload, and the checks of its files |
 //! | `faults/` | what goes wrong, and the operator who repairs it |
 //! | `check/` | what must hold at each step, and of the clients' histories |
-//! | `report`, `measure`, `trace`, `words` | what comes out |
+//! | `report`, `measure`, `trace`, `words` | the output |
 //! | `standalone/` | a whole standalone server, whose threads take turns |
 //! | `limits/` | the rounds of eviction on a real engine, among servers whose maps lag |
 //! | `swim/` | gossip alone, among up to thousands of servers |
-//! | `one_server/` | one server, whose peers and ECS a test plays by hand |
+//! | `one_server/` | one server, whose peers and ECS a test scripts |
 //! | `pool` | runs seeds on all processors |
 //!
-//! All but the history checkers and their workload need the feature `simulator`. The example
-//! `simulate` is its command line, and the example `scale` measures large clusters.
-//! `tests/scenarios` runs it with chosen seeds and plans.
+//! Everything except the history checkers and their workload needs the feature `simulator`. The
+//! example `simulate` is the simulator's command line, and the example `scale` measures large
+//! clusters. `tests/scenarios` runs the simulator with chosen seeds and plans.
 
 #![allow(
     clippy::unwrap_used,

@@ -1,7 +1,10 @@
-//! Figures without random faults: one thing goes wrong, and probes tell how long what stood still.
+//! Measures outages. A run has one planned fault and no random ones, and probes show how long reads
+//! and writes were unavailable.
 //!
-//! Every 10 ms a probe writes to each slot at its primary and reads another key at every member, by the newest map that any
-//! living server has. (A key whose write waits for its commit is dirty: its backups send readers to the primary.) An outage is the longest time between two answers to requests sent after the fault, beginning with the fault.
+//! Every 10 ms a probe writes to each slot at its primary, and reads another key at every member.
+//! It uses the newest map of any running server. The read key is separate because a key with an
+//! uncommitted write is dirty: its replicas send readers to the primary. An outage is the longest
+//! gap between two replies to requests sent after the fault. The first gap starts at the fault.
 
 use std::fmt;
 
@@ -14,22 +17,22 @@ use crate::queue::{MS, Nanos, SECOND, What};
 use crate::workloads::client::slot_of;
 use crate::world::World;
 
-/// What goes wrong.
+/// The fault to measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Strike {
-    /// A server's machine goes down; its slots as primary are measured.
+    /// A server loses power. The slots for which it was the primary are measured.
     Primary,
-    /// A server's machine goes down; its slots as backup are measured.
+    /// A server loses power. The slots for which it was a replica are measured.
     Backup,
-    /// A server stands still for 300 ms.
+    /// A server pauses for 300 ms.
     Pause,
 }
 
 /// Time between two probes of a slot.
 const PROBE_EVERY: Nanos = 10 * MS;
-/// When the fault comes, at the earliest.
+/// The earliest time of the fault.
 const STRIKE_FROM: Nanos = 4 * SECOND;
-/// How long is measured.
+/// How long the measurement lasts after the fault.
 const WATCH: Nanos = 4 * SECOND;
 /// How long the pause lasts.
 const PAUSE: Nanos = 300 * MS;
@@ -42,7 +45,8 @@ enum Probe {
     ReadAtBackup,
 }
 
-/// What is known of one slot's answers of one kind.
+/// The time of the last reply to one kind of probe in one slot, and the longest gap between
+/// replies.
 #[derive(Clone, Copy, Debug, Default)]
 struct Gap {
     last: Nanos,
@@ -56,24 +60,24 @@ pub struct Probes {
     victim: Option<usize>,
     struck_at: Option<Nanos>,
     changes_before: u64,
-    /// The key that is written, and the one that is read, of each slot.
+    /// For each slot, the key that is written and the key that is read.
     keys: Vec<[Bytes; 2]>,
-    /// Slots that are measured, each with its gaps by kind.
+    /// For each measured slot, the gaps of each kind of probe.
     gaps: Vec<Option<[Gap; 3]>>,
 }
 
-/// What many runs came to.
+/// The results of many runs.
 #[derive(Clone, Debug)]
 pub struct Measured {
-    /// What went wrong.
+    /// The measured fault.
     pub strike: Strike,
-    /// Runs.
+    /// The number of runs.
     pub runs: u64,
     /// Outages of writes, ascending.
     pub writes: Vec<Nanos>,
     /// Outages of reads at the primary, ascending.
     pub reads: Vec<Nanos>,
-    /// Outages of reads at the backups that remain, ascending.
+    /// Outages of reads at the remaining replicas, ascending.
     pub backup_reads: Vec<Nanos>,
     /// Runs in which any slot's members changed.
     pub changed: u64,
@@ -81,7 +85,7 @@ pub struct Measured {
     pub violation: Option<String>,
 }
 
-/// Returns the value below which `share` of the values lie.
+/// Returns the quantile `share` of the sorted values, in milliseconds.
 pub fn share(values: &[Nanos], share: f64) -> f64 {
     let index = (values.len() as f64 * share) as usize;
     values.get(index.min(values.len().saturating_sub(1))).map_or(0.0, |v| *v as f64 / 1e6)
@@ -139,7 +143,8 @@ pub fn measure(strike: Strike, seeds: std::ops::Range<u64>) -> Measured {
 }
 
 impl World {
-    /// The measured fault: the first time it begins the probes, the second time it strikes.
+    /// Advances a measurement. The first call starts the probes, the second injects the fault, and
+    /// the third ends the run.
     pub fn strike(&mut self) {
         if self.probes.keys.is_empty() {
             self.probes.keys = keys(self.plan.slots);
@@ -210,7 +215,7 @@ impl World {
         }
     }
 
-    /// A probe is answered.
+    /// Records the reply to a probe.
     pub fn probed(&mut self, attempt: usize, reply: &Reply) {
         let attempt = &self.attempts[attempt];
         let is_ok = matches!(reply, Reply::Value(_) | Reply::Stored(_) | Reply::Replaced(_));

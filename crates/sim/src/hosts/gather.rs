@@ -1,16 +1,17 @@
-//! What a host's threads give a machine together: a read of a socket may bring many messages or operations.
+//! Batches events for a server's state machine, as a real host does when one read of a socket
+//! brings many messages or operations.
 
 use cluster::{Event, Message};
 
 use crate::queue::{Nanos, What};
 use crate::world::World;
 
-/// Nanoseconds that a thread of a host gathers events for at most.
+/// The longest time for which a host's thread gathers events.
 const GATHERING_MAX: Nanos = 300_000;
 
 impl World {
-    /// Gives a server's machine an event: messages of peers and operations of clients now and then some together, as the
-    /// threads of a host do that read several at once.
+    /// Gives a server's state machine an event. Now and then peers' messages and clients'
+    /// operations are batched, as when a real thread reads several at once.
     pub fn step(&mut self, node: usize, event: Event) {
         let (now, host) = (self.now, &mut self.servers[node]);
         if !can_be_gathered(&event) {
@@ -26,7 +27,8 @@ impl World {
         }
     }
 
-    /// Gives a server's machine these events in one step, after what was gathered.
+    /// Gives a server's state machine these events in one step, after any events that were gathered
+    /// earlier.
     pub fn step_together(&mut self, node: usize, events: Vec<Event>) {
         let boot = self.servers[node].boot;
         self.give_gathered(node, boot);
@@ -36,7 +38,7 @@ impl World {
         }
     }
 
-    /// Gives a server's machine what was gathered for it.
+    /// Gives a server's state machine the events that were gathered for it.
     pub fn give_gathered(&mut self, node: usize, boot: u32) {
         if self.is_alive(node, boot) && !self.servers[node].gathered.is_empty() {
             let events = std::mem::take(&mut self.servers[node].gathered);
@@ -46,7 +48,7 @@ impl World {
     }
 }
 
-/// Returns whether a host gives it to the machine together with others.
+/// Returns whether a host may batch this event with others.
 fn can_be_gathered(event: &Event) -> bool {
     let of_slots = |message: &Message| {
         matches!(

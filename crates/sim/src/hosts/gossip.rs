@@ -1,12 +1,14 @@
-//! The hosts of the gossip machines: lines that get lost or come late, maps that are pulled.
+//! The host of each server's gossip state machine. It delays and loses gossip messages, and pulls
+//! newer maps from peers.
 //!
 //! ```text
 //!   gossip ──Send──▶ on its way (late, overtaken, lost, held by a partition) ──▶ gossip
 //!          ──Pull──▶ … ──▶ the other's map ──▶ a delta on its way ──▶ Told ──▶ the server's machine
 //! ```
 //!
-//! What is said to a life of a process is never heard by the next one; what an earlier life of the sender said may be. Each
-//! line goes its own way: harsher than the connections that carry them. Loads are left out, nobody acts on them.
+//! A message to one incarnation of a process never reaches the next incarnation, but a message from
+//! an earlier incarnation may still arrive. Each message travels independently, which is harsher
+//! than the real connections. Load reports are left out, because no decision depends on them.
 
 use std::sync::Arc;
 
@@ -19,41 +21,42 @@ use crate::queue::{MS, Nanos, What};
 use crate::tell;
 use crate::world::World;
 
-/// Between two ticks of a gossip machine.
+/// The time between two ticks of a gossip state machine.
 const TICK: Nanos = 50 * MS;
-/// How long a line waits at a partition before it tries again, and how long a dial may take to fail.
+/// The longest time that a message waits at a partition before it is retried, and that a dial takes
+/// to fail.
 const HELD_MAX: Nanos = 500 * MS;
 
-/// What a host has for its gossip.
+/// A host's gossip state.
 #[derive(Debug, Default)]
 pub struct Talk {
-    /// None until the coordinator has numbered this life.
+    /// The state machine, or `None` until the coordinator has numbered this incarnation.
     pub machine: Option<Gossip>,
     version: Version,
 }
 
-/// Something on its way.
+/// A gossip message in flight.
 #[derive(Debug)]
 pub struct Letter {
     from: usize,
-    /// Where it goes.
+    /// The receiving server.
     pub to: usize,
     boot: u32,
     said: Said,
 }
 
-/// What one server says to another.
+/// The content of a gossip message.
 #[derive(Debug)]
 enum Said {
     Message(Message),
     Pull(Version),
     Push(Delta),
-    /// To the sender itself: no connection could be made.
+    /// Tells the sender itself that no connection could be made.
     Unreachable(ServerId),
 }
 
 impl World {
-    /// The gossip machine's tick.
+    /// Gives a server's gossip state machine a tick, and schedules the next one.
     pub fn tick_gossip(&mut self, node: usize, boot: u32) {
         if !self.is_alive(node, boot) {
             return;
@@ -80,7 +83,7 @@ impl World {
         self.carry_gossip(node, actions);
     }
 
-    /// Tells the others that a server ends on purpose.
+    /// Tells the other servers that a server is exiting on purpose.
     pub fn end_gossip(&mut self, node: usize) {
         self.step_gossip(node, Told::Leave);
     }
@@ -117,7 +120,7 @@ impl World {
         }
     }
 
-    /// Sends what a server says to another, if it can be reached.
+    /// Sends a gossip message to another server, if that server can be reached.
     fn post(&mut self, from: usize, to: ServerId, address: &str, said: Said) {
         let Some(other) = self.servers.iter().position(|host| host.id == to) else { return };
         let host = &self.servers[other];
@@ -125,7 +128,8 @@ impl World {
         if host.machine.is_some() && is_there && !self.net.is_cut(from, other) {
             return self.mail(from, other, said);
         }
-        // Over a connection that stood it is lost, or held by the partition; a new one cannot be made.
+        // On an existing connection the message is lost, or held by the partition. A new connection
+        // cannot be made.
         match self.gossip_rng.u8(0..4) {
             0 => {}
             1 if host.machine.is_some() => self.mail(from, other, said),
@@ -153,12 +157,12 @@ impl World {
         self.queue.push(at, What::Letter { index });
     }
 
-    /// Returns for which server a letter is.
+    /// Returns the receiver of a message in flight.
     pub fn addressee(&self, index: usize) -> Option<usize> {
         self.letters[index].as_ref().map(|letter| letter.to)
     }
 
-    /// A letter arrives, if nothing keeps it.
+    /// Delivers a message, unless its receiver has exited or a partition blocks it.
     pub fn letter(&mut self, index: usize) {
         let letter = self.letters[index].take().expect("a letter");
         let Letter { from, to, boot, .. } = letter;
@@ -198,7 +202,8 @@ impl World {
         }
     }
 
-    /// Returns which running server has not heard what all are to know, once all faults have ended.
+    /// Describes a running server whose gossip has not converged, if there is one. Call it once all
+    /// faults have ended.
     pub fn unheard(&self) -> Option<String> {
         let newest = self.ecs.map.version();
         let serves = |id: ServerId| {

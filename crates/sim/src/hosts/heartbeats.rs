@@ -1,10 +1,11 @@
-//! The host of a server's heartbeats, and what they report: syncs, steps and the time of day.
+//! The host of a server's heartbeats. It also simulates what they report: sync times, step counts
+//! and the time of day.
 //!
-//! Heartbeats are sent and received while the server's machine is busy or stuck, but not while its
-//! process stands still.
+//! Heartbeats are sent and received while the server's state machine is busy or stuck, but not
+//! while its process is paused.
 //!
-//! One server's time of day may be wrong (R29). Then no server's merges may run a minute ahead of the
-//! true time, and a server that has heard two others must go by the true time.
+//! One server's time of day may be wrong (R29). Even then no server's merges may run a minute ahead
+//! of the true time, and a server that has heard from two others must use the true time.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -23,33 +24,34 @@ const BEGIN_MS: u64 = 1_800_000_000_000;
 /// Time between two heartbeats.
 const EVERY: Nanos = 100 * MS;
 
-/// How far from the true time a server may be: clocks drift, and heartbeats are late.
+/// The largest allowed error of a server's time. Clocks drift, and heartbeats arrive late.
 const ERROR_MAX_MS: u64 = 30_000;
 
-/// The heartbeats of one life of a server.
+/// The heartbeat state of one incarnation of a server.
 #[derive(Debug)]
 pub struct Beats {
-    /// The shipped state.
+    /// The production state machine.
     pub state: Heartbeats,
-    /// Steps of its machine.
+    /// The number of steps that the server's state machine has made.
     pub step_count: u64,
-    /// The time of the sync of the log that the machine waits for.
+    /// The start and end of the log sync that the state machine waits for.
     pub log_sync: Option<Range<Nanos>>,
-    /// The same of a map.
+    /// The start and end of the map sync that the state machine waits for.
     pub map_sync: Option<Range<Nanos>>,
-    /// A time in which the machine waits for one sync after the other, and the length of each.
+    /// A period in which the state machine waits for a series of syncs, and the duration of each
+    /// sync.
     pub locked_syncs: Option<(Range<Nanos>, Nanos)>,
-    /// The end and the length of each sync that was slower than all later ones.
+    /// The end time and duration of each sync that was slower than all later ones.
     slowest: Vec<(Nanos, Nanos)>,
-    /// The clocks that it goes by.
+    /// The clocks that the server uses.
     pub agreed: AgreedTime,
-    /// How far its time of day is ahead. That outlasts the process.
+    /// How far the server's time of day is ahead. The error survives restarts.
     pub wrong_by_ms: i64,
-    /// Since when its merges trust a clock.
+    /// The time since which the server's merges have trusted a clock.
     trusting_since: Option<Nanos>,
-    /// Whether it had to trust a wrong clock, because it had no peers.
+    /// Whether the server had to trust a wrong clock, because it had no peers.
     was_misled: bool,
-    /// The nodes whose heartbeats its machine was given.
+    /// The peers whose heartbeats the state machine has received.
     heard: BTreeSet<cluster::ServerId>,
 }
 
@@ -79,7 +81,7 @@ impl Beats {
         self.slowest.push((now, took));
     }
 
-    /// Returns what the host measures.
+    /// Returns the measurements that a heartbeat reports.
     pub fn vitals(&self, now: Nanos) -> Vitals {
         let locked = self.locked_syncs.as_ref().filter(|(span, _)| span.contains(&now));
         let syncs = self.log_sync.iter().chain(&self.map_sync).filter(|sync| sync.contains(&now));
@@ -95,14 +97,14 @@ impl Beats {
 }
 
 impl World {
-    /// A server's process has started.
+    /// Starts the heartbeats of a server's new process.
     pub fn begin_heartbeats(&mut self, node: usize) {
         let host = &mut self.servers[node];
         host.beats = Beats { wrong_by_ms: host.beats.wrong_by_ms, ..Beats::default() };
         self.queue.push(self.now + EVERY, What::Beat { node, boot: host.boot });
     }
 
-    /// A host sends heartbeats.
+    /// Sends a server's heartbeats, and schedules the next ones.
     pub fn beat(&mut self, node: usize, boot: u32) {
         if !self.is_alive(node, boot) {
             return;
@@ -122,7 +124,7 @@ impl World {
         }
     }
 
-    /// Something arrives on a heartbeat connection.
+    /// Handles a message on a heartbeat connection.
     pub fn receive_on_heartbeats(&mut self, conn: usize, end: usize, parcel: Parcel) {
         let c = &self.net.conns[conn];
         let (node, session) = (c.nodes[end], c.session.unwrap());
@@ -156,7 +158,7 @@ impl World {
         }
     }
 
-    /// Gives a server's machine what has arrived on heartbeat connections.
+    /// Gives a server's state machine the messages that have arrived on heartbeat connections.
     pub fn hear(&mut self, node: usize, boot: u32) {
         if self.is_alive(node, boot) {
             let events = self.take_heard(node);
@@ -177,7 +179,8 @@ impl World {
         events
     }
 
-    /// Gives a server's machine a tick, with all that its host has heard and measured.
+    /// Gives a server's state machine a tick, together with the received heartbeats and the host's
+    /// measurements.
     pub fn give_tick(&mut self, node: usize) {
         let (boot, mut events) = (self.servers[node].boot, self.take_heard(node));
         let beats = &self.servers[node].beats;
@@ -189,7 +192,7 @@ impl World {
         }
     }
 
-    /// The time of day goes wrong at the one server at which it can.
+    /// Sets a server's time of day wrong. It is always the same server within a run.
     pub fn set_clock_wrong(&mut self) {
         let node = (self.plan.seed % self.servers.len() as u64) as usize;
         let by_ms = [-7_200_000, 90_000, 7_200_000][self.faults.rng.usize(0..3)];
@@ -204,7 +207,7 @@ impl World {
         let (map, beats) = (host.machine.as_ref().unwrap().map(), &mut host.beats);
         let wall_ms = beats.vitals(self.now).wall_ms;
         let is_alone = map.servers().count() == 1 || map.replica_count() == 1;
-        // Only the first clock that it trusts can mislead it.
+        // Only the first clock that a server trusts can mislead it.
         let has_just_begun = self.now < beats.trusting_since.unwrap_or(self.now) + MS;
         beats.was_misled |= is_alone && has_just_begun && beats.wrong_by_ms > 0;
         if beats.agreed.trusted_ms.is_some() {

@@ -1,4 +1,4 @@
-//! A host's connections with other servers: made, refused, used and closed.
+//! Opens, refuses, uses and closes a host's connections to other servers.
 
 use cluster::{Event, Link, Message};
 
@@ -8,7 +8,7 @@ use crate::queue::{MS, SECOND, What};
 use crate::tell;
 use crate::world::World;
 
-/// A connection asked for.
+/// A requested connection.
 #[derive(Debug)]
 pub struct Asked {
     node: usize,
@@ -20,7 +20,7 @@ pub struct Asked {
 }
 
 impl World {
-    /// Begins to make a connection.
+    /// Starts to open a connection.
     pub fn connect(&mut self, node: usize, link: Link, address: String, purpose: Purpose) {
         let Link::Out(..) = link else { panic!("s{} opens {link:?}", node + 1) };
         let host = &self.servers[node];
@@ -38,8 +38,9 @@ impl World {
         self.queue.push(self.now + takes, What::Connecting { index, is_made });
     }
 
-    /// Returns whether a connection that cannot be made is refused at once: by a machine whose server
-    /// has ended, or by a firewall before one that works (R27).
+    /// Returns whether a connection that cannot be made is refused at once. That happens if the
+    /// peer's process has exited but its machine is up, or if a firewall blocks a working peer
+    /// (R27).
     fn is_refused(&mut self, node: usize, link: Link) -> bool {
         let Some(other) = self.servers.iter().position(|host| host.id == link.peer()) else {
             return false;
@@ -51,7 +52,7 @@ impl World {
         }
     }
 
-    /// Returns who listens where this connection goes, if it can be reached.
+    /// Returns the server that listens at a requested connection's address, if it can be reached.
     fn listener(&self, index: usize) -> Option<usize> {
         let Asked { node, link: Link::Out(peer, _), ref address, .. } = self.asked[index] else {
             return None;
@@ -62,7 +63,7 @@ impl World {
         (is_there && !self.net.is_cut(node, other)).then_some(other)
     }
 
-    /// A connection stands, or not.
+    /// Completes an attempt to connect, with success or failure.
     pub fn connecting(&mut self, index: usize, is_made: bool) {
         let Asked { node, boot, link, purpose, is_refused, .. } = self.asked[index];
         if !self.is_alive(node, boot) {
@@ -102,7 +103,7 @@ impl World {
         self.net.close(conn, end, self.now, &mut self.queue);
     }
 
-    /// Sends a message, if its connection stands.
+    /// Sends a message, if its connection is open.
     pub fn send(&mut self, node: usize, link: Link, message: Message) {
         if self.trace.is_on {
             let to = crate::words::link(&link);
@@ -114,7 +115,7 @@ impl World {
         }
     }
 
-    /// A message arrives at a server.
+    /// Delivers a message to a server.
     pub fn receive(&mut self, conn: usize, end: usize, parcel: Parcel) {
         let c = &mut self.net.conns[conn];
         if c.purpose == Purpose::Heartbeats {
@@ -159,7 +160,7 @@ impl World {
         self.step(node, event);
     }
 
-    /// A server learns that a connection is gone.
+    /// Tells a server that a connection is closed.
     pub fn learn_closed(&mut self, conn: usize, end: usize) {
         let c = &mut self.net.conns[conn];
         let (node, boot) = (c.nodes[end], c.boots[end]);

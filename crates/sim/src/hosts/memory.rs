@@ -1,7 +1,8 @@
-//! A server's memory (R78). The shipped [`MemoryLimit`] gets a reading at each tick.
+//! Simulates a server's memory (R78). The production [`MemoryLimit`] gets a reading at each tick.
 //!
-//! The process is a model. Its cache takes all that it is allowed, and its allocator never gives
-//! memory back. It is killed a sixteenth above its limit, as a real one is with the default limit.
+//! The process is a model. Its cache grows to all that it is allowed, and its allocator never
+//! returns memory. The process is killed a sixteenth above its limit, as a real one is with the
+//! default limit.
 
 use bitcask::MemoryPressure;
 use cluster::memory_limit::{MemoryLimit, Reading};
@@ -14,9 +15,9 @@ use crate::world::World;
 #[derive(Debug)]
 pub struct Memory {
     len_max: u64,
-    /// What the allocator adds to keys and cache, in hundredths.
+    /// The allocator's overhead on keys and cache, in percent.
     waste_percent: u64,
-    /// Whether the run fails if the process passes its limit.
+    /// Whether the run fails if the process exceeds its limit.
     is_fatal: bool,
     machine: MemoryLimit,
     cache_len: u64,
@@ -26,7 +27,7 @@ pub struct Memory {
 }
 
 impl Memory {
-    /// Returns the memory of a process that has just started. Its cache may have half of it.
+    /// Returns the memory of a process that has just started. The cache may use half of `len_max`.
     pub fn new(len_max: u64, waste_percent: u64) -> Self {
         Self {
             len_max,
@@ -66,7 +67,7 @@ impl Memory {
 }
 
 impl World {
-    /// Measures a server's memory, and tells its storage how tight that is.
+    /// Measures a server's memory, and tells its storage the memory pressure.
     pub(super) fn watch_memory(&mut self, node: usize) {
         let host = &mut self.servers[node];
         let Some(memory) = &mut host.memory else {
@@ -79,7 +80,8 @@ impl World {
         }
     }
 
-    /// Gives a server a limit for a while, which its keys are near: below it, or past any share.
+    /// Gives a server a temporary memory limit near the size of its keys. The keys may stay below
+    /// their part of the limit, or exceed any of its thresholds.
     pub fn limit_memory(&mut self, node: usize) {
         let host = &mut self.servers[node];
         if host.machine.is_none() {

@@ -1,4 +1,5 @@
-//! Connections between nodes: two streams of messages each, in order, late, and lost from some point on when they break.
+//! The simulated network. A connection is two streams of messages, which arrive in order after
+//! random delays. When a connection breaks, each stream loses its messages from some point on.
 //!
 //! ```text
 //! send ──▶ on its way (a delay of its own, never before the one ahead) ──▶ arrives ──▶ the machine
@@ -7,8 +8,8 @@
 //!                receiver's buffer and is handed over late ──────────────────┘ even after a newer connection's
 //! ```
 //!
-//! Connections are independent of each other, so messages of two of them overtake each other freely. Both ends learn of a
-//! break at moments of their own.
+//! Connections are independent, so messages on different connections overtake each other freely.
+//! The two ends learn of a break at different times.
 
 use std::collections::VecDeque;
 
@@ -18,12 +19,12 @@ use fastrand::Rng;
 
 use crate::queue::{MS, Nanos, Queue, SECOND, What};
 
-/// A message on its way.
+/// A message in flight.
 #[derive(Debug)]
 pub enum Parcel {
     /// Between servers.
     Peer(Message),
-    /// The other host learns of the connection.
+    /// Tells the other host that the connection was opened.
     Open,
     /// To the coordinator.
     ToEcs(ToEcs),
@@ -36,14 +37,14 @@ pub enum Parcel {
 /// What a connection is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// Records, or the coordinator.
+    /// Records, or messages to and from the coordinator.
     Data,
-    /// Heartbeats and beacons.
+    /// Heartbeats and lease renewals.
     Heartbeats,
 }
 
 impl Parcel {
-    /// Returns the bytes of its records.
+    /// Returns the total length of the records in the message.
     fn len(&self) -> u64 {
         let Self::Peer(Message::Slot { body, .. }) = self else { return 0 };
         let records = match body {
@@ -56,7 +57,7 @@ impl Parcel {
     }
 }
 
-/// How long a heartbeat waits in the buffers of a link that records fill.
+/// The longest time that a heartbeat waits in the buffers of a link that is full of records.
 const FULL_LINK_DELAY_MAX: Nanos = 60 * MS;
 
 /// One direction of a connection.
@@ -74,36 +75,36 @@ pub struct Pipe {
 /// A connection.
 #[derive(Debug)]
 pub struct Conn {
-    /// The nodes at its ends; the opener first.
+    /// The nodes at the two ends. The first one opened the connection.
     pub nodes: [usize; 2],
-    /// Their lives.
+    /// The incarnations of the two nodes.
     pub boots: [u32; 2],
-    /// The session, between servers; none to the coordinator.
+    /// The session of a connection between servers. A connection to the coordinator has none.
     pub session: Option<Session>,
-    /// What it is for.
+    /// What the connection is for.
     pub purpose: Purpose,
-    /// Which ends were told, or closed it themselves.
+    /// For each end, whether it has closed the connection or was told that it is closed.
     pub is_closed: [bool; 2],
-    /// Whether the far end has seen it.
+    /// Whether the accepting end has seen the connection.
     pub is_met: bool,
     is_dead: bool,
     /// Streams towards the ends.
     pipes: [Pipe; 2],
 }
 
-/// All connections and what disturbs them.
+/// All connections, and the faults that affect them.
 #[derive(Debug)]
 pub struct Network {
-    /// Every connection there was.
+    /// All connections of the run, including closed ones.
     pub conns: Vec<Conn>,
     live: Vec<usize>,
     node_count: usize,
     blocked: Vec<u8>,
-    /// Phases of slowness that go on.
+    /// The number of active faults that slow the network.
     pub slow: u32,
-    /// Bytes a second from one server to another, if that is limited.
+    /// The bytes per second from one server to another, if there is a limit.
     pub bandwidth: Option<u64>,
-    /// For each node, the phases in which nothing passes on its data connections with other servers.
+    /// For each node, the number of active faults that block its data connections to other servers.
     pub choked: Vec<u8>,
     rng: Rng,
 }
@@ -119,7 +120,7 @@ pub fn delay(rng: &mut Rng, is_slow: bool) -> Nanos {
 }
 
 impl Network {
-    /// Returns a network of so many nodes.
+    /// Returns a network of `node_count` nodes.
     pub fn new(node_count: usize, rng: Rng) -> Self {
         let blocked = vec![0; node_count * node_count];
         let (conns, live, choked) = (Vec::new(), Vec::new(), vec![0; node_count]);
@@ -136,7 +137,7 @@ impl Network {
         self.blocked[from * self.node_count + to] > 0
     }
 
-    /// Returns whether either way is blocked.
+    /// Returns whether either direction between two nodes is blocked.
     pub fn is_cut(&self, a: usize, b: usize) -> bool {
         self.is_blocked(a, b) || self.is_blocked(b, a)
     }
@@ -158,7 +159,7 @@ impl Network {
         index
     }
 
-    /// Sends a message to an end.
+    /// Sends a message to one end of a connection.
     pub fn send(&mut self, conn: usize, end: usize, parcel: Parcel, now: Nanos, queue: &mut Queue) {
         let mut delay = self.delay();
         let c = &self.conns[conn];
@@ -202,7 +203,7 @@ impl Network {
             || is_of_records && c.nodes.iter().any(|node| self.choked[*node] > 0)
     }
 
-    /// Ends a phase in which a node's data connections were dead; what was held goes on.
+    /// Ends a fault that blocked a node's data connections, and releases the held messages.
     pub fn unchoke(&mut self, node: usize, now: Nanos, queue: &mut Queue) {
         self.choked[node] -= 1;
         for conn in self.of(node) {
@@ -224,12 +225,13 @@ impl Network {
         pipe.queue.pop_front()
     }
 
-    /// Blocks one way between two nodes. Connections across it break at one end after a while.
+    /// Blocks one direction between two nodes. The connections between them break at one end after
+    /// a while.
     pub fn block(&mut self, from: usize, to: usize) {
         self.blocked[from * self.node_count + to] += 1;
     }
 
-    /// Ends one blocking; what was held goes on.
+    /// Removes one block from a direction. If it was the last, releases the held messages.
     pub fn unblock(&mut self, from: usize, to: usize, now: Nanos, queue: &mut Queue) {
         let count = &mut self.blocked[from * self.node_count + to];
         *count -= 1;
@@ -256,13 +258,13 @@ impl Network {
         }
     }
 
-    /// Returns the living connections of a node.
+    /// Returns the open connections of a node.
     pub fn of(&self, node: usize) -> Vec<usize> {
         let is_of = |conn: &&usize| self.conns[**conn].nodes.contains(&node);
         self.live.iter().filter(is_of).copied().collect()
     }
 
-    /// Returns the living connections between two nodes.
+    /// Returns the open connections between two nodes.
     pub fn between(&self, a: usize, b: usize) -> Vec<usize> {
         let is_between = |conn: &&usize| {
             let nodes = self.conns[**conn].nodes;
@@ -277,7 +279,8 @@ impl Network {
         !was_dead
     }
 
-    /// Breaks a connection. The end `first` learns it soon, the other `later` at the latest, which may be long.
+    /// Breaks a connection. The end `first` learns of it soon, and the other end within `later`,
+    /// which may be long.
     pub fn cut(&mut self, conn: usize, first: usize, later: Nanos, now: Nanos, queue: &mut Queue) {
         if !self.bury(conn) {
             return;
@@ -288,14 +291,16 @@ impl Network {
                 true => now + self.rng.u64(0..=5 * MS),
                 false => now + self.rng.u64(0..=later),
             };
-            // A coordinator's thread reads to the end before it tells; a server's writer may find out first.
+            // A coordinator's thread reads all messages before it reports the break. A server's
+            // writer may notice the break first.
             let is_ordered = self.conns[conn].session.is_none() || self.rng.u8(0..10) < 7;
             let at = if is_ordered { learns_at.max(drained_at) } else { learns_at };
             queue.push(at, What::Closed { conn, end });
         }
     }
 
-    /// Loses a random suffix of what is on its way; the rest lies in the receiver's buffer.
+    /// Drops a random suffix of the messages in flight. The rest are in the receiver's buffer, and
+    /// still arrive.
     fn drain(&mut self, conn: usize, end: usize, now: Nanos, queue: &mut Queue) -> Nanos {
         let slowness = match self.rng.u8(0..10) {
             0..5 => 2 * MS,
@@ -314,7 +319,8 @@ impl Network {
         at
     }
 
-    /// Closes a connection from one end: what it sent still arrives, then the other end learns it.
+    /// Closes a connection from one end. The messages that this end sent still arrive, and then the
+    /// other end learns of the close.
     pub fn close(&mut self, conn: usize, end: usize, now: Nanos, queue: &mut Queue) {
         self.conns[conn].is_closed[end] = true;
         if !self.bury(conn) {
@@ -336,7 +342,8 @@ impl Network {
         }
     }
 
-    /// The process at an end is gone: `is_silent` if its machine went down with it.
+    /// Breaks all connections of a process that has ended. `is_silent` means that its machine went
+    /// down too.
     pub fn abandon(&mut self, node: usize, is_silent: bool, now: Nanos, queue: &mut Queue) {
         for conn in self.of(node) {
             let nodes = self.conns[conn].nodes;

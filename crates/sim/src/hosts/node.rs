@@ -1,4 +1,5 @@
-//! The host of one server: its process, clock, disk and connections; it carries out what the machine says.
+//! The host of one server. It simulates the server's process, clock, disk and connections, and
+//! executes the state machine's actions.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -26,16 +27,16 @@ use crate::world::World;
 /// The longest delay of a sync of relaxed records (R170).
 const SYNC_DELAY_MAX: Duration = Duration::from_millis(25);
 
-/// What a server's process is.
+/// The state of a server's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// It runs.
+    /// The process runs.
     Up,
-    /// It will be started again.
+    /// The process is down, and will be started again.
     Down,
-    /// It never comes back.
+    /// The server is lost permanently.
     Lost,
-    /// It left the ring and ended.
+    /// The server has left the ring and exited.
     Out,
 }
 
@@ -44,19 +45,19 @@ pub enum State {
 pub struct Host {
     /// The server's id.
     pub id: ServerId,
-    /// What its process is.
+    /// The state of the server's process.
     pub state: State,
-    /// Lives of the process so far; what was meant for an earlier one is dropped.
+    /// The number of the current incarnation. Events for an earlier incarnation are dropped.
     pub boot: u32,
-    /// The machine, while the process runs.
+    /// The state machine, while the process runs.
     pub machine: Option<Server>,
-    /// Its gossip.
+    /// The server's gossip state.
     pub talk: Talk,
-    /// Its heartbeats, and what they report.
+    /// The server's heartbeats, and the measurements that they report.
     pub beats: Beats,
-    /// Until when its machine is busy with a step.
+    /// The time until which the state machine is busy with a step.
     pub locked_until: Nanos,
-    /// Whether its machine went down with the process, and so refuses no connections.
+    /// Whether the computer went down with the process, and so does not even refuse connections.
     pub is_powered_off: bool,
     /// The disk.
     pub disk: Box<dyn Disk>,
@@ -64,39 +65,40 @@ pub struct Host {
     pub map: Map,
     persists: VecDeque<Delta>,
     persisted_at: Nanos,
-    /// Its connections with other servers.
+    /// The connections to other servers.
     pub links: Vec<(Link, usize)>,
-    /// Its connection to the coordinator.
+    /// The connection to the coordinator.
     pub ecs_conn: Option<usize>,
-    /// Its connections to the nodes of a replicated ECS.
+    /// The connections to the nodes of a replicated ECS.
     pub ecs_links: crate::hosts::group::links::EcsLinks,
-    /// Where it listens in this life.
+    /// The address at which this incarnation listens.
     pub address: String,
-    /// Whether the next life waits in standby.
+    /// Whether the next incarnation waits in standby.
     pub is_standby: bool,
-    /// Whether an earlier life lost what it may have acknowledged, and the coordinator was not told yet.
+    /// Whether an earlier incarnation lost records that it may have acknowledged, and the
+    /// coordinator has not been told yet.
     pub owes: bool,
-    /// Whether it has started with unnamed damage in a slot that it had no other member for.
+    /// Whether the server has ever started with unnamed damage in a slot that had no other member.
     pub was_unverifiable: bool,
     is_complete: bool,
-    /// The copies that were unfinished at its last start, as its folder has them.
+    /// The copies that were unfinished at the last start, as stored in the server's folder.
     pub unfinished: Vec<cluster::UnfinishedCopy>,
-    /// Old images of its disk.
+    /// Old images of the disk.
     pub images: Vec<Image>,
-    /// An image from a moment at which it was copying a slot.
+    /// An image that was taken while the server was copying a slot.
     pub image_of_copy: Option<Image>,
-    /// When its process started.
+    /// When the process started.
     pub started_at: Nanos,
-    /// The rejoin grace, which arrives with the answer to its registration.
+    /// The rejoin grace, which arrives with the reply to the server's registration.
     pub stated_grace: Option<Duration>,
-    /// Drawn by each life.
+    /// The run id, a random number that each incarnation draws.
     pub life: u64,
-    /// Reads under way.
+    /// The reads in progress.
     pub reads: Reads,
     pages: Vec<Option<PageTicket>>,
     /// Attempts not answered yet.
     pub ops: BTreeSet<usize>,
-    /// The position up to which its records are written, and whether a write call is under way.
+    /// The position up to which records are written, and whether a write call is in progress.
     pub(super) written_upto: u64,
     pub(super) is_writing: bool,
     is_syncing: bool,
@@ -105,32 +107,33 @@ pub struct Host {
     sync_delayed_since: Option<Time>,
     /// The last position for which the state machine has forced a sync.
     forced_upto: u64,
-    /// Whether the sync under way reaches the disk. Otherwise it stands for a plain write.
+    /// Whether the sync in progress reaches the disk. Otherwise it stands for a plain write.
     is_sync_real: bool,
     writes_back: bool,
-    /// How the process dies in its next step.
+    /// If set, the process dies in its next step, with this kind of crash and this delay before a
+    /// restart.
     pub dying: Option<(Crash, Option<Nanos>)>,
-    /// Its stop, once it has had SIGTERM.
+    /// The stop in progress, after a SIGTERM.
     pub stop: Option<crate::faults::restarts::Stop>,
     /// Whether the next sync fails.
     pub fails_sync: bool,
-    /// Phases of slowness of the disk.
+    /// The number of active faults that slow the disk.
     pub slow_disk: u32,
-    /// Phases in which the disk stands still.
+    /// The number of active faults that hang the disk.
     pub hung: u32,
-    /// Syncs that wait for the disk to go on, and whether maps do.
+    /// The syncs of the log and of maps that wait for a hung disk.
     held: Vec<What>,
-    /// Events that threads of the host gathered, to give them to the machine together.
+    /// Events that the host's threads have gathered for one step of the state machine.
     pub gathered: Vec<Event>,
-    /// Phases of a full disk.
+    /// The number of active faults that fill the disk.
     pub full: u32,
-    /// `None` if its memory has no limit.
+    /// The model of the process's memory, or `None` if memory has no limit.
     pub memory: Option<Memory>,
     rate_ppm: i64,
     offset: u64,
-    /// What was seen last, for the checks.
+    /// The server's state when it was last checked.
     pub seen: crate::check::invariants::Seen,
-    /// Its own draws.
+    /// The host's own random number generator.
     pub rng: Rng,
 }
 
@@ -196,13 +199,14 @@ impl Host {
         }
     }
 
-    /// Returns whether nothing is wrong with it, and nothing about to be.
+    /// Returns whether the server runs, its disk has not failed, and no crash, stop or failed sync
+    /// is pending.
     pub fn is_well(&self) -> bool {
         let is_dying = self.dying.is_some() || self.stop.is_some() || self.fails_sync;
         self.machine.is_some() && !is_dying && !self.disk.is_failed()
     }
 
-    /// Returns what its clock shows.
+    /// Returns the time on the host's clock.
     pub fn local(&self, now: Nanos) -> Time {
         crate::hosts::ecs::local(now, self.rate_ppm, self.offset)
     }
@@ -239,7 +243,7 @@ impl Host {
     }
 }
 
-/// Puts something into the first free place.
+/// Stores a value in the first free place of `places`, and returns its index.
 pub fn put<T>(places: &mut Vec<Option<T>>, what: T) -> usize {
     match places.iter().position(Option::is_none) {
         Some(index) => {
@@ -282,7 +286,7 @@ impl World {
         let identity = host.identity();
         let mut machine = Server::new(config, identity, host.map.clone(), &*host.disk);
         host.unfinished = machine.recall_unfinished(&host.unfinished);
-        // In half of all incarnations, writes that meet a full disk are tried again (R93).
+        // In half of all incarnations, writes that find the disk full are retried (R93).
         machine.note_evictable(host.life.is_multiple_of(2));
         host.machine = Some(machine);
         let boot = host.boot;
@@ -298,12 +302,12 @@ impl World {
         self.check_start(node);
     }
 
-    /// Ends a server's process as it is.
+    /// Crashes a server's process, and schedules its restart if `restart_in` is set.
     pub fn crash(&mut self, node: usize, crash: Crash, restart_in: Option<Nanos>) {
         let policy = self.plan.policy;
         let host = &mut self.servers[node];
         let Some(machine) = host.machine.take() else { return };
-        // After a failed sync the page cache is worth nothing.
+        // After a failed sync the page cache cannot be trusted.
         let crash = if host.disk.is_failed() { Crash::Power } else { crash };
         tell!(self, "s{} ends: {crash:?}", node + 1);
         self.note_end_for_chains(node);
@@ -353,13 +357,13 @@ impl World {
         }
     }
 
-    /// Returns whether the process of that life runs.
+    /// Returns whether this incarnation of a server still runs.
     pub fn is_alive(&self, node: usize, boot: u32) -> bool {
         let host = &self.servers[node];
         host.boot == boot && host.machine.is_some()
     }
 
-    /// The server's tick.
+    /// Handles a server's tick, and schedules the next one.
     pub fn tick(&mut self, node: usize, boot: u32) {
         if !self.is_alive(node, boot) {
             return;
@@ -382,7 +386,7 @@ impl World {
         }
     }
 
-    /// Steps a server's machine and carries out what it says.
+    /// Steps a server's state machine and executes its actions.
     pub fn give(&mut self, node: usize, events: impl IntoIterator<Item = Event>) {
         let host = &mut self.servers[node];
         let grace = host.stated_grace.take_if(|_| host.machine.is_some());
@@ -403,7 +407,7 @@ impl World {
         }
     }
 
-    /// Calls a server's machine, checks what it has done, and executes its actions.
+    /// Calls a server's state machine, checks what it has done, and executes its actions.
     pub fn run_machine(
         &mut self,
         node: usize,
@@ -492,7 +496,8 @@ impl World {
                 let mut takes = host.sync_takes(least);
                 if host.rng.u8(0..100) < late_map_percent {
                     let late = host.rng.u64(50 * MS..=900 * MS);
-                    // A fault like others: the cluster cannot heal from one that goes on.
+                    // The delay ends with the other faults, because the cluster cannot recover
+                    // while it lasts.
                     takes += if self.faults.is_over { 0 } else { late };
                 }
                 host.persisted_at = host.persisted_at.max(now + takes);
@@ -525,7 +530,8 @@ impl World {
         let again = self.servers[node].rng.u64(100 * MS..=3 * SECOND);
         match reason {
             StopReason::Superseded => self.crash(node, Crash::Kill, Some(again)),
-            // An operator looks at it; after a failed sync the page cache is worth nothing.
+            // An operator restarts the server. After a failed sync the page cache cannot be
+            // trusted.
             StopReason::Failed => self.crash(node, Crash::Power, Some(again)),
             StopReason::Asked => self.begin_drain(node),
             StopReason::OldCluster => {
@@ -541,7 +547,7 @@ impl World {
         }
     }
 
-    /// The host tries to reach the coordinator.
+    /// Tries to connect a server to the coordinator.
     pub fn connect_ecs(&mut self, node: usize, boot: u32) {
         if !self.is_alive(node, boot) || self.servers[node].ecs_conn.is_some() {
             return;
@@ -561,7 +567,7 @@ impl World {
         self.step(node, Event::EcsConnected);
     }
 
-    /// A server gives its connection to the coordinator up.
+    /// Closes a server's connection to the coordinator.
     fn hang_up_ecs(&mut self, node: usize) {
         tell!(self, "s{} hangs up on the ecs", node + 1);
         let boot = self.servers[node].boot;
@@ -574,7 +580,7 @@ impl World {
         self.queue.push(self.now + again, What::EcsConnect { node, boot });
     }
 
-    /// A map is durable.
+    /// Completes the sync of a map.
     pub fn persisted(&mut self, node: usize, boot: u32) {
         if !self.is_alive(node, boot) || self.is_held(node, What::Persisted { node, boot }) {
             return;
@@ -588,7 +594,7 @@ impl World {
         self.step(node, Event::MapPersisted(version));
     }
 
-    /// The files are set aside, unless the disk is full.
+    /// Completes setting a server's files aside, which fails if the disk is full.
     pub fn set_aside(&mut self, node: usize, boot: u32) {
         if self.is_alive(node, boot) {
             let is_done = self.servers[node].full == 0;
@@ -599,7 +605,7 @@ impl World {
         }
     }
 
-    /// Has a server compare its replicas with their primaries now and then, as after a scrub.
+    /// Now and then makes a server compare its replicas with their primaries, as after a scrub.
     fn compare_copies(&mut self, node: usize) {
         let host = &mut self.servers[node];
         let is_idle = host.machine.as_ref().is_some_and(|it| it.verification().left.is_empty());
@@ -608,7 +614,7 @@ impl World {
         }
     }
 
-    /// A page is read.
+    /// Completes the read of a page.
     pub fn page_done(&mut self, node: usize, boot: u32, index: usize) {
         if !self.is_alive(node, boot) {
             return;
@@ -619,7 +625,7 @@ impl World {
         self.step(node, Event::PageDone(ticket, page));
     }
 
-    /// Begins a sync if there is something to sync and none is under way.
+    /// Begins a sync if there is something to sync and no sync is in progress.
     pub(super) fn sync(&mut self, node: usize) {
         let (policy, least) = (self.plan.policy, self.least_sync(node));
         let host = &mut self.servers[node];
@@ -653,7 +659,7 @@ impl World {
         }
     }
 
-    /// A sync ends.
+    /// Completes a sync of the log.
     pub fn sync_done(&mut self, node: usize, boot: u32, position: u64) {
         let what = What::SyncDone { node, boot, position };
         if !self.is_alive(node, boot) || self.is_held(node, what) {
@@ -678,7 +684,7 @@ impl World {
         self.begin_data_file(node);
     }
 
-    /// Keeps what a disk that stands still would have done, for later.
+    /// Returns whether the server's disk hangs. If so, holds the event back until the disk resumes.
     fn is_held(&mut self, node: usize, what: What) -> bool {
         let host = &mut self.servers[node];
         let is_hung = host.hung > 0;
@@ -695,7 +701,7 @@ impl World {
         is_hung
     }
 
-    /// A disk goes on, with all that waited, in its order.
+    /// Ends one hang of a disk. If it was the last, releases the held events in order.
     pub fn unhang(&mut self, node: usize) {
         let host = &mut self.servers[node];
         host.hung -= 1;
@@ -706,7 +712,7 @@ impl World {
         }
     }
 
-    /// What nobody waited for reaches the disk.
+    /// Simulates the kernel's write-back: the writes that no sync waited for reach the disk.
     pub fn write_back(&mut self, node: usize, boot: u32) {
         if self.is_alive(node, boot) {
             let host = &mut self.servers[node];
@@ -718,7 +724,7 @@ impl World {
     }
 }
 
-/// Returns whether a server tells that it can go on no more.
+/// Returns whether a message reports that its server has failed and cannot continue.
 fn is_giving_up(message: &ToEcs) -> bool {
     matches!(message, ToEcs::Request { changes, .. } if changes.contains(&Change::Fail))
 }

@@ -1,4 +1,4 @@
-//! A host's disk as the shipped reads without the lock see it.
+//! Presents a host's disk to the production code for lock-free reads.
 
 use cluster::{Current, Lsn, SlotId, Storage};
 use node::optimistic_reads::{Published, Unreadable};

@@ -1,4 +1,5 @@
-//! Reads of a host's threads: those that the machine begins, and those by its permits, of which it hears nothing.
+//! Simulates the reads of a host's threads. The state machine starts some of them. Others run under
+//! its permits, without its knowledge.
 
 use cluster::{Bytes, Event, Lsn, OpId, PermitSnapshot, ReadTicket, Reply, SlotId};
 use node::optimistic_reads::may_report_miss;
@@ -10,15 +11,16 @@ use crate::queue::{MS, Nanos, What};
 use crate::tell;
 use crate::world::World;
 
-/// The reads of one host that are under way.
+/// The reads in progress at one host.
 #[derive(Debug, Default)]
 pub struct Reads {
-    /// With what they found if they looked early.
+    /// The reads that the state machine started, each with its result if it has already read the
+    /// value.
     asked: Vec<Option<(ReadTicket, Bytes, Option<Found>)>>,
     permitted: Vec<Option<Permitted>>,
 }
 
-/// A read by a permit.
+/// A read under a permit.
 #[derive(Debug)]
 struct Permitted {
     attempt: usize,
@@ -29,12 +31,12 @@ struct Permitted {
 /// What a read found.
 type Found = Result<Option<(Bytes, Lsn)>, Unreadable>;
 
-/// The value is here and cannot be read.
+/// The value exists but cannot be read.
 #[derive(Clone, Copy, Debug)]
 struct Unreadable;
 
 impl World {
-    /// The machine lets a value be read.
+    /// Starts a read that the state machine has allowed.
     pub fn begin_read(&mut self, node: usize, ticket: ReadTicket, key: Bytes) {
         let host = &mut self.servers[node];
         let early = host.rng.bool().then(|| read(&*host.disk, ticket.slot, &key));
@@ -43,14 +45,15 @@ impl World {
         self.queue.push(at, What::ReadDone { node, boot, index });
     }
 
-    /// A slow disk, or a thread that is not let run: much may change before the value is told.
+    /// Draws the duration of a read. With a slow disk or a descheduled thread, much may change
+    /// before the value is returned.
     fn read_takes(&mut self, node: usize) -> Nanos {
         let host = &mut self.servers[node];
         let is_slow = host.slow_disk > 0 || host.rng.u8(..) < 4;
         host.rng.u64(2_000..=if is_slow { 800 * MS } else { 300_000 })
     }
 
-    /// A read that the machine began ends.
+    /// Completes a read that the state machine started.
     pub fn read_done(&mut self, node: usize, boot: u32, index: usize) {
         if !self.is_alive(node, boot) {
             return;
@@ -66,7 +69,8 @@ impl World {
         self.step(node, event);
     }
 
-    /// Begins a read by a permit, if there is one; now and then a host asks the machine all the same.
+    /// Starts a read under a permit, if there is one, and returns whether it did. Now and then the
+    /// host asks the state machine anyway.
     pub fn look_first(&mut self, node: usize, attempt: usize) -> bool {
         let (slot, host) = (self.attempts[attempt].slot, &mut self.servers[node]);
         let Some(machine) = host.machine.as_ref().filter(|_| host.rng.u8(0..4) > 0) else {
@@ -83,9 +87,10 @@ impl World {
         true
     }
 
-    /// A thread that reads by a permit goes on: it reads the value, and in another step tells it.
+    /// Schedules the next step of a read under a permit. The thread reads the value in one step,
+    /// and replies in another.
     fn go_on_with(&mut self, node: usize, boot: u32, index: usize) {
-        // Mostly at once; that the two steps are apart is what is to be tried.
+        // The step usually follows at once. The point is to test that the two steps are separate.
         let takes = match self.servers[node].rng.bool() {
             true => 0,
             false => self.read_takes(node),
@@ -93,7 +98,7 @@ impl World {
         self.queue.push(self.now + takes, What::Permitted { node, boot, index });
     }
 
-    /// A step of a read by a permit.
+    /// Executes a step of a read under a permit.
     pub fn permitted(&mut self, node: usize, boot: u32, index: usize) {
         if !self.is_alive(node, boot) {
             return;
@@ -135,7 +140,7 @@ fn read(disk: &dyn Disk, slot: SlotId, key: &[u8]) -> Found {
     let is_live = disk.newest(slot, key).is_some_and(|entry| entry.is_live);
     match disk.read(slot, key) {
         None if is_live => Err(Unreadable),
-        // What is over has no value, whatever the disk still says.
+        // A deleted or expired key has no value, whatever the disk still holds.
         record => Ok(record.filter(|_| is_live).and_then(|r| Some((r.value?, r.lsn)))),
     }
 }

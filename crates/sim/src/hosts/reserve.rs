@@ -1,17 +1,18 @@
-//! The reserve of a full disk in the model (R65). Merges win all of it back every few seconds.
+//! The model's reserve, from which a full disk still accepts some writes (R65). Merges reclaim all
+//! of it every few seconds.
 
 use cluster::Record;
 
-/// The share of drains: a few moves between lists.
+/// The quota for drains, which is enough for a few moves between lists.
 const DRAINS_LEN: u64 = 5_000;
 
-/// The share of records that another server counts on.
+/// The quota for records that another server relies on.
 const PROMISED_LEN: u64 = DRAINS_LEN * 3 / 2;
 
-/// Shorter than a drain is tried again.
+/// The time between two merges. It is shorter than the time for which a drain is retried.
 const MERGE_EVERY_MS: u64 = 6_000;
 
-/// What a record takes besides its key and value.
+/// A record's length besides its key and value.
 const HEAD_LEN: usize = 64;
 
 /// How much of the reserve is used.
@@ -19,7 +20,7 @@ const HEAD_LEN: usize = 64;
 pub(super) struct Reserve {
     used_len: u64,
     merged_at_ms: u64,
-    /// Whether it has ever had to refuse a record.
+    /// Whether the reserve has ever had to refuse a record.
     pub has_overflowed: bool,
 }
 
@@ -35,7 +36,7 @@ impl Reserve {
         DRAINS_LEN.saturating_sub(self.used_len)
     }
 
-    /// Counts records, and returns whether they fit.
+    /// Charges records to the reserve, and returns whether they fit.
     pub fn take(&mut self, records: &[Record]) -> bool {
         if self.used_len >= PROMISED_LEN {
             self.has_overflowed = true;

@@ -1,9 +1,11 @@
-//! A server's storage during one step of its machine, watched for changes under the eyes of who reads by a permit.
+//! Wraps a server's storage during one step of its state machine, and detects changes that a reader
+//! with a permit must not see.
 //!
-//! Such readers take no lock, so they may look between any two things that a step does, where the simulation has no
-//! event. What they must not see is that something changes and the permit still stands: a record that is published at
-//! a backup while the permit covers its key (R14), a slot that is dropped. At a primary a value may change while it is read,
-//! since nobody was told of the new one before. But a page must not change together with another record (R53).
+//! Such readers take no lock, so they may read between any two operations of a step, where the
+//! simulation has no event. While a permit is valid, a replica must not publish a record whose key
+//! the permit covers (R14), and the slot must not be dropped. At a primary a value may change
+//! during a read, because no client has been told of the new value yet. But a page must not change
+//! together with another record (R53).
 
 use std::sync::Arc;
 
@@ -15,21 +17,21 @@ use cluster::{
 
 use crate::hosts::disk::Disk;
 
-/// The storage, and what its machine permits.
+/// A server's storage, with the permits of its state machine.
 pub struct Watch<'a> {
     disk: &'a mut dyn Disk,
     permits: Arc<Permits>,
     now: Time,
-    /// Slots that others may read here although another server leads them, when the step begins.
+    /// The slots that this server permits reads of as a replica, at the start of the step.
     backed: Vec<SlotId>,
     /// The last key or page that was published: its slot, its lsn, and whether it is a page.
     published: Option<(SlotId, Lsn, bool)>,
-    /// What was changed in spite of a permit.
+    /// The first change that violated a permit.
     pub wrong: Option<(SlotId, &'static str)>,
 }
 
 impl<'a> Watch<'a> {
-    /// Returns the storage of `machine`, whose ring has these slots.
+    /// Wraps the storage of `machine`, whose ring has these slots.
     pub fn new(
         disk: &'a mut dyn Disk,
         machine: &Server,

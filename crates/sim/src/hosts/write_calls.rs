@@ -6,9 +6,9 @@
 //!            drops it   may drop it  drops it
 //! ```
 //!
-//! Only runs with relaxed databases tell the first two states apart. In the others a record is
-//! written when it is appended. The engine writes at the end of each step, so with it only the
-//! state machine learns of that later.
+//! Only runs with relaxed databases distinguish the first two states. In other runs a record is
+//! written when it is appended. The real engine writes at the end of each step, so with the engine
+//! only the state machine's knowledge of the write is delayed.
 
 use cluster::{Event, Position, Server};
 
@@ -16,8 +16,8 @@ use crate::queue::{MS, What};
 use crate::world::World;
 
 impl World {
-    /// Has due batches sealed, begins a write call if records are staged, and a sync of those that
-    /// are written.
+    /// Schedules the sealing of due batches, starts a write call if records are staged, and starts
+    /// a sync of the written records.
     pub(super) fn write_and_sync(&mut self, node: usize) {
         let host = &mut self.servers[node];
         if host.machine.as_ref().is_some_and(Server::has_due_batch) {
@@ -43,7 +43,7 @@ impl World {
         self.sync(node);
     }
 
-    /// Has a server seal its due batches, if it still has any.
+    /// Makes a server seal its due batches, if it still has any.
     pub fn seal_due(&mut self, node: usize, boot: u32) {
         let host = &self.servers[node];
         let is_due = host.machine.as_ref().is_some_and(Server::has_due_batch);
@@ -52,7 +52,7 @@ impl World {
         }
     }
 
-    /// A write call returns.
+    /// Completes a write call.
     pub fn write_done(&mut self, node: usize, boot: u32, position: u64) {
         if !self.is_alive(node, boot) || self.servers[node].disk.is_failed() {
             return;

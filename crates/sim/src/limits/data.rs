@@ -1,7 +1,8 @@
-//! The cluster's data: Redis's commands on a real engine, and a recount of the live bytes.
+//! The data of the eviction simulation: it runs Redis's commands on a real engine, and
+//! independently recounts the live bytes.
 //!
-//! All copies are equal, so one store stands for them. The recount does not use the engine's ledger.
-//! It reads each changed key whole, and adds up the records that this read needs.
+//! All copies are equal, so one store stands for them. The recount does not use the engine's
+//! ledger. It reads each changed key in full, and adds up the records that this read needs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,10 +18,11 @@ use crate::workloads::transactions::context;
 
 pub const SLOT_COUNT: u16 = 16;
 
-/// Keys expire long after any run, also by the engine's clock.
+/// An expiry long after the end of any run, even by the engine's clock.
 pub const FAR_FUTURE_MS: u64 = 4_102_444_800_000;
 
-/// The bytes of a leaf, so that a collection of a few kilobytes has dozens.
+/// The maximum length of a leaf. It is small, so that a collection of a few kilobytes has dozens of
+/// leaves.
 const LEAF_LEN_MAX: usize = 256;
 
 /// A record that has a value.
@@ -42,12 +44,12 @@ pub struct Data {
     live: BTreeMap<Vec<u8>, Live>,
     /// The true bytes of all keys and their pages.
     pub live_len: u64,
-    /// The same for each slot.
+    /// The true bytes of each slot's keys and their pages.
     pub live_lens: [u64; SLOT_COUNT as usize],
     /// The bytes of all values that were ever written.
     pub written_len: u64,
     last_lsn: u64,
-    /// What the present request has read, and the keys that it has written.
+    /// The records that the current request has read, and the keys that it has written.
     read_names: BTreeSet<Vec<u8>>,
     written_keys: Vec<Vec<u8>>,
 }
@@ -92,11 +94,11 @@ impl Data {
         reply
     }
 
-    /// Executes a command. Errors change nothing, so they do not matter.
+    /// Executes a command. Errors are ignored, because a failed command changes nothing.
     pub fn execute(&mut self, line: &str) {
         let words: Vec<_> = line.split(' ').map(str::as_bytes).collect();
         self.run(&words);
-        // A change of a page need not write its head.
+        // A command may change a page without writing the key's head record.
         self.written_keys.push(words[1].to_vec());
         self.recount();
     }
@@ -129,8 +131,8 @@ impl Data {
         }
     }
 
-    /// Deletes a victim unless it has changed since it was sampled. Returns whether it had a time to
-    /// live, if it is gone.
+    /// Deletes a victim, unless it has changed since it was sampled. If it was deleted, returns
+    /// whether it had a time to live.
     pub fn evict(&mut self, victim: &Candidate) -> Option<bool> {
         let key = &victim.key.key[..];
         self.store.entry(engine_slot(victim.slot), key).filter(|it| it.lsn == victim.key.lsn)?;

@@ -1,14 +1,16 @@
-//! `maxmemory` evicts only while the live data is over it, and holds (R93).
+//! Simulates eviction, to check that `maxmemory` evicts only while the live data exceeds it, and
+//! that the limit holds (R93).
 //!
-//! Three to five servers make rounds with the shipped ledger, reports, planner and sampling. Clients
-//! keep the data a little below or above the limit, with strings and collections that they replace
-//! and trim. Slots move, servers fail and return, reports get lost, and each server's map lags.
+//! Three to five servers run rounds of eviction with the production ledger, reports, planner and
+//! sampling. Clients keep the data a little below or above the limit, with strings and collections
+//! that they replace and trim. Slots move, servers fail and return, reports get lost, and each
+//! server's map lags.
 //!
 //! | checked against a recount | excused |
 //! |---|---|
-//! | a key goes only if the data was over the limit in the last two seconds | if the true bytes at the times of the primaries' last reports are over it |
-//! | the data is within a tenth of the limit, and the writes of three seconds | while a primary is down or silent, and for three seconds. What all servers' refusals have stopped at may stay |
-//! | a volatile policy takes no key without a time to live | never |
+//! | a key is evicted only if the data exceeded the limit in the last two seconds | if the true bytes at the times of the primaries' last reports exceed the limit |
+//! | the data exceeds the limit by at most a tenth, plus three seconds of writes | while a primary is down or silent, and for three seconds after. Data stored before all servers refused writes may stay |
+//! | a volatile policy evicts no key without a time to live | never |
 //!
 //! `RINGCASK_SEEDS=10000 cargo test -p sim --lib limits -- --ignored` runs new seeds.
 //!
@@ -31,21 +33,21 @@ const ROUND_MS: u64 = 100;
 
 const LIMIT_LEN: u64 = 40_000;
 
-/// The times of the two promises.
+/// The time windows of the first two checks in the table above.
 const OVER_WITHIN_MS: u64 = 2000;
 const WRITES_OF_MS: u64 = 3000;
 
 /// The primary of each slot.
 type Primaries = [usize; SLOT_COUNT as usize];
 
-/// A server, as far as eviction goes.
+/// The part of a server's state that eviction uses.
 #[derive(Default)]
 struct Server {
     planner: Planner,
     map: Primaries,
-    /// When it learns of the cluster's present map.
+    /// When the server learns the cluster's current map.
     learns_at: Option<u64>,
-    /// It is down, or gets no report through, until then.
+    /// The time until which the server is down, and the time until which its reports are lost.
     down_until: u64,
     silent_until: u64,
     round_at: u64,
@@ -55,12 +57,12 @@ struct Server {
     heard: BTreeMap<usize, (Vec<u16>, u64)>,
 }
 
-/// The data after one step.
+/// The size of the data after one step.
 struct Moment {
     at_ms: u64,
     live_len: u64,
     written_len: u64,
-    /// Whether all servers that could be reached have refused writes.
+    /// Whether all reachable servers were refusing writes.
     is_refused: bool,
 }
 
@@ -78,9 +80,9 @@ struct Cluster {
     primaries: Primaries,
     settings: Settings,
     now_ms: u64,
-    /// The bytes up to which clients add data.
+    /// The size up to which clients add data.
     wanted_len: u64,
-    /// Of a hundred new keys, so many get a time to live.
+    /// The percentage of new keys that get a time to live.
     expiring_percent: u8,
     history: VecDeque<Moment>,
     /// When a primary was last down or silent.
@@ -93,7 +95,7 @@ fn slots_of(map: &Primaries, server: usize) -> impl Iterator<Item = u16> {
     (0..SLOT_COUNT).filter(move |slot| map[usize::from(*slot)] == server)
 }
 
-/// Runs a seed. The error is the promise that it breaks.
+/// Runs a seed. The error describes the broken promise.
 fn run(seed: u64) -> Result<Counts, String> {
     // The ids of pages come from the thread's generator.
     fastrand::seed(seed);
@@ -195,7 +197,8 @@ impl Cluster {
         }
     }
 
-    /// Has a client add data while there is less than it wants, and now and then replace or trim some.
+    /// Makes a client add data while there is less than `wanted_len`, and now and then replace or
+    /// trim some.
     fn write(&mut self) {
         let entry = self.rng.usize(..self.servers.len());
         let rng = &mut self.rng;
@@ -238,7 +241,7 @@ impl Cluster {
         }
     }
 
-    /// Returns a server's report, by its own map.
+    /// Returns a server's report, according to its own map.
     fn report_of(&self, index: usize) -> Report {
         let server = &self.servers[index];
         let mut primary = Amounts::default();
@@ -291,7 +294,7 @@ impl Cluster {
         );
         server.is_refusing = plan.admissions.refused.has(0);
 
-        // Evict. Only a slot's present primary can.
+        // Evict. Only a slot's current primary can evict from it.
         for task in &plan.tasks {
             let server = &mut self.servers[index];
             let mut slots: Vec<_> = slots_of(&server.map, index).collect();
@@ -335,7 +338,7 @@ impl Cluster {
         let is_excused = self.unreachable_at.is_some_and(|at| at + WRITES_OF_MS >= self.now_ms);
         let Data { live_len, written_len, .. } = self.data;
         let recent_len = written_len - self.history[0].written_len;
-        // Where nothing may be evicted, what was stored before the refusals stays.
+        // If nothing may be evicted, the data that was stored before the refusals stays.
         let refused = self.history.iter().filter(|moment| moment.is_refused);
         let held_len = refused.map(|moment| moment.live_len).max().unwrap_or(0);
         if is_excused || live_len <= held_len.max(LIMIT_LEN * 11 / 10) + recent_len {

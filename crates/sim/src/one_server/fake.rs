@@ -1,4 +1,4 @@
-//! The storage of the simulator, with what a test wants to go wrong.
+//! The simulator's model of the storage, wrapped so that a test can inject faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,22 +10,22 @@ use fastrand::Rng;
 
 use crate::hosts::disk::SimStorage;
 
-/// A storage of which records can be made unreadable, and which counts what costs a sync.
+/// A storage that can make records unreadable, and that logs the calls which cost a sync.
 #[derive(Debug)]
 pub struct Fake {
     /// The storage itself.
     pub inner: SimStorage,
-    /// Records that are here and cannot be read.
+    /// Records that exist but cannot be read.
     pub unreadable: BTreeSet<Lsn>,
-    /// Bytes that slots are said to have.
+    /// The length that is reported for each slot.
     pub lens: BTreeMap<SlotId, u64>,
-    /// Appends that are still taken.
+    /// The number of appends that are still accepted.
     pub room: usize,
-    /// Whether it is full, but for its reserve.
+    /// Whether the disk is full except for its reserve.
     pub is_low: bool,
-    /// What it then has left for drains.
+    /// The bytes that the full disk has left for drains.
     pub drain_len: Option<u64>,
-    /// Calls that are durable on return, by name, each with how many slots it was for.
+    /// The calls that are durable when they return: each call's name and number of slots.
     pub calls: Vec<(&'static str, usize)>,
     /// Request floors that were raised.
     pub request_floors: Vec<(SlotId, Lsn)>,

@@ -1,4 +1,4 @@
-//! A host of one machine, whose peers and coordinator the test plays by hand.
+//! A host for one server's state machine. The test plays the peers and the coordinator.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,11 +13,11 @@ use cluster::{
 use super::fake::Fake;
 use crate::hosts::disk::{Crash, Disk as _};
 
-/// The machine under test.
+/// The server under test.
 pub const ME: ServerId = ServerId(1);
-/// Its peers.
+/// A peer.
 pub const B: ServerId = ServerId(2);
-/// Another.
+/// Another peer.
 pub const C: ServerId = ServerId(3);
 
 /// Returns the slot of that number.
@@ -32,12 +32,12 @@ pub fn record(epoch: u32, counter: u64, key: &str, value_len: usize) -> Record {
     Record { lsn, key, value: Some(value), expires_at_ms: None, request: None }
 }
 
-/// Returns the wish to put a value, whatever is there.
+/// Returns an unconditional put.
 pub fn put(value: &[u8]) -> Ask {
     Ask::Put { value: value.into(), expires_at_ms: None, condition: None, request: None }
 }
 
-/// A slot of the map: epoch, primary, backups, learner.
+/// Returns a slot of the map with this epoch, primary, replicas and learner.
 pub fn held(
     epoch: u32,
     primary: ServerId,
@@ -54,23 +54,23 @@ pub fn held(
     }
 }
 
-/// The machine with its storage and clock.
+/// The state machine with its storage and clock.
 #[derive(Debug)]
 pub struct Host {
     pub machine: Server,
     pub storage: Fake,
     pub now: Time,
-    /// What it asked to be done since this was emptied.
+    /// The state machine's actions since this list was last cleared.
     pub actions: Vec<Action>,
-    /// Whether what it appends is durable at once.
+    /// Whether appended records are durable at once.
     pub syncs: bool,
     /// Whether maps are durable at once.
     pub keeps: bool,
     /// How far the peers' clocks are ahead.
     pub peers_ahead: Duration,
-    /// What the peers' beacons allow for drains, if their disks are full.
+    /// The bytes that the peers' lease renewals allow for drains, if the peers' disks are full.
     pub peers_drain_len: Option<u64>,
-    /// The copies that were unfinished at its last start.
+    /// The copies that were unfinished at the last start.
     unfinished: Vec<cluster::UnfinishedCopy>,
     version: u64,
     epochs: u64,
@@ -92,12 +92,12 @@ fn identity() -> Identity {
 }
 
 impl Host {
-    /// Starts a machine that is registered, with these slots in its first map.
+    /// Starts a registered server, with these slots in its first map.
     pub fn with(config: Config, standing: Standing, slots: Vec<(SlotId, Slot)>) -> Self {
         Self::with_replicas(3, config, standing, slots)
     }
 
-    /// The same in a cluster that keeps so many copies.
+    /// Starts a registered server in a cluster that keeps `count` copies.
     pub fn with_replicas(
         count: usize,
         config: Config,
@@ -134,7 +134,7 @@ impl Host {
         host
     }
 
-    /// Starts the machine again on its storage and its map, with default settings.
+    /// Restarts the server on its storage and its map, with default settings.
     pub fn restart(&mut self) {
         let version = self.machine.map().version();
         self.restart_with(Delta {
@@ -145,7 +145,8 @@ impl Host {
         });
     }
 
-    /// Restarts the machine as on an old image: the ECS answers its registration with these slots.
+    /// Restarts the server as if from an old image: the ECS answers its registration with these
+    /// slots.
     pub fn restart_as_image(&mut self, slots: Vec<(SlotId, Slot)>) {
         let position = self.storage.appended();
         self.storage.inner.synced(position);
@@ -154,8 +155,8 @@ impl Host {
         self.restart_with(delta);
     }
 
-    /// Restarts the machine on a folder that a release with a lower format level has left. The ECS has
-    /// raised the level since, and answers the registration with these slots.
+    /// Restarts the server on a folder left by a release with a lower format level. The ECS has
+    /// since raised the level, and answers the registration with these slots.
     pub fn restart_after_upgrade(&mut self, from: Level, slots: Vec<(SlotId, Slot)>) {
         let present = self.machine.map();
         let mut map = Map::new(present.slot_count(), present.replica_count());
@@ -180,12 +181,13 @@ impl Host {
         self.step(Event::FromEcs(registered));
     }
 
-    /// Starts one with default settings, on the ring.
+    /// Starts a server on the ring, with default settings.
     pub fn new(slots: Vec<(SlotId, Slot)>) -> Self {
         Self::with(Config::default(), Standing::Serving, slots)
     }
 
-    /// Starts one of `server_count` servers. It holds a slot alone, so that it has nothing to ask for.
+    /// Starts one of `server_count` servers. It is its slot's only holder, so that it has nothing
+    /// to request.
     pub fn among(server_count: usize) -> Self {
         let mut host = Self::new(vec![(slot(0), held(1, ME, &[], None))]);
         let others = (4..=server_count).map(|id| ServerId(id as u128));
@@ -210,37 +212,38 @@ impl Host {
         }
     }
 
-    /// The coordinator tells of a change.
+    /// Delivers a change of the map from the coordinator.
     pub fn change(&mut self, servers: Vec<(ServerId, ServerInfo)>, slots: Vec<(SlotId, Slot)>) {
         let delta = self.delta(servers, slots);
         self.step(Event::FromEcs(FromEcs::Push(delta)));
     }
 
-    /// The coordinator changes slots, and says that a write needs two copies.
+    /// Delivers a change of slots from the coordinator, which also says that a write needs two
+    /// copies.
     pub fn change_needing_two_copies(&mut self, slots: Vec<(SlotId, Slot)>) {
         let delta = Delta { needs_two_copies: true, ..self.delta(vec![], slots) };
         self.step(Event::FromEcs(FromEcs::Push(delta)));
     }
 
-    /// The coordinator gives the databases these forms.
+    /// Delivers the databases' new placements from the coordinator.
     pub fn change_forms(&mut self, forms: cluster::Forms) {
         let delta = self.delta(vec![], vec![]);
         self.step(Event::FromEcs(FromEcs::Push(Delta { forms: Some((delta.to, forms)), ..delta })));
     }
 
-    /// The coordinator tells of another ring, and of slots that changed with it.
+    /// Delivers a new ring from the coordinator, with the slots that changed with it.
     pub fn change_ring(&mut self, ring: hashring::Ring, slots: Vec<(SlotId, Slot)>) {
         let delta = self.delta(vec![], slots);
         let ring = Some((delta.to, ring));
         self.step(Event::FromEcs(FromEcs::Push(Delta { ring, ..delta })));
     }
 
-    /// The peer has all that was sent to it on a session.
+    /// Makes the peer acknowledge all messages of a session.
     pub fn ack(&mut self, link: Link) {
         self.ack_upto(link, u64::MAX);
     }
 
-    /// The peer has what was sent to it on a session up to a message.
+    /// Makes the peer acknowledge a session's messages up to `upto`.
     pub fn ack_upto(&mut self, link: Link, upto: u64) {
         let upto = upto.min(self.count(link));
         self.step(Event::Received(link, Message::Ack { upto }));
@@ -251,17 +254,17 @@ impl Host {
         self.counts.get(&link).copied().unwrap_or(0)
     }
 
-    /// Returns the last client's operation.
+    /// Returns the id of the latest client operation.
     pub fn last_op(&self) -> OpId {
         OpId(self.op)
     }
 
-    /// Returns what the last client was told.
+    /// Returns the reply to the latest client operation.
     pub fn last_reply(&self) -> Option<Reply> {
         self.reply(OpId(self.op))
     }
 
-    /// The coordinator settles everything that was asked.
+    /// Makes the coordinator answer all requests so far.
     pub fn settle(&mut self) {
         let numbers = self.actions.iter().filter_map(|action| match action {
             Action::ToEcs(ToEcs::Request { number, .. }) => Some(*number),
@@ -271,14 +274,15 @@ impl Host {
         self.answer(number, None);
     }
 
-    /// The coordinator answers a request, and states its `--min-copies`.
+    /// Makes the coordinator answer a request, and state its `--min-copies`.
     pub fn answer(&mut self, number: Number, min_copies: Option<usize>) {
         let version = self.machine.map().version();
         let delta = Delta { from: version, to: version, level: Level::OWN, ..Delta::default() };
         self.step(Event::FromEcs(FromEcs::Answer { number, delta, min_copies }));
     }
 
-    /// Takes an event; maps are durable at once, and so is what was appended, if it is to be.
+    /// Steps the state machine. Maps become durable at once if `keeps` is set, and appended records
+    /// if `syncs` is set.
     pub fn step(&mut self, event: Event) {
         let mut events = vec![event];
         while let Some(event) = events.pop() {
@@ -313,14 +317,14 @@ impl Host {
         }
     }
 
-    /// The coordinator says something that is no news.
+    /// Delivers a message from the coordinator that changes nothing.
     pub fn hear_ecs(&mut self) {
         let (from, to) = (Version(self.version), Version(self.version));
         let delta = Delta { from, to, ..Delta::default() };
         self.step(Event::FromEcs(FromEcs::Push(delta)));
     }
 
-    /// The peer's own session, on which it speaks as primary.
+    /// Opens a peer's own session, on which the peer speaks as a primary.
     pub fn greet(&mut self, peer: ServerId) -> Link {
         self.epochs += 1;
         let session = Session { incarnation: Incarnation(1), number: self.epochs };
@@ -330,7 +334,7 @@ impl Host {
         link
     }
 
-    /// Makes the connections that the machine asked for.
+    /// Opens the connections that the state machine has requested.
     pub fn connect_all(&mut self) {
         for action in std::mem::take(&mut self.actions) {
             if let Action::Connect { link, .. } = action {
@@ -341,7 +345,7 @@ impl Host {
         }
     }
 
-    /// Returns the machine's session with a peer.
+    /// Returns the server's outgoing session with a peer.
     pub fn out(&self, peer: ServerId) -> Link {
         let links = self.actions.iter().rev().filter_map(|action| match action {
             Action::Send(link @ Link::Out(id, _), _) if *id == peer => Some(*link),
@@ -350,23 +354,24 @@ impl Host {
         links.into_iter().next().expect("no message to the peer")
     }
 
-    /// A message about slot 0 in an epoch comes.
+    /// Delivers a message about slot 0 in an epoch.
     pub fn tell(&mut self, link: Link, epoch: u32, body: SlotMessage) {
         let epoch = Epoch(epoch);
         self.step(Event::Received(link, Message::Slot { slot: slot(0), epoch, body }));
     }
 
-    /// A beacon comes that echoes nothing.
+    /// Delivers a lease renewal that echoes nothing.
     pub fn beacon(&mut self, link: Link) {
         self.beacon_with(link, None, &[]);
     }
 
-    /// A beacon comes of a peer that has heard what this server sent just now, and grants it leases.
+    /// Delivers a lease renewal from a peer that has just heard from this server, and grants it
+    /// leases.
     pub fn echo(&mut self, link: Link) {
         self.echo_with_leases(link, &[]);
     }
 
-    /// The same of a peer that has primary leases of `holders`.
+    /// Delivers a lease renewal like `echo`, from a peer that has primary leases of `holders`.
     pub fn echo_with_leases(&mut self, link: Link, holders: &[ServerId]) {
         self.beacon_with(link, Some((Incarnation(1), self.now)), holders);
     }
@@ -386,20 +391,20 @@ impl Host {
         self.step(Event::Received(link, Message::Beacon(beacon)));
     }
 
-    /// A client asks about slot 0; returns what it is told at once, if anything.
+    /// Sends a client's request for slot 0. Returns the reply, if there is one at once.
     pub fn ask(&mut self, key: &str, ask: Ask) -> Option<Reply> {
         let op = self.send(slot(0), key.as_bytes(), ask);
         self.reply(op)
     }
 
-    /// A client asks about any slot.
+    /// Sends a client's request for any slot.
     pub fn send(&mut self, slot: SlotId, key: &[u8], ask: Ask) -> OpId {
         self.op += 1;
         self.step(Event::Client { op: OpId(self.op), slot, key: key.into(), ask });
         OpId(self.op)
     }
 
-    /// Returns what an operation was told.
+    /// Returns the reply to an operation.
     pub fn reply(&self, op: OpId) -> Option<Reply> {
         self.actions.iter().find_map(|action| match action {
             Action::Reply(to, reply) if *to == op => Some(reply.clone()),
@@ -417,13 +422,13 @@ impl Host {
         sent.collect()
     }
 
-    /// Returns how many requests were sent to the coordinator, whether they ask for something or not.
+    /// Returns how many requests were sent to the coordinator, including those without changes.
     pub fn signs(&self) -> usize {
         let is_sign = |action: &&Action| matches!(action, Action::ToEcs(ToEcs::Request { .. }));
         self.actions.iter().filter(is_sign).count()
     }
 
-    /// Returns the changes that were asked for.
+    /// Returns the changes that the server has requested from the coordinator.
     pub fn asked(&self) -> Vec<Change> {
         let asked = self.actions.iter().filter_map(|action| match action {
             Action::ToEcs(ToEcs::Request { changes, .. }) => Some(changes.clone()),
@@ -433,7 +438,7 @@ impl Host {
     }
 }
 
-/// Returns a server as the map has it.
+/// Returns a server's entry for the map.
 pub fn info(id: ServerId, standing: Standing, incarnation: u64) -> ServerInfo {
     ServerInfo {
         address: format!("a:{}", id.0),

@@ -1,4 +1,4 @@
-//! One server's state machine, whose peers and ECS a test plays by hand.
+//! Runs one server's state machine, with a test in the roles of its peers and the ECS.
 //!
 //! **Owns** one state machine and its storage.
 //!

@@ -126,8 +126,8 @@ impl SimStorage {
         }
     }
 
-    /// Returns whether a key [misses](Self::misses) a record, or a tombstone above the floor is hidden,
-    /// or a client's last request.
+    /// Returns whether hiding `record` has lost something: its key [misses](Self::misses) it, or it
+    /// is a tombstone above the floor, or a client's last request.
     pub fn has_lost(&self, slot: SlotId, record: &Record) -> bool {
         let Some(s) = self.get(slot).filter(|s| s.damage.hides(record)) else { return false };
         if record.is_request_only() {

@@ -1,7 +1,7 @@
-//! What the nodes of the ECS must not do.
+//! Safety checks for the nodes of the replicated ECS.
 //!
-//! Every map that any node commits is compared with the first of its version. In every tenth seed
-//! only nodes fail, and then no server may lose its place.
+//! Every map that a node commits is compared with the first map of the same version. In every tenth
+//! seed only nodes fail, and then no server may be marked as away.
 
 use cluster::coordinator::{Answer, Entry};
 use cluster::{FromEcs, Map, Standing};
@@ -13,7 +13,7 @@ use crate::queue::MS;
 use crate::world::World;
 
 impl World {
-    /// Looks at an action of a node of the present generation.
+    /// Checks an action of a node of the current generation.
     pub(super) fn check_action(&mut self, machine: usize, action: &Action) {
         let (name, committed) = (address(machine), self.ecs.map.version());
         match action {
@@ -60,7 +60,7 @@ impl World {
                 self.check_committed(&map);
             }
             Action::Object(_, _, why) => self.fail(format!("{name} objects: {why}")),
-            // A node that is paused during a write is right to warn of that.
+            // A node that is paused during a write is right to warn about the slow write.
             Action::Warn(why) if !why.contains("a write takes too long") => {
                 self.fail(format!("{name} warns: {why}"))
             }
@@ -69,7 +69,8 @@ impl World {
         }
     }
 
-    /// A node has applied a decision: the first one makes it the truth, and all others must have the same.
+    /// Notes that a node has applied a decision. The first node to apply it defines the truth, and
+    /// all others must get the same map.
     fn note_decision(&mut self, entry: &Entry) {
         if entry.delta.to <= self.ecs.map.version() {
             let mut map = self.group().maps[entry.delta.from.0 as usize].clone();
@@ -92,7 +93,7 @@ impl World {
         }
     }
 
-    /// Looks at a folder before its node starts.
+    /// Checks a node's folder before the node starts.
     pub(super) fn check_folder(&mut self, machine: usize, stored: &Stored) {
         let host = &self.group().machines[machine];
         let (has, promised) = ((stored.vote().0, stored.last_index()), host.promised);
@@ -104,7 +105,7 @@ impl World {
             ));
         }
         let Some(state) = stored.state() else { return };
-        // It may have stored that entries are committed, and died before it applied them.
+        // The node may have stored that entries are committed, and died before it applied them.
         while self.ecs.map.version() < state.map.version() {
             let next = self.ecs.map.version().next();
             let mut entries = lines.iter().flat_map(|line| decisions_in(line));
@@ -114,7 +115,7 @@ impl World {
         self.check_committed(&state.map);
     }
 
-    /// Asks every node that takes itself for the leader for its map's version.
+    /// Asks every node that believes itself the leader for its map's version.
     pub(super) fn ask_leaders(&mut self) {
         let (committed, pause) = (self.ecs.map.version(), self.group().rng.u64(..300 * MS));
         self.plan_group(pause, Happening::Question);
@@ -131,7 +132,7 @@ impl World {
         }
     }
 
-    /// Returns what keeps the group from being whole after the faults.
+    /// Returns why the ECS has not fully recovered after the faults, if it has not.
     pub fn unfinished_group(&self) -> Option<String> {
         let group = self.group.as_ref().filter(|group| !group.is_settled())?;
         let nodes: Vec<_> = group.current().map(|machine| &group.machines[machine].node).collect();

@@ -1,4 +1,5 @@
-//! What goes wrong with the nodes of the ECS, besides the partitions and pauses that hit servers too.
+//! Faults that hit only the nodes of the ECS. The partitions and pauses that hit servers hit the
+//! nodes too.
 
 use cluster::leader_search::Event as SearchEvent;
 use consensus::{Event, Node};
@@ -11,8 +12,8 @@ use crate::queue::{MS, SECOND};
 use crate::world::World;
 
 impl Group {
-    /// Returns whether all machines run, agree on a leader, and vote. Only then can a folder be lost
-    /// without the loss of a majority.
+    /// Returns whether all nodes run, agree on a leader, and are voters. Only then can a folder be
+    /// lost without losing the majority.
     pub fn is_settled(&self) -> bool {
         let state = |machine: usize| self.machines[machine].node.as_ref().and_then(Node::state);
         let Some(leading) = self.leader().and_then(state) else { return false };
@@ -32,14 +33,14 @@ impl Group {
             && self.current().all(agrees)
     }
 
-    /// Returns whether nothing is wrong with it.
+    /// Returns whether the ECS is settled and no node is about to die.
     pub fn is_well(&self) -> bool {
         self.is_settled() && self.machines.iter().all(|machine| machine.dying.is_none())
     }
 }
 
 impl World {
-    /// Begins a fault of the group, mostly at its leader.
+    /// Starts a fault in the ECS, usually at its leader.
     pub fn strike_group(&mut self) {
         let group = self.group();
         let any = group.rng.usize(group.current());
@@ -111,11 +112,11 @@ impl World {
         self.step_node(leader, Event::Remove(ticket, id));
     }
 
-    /// Makes a new group from the servers' maps, while the old one goes on running.
+    /// Rebuilds the ECS from the servers' maps, while the old nodes keep running.
     fn rebuild(&mut self) {
         let machines = self.servers.iter().filter_map(|host| host.machine.as_ref());
         let newest = machines.map(|machine| machine.newest_heard().version()).max();
-        // The checks cannot take back a decision that no server has received.
+        // The checks cannot undo a decision that no server has received.
         let is_possible = newest == Some(self.ecs.map.version()) && self.ecs.map.version().0 > 0;
         if !is_possible
             || self.group().generation > 0
@@ -128,14 +129,14 @@ impl World {
         (group.generation, group.removal) = (1, None);
         group.questions.clear();
         for node in 0..self.servers.len() {
-            // A server that has just started has no search yet.
+            // A server that has just started has no leader search yet.
             self.step_search(node, SearchEvent::Promise(1));
             self.servers[node].ecs_links.known.generation = 1;
         }
         self.begin_group();
     }
 
-    /// All machines of the group lose power.
+    /// Cuts the power of all nodes of the ECS.
     pub fn crash_group(&mut self) {
         for machine in self.group().current() {
             let after = self.faults.span(100 * MS, 3 * SECOND);

@@ -15,18 +15,18 @@ use crate::world::World;
 /// A server's side of its connections to the nodes.
 #[derive(Debug, Default)]
 pub struct EcsLinks {
-    /// The state machine, while the process runs.
+    /// The leader search's state machine, while the process runs.
     pub search: Option<LeaderSearch>,
-    /// What its folder has.
+    /// What the server's folder stores about the ECS.
     pub known: KnownGroup,
-    /// The connections of the links, each with its node's last announcement.
+    /// The connection of each link, with the last announcement of the link's node.
     open: BTreeMap<LinkId, (usize, Leadership)>,
     /// The newest leader that this process has followed.
     followed: Leadership,
 }
 
 impl World {
-    /// A server has started: it is given the addresses of the first nodes.
+    /// Starts a new server process's leader search, with the addresses of the first nodes.
     pub fn begin_search(&mut self, node: usize) {
         let plan = &self.group().plan;
         let given = (0..plan.size.min(3))
@@ -38,7 +38,7 @@ impl World {
         self.servers[node].ecs_links = EcsLinks { search, known, ..EcsLinks::default() };
     }
 
-    /// Steps a server's search, if it has one.
+    /// Steps a server's leader search, if it has one.
     pub fn step_search(&mut self, node: usize, event: Event) {
         let (host, mut actions) = (&mut self.servers[node], Vec::new());
         let (now, boot) = (host.local(self.now), host.boot);
@@ -117,7 +117,8 @@ impl World {
         open.find(|(_, (other, _))| *other == conn).map(|(link, _)| *link)
     }
 
-    /// A server's connection to a node has ended. Its search learns that in a step of its own.
+    /// Handles the end of a server's connection to a node. The leader search learns of it in a
+    /// separate step.
     pub fn lose_link(&mut self, node: usize, conn: usize) {
         let boot = self.servers[node].boot;
         if let Some(link) = self.link_of(node, conn) {
@@ -125,7 +126,7 @@ impl World {
         }
     }
 
-    /// Something arrives at a server from a node.
+    /// Delivers a node's message to a server.
     pub fn receive_from_node(&mut self, conn: usize, parcel: Parcel) {
         let [node, far] = self.net.conns[conn].nodes;
         let Some(link) = self.link_of(node, conn) else { return };
@@ -155,7 +156,7 @@ impl World {
         }
     }
 
-    /// Something arrives at a node from a server. `None`: the connection has ended.
+    /// Delivers a server's message to a node. `None` means that the connection has ended.
     pub fn receive_from_server(&mut self, conn: usize, parcel: Option<Parcel>) {
         let c = &self.net.conns[conn];
         let (far, boot, is_closed) = (c.nodes[1], c.boots[1], c.is_closed[1]);

@@ -1,7 +1,8 @@
-//! The replicated ECS beside the servers: its machines, their folders, and messages between them.
+//! The host of the replicated ECS, here called the *group*: its nodes, their folders, and the
+//! messages between them.
 //!
-//! A plan with a [`GroupPlan`] runs these nodes in place of the bare coordinator of `ecs`. Their messages
-//! are lost, doubled and reordered, which TCP would not do.
+//! A plan with a [`GroupPlan`] runs these nodes instead of the bare coordinator of `ecs`. Their
+//! messages are lost, duplicated and reordered, which TCP would not do.
 //!
 //! | file | what |
 //! |---|---|
@@ -33,23 +34,23 @@ use crate::queue::{MS, Nanos, SECOND, What};
 use crate::tell;
 use crate::world::World;
 
-/// Machines for one group. As many again wait for the group that a rebuild makes.
+/// The most machines in one group. As many again are reserved for the group that a rebuild creates.
 pub const SIZE_MAX: usize = 5;
 
-/// What a run's group is like.
+/// The configuration of a run's replicated ECS.
 #[derive(Clone, Debug)]
 pub struct GroupPlan {
-    /// Its nodes. The first founds it, and the others join.
+    /// The number of nodes. The first founds the group, and the others join.
     pub size: usize,
-    /// Lines of a log after which a snapshot is due.
+    /// The number of lines in a node's log after which a snapshot is due.
     pub log_count_max: usize,
-    /// Whether it may be replaced by `ecs rebuild` while it still runs.
+    /// Whether `ecs rebuild` may replace the group while it still runs.
     pub has_rebuild: bool,
-    /// Whether nothing but its nodes fail, so that servers and clients must notice nothing.
+    /// Whether only the ECS's nodes fail, so that servers and clients must notice nothing.
     pub is_only_victim: bool,
 }
 
-/// Something that happens to the group.
+/// A scheduled event of the replicated ECS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Happening {
     Start {
@@ -67,7 +68,7 @@ pub enum Happening {
         machine: usize,
         index: usize,
     },
-    /// An operator asks every node that takes itself for the leader.
+    /// An operator queries every node that believes itself the leader.
     Question,
     /// A server learns that a link has failed.
     LinkClosed {
@@ -77,21 +78,21 @@ pub enum Happening {
     },
 }
 
-/// A machine with a node's folder.
+/// A simulated computer that runs one node and holds its folder.
 #[derive(Debug, Default)]
 pub struct Machine {
     pub node: Option<Node>,
     pub boot: u32,
-    /// The lines of its two files. No snapshot: the folder is empty.
+    /// The lines of the folder's two files. Without a snapshot the folder is empty.
     snapshot: Vec<String>,
     log: Vec<String>,
-    /// The write that runs.
+    /// The write in progress.
     writing: Option<Write>,
-    /// Whether it dies during its next write, and for how long.
+    /// If set, the node dies during its next write, and stays down for this long.
     dying: Option<Nanos>,
-    /// Phases of slowness of its disk.
+    /// The number of active faults that slow the disk.
     pub slow_disk: u32,
-    /// The highest term and index that it has confirmed to others.
+    /// The highest term and index that the node has confirmed to others.
     promised: (u64, u64),
     clock: (i64, u64),
 }
@@ -103,15 +104,16 @@ pub struct Group {
     pub machines: Vec<Machine>,
     /// The network's number for the first machine.
     pub first_node: usize,
-    /// How often it was rebuilt. Machines of an earlier generation go on running.
+    /// How often the group was rebuilt. Machines of an earlier generation keep running.
     pub generation: usize,
     messages: Vec<Option<Box<Message>>>,
     /// Every committed map, by version.
     maps: Vec<Map>,
     leaders: BTreeMap<Leadership, NodeId>,
-    /// Open questions: the version that was shown, and the committed one at that time.
+    /// The operator's unanswered queries: the version that the node showed, and the version that
+    /// was committed at that time.
     questions: BTreeMap<Ticket, (Version, Version)>,
-    /// An open command to remove a node: its ticket and machine.
+    /// The ticket and the machine of an unanswered command to remove a node.
     removal: Option<(Ticket, usize)>,
     ticket_count: u64,
     rng: Rng,
@@ -161,7 +163,7 @@ impl Group {
         Ticket(self.ticket_count)
     }
 
-    /// Makes the folder of a new node. With a map it is the first of a group.
+    /// Creates the folder of a new node. With a map, the node is the first of its group.
     fn found(&mut self, machine: usize, map: Option<Map>) {
         let id = NodeId(NonZeroU64::new(self.rng.u64(1..)).unwrap());
         let state =
@@ -229,7 +231,7 @@ impl World {
         }
     }
 
-    /// Starts a machine's process. On an empty folder it joins.
+    /// Starts a machine's node. If its folder is empty, the node joins the group.
     pub fn start_node(&mut self, machine: usize) {
         let group = self.group();
         if group.machines[machine].node.is_some() || !group.current().contains(&machine) {
@@ -266,7 +268,7 @@ impl World {
         self.plan_group(MS, Happening::Tick { machine, boot });
     }
 
-    /// Ends a machine's process. Its running write is kept, torn, or kept by half.
+    /// Crashes a machine's node. A write in progress is kept, lost, or half done.
     pub fn crash_node(&mut self, machine: usize, restart_in: Nanos) {
         let group = self.group();
         let (host, fate) = (&mut group.machines[machine], group.rng.u8(0..3));
@@ -340,7 +342,7 @@ impl World {
                 tell!(self, "{} notes  {note}", address(machine))
             }
             Action::Stop(why) => {
-                // Its operator empties the folder, and lets it join again.
+                // The operator empties a removed node's folder, and lets the node join again.
                 let after = self.faults.span(100 * MS, 3 * SECOND);
                 self.crash_node(machine, after);
                 if why == Stop::Removed {
