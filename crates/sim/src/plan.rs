@@ -1,4 +1,5 @@
-//! What one run is to be: everything is drawn from its seed.
+//! The plan of a run: the cluster's size and settings, the workloads and the kinds of faults.
+//! Everything is drawn from the run's seed.
 
 use std::time::Duration;
 
@@ -15,18 +16,18 @@ use crate::queue::{MS, Nanos, SECOND};
 use crate::recording::RecorderPlan;
 use crate::workloads::transactions::drills::Drill;
 
-/// When appended records are told durable.
+/// The sync policy: when appended records are reported as durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Policy {
-    /// When they are.
+    /// When they are really synced.
     Always,
-    /// At once; they really are after a while.
+    /// At once. They are really synced after a short interval.
     Interval,
-    /// At once; they really are when the system likes.
+    /// At once. They are really synced when the operating system writes them back.
     Never,
 }
 
-/// What lies under the servers.
+/// The storage that the servers use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Under {
     /// A model of the engine's contract.
@@ -35,7 +36,7 @@ pub enum Under {
     Engine,
 }
 
-/// A kind of fault or of change from outside.
+/// A kind of fault, or of operator action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     /// A server's process is killed.
@@ -44,13 +45,13 @@ pub enum Kind {
     Power,
     /// Every machine loses power.
     PowerAll,
-    /// A server or the coordinator stands still.
+    /// A server or the coordinator pauses.
     Pause,
-    /// Two nodes cannot hear each other, one way or both.
+    /// A partition separates two nodes, in one direction or both.
     Partition,
-    /// A node is cut off from all others, one way or both.
+    /// A node is cut off from all others, in one direction or both.
     Isolate,
-    /// The servers fall into two groups, one of them with the coordinator, that cannot hear each other.
+    /// A partition splits the servers into two sides, one of which has the coordinator.
     Split,
     /// Connections of a node break.
     Break,
@@ -66,27 +67,28 @@ pub enum Kind {
     EcsCrash,
     /// A server is asked to leave, by the operator or by a signal.
     Leave,
-    /// The operator levels the shares.
+    /// The operator rebalances the ring.
     Rebalance,
-    /// The operator ends the hold of the format level.
+    /// The operator allows the format level to rise.
     RaiseLevel,
     /// A server never comes back.
     Lose,
-    /// A disk answers no sync for a while, though the process goes on (R16).
+    /// A disk completes no sync for a while, though the process keeps running (R16).
     Hang,
-    /// A record on a disk can be read no more (R4).
+    /// A record on a disk becomes unreadable (R4).
     Damage,
-    /// A server's machine makes no step for a while, though its heartbeats go on (R16).
+    /// A server's state machine makes no step for a while, though its heartbeats continue (R16).
     Stuck,
     /// Nothing passes on a server's data connections, though its heartbeats do (R16).
     Choke,
-    /// The time of day is wrong at one server, always the same (R29).
+    /// The time of day is wrong at one server, which is the same throughout a run (R29).
     WrongClock,
-    /// A disk goes back in time, or a copy changes unnoticed (R99 to R103). It is no usual kind.
+    /// A disk is rolled back to an old image, or a copy changes unnoticed (R99 to R103). This kind
+    /// is not in `KINDS`.
     Image,
 }
 
-/// The kinds, each with its usual weight.
+/// The kinds of faults that an ordinary plan draws from, each with its base weight.
 pub const KINDS: [(Kind, u32); 21] = [
     (Kind::Kill, 20),
     (Kind::Power, 12),
@@ -114,47 +116,48 @@ pub const KINDS: [(Kind, u32); 21] = [
 /// The plan of a run.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// What everything is drawn from.
+    /// The seed from which all random choices derive.
     pub seed: u64,
-    /// Whether it has one standalone server in place of a cluster.
+    /// Whether the run has one standalone server instead of a cluster.
     pub is_standalone: bool,
     /// Servers that begin on the ring.
     pub servers: usize,
     /// Servers that begin in standby.
     pub standbys: usize,
-    /// The servers' zones. `None`: each has a host of its own.
+    /// The servers' zones. With `None`, each server has its own host.
     pub zones: Option<ZonePlan>,
     /// Slots of the ring.
     pub slots: u16,
-    /// When records are told durable.
+    /// The sync policy.
     pub policy: Policy,
-    /// What lies under the servers.
+    /// The storage that the servers use.
     pub storage: Under,
-    /// Clients.
+    /// The number of sequential clients.
     pub clients: usize,
-    /// Kinds of faults, each with its weight; none: no faults.
+    /// The kinds of faults, each with its weight. Empty in a run without faults.
     pub kinds: Vec<(Kind, u32)>,
-    /// Of a hundred changes of a slot's members, how many have somebody cut off at that very moment.
+    /// The percentage of changes to a slot's members at which one of its holders is cut off.
     pub cut_percent: u8,
-    /// Of a hundred hand-overs, how many have the new primary cut off at its worst moment.
+    /// The percentage of hand-overs at which a one-way partition hits the new primary.
     pub ambush_percent: u8,
-    /// Of a hundred changes of the map while faults come, how many a server takes long to keep.
+    /// The percentage of map changes that a server is slow to persist while the faults last.
     pub late_map_percent: u8,
     /// Mean time between two faults.
     pub fault_every: Nanos,
-    /// How long faults come.
+    /// How long faults are injected.
     pub faulty_for: Nanos,
-    /// How long the cluster may take to be whole again after the faults.
+    /// How long the cluster may take to recover fully after the faults.
     pub heal_max: Nanos,
     /// The servers' settings.
     pub config: Config,
     /// The coordinator's settings.
     pub settings: Settings,
-    /// The nodes of the ECS. `None`: a bare coordinator with a log.
+    /// The replicated ECS. With `None`, a bare coordinator with a log runs instead.
     pub group: Option<GroupPlan>,
-    /// How long a tide of loads takes from ebb to ebb, where the coordinator grows and shrinks by itself.
+    /// The period of the *tide*, a simulated load that rises and falls. It is set in plans whose
+    /// coordinator grows and shrinks the cluster automatically.
     pub tide: Option<Nanos>,
-    /// How servers are stopped in good order, if they are.
+    /// The kind of orderly restarts, if there are any.
     pub restarts: Option<Restarts>,
     /// Whether pairs of keys are changed together.
     pub has_pairs: bool,
@@ -166,23 +169,25 @@ pub struct Plan {
     pub has_forms: bool,
     /// Whether the primaries of pinned slots follow their writes.
     pub has_busy_servers: bool,
-    /// What is added to the numbers of the databases that are pinned, or change their form.
+    /// The offset added to the numbers of the databases that are pinned or change their placement.
     pub database_offset: u8,
     /// Whether applications are added, swapped and removed while they are used.
     pub has_applications: bool,
     /// Whether connections send transactions.
     pub has_transactions: bool,
-    /// Whether their values expire while others renew and read them.
+    /// Whether the transactions' values expire while other clients renew and read them.
     pub has_close_deadlines: bool,
-    /// Whether those are Redis's commands for lists.
+    /// Whether the transactions are Redis's list commands.
     pub has_lists: bool,
-    /// Whether full disks of the model have a reserve, with which those can drain them (R65).
+    /// Whether the model's full disks have a reserve, which list commands can use to drain them
+    /// (R65).
     pub has_reserves: bool,
-    /// The commands for lists, if they are not drawn.
+    /// A fixed choice of list commands, instead of random ones.
     pub drill: Option<Drill>,
-    /// Whether those requests may form groups, and come from more connections at fewer servers.
+    /// Whether the transactions' requests may form groups, and come from more connections at fewer
+    /// servers.
     pub has_crowds: bool,
-    /// Whether some of those requests list their database first.
+    /// Whether some of the transactions' requests list their database's keys first.
     pub has_listings: bool,
     /// Whether bits flip in several copies at once.
     pub has_rot: bool,
@@ -200,21 +205,21 @@ pub struct Plan {
     pub has_relaxed: bool,
     /// The database that stays synced beside the relaxed ones.
     pub synced_database: Option<u8>,
-    /// What slows the cluster down or sets its servers apart.
+    /// Conditions that slow the cluster down or make its servers differ.
     pub strain: Strain,
-    /// Whether the story is told in full.
+    /// Whether the full trace is kept.
     pub is_traced: bool,
-    /// How often everything is looked at, in steps; 0: never.
+    /// The number of steps between two checks of a slot on all servers. 0 means never.
     pub look_every: u64,
 }
 
-/// When the first fault may come: the cluster has formed.
+/// The earliest time of a fault. By then the cluster has formed.
 pub const FAULTS_FROM: Nanos = 2 * SECOND;
-/// Most slots of a run.
+/// The most slots that a run can have.
 const SLOT_COUNT_MAX: u16 = 64;
-/// Bytes of one copy of all slots at flood.
+/// The bytes of one copy of all slots at the tide's peak.
 const TIDE_MAX: u64 = 1 << 30;
-/// How long the cluster may take to be whole again after the faults.
+/// How long the cluster may take to recover fully after the faults.
 const HEAL_MAX: Nanos = 60 * SECOND;
 
 /// Draws the number of slots, and whether their moves are slow.
@@ -300,8 +305,9 @@ impl Plan {
         }
     }
 
-    /// Returns the plan of a seed: mostly one with faults, sometimes one with load alone. A third has pipelines,
-    /// and three fifths have transactions, of which one has them on lists.
+    /// Returns the plan of a seed: usually one with faults, sometimes one with only load. A third
+    /// have pipelines. Three fifths have transactions, and in one of those fifths the transactions
+    /// use lists.
     pub fn any(seed: u64) -> Self {
         match seed.is_multiple_of(20) {
             true => Self::loaded(seed),
@@ -316,8 +322,8 @@ impl Plan {
         }
     }
 
-    /// Returns the plan of a seed with a replicated ECS. About a third of its faults aim at the nodes, and in
-    /// every tenth plan all do.
+    /// Returns the plan of a seed with a replicated ECS. About a third of the faults hit the ECS's
+    /// nodes, and in every tenth plan all of them do.
     pub fn with_group(seed: u64) -> Self {
         let is_only_victim = seed.is_multiple_of(10);
         let plan = if is_only_victim {
@@ -347,7 +353,8 @@ impl Plan {
         }
     }
 
-    /// Returns a plan with load and without faults, in which nobody may be accused. Bytes are a 64th of those of a real cluster.
+    /// Returns a plan with load and without faults, in which no server may be accused. Sizes in
+    /// bytes are a 64th of those in a real cluster.
     pub fn loaded(seed: u64) -> Self {
         let calm = Self::calm(seed);
         let mut rng = calm.rng(13);
@@ -380,8 +387,9 @@ impl Plan {
         Config { lease, read_lease, write_report_every, ..self.config.clone() }
     }
 
-    /// Returns the plan of a seed in which the coordinator grows and shrinks by itself, with loads that rise and fall as no
-    /// client could make them. All that the seed draws otherwise is the same.
+    /// Returns the plan of a seed in which the coordinator grows and shrinks the cluster
+    /// automatically. The reported loads rise and fall more than any client could make them. The
+    /// seed's other choices are unchanged.
     pub fn elastic(seed: u64) -> Self {
         let plan = Self::new(seed);
         let mut rng = plan.rng(6);
@@ -397,8 +405,8 @@ impl Plan {
         .with_zones()
     }
 
-    /// Lets a quarter of the plans begin at the format level of the last release. The operator
-    /// raises it among the faults (R48).
+    /// Makes a quarter of the plans begin at the format level of the last release. The operator
+    /// raises the level during the faults (R48).
     fn with_held_level(mut self) -> Self {
         if self.rng(48).u8(0..4) == 0 {
             self.settings.level_max = Some(cluster::Level::OLDEST);
@@ -415,10 +423,11 @@ impl Plan {
         Self { zones, ..self }
     }
 
-    /// Returns how much a slot is said to store: nothing at ebb, at flood more than all servers may hold.
+    /// Returns the bytes that a slot is reported to store: nothing at low tide, and at high tide
+    /// more than all servers may hold.
     pub fn load(&self, slot: u16, now: Nanos) -> u64 {
         let Some(tide) = self.tide else { return 0 };
-        // Afterwards it stays as it was when the faults ended, so that the moves have an end.
+        // The load freezes when the faults end, so that the moves can finish.
         let now = now.min(FAULTS_FROM + self.faulty_for);
         let height = (now % tide).min(tide - now % tide) * 2;
         let of_all = TIDE_MAX as u128 * u128::from(height) / u128::from(tide);
@@ -426,7 +435,7 @@ impl Plan {
         (of_all * uneven / 100 / u128::from(self.slots)) as u64
     }
 
-    /// Returns a plan without faults: what is measured stands by itself.
+    /// Returns a plan without faults, so that nothing disturbs a measurement.
     pub fn calm(seed: u64) -> Self {
         let plan = Self::new(seed);
         Self {
@@ -447,7 +456,8 @@ impl Plan {
         }
     }
 
-    /// Returns a plan in which a server joins so slowly that others are lost meanwhile, with what they alone have.
+    /// Returns a plan in which a server joins so slowly that other servers are lost meanwhile,
+    /// along with data that only they have.
     pub fn ruined(seed: u64) -> Self {
         let calm = Self::calm(seed);
         let config = slow_moves(&mut calm.rng(10));
@@ -456,7 +466,8 @@ impl Plan {
         Self { standbys: 1, clients: 4, config, settings, ..calm }
     }
 
-    /// Returns a generator of its own for one purpose, so that a draw more for one does not shift the others.
+    /// Returns a separate random number generator for one purpose, so that an extra draw for one
+    /// purpose does not shift the others.
     pub fn rng(&self, stream: u64) -> Rng {
         self::stream(self.seed, stream)
     }
@@ -467,7 +478,7 @@ fn stream(seed: u64, stream: u64) -> Rng {
     Rng::with_seed(rng.u64(..))
 }
 
-/// Draws when records are told durable.
+/// Draws a sync policy.
 fn policy(rng: &mut Rng) -> Policy {
     match rng.u8(0..10) {
         0 => Policy::Interval,
@@ -490,7 +501,8 @@ fn kinds(rng: &mut Rng) -> Vec<(Kind, u32)> {
     kinds
 }
 
-/// Default times; small limits now and then, so that they are met.
+/// Draws the servers' settings: default times, and now and then small limits, so that runs reach
+/// them.
 fn config(rng: &mut Rng) -> Config {
     let default = Config::default();
     Config {
@@ -503,7 +515,7 @@ fn config(rng: &mut Rng) -> Config {
     }
 }
 
-/// Moves so slow that tombstones grow old while they go on.
+/// Draws settings with moves so slow that tombstones grow old during a move.
 fn slow_moves(rng: &mut Rng) -> Config {
     Config {
         chunk_len: 60,

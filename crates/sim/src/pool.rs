@@ -1,14 +1,16 @@
-//! Work shared by threads: each takes the next piece; one takes the results, as they come.
+//! A small thread pool. Each worker takes the next job, and the calling thread consumes the results
+//! as they arrive.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
 use std::thread;
 
-/// Results that may wait to be taken; a run that fails is a megabyte of story.
+/// The most results that may wait to be consumed. A failed run's trace takes a megabyte.
 const WAITING_COUNT_MAX: usize = 64;
 
-/// Works through the jobs on `thread_count` threads. `take` gets each result with its job, in no order, and says whether to go on;
-/// what is under way then is still finished, and dropped.
+/// Runs the jobs on `thread_count` threads. `take` gets each result with its job, in any order, and
+/// returns whether to continue. After it returns `false`, the jobs in progress still finish, and
+/// their results are dropped.
 pub fn each<J: Sync, R: Send>(
     jobs: &[J],
     thread_count: usize,

@@ -1,9 +1,10 @@
-//! What is to happen in the world, ordered by time; of one time, in the order it was planned.
+//! The simulator's event queue. Events are ordered by time, and those of the same time in the order
+//! in which they were scheduled.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// A moment of real (virtual) time, in nanoseconds from the world's start.
+/// A point in the true virtual time, in nanoseconds since the start of the run.
 pub type Nanos = u64;
 
 /// A thousandth of a second.
@@ -11,34 +12,35 @@ pub const MS: Nanos = 1_000_000;
 /// A second.
 pub const SECOND: Nanos = 1_000 * MS;
 
-/// Something to happen. `boot` tells the lives of a process apart: what was meant for an earlier one is dropped.
+/// An event of the simulation. `boot` identifies a process's incarnation: an event for an earlier
+/// incarnation is dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum What {
-    /// The server's machine is told that time has passed.
+    /// The server's state machine gets a tick.
     Tick { node: usize, boot: u32 },
     /// The server's host sends heartbeats.
     Beat { node: usize, boot: u32 },
-    /// The server's machine is given what has arrived on heartbeat connections.
+    /// The server's state machine gets the messages that have arrived on heartbeat connections.
     Hear { node: usize, boot: u32 },
-    /// The server's machine may run a script that waits.
+    /// The server's state machine may run a waiting script.
     Turn { node: usize, boot: u32 },
-    /// The server's machine seals the open batches that are due.
+    /// The server's state machine seals the open batches that are due.
     SealDue { node: usize, boot: u32 },
     /// A writer of the load sends its next write.
     Bulk { writer: usize },
-    /// The server's gossip is told that time has passed.
+    /// The server's gossip gets a tick.
     GossipTick { node: usize, boot: u32 },
-    /// Something of gossip arrives.
+    /// A gossip message arrives.
     Letter { index: usize },
-    /// The coordinator is told that time has passed.
+    /// The coordinator gets a tick.
     EcsTick { boot: u32 },
-    /// Something of the replicated ECS.
+    /// An event of the replicated ECS.
     Group(crate::hosts::group::Happening),
-    /// The first message on its way to this end arrives.
+    /// The first message in flight to this end of a connection arrives.
     Deliver { conn: usize, end: usize, turn: u32 },
     /// This end learns that the connection is gone.
     Closed { conn: usize, end: usize },
-    /// A connection asked for stands, or not.
+    /// An attempt to connect succeeds or fails.
     Connecting { index: usize, is_made: bool },
     /// The host of a server tries to reach the coordinator.
     EcsConnect { node: usize, boot: u32 },
@@ -46,15 +48,15 @@ pub enum What {
     WriteDone { node: usize, boot: u32, position: u64 },
     /// A sync ends.
     SyncDone { node: usize, boot: u32, position: u64 },
-    /// The system writes back what nobody waits for.
+    /// The operating system writes back the data that no sync waits for.
     WriteBack { node: usize, boot: u32 },
-    /// The oldest map in writing is durable.
+    /// The oldest map that is being written becomes durable.
     Persisted { node: usize, boot: u32 },
     /// A read is done.
     ReadDone { node: usize, boot: u32, index: usize },
-    /// A read by a permit goes on.
+    /// A read under a permit takes its next step.
     Permitted { node: usize, boot: u32, index: usize },
-    /// A thread gives the machine what it gathered.
+    /// A thread gives the state machine the events that it has gathered.
     Gathered { node: usize, boot: u32 },
     /// A page is read.
     PageDone { node: usize, boot: u32, index: usize },
@@ -62,9 +64,9 @@ pub enum What {
     Request { attempt: usize },
     /// The answer arrives at the client.
     Answer { attempt: usize },
-    /// The client gives its connection up.
+    /// The client gives up its connection.
     Lost { attempt: usize },
-    /// A client asked to be woken.
+    /// A client's timer fires.
     Wake { client: usize },
     /// A server's map arrives at a client that asked.
     TellMap { client: usize, node: usize },
@@ -72,7 +74,7 @@ pub enum What {
     Start { node: usize, boot: u32 },
     /// The coordinator is started.
     EcsStart { boot: u32 },
-    /// An end gives a connection across a partition up.
+    /// One end gives up a connection that crosses a partition.
     GiveUp { conn: usize, first: usize },
     /// The next fault begins.
     Fault,
@@ -84,7 +86,7 @@ pub enum What {
     Pair { slot: u16 },
     /// A slot is to be cleared.
     Clear { slot: u16 },
-    /// Somebody uses the database whose form changes.
+    /// A client uses the database whose placement changes.
     Visit,
     /// The busy server counts writes to the pinned slots.
     Busy { node: usize },
@@ -92,21 +94,21 @@ pub enum What {
     Applications { node: usize },
     /// A connection that sends pipelines is woken.
     Pipeline { index: usize },
-    /// Something of transactions happens at a server.
+    /// An event of the transactions workload at a server.
     Transactions(usize, crate::workloads::transactions::Happening),
-    /// Something of the feed of events happens at a server.
+    /// An event of a server's feed of keyspace events.
     Feed(usize, crate::hosts::feed::Happening),
-    /// Something happens to the recorder.
+    /// An event of the recorder.
     Recorder(crate::recording::Happening),
-    /// A server does a task for the recorder, or for a moment.
+    /// A server does a task for the recorder, or for a snapshot.
     History { node: usize, index: usize },
     /// A process dies in its next step.
     Dies { node: usize, boot: u32 },
     /// A server is put onto the ring.
     Join { node: usize },
-    /// The new primary of an ambush is heard no more.
+    /// The new primary in an ambush stops receiving messages.
     AmbushCloses,
-    /// It is looked whether a stall was noticed.
+    /// The simulator checks whether the cluster has reacted to a stall.
     HangSeen,
     /// The operator looks for servers that never come back.
     Operate,
@@ -116,11 +118,11 @@ pub enum What {
     SetAside { node: usize, boot: u32 },
     /// All faults end.
     Heal,
-    /// Clients begin nothing new.
+    /// Clients stop starting new operations.
     StopClients,
     /// The simulator checks whether all is done.
     CheckDone,
-    /// A write or read that measures.
+    /// A slot is probed, to measure an outage.
     Probe { slot: u16 },
     /// The measured fault.
     Strike,
@@ -128,7 +130,7 @@ pub enum What {
     Restart,
     /// A server gets SIGTERM.
     Terminate { node: usize },
-    /// The host of a stopping server looks how far it is.
+    /// The host of a stopping server checks the stop's progress.
     Stopping { node: usize, boot: u32 },
 }
 
@@ -140,13 +142,13 @@ pub struct Queue {
 }
 
 impl Queue {
-    /// Plans something.
+    /// Schedules an event.
     pub fn push(&mut self, at: Nanos, what: What) {
         self.sequence += 1;
         self.heap.push(Reverse((at, self.sequence, what)));
     }
 
-    /// Takes the next.
+    /// Removes and returns the earliest event.
     pub fn pop(&mut self) -> Option<(Nanos, What)> {
         self.heap.pop().map(|Reverse((at, _, what))| (at, what))
     }

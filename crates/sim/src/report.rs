@@ -1,16 +1,16 @@
-//! What a run came to.
+//! The result of a run.
 
 use std::fmt;
 use std::time::Duration;
 
 use crate::queue::Nanos;
 
-/// What went against a promise.
+/// A broken promise or invariant.
 #[derive(Clone, Debug)]
 pub struct Violation {
-    /// When.
+    /// When the violation was found.
     pub at: Nanos,
-    /// What, with server and slot.
+    /// The description, with server and slot.
     pub what: String,
 }
 
@@ -20,32 +20,32 @@ impl fmt::Display for Violation {
     }
 }
 
-/// The figures of a run, or of many together.
+/// The metrics of a run, or the sums of many runs.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
     /// The run's seed.
     pub seed: u64,
     /// The first violation.
     pub violation: Option<Violation>,
-    /// What the plan and the faults were, a line each.
+    /// The plan and the faults, one line each.
     pub faults: Vec<String>,
-    /// The story, as far as it was kept.
+    /// The lines of the trace that were kept.
     pub trace: Vec<String>,
     /// The clients' history as JSON lines, if it was asked for.
     pub history: String,
     /// Real time spent.
     pub real: Duration,
-    /// Virtual time lived through.
+    /// Virtual time simulated.
     pub lived: Nanos,
-    /// Virtual time from the end of the faults to the whole cluster.
+    /// Virtual time from the end of the faults until the cluster had fully recovered.
     pub healed_in: Nanos,
-    /// Steps of machines.
+    /// Steps of state machines.
     pub steps: u64,
     /// Changes of slots' epochs.
     pub changes: u64,
     /// Decisions of the coordinator to grow, to shrink or to level the ring.
     pub elastic: u64,
-    /// How often a database got another form.
+    /// How often a database changed its placement.
     pub form_changes: u64,
     /// How often a pinned slot got a preferred primary.
     pub preferences: u64,
@@ -59,7 +59,7 @@ pub struct Report {
     pub swaps: u64,
     /// Applications that were rewound.
     pub rewinds: u64,
-    /// Applications that were copied for a change of form.
+    /// Applications that were copied for a change of placement.
     pub reshapes: u64,
     /// Applications that a restore has filled.
     pub application_restores: u64,
@@ -67,9 +67,9 @@ pub struct Report {
     pub application_reads: u64,
     /// Forwarded requests that were refused because their application was gone.
     pub late_requests: u64,
-    /// Attempts of clients that were done.
+    /// Clients' attempts that succeeded.
     pub ok: u64,
-    /// Reads by permits, of which the machine heard nothing.
+    /// Reads under permits, which bypassed the state machine.
     pub permitted: u64,
     /// Commands of pipelines that were executed.
     pub routed: u64,
@@ -83,16 +83,16 @@ pub struct Report {
     pub events: u64,
     /// Keys that were evicted.
     pub evictions: u64,
-    /// The recorder's moments that could be restored, and those that were void.
+    /// The recorder's snapshots that could be restored, and those that were incomplete.
     pub moments: u64,
     pub void_moments: u64,
-    /// How often one was read from a base, and compared with what was committed.
+    /// How often a restore point was read from a base and compared with what was committed.
     pub restored_moments: u64,
     /// Chains of the history that have ended.
     pub chain_ends: u64,
     /// Writes that were answered before their syncs.
     pub promises: u64,
-    /// Those of them that a power cut has taken.
+    /// Writes that were answered before their syncs and then lost in a power cut.
     pub lost_promises: u64,
     /// Attempts refused.
     pub refused: u64,
@@ -102,24 +102,25 @@ pub struct Report {
     pub excused: u64,
     /// Disks that were restored from images.
     pub restores: u64,
-    /// Those of them whose image was from the middle of a copy.
+    /// Restored disks whose image was taken in the middle of copying a slot.
     pub unfinished_restores: u64,
     /// Folders in which servers have set their files aside.
     pub folders_aside: u64,
     /// Slots that an old copy has served.
     pub forks: u64,
-    /// Those of them whose lost records could not be told from leftovers.
+    /// Forked slots whose lost records could not be told from uncommitted leftovers.
     pub undecidable: u64,
-    /// Runs that have ended at a deleted value that came back, and that the log names (R81).
+    /// Runs that ended because a deleted value came back, whose key the log had named (R81).
     pub revived: u64,
-    /// Operations begun while faults came, and of those the ones done before the faults ended.
+    /// Operations begun while the faults lasted, and how many of them completed before the faults
+    /// ended.
     pub during: (u64, u64),
     /// Operations whose outcome stayed unknown.
     pub info: u64,
 }
 
 impl Report {
-    /// Adds the figures of another run.
+    /// Adds the metrics of another run.
     pub fn add(&mut self, other: &Self) {
         self.real += other.real;
         self.lived += other.lived;

@@ -1,4 +1,4 @@
-//! One run: the loop, the end of the faults, what is demanded then, and the report.
+//! Executes one run: the event loop, the checks after the faults have ended, and the report.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -13,16 +13,17 @@ use crate::workloads::client::{Client, slot_of};
 use crate::workloads::queues;
 use crate::world::{READER_COUNT, World};
 
-/// Things that may happen in a run; more means that it goes round in circles.
+/// The most events in a run. More than this means that the run is in an endless loop.
 const HAPPENINGS_MAX: u64 = 50_000_000;
 
-/// How long after the faults a slot without a primary may still find one.
+/// How long after the faults a slot without a primary may still get one.
 const EXCUSE_AFTER: Nanos = 20 * SECOND;
 
-/// The least time for the final reading of all keys, of which some reads are slow on purpose.
+/// The minimum time allowed for the final read of all keys. Some of those reads are slow on
+/// purpose.
 const READING_TIME_MIN: Nanos = 20 * SECOND;
 
-/// Lives through a plan.
+/// Runs a plan.
 pub fn run(plan: &Plan) -> Report {
     if plan.is_standalone {
         return crate::standalone::run(plan);
@@ -32,7 +33,7 @@ pub fn run(plan: &Plan) -> Report {
     world.report()
 }
 
-/// Lives through a plan; a run that fails is lived through again, for the last lines of its story.
+/// Runs a plan. If the run fails, repeats it to get the last lines of its trace.
 pub fn run_told(plan: &Plan) -> Report {
     let report = run(plan);
     if report.violation.is_none() || plan.is_traced {
@@ -67,7 +68,8 @@ impl World {
         }
     }
 
-    /// Lets everything happen until the end or the first violation. A machine that panics is a violation.
+    /// Executes events until the end or the first violation. A panic in a state machine is a
+    /// violation.
     pub fn live(&mut self) {
         let lived = catch_unwind(AssertUnwindSafe(|| {
             self.begin();
@@ -102,18 +104,21 @@ impl World {
         }
     }
 
-    /// The clients begin nothing new; it is looked from now on whether all is done.
+    /// Stops the clients from starting new operations, and begins to check periodically whether all
+    /// is done.
     pub fn stop_clients(&mut self) {
         self.clients.iter_mut().for_each(Client::stop);
         self.queue.push(self.now + 50 * MS, What::CheckDone);
     }
 
-    /// Looks whether everything is whole again.
+    /// Checks whether the cluster has fully recovered, and if so starts the final reads or ends the
+    /// run.
     pub fn look(&mut self) {
         if self.now > self.healed_at + EXCUSE_AFTER {
             self.excuse();
         }
-        // A slot that nobody can copy any more takes up a learner's place now and then: the others wait for it.
+        // A slot that can no longer be copied occupies a learner's place now and then, which delays
+        // the other slots.
         let is_any_excused = self.truth.iter().any(|truth| truth.is_excused);
         let late = if is_any_excused { self.plan.heal_max } else { 0 };
         let missing_event = || if self.is_reading { self.missing_event() } else { None };
@@ -130,7 +135,7 @@ impl World {
         self.queue.push(self.now + 50 * MS, What::CheckDone);
     }
 
-    /// Takes note of slots whose last complete copy is gone as the plan allows.
+    /// Marks the slots whose last complete copy was lost in a way that the plan allows.
     fn excuse(&mut self) {
         let is_lost = |id| {
             let host = self.servers.iter().find(|host| host.id == id);
@@ -149,10 +154,10 @@ impl World {
         }
     }
 
-    /// Fresh clients read every key once more.
+    /// Starts fresh clients that read every key once more.
     fn read_all(&mut self) {
         self.is_reading = true;
-        // A cluster that is whole just in time has kept its promise.
+        // A cluster that recovers just in time has kept its promise.
         self.deadline = self.deadline.max(self.now + READING_TIME_MIN);
         self.retract_lost_replies();
         let mut keys = self.history.keys();
@@ -183,7 +188,7 @@ impl World {
         self.check_transactions();
         self.check_subscriptions();
         let has_queues = self.plan.has_lists && self.plan.drill.is_none() && !self.plan.has_crowds;
-        // The queues have a model of the store, which knows no relaxed databases.
+        // The queues workload has its own model of the store, which has no relaxed databases.
         let has_queues = has_queues && !self.plan.has_relaxed;
         if self.violation.is_none() && self.plan.has_transactions && has_queues {
             let pins = self.plan.settings.pinned != record_names::Pinned::NONE;
@@ -205,7 +210,7 @@ impl World {
         }
     }
 
-    /// Returns what the run came to.
+    /// Returns the run's report.
     pub fn report(self) -> Report {
         let faulty = |call: u64| self.healed_at == 0 || call < self.healed_at;
         let mut during = (0, 0);

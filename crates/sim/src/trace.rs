@@ -1,19 +1,20 @@
-//! The story of a run: a line for each thing that happened, the last ones of it or all.
+//! The trace of a run, with one line for each event. It keeps either all lines or only the last
+//! ones.
 //!
-//! Lines are made only while the trace is on; a failing seed is run again with it.
+//! Lines are formatted only while the trace is on. A failing seed is run again with the trace on.
 
 use std::collections::VecDeque;
 use std::fmt::{self, Write as _};
 
 use crate::queue::Nanos;
 
-/// Lines kept of a story that is not told whole.
+/// The number of lines that a partial trace keeps.
 const LINE_COUNT_MAX: usize = 400;
 
-/// The story.
+/// The trace of a run.
 #[derive(Debug)]
 pub struct Trace {
-    /// Whether lines are made at all.
+    /// Whether lines are recorded at all.
     pub is_on: bool,
     /// Whether every line is kept.
     pub is_whole: bool,
@@ -21,7 +22,7 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// Returns a story that nobody reads, or all of it.
+    /// Returns a trace that keeps all lines if `is_whole`, and is otherwise off.
     pub fn new(is_whole: bool) -> Self {
         Self { is_on: is_whole, is_whole, lines: VecDeque::new() }
     }
@@ -46,7 +47,7 @@ impl Trace {
     }
 }
 
-/// Adds a line to the world's story, made only if somebody reads it.
+/// Adds a line to the world's trace. The line is formatted only if the trace is on.
 #[macro_export]
 macro_rules! tell {
     ($world:expr, $($words:tt)*) => {

@@ -1,14 +1,14 @@
-//! Messages in few words, for the story.
+//! Short descriptions of messages, for the trace.
 
 use cluster::{Delta, FromEcs, Link, Message, Record, Reply, ServerId, SlotMessage, ToEcs};
 
-/// A server's name in the story: `s1` …
+/// Returns a server's name in the trace, such as `s1`.
 pub fn name(id: ServerId) -> String {
     let text = id.to_string();
     format!("s{}", u128::from_str_radix(&text, 16).unwrap_or_default())
 }
 
-/// A connection.
+/// Describes a connection.
 pub fn link(link: &Link) -> String {
     match link {
         Link::Out(peer, session) => {
@@ -20,7 +20,7 @@ pub fn link(link: &Link) -> String {
     }
 }
 
-/// A record.
+/// Describes a record.
 pub fn record(record: &Record) -> String {
     let key = String::from_utf8_lossy(&record.key);
     let request =
@@ -36,7 +36,7 @@ fn records(list: &[Record]) -> String {
     list.iter().map(record).collect::<Vec<_>>().join(", ")
 }
 
-/// A change of the map.
+/// Describes a change of the map.
 pub fn delta(delta: &Delta) -> String {
     let mut text = format!("map {}‥{}", delta.from, delta.to);
     for (id, server) in &delta.servers {
@@ -56,7 +56,7 @@ pub fn delta(delta: &Delta) -> String {
     text
 }
 
-/// A message between servers.
+/// Describes a message between servers.
 pub fn message(message: &Message) -> String {
     match message {
         Message::Slot { slot, epoch, body } => {
@@ -122,7 +122,7 @@ fn body(body: &SlotMessage) -> String {
     }
 }
 
-/// A message to the coordinator.
+/// Describes a message to the coordinator.
 pub fn to_ecs(message: &ToEcs) -> String {
     match message {
         ToEcs::Register { life, is_complete, is_standby, version, .. } => {
@@ -181,7 +181,7 @@ fn change(change: &cluster::Change) -> String {
     }
 }
 
-/// A message of the coordinator.
+/// Describes a message from the coordinator.
 pub fn from_ecs(message: &FromEcs) -> String {
     match message {
         FromEcs::Registered { incarnation, delta: d, .. } => {
@@ -195,7 +195,7 @@ pub fn from_ecs(message: &FromEcs) -> String {
     }
 }
 
-/// What a client is told.
+/// Describes a reply to a client.
 pub fn reply(reply: &Reply) -> String {
     match reply {
         Reply::Value(Some((value, lsn))) => {

@@ -1,11 +1,12 @@
-//! Why a chain may end, and what must come after the faults.
+//! Checks that a history's chain ends only for a valid reason, and that recording resumes after the
+//! faults.
 //!
 //! | checked | rule |
 //! |---|---|
-//! | a chain ends below a floor only if a server has raised that which did not have to hold it | R132 |
-//! | it ends for a loss only if a member of the slot has restarted among faults, after a recovery, or if its copies differ | R133 |
+//! | a chain ends below a floor only if a server that was not obliged to hold the floor has raised it | R132 |
+//! | a chain ends for lost records only if a member of the slot has restarted during faults, after a recovery, or if the slot's copies differ | R133 |
 //! | the floors pass a recorder that stays away | R132 |
-//! | when the cluster is whole again, a new moment comes, with all databases that are no caches | R131, R134 |
+//! | once the cluster has recovered, there is a new restore point with all databases that are not caches | R131, R134 |
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,22 +17,23 @@ use crate::faults::restarts::Restarts;
 use crate::queue::Nanos;
 use crate::world::World;
 
-/// What is known of the causes that end chains.
+/// The checker's record of the events that can end a chain.
 #[derive(Debug, Default)]
 pub(super) struct Chains {
-    /// The positions that the recorder has sent last, by the slots' numbers.
+    /// The positions that the recorder last sent, indexed by slot.
     positions: Vec<Lsn>,
-    /// What each server has been told of a slot since its start: the position, and when that last
-    /// advanced or was at the commit point.
+    /// For each server and slot: the recorder's position as told to the server since its start, and
+    /// when the position last advanced or was at the commit point.
     holds: BTreeMap<(usize, SlotId), (Lsn, Nanos)>,
     /// Each slot's highest floor.
     floors: BTreeMap<SlotId, Lsn>,
-    /// The highest one that a server has raised which did not have to hold it.
+    /// Each slot's highest floor raised by a server that was not obliged to hold it.
     free_floors: BTreeMap<SlotId, Lsn>,
     was_any_full: bool,
     /// The slots of which a member has restarted.
     restarted: BTreeSet<SlotId>,
-    /// When the cluster was first whole after the faults, and the recorder was back.
+    /// The first time after the faults at which the cluster had recovered and the recorder was
+    /// back.
     whole_at: Option<Nanos>,
 }
 
@@ -71,13 +73,14 @@ impl World {
     pub fn note_end_for_chains(&mut self, node: usize) {
         let chains = &mut self.recording.chains;
         chains.holds.retain(|(of, _), _| *of != node);
-        // The ECS may still make it a member of a slot that it was copying.
+        // The ECS may still make the server a member of a slot that it was copying.
         let id = self.servers[node].id;
         let held = self.ecs.map.slots().filter(|(_, slot)| slot.is_holder(id));
         chains.restarted.extend(held.map(|(slot, _)| slot));
     }
 
-    /// Returns whether a running server's tombstones take more memory than it spends on a recorder that is late.
+    /// Returns whether a running server's tombstones use more memory than it allows for a late
+    /// recorder.
     pub fn has_many_tombstones(&self, node: usize) -> bool {
         let host = &self.servers[node];
         let len_max = self.plan.recorder.as_ref().map(|plan| plan.limits.tombstones_len_max);
@@ -85,8 +88,8 @@ impl World {
         len_max.is_some_and(|len_max| host.disk.tombstones_len() > len_max)
     }
 
-    /// Notes the floors that a server's step has raised first. A floor that rises frees tombstones, so
-    /// those from before the step count too.
+    /// Notes the floors that a server's step has raised above all earlier ones. Raising a floor
+    /// frees tombstones, so the tombstones from before the step count too.
     pub fn watch_floors(&mut self, node: usize, had_many_tombstones: bool) {
         let Some(plan) = &self.plan.recorder else { return };
         let chains = &mut self.recording.chains;
@@ -135,9 +138,10 @@ impl World {
         }
     }
 
-    /// Returns what the history still lacks. Call it when the cluster is whole after the faults.
+    /// Returns what the history still lacks. Call it once the cluster has recovered from the
+    /// faults.
     pub fn missing_moment(&mut self) -> Option<String> {
-        // A moment needs all slots.
+        // A snapshot needs all slots.
         if self.plan.recorder.is_none() || self.truth.iter().any(|truth| truth.is_excused) {
             return None;
         }

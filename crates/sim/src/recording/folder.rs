@@ -1,4 +1,5 @@
-//! The recorder's folder during one of its steps. The process may die before any operation.
+//! Wraps the recorder's folder during one step, so that the process can die before any change to
+//! the folder.
 
 use std::io::{self, Read};
 
@@ -7,10 +8,10 @@ use history::{Draft, FileName, Folder, MemoryFolder};
 /// A folder, and what a step has done to it.
 pub(super) struct WatchedFolder<'a> {
     files: &'a mut MemoryFolder,
-    /// How many more changes the process lives to make, if it dies.
+    /// If the process is going to die, how many more changes it makes first.
     pub(super) changes_left: Option<usize>,
     pub(super) has_died: bool,
-    /// Whether a file has got its name.
+    /// Whether a draft has been finished as a named file.
     pub(super) has_named: bool,
     pub(super) has_deleted: bool,
 }
@@ -20,7 +21,7 @@ impl<'a> WatchedFolder<'a> {
         Self { files, changes_left, has_died: false, has_named: false, has_deleted: false }
     }
 
-    /// Counts a change. It fails if the process has died before it.
+    /// Counts a change. Fails if the process has died before the change.
     fn begin_change(&mut self) -> io::Result<()> {
         match &mut self.changes_left {
             None => {}

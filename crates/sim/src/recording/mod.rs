@@ -1,25 +1,25 @@
-//! A recorder beside any workload, which keeps a history of the cluster (R128 to R135):
-//! `simulate --history`.
+//! Runs a history's recorder (continuous backup) beside any workload (R128 to R135).
+//! `simulate --history` turns it on.
 //!
 //! | file | what it has |
 //! |---|---|
 //! | `plan` | the recorder's tiny limits, and the workloads that `--history` draws from |
-//! | `recorder` | the host of the shipped [`history::Recorder`], and its faults |
-//! | `folder` | its folder, in the middle of whose writes it may die |
+//! | `recorder` | the host of the production [`history::Recorder`], and its faults |
+//! | `folder` | the recorder's folder, where it may die between two writes |
 //! | `servers` | what a server's host does with a request |
-//! | `takers` | the host of the shipped [`cluster::history::Taker`] |
-//! | `moment_checks` | what must hold of the moments in the folder |
-//! | `chain_checks` | why a chain may end, and that a new moment comes after the faults |
+//! | `takers` | the host of the production [`cluster::history::Taker`] |
+//! | `moment_checks` | the checks of the restore points in the folder |
+//! | `chain_checks` | why a chain may end, and that a new restore point follows the faults |
 //!
-//! Each moment is restored from each of its bases, and compared with what was committed at its
-//! instant. No commit may wait over 50 ms for a moment. A chain may end only if the floor has
+//! Each restore point is restored from each of its bases, and compared with what was committed at
+//! its instant. No commit may wait over 50 ms for a snapshot. A chain may end only if the floor has
 //! passed the recorder's position (R132), or a slot may have lost records (R133). An eighth of the
 //! seeds run on the real engine.
 //!
 //! In the scenario `history`, a server joins and leaves for a minute while syncs take 9 ms, and the
-//! newest moment must stay younger than 20 s.
+//! newest restore point must stay younger than 20 s.
 //!
-//! **Owns** the recorder, its folder, and the requests under way.
+//! **Owns** the recorder, its folder, and the requests in flight.
 //!
 //! **May call** `hosts/` to step servers and read their disks, `check/` for the committed records,
 //! and `faults/` for the kinds of restarts.
@@ -48,7 +48,7 @@ use recorder::RecorderHost;
 use servers::Task;
 use takers::Taking;
 
-/// The recorder, and all that is under way for it.
+/// The recorder, and all work in progress for it.
 #[derive(Debug)]
 pub struct Recording {
     plan: RecorderPlan,
@@ -56,9 +56,9 @@ pub struct Recording {
     host: RecorderHost,
     /// The work that waits at servers.
     tasks: Vec<Option<Task>>,
-    /// The moments that are being taken, by their ids.
+    /// The snapshots that are being taken, by id.
     takings: BTreeMap<u64, Taking>,
-    /// Until when each server's pauses may last.
+    /// The latest time until which each server may stay paused.
     paused_until: BTreeMap<usize, Nanos>,
     moments: Moments,
     chains: Chains,
@@ -78,14 +78,14 @@ impl Recording {
         }
     }
 
-    /// Returns the instant of the newest moment that can be restored.
+    /// Returns the instant of the newest restore point.
     pub fn restorable_at(&self) -> Option<Nanos> {
         self.moments.restorable.map(|newest| newest.at)
     }
 }
 
 impl World {
-    /// Draws how long a message takes. It leaves the draws of the network alone.
+    /// Draws how long a message takes, without disturbing the network's random numbers.
     fn history_delay(&mut self) -> Nanos {
         delay(&mut self.recording.rng, self.net.slow > 0)
     }

@@ -1,17 +1,17 @@
-//! What must hold of the moments in the recorder's folder.
+//! Checks the restore points in the recorder's folder.
 //!
 //! | checked | when |
 //! |---|---|
-//! | each moment, from each base, has what was committed at its instant (R128 to R134) | a file gets its name |
-//! | so has a moment that needs no file (R135) | the recorder calls it restorable |
-//! | no write was answered early and not committed at its instant (R146) | the same |
-//! | a folder that lacks a file has no wrong moment (R135) | now and then |
-//! | each moment is found by its time, whatever the clock has shown (R136) | a file gets its name |
-//! | no file is missing, and a moment older than `keep` stays (R134) | files are deleted |
+//! | each restore point, from each base, has what was committed at its instant (R128 to R134) | a file is finished |
+//! | so does a restore point that needs no file (R135) | the recorder reports it as restorable |
+//! | no write was answered early and still uncommitted at the instant (R146) | the recorder reports it as restorable |
+//! | a folder that lacks a file has no wrong restore point (R135) | now and then |
+//! | each restore point is found by its time, whatever the clock has shown (R136) | a file is finished |
+//! | no file is missing, and a restore point older than `keep` remains (R134) | files are deleted |
 //!
-//! A moment's *instant* is when its taker sends the first release. The changes of an open vote count
-//! as committed if its home slot has the commit record. For a slot that an old image has served,
-//! the primary's records stand for the committed ones.
+//! A restore point's *instant* is when its taker sends the first release. The changes of an open
+//! vote count as committed if its home slot has the commit record. For a slot that an old image has
+//! served, the primary's records stand for the committed ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -25,10 +25,11 @@ use history::{Audit, Catalog, FileName, Kind, MemoryFolder, Plan, Search, live_r
 use crate::queue::{MS, Nanos};
 use crate::world::World;
 
-/// A recorder makes the times of its moments rise, so they may be a little ahead of the clocks.
+/// A recorder forces the times of its restore points to rise, so they may be a little ahead of the
+/// clocks.
 const TIME_AHEAD_MAX_MS: u64 = 100;
 
-/// Values with their deadlines, by slot and name.
+/// Values with their expiry times, by slot and name.
 type Values = BTreeMap<(SlotId, Bytes), (Bytes, Option<u64>)>;
 
 /// What was committed at an instant.
@@ -36,28 +37,29 @@ type Values = BTreeMap<(SlotId, Bytes), (Bytes, Option<u64>)>;
 struct Committed {
     at: Nanos,
     values: Values,
-    /// The slots with a copy that has changed unnoticed. Nobody knows what they have.
+    /// The slots with a copy that has changed unnoticed. Their contents are unknown.
     forged: BTreeSet<SlotId>,
     /// A relaxed write that was answered, and not committed yet.
     promised: Option<Record>,
 }
 
-/// A moment that can be restored.
+/// A restore point that can be restored.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Restorable {
-    /// Its instant.
+    /// The restore point's instant.
     pub(super) at: Nanos,
-    /// A bit for each database whose keys it lacks.
+    /// A bit for each database whose keys the restore point lacks.
     pub(super) left_out: u64,
 }
 
-/// What is known of the recorder's moments.
+/// The checker's knowledge of the recorder's restore points.
 #[derive(Debug, Default)]
 pub(super) struct Moments {
-    /// The id of the moment that the recorder has asked for last, and its records after its instant.
+    /// The id of the snapshot that the recorder last requested, and, once its instant has passed,
+    /// what was committed then.
     asked_id: u64,
     asked: Option<Arc<Committed>>,
-    /// What each increment that ends at a moment must restore.
+    /// The data that each increment ending at a restore point must restore.
     expected: BTreeMap<FileName, Arc<Committed>>,
     /// The pairs of a base and an increment that have been checked.
     checked: BTreeSet<(FileName, FileName)>,
@@ -65,7 +67,7 @@ pub(super) struct Moments {
 
     /// A bit for each database that has been a cache.
     pub(super) ever_left_out: u64,
-    /// Whether the recorder has died among its deletions, and not yet done the rest.
+    /// Whether the recorder died in the middle of its deletions, and has not finished them yet.
     has_unfinished_deletion: bool,
 }
 
@@ -81,7 +83,7 @@ impl Committed {
         expires_at_ms.is_none_or(|at_ms| at_ms > self.at / MS)
     }
 
-    /// Checks that a moment restores these values, and no others.
+    /// Checks that a restore point restores exactly these values.
     fn check(&self, folder: &MemoryFolder, plan: &Plan) -> Result<(), String> {
         if let Some(record) = &self.promised {
             let record = crate::words::record(record);
@@ -112,13 +114,13 @@ impl Committed {
     }
 }
 
-/// Checks a moment's files, and returns how to read it.
+/// Checks a restore point's files, and returns the plan for reading them.
 fn plan_of(audit: &mut Audit<'_>, moment: history::Moment) -> Result<Plan, String> {
     audit.plan(moment).ok_or_else(|| format!("R135: a moment has bad files\n{:?}", audit.faults()))
 }
 
 impl World {
-    /// Notes what is committed now, if the recorder still waits for this moment.
+    /// Notes what is committed now, if the recorder still waits for this snapshot.
     pub(super) fn note_instant(&mut self, id: u64) {
         if id != self.recording.moments.asked_id {
             return;
@@ -149,7 +151,7 @@ impl World {
         self.recording.moments.asked = Some(Arc::new(committed));
     }
 
-    /// Returns the newest committed record of each key that no clearing has ended.
+    /// Returns the newest committed record of each key that no clearing has deleted.
     fn newest_committed(&self, slot: SlotId) -> Vec<Record> {
         if self.forks.is_forked(slot) {
             let primaries = self.servers.iter().filter_map(|host| {
@@ -163,7 +165,7 @@ impl World {
         truth.newest_records().filter(|it| truth.newest(&it.key) == Some(it.lsn)).cloned().collect()
     }
 
-    /// Checks the moments that a new increment or base has made restorable.
+    /// Checks the restore points that a new increment or base has made restorable.
     pub(super) fn check_new_files(&mut self) {
         let checked = self.check_new_moments().and_then(|()| self.check_folder_with_gap());
         checked.unwrap_or_else(|text| self.fail(text));
@@ -219,8 +221,8 @@ impl World {
         recording.moments.expected[&moment.increment].check(&folder, &plan_of(&mut audit, moment)?)
     }
 
-    /// Checks the moment that the recorder calls restorable. If it has no file, the last one stands
-    /// for it.
+    /// Checks the restore point that the recorder reports as restorable. If it has no file, the
+    /// previous restore point stands for it.
     pub(super) fn check_restorable(&mut self) {
         self.tally.moments += 1;
         self.check_moment_without_file().unwrap_or_else(|text| self.fail(text));
@@ -240,7 +242,7 @@ impl World {
         asked.check(folder, &plan)
     }
 
-    /// Checks that the files which are left reach back as far as they must.
+    /// Checks that the remaining files reach back as far as they must.
     pub(super) fn check_deletion(&mut self, is_unfinished: bool) {
         let recording = &mut self.recording;
         recording.moments.has_unfinished_deletion = is_unfinished;

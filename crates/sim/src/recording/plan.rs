@@ -1,4 +1,4 @@
-//! What a seed decides about the recorder, and the workloads of `simulate --history`.
+//! The recorder's settings and faults for a seed, and the workloads of `simulate --history`.
 
 use std::time::Duration;
 
@@ -9,26 +9,29 @@ use history::Config;
 use crate::plan::{FAULTS_FROM, Plan, Under};
 use crate::queue::{MS, Nanos, SECOND};
 
-/// The settings and faults of a recorder. The default is a healthy one with the shipped limits.
+/// The settings and faults of a recorder. The default is a healthy recorder with the production
+/// limits.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RecorderPlan {
-    /// Its limits, unless they are the shipped ones.
+    /// The recorder's tiny limits, or `None` for the production ones.
     tiny: Option<TinyLimits>,
     /// The servers' limits.
     pub limits: Limits,
-    /// How much later a request or an answer may arrive while faults come.
+    /// The maximum extra delay of a request or a reply while the faults last.
     pub lag_max: Nanos,
-    /// Of a hundred requests and answers, how many are lost then.
+    /// The percentage of requests and replies that are lost while the faults last.
     pub loss_percent: u8,
-    /// How much later some messages between a moment's taker and the primaries arrive then.
+    /// The maximum extra delay of messages between a snapshot's taker and the primaries while the
+    /// faults last.
     pub link_lag_max: Nanos,
     /// The mean time between two faults of the recorder itself, if it has any.
     pub fault_every: Option<Nanos>,
     /// Whether databases become caches, whose keys are left out, and stop being caches.
     pub has_caches: bool,
-    /// When it goes away. It comes back after the faults, when the floors have passed it.
+    /// When the recorder goes away. It comes back after the faults, when the floors have passed its
+    /// positions.
     pub leaves_at: Option<Nanos>,
-    /// Whether the clock of its moments jumps.
+    /// Whether the clock that dates the restore points jumps.
     pub has_clock_jumps: bool,
     /// Whether a cache evicts for lack of memory, so that the floors rise soon.
     pub is_memory_short: bool,
@@ -46,7 +49,7 @@ fn one_of<T: Copy>(rng: &mut Rng, choices: &[T]) -> T {
 }
 
 impl RecorderPlan {
-    /// Returns a healthy recorder that takes several moments each second.
+    /// Returns a healthy recorder that takes several snapshots per second.
     pub fn hasty() -> Self {
         let every = Duration::from_millis(300);
         let tiny = TinyLimits { every, keep: Duration::from_secs(2), page_len_max: 1_000 };
@@ -113,8 +116,8 @@ impl Plan {
         Self { recorder: Some(recorder), ..self }
     }
 
-    /// Returns the plan of a seed with a recorder beside one of the workloads. It is small and short,
-    /// because a moment needs all slots at once, and few are taken in a long outage.
+    /// Returns the plan of a seed with a recorder beside one of the workloads. The run is small and
+    /// short, because a snapshot needs all slots at once, and few are taken in a long outage.
     pub fn with_history(seed: u64) -> Self {
         let mut rng = Self::new(seed).rng(130);
         let mut plan = match rng.u8(..24) {
@@ -140,7 +143,7 @@ impl Plan {
         plan.settings.slot_count = plan.slots;
         plan.clients = plan.clients.min(3);
         if plan.has_images {
-            // An image must be taken, get old, and serve.
+            // Allow time for an image to be taken, get old, and serve.
             plan.faulty_for = 10 * SECOND;
         } else {
             plan.faulty_for = plan.faulty_for.min(rng.u64(1..=5) * SECOND);

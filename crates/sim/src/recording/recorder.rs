@@ -1,8 +1,8 @@
 //! The host of the recorder: its process, its connections and its faults.
 //!
-//! It is killed, often between two changes of its folder, and its disk gets full. Its requests and
-//! their answers are late or lost, and overtake each other. The servers' partitions do not reach it,
-//! so it also hears from a primary that has been replaced.
+//! The recorder is killed, often between two changes to its folder, and its disk gets full. Its
+//! requests and their replies are delayed, lost and reordered. The servers' partitions do not
+//! affect the recorder, so it also hears from a primary that has been replaced.
 
 use cluster::Time;
 use cluster::history::{RecorderId, Reply, Request};
@@ -21,21 +21,21 @@ const HOUR_MS: i64 = 3_600_000;
 /// The time of day at the start, so that a clock can jump back.
 const CLOCK_START_MS: i64 = 1_000 * HOUR_MS;
 
-/// What a clock that jumps may be wrong by.
+/// The possible errors of a clock that jumps.
 const CLOCK_ERRORS_MS: [i64; 6] = [0, 0, HOUR_MS, -HOUR_MS, 192 * HOUR_MS, -192 * HOUR_MS];
 
-/// What happens to the recorder.
+/// A scheduled event of the recorder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Happening {
-    /// Its process is started.
+    /// The recorder's process starts.
     Start,
-    /// Its deadline may have come.
+    /// The recorder's deadline may have come.
     Wake,
     /// The answer at this index arrives.
     Answer(usize),
-    /// It has a fault.
+    /// The recorder has a fault.
     Fault,
-    /// It goes away until the faults are over.
+    /// The recorder goes away until the faults are over.
     Leave,
 }
 
@@ -53,28 +53,29 @@ pub(super) struct RecorderHost {
     machine: Option<Recorder>,
     pub(super) boot: u32,
     pub(super) id: Option<RecorderId>,
-    /// How much later than in truth the moments seem, beyond [`CLOCK_START_MS`].
+    /// The error in the times of restore points, which is added to [`CLOCK_START_MS`].
     clock_error_ms: i64,
     pub(super) folder: MemoryFolder,
     answers: Vec<Option<Answer>>,
-    /// When it is woken next.
+    /// When the recorder is next woken.
     wake_at: Nanos,
-    /// After how many changes of its folder it dies.
+    /// If set, the recorder dies after this many changes to its folder.
     dies_after: Option<usize>,
-    /// Until when its disk is full.
+    /// The time until which the recorder's disk is full.
     full_until: Nanos,
     /// A bit for each database that is a cache now.
     pub(super) left_out: u64,
     pub(super) is_away: bool,
 }
 
-/// Returns the name under which the recorder first knows a server. It outlasts a new address.
+/// Returns the name under which the recorder first knows a server. The name stays valid when the
+/// server's address changes.
 fn host_name(node: usize) -> String {
     format!("s{}", node + 1)
 }
 
 impl World {
-    /// Plans the recorder's start and its faults, if the plan has one.
+    /// Schedules the recorder's start and its faults, if the plan has a recorder.
     pub fn begin_recording(&mut self) {
         let Some(plan) = self.plan.recorder else { return };
         self.queue.push(self.recording.rng.u64(..FAULTS_FROM), What::Recorder(Happening::Start));
@@ -84,7 +85,7 @@ impl World {
         }
     }
 
-    /// Lets something happen to the recorder.
+    /// Handles an event of the recorder.
     pub fn happen_to_recorder(&mut self, happening: Happening) {
         let host = &mut self.recording.host;
         match happening {
@@ -143,7 +144,8 @@ impl World {
         self.note("the recorder is killed".to_owned());
     }
 
-    /// Begins a fault of the recorder, or changes which databases are caches, and plans the next.
+    /// Starts a fault of the recorder, or changes which databases are caches, and schedules the
+    /// next fault.
     fn strike_recorder(&mut self) {
         let recording = &mut self.recording;
         let Some(every) = recording.plan.fault_every.filter(|_| !self.faults.is_over) else {

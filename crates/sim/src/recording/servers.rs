@@ -1,10 +1,10 @@
-//! What a server's host does with the requests of a recorder and of a moment's taker.
+//! Handles the requests that a server gets from a recorder and from a snapshot's taker.
 //!
 //! As in a real server, the state machine admits a read, the storage chooses its entries a little
 //! later, and reads them later still. Writes and merges come between these steps.
 //!
-//! No commit may wait for a moment longer than it asks for (R128). A simulated server usually ticks half as
-//! often as a real one, so during a pause it gets the real one's ticks.
+//! No commit may wait for a snapshot longer than the snapshot has requested (R128). A simulated
+//! server usually ticks half as often as a real one, so during a pause it ticks at the real rate.
 
 use cluster::history::{Answer, Job, Reply, Request, TakerEvent};
 use history::Ticket;
@@ -21,14 +21,14 @@ pub(super) const CLUSTER: u128 = 1;
 /// The time between two ticks of a real server.
 const TICK: Nanos = 10 * MS;
 
-/// Who waits for the reply to a request.
+/// The sender of a request, which waits for the reply.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Asker {
     Recorder {
         boot: u32,
         ticket: Ticket,
     },
-    /// The taker of the moment with this id.
+    /// The taker of the snapshot with this id.
     Taker(u64),
 }
 
@@ -40,7 +40,7 @@ pub(super) enum Work {
     Job(Asker, Job),
     /// The reads of a page whose entries the engine has chosen.
     Reads(Asker, PreparedHistory),
-    /// The links for the moment with this id are open.
+    /// The links for the snapshot with this id are open.
     BeginTaking(u64),
     Taker(u64, TakerEvent),
     TickOfPause,
@@ -54,13 +54,14 @@ pub(super) struct Task {
 }
 
 impl World {
-    /// Plans work for a server's present incarnation.
+    /// Schedules work for a server's current incarnation.
     pub(super) fn plan_work(&mut self, at: Nanos, node: usize, work: Work) {
         let index = put(&mut self.recording.tasks, Task { boot: self.servers[node].boot, work });
         self.queue.push(at, What::History { node, index });
     }
 
-    /// Lets a server do a task. If it has ended since, whoever waits learns of that.
+    /// Makes a server do a task. If the server has exited meanwhile, the waiting sender is told of
+    /// the failure.
     pub fn do_history_task(&mut self, node: usize, index: usize) {
         let Task { boot, work } = self.recording.tasks[index].take().unwrap();
         let is_alive = self.is_alive(node, boot);
@@ -139,7 +140,7 @@ impl World {
 
     fn do_job(&mut self, node: usize, asker: Asker, job: Job) {
         let disk = &mut self.servers[node].disk;
-        // The engine's usual merges are too rare to meet a kept entry.
+        // The engine's usual merges are too rare to coincide with a kept entry.
         if disk.engine().is_some() && self.recording.rng.u8(..8) == 0 {
             disk.merge();
         }
@@ -157,7 +158,8 @@ impl World {
         machine.is_some_and(|machine| machine.is_paused() && !machine.has_stopped())
     }
 
-    /// Gives a paused server a tick, and checks that its pause does not last too long until the next.
+    /// Gives a paused server a tick, and checks that the pause will not exceed its limit by the
+    /// next tick.
     fn tick_pause(&mut self, node: usize) {
         if self.is_paused(node) {
             self.give_tick(node);
@@ -165,7 +167,8 @@ impl World {
         if !self.is_paused(node) {
             return;
         }
-        // The next tick comes a little early, so that no drift of its clock makes it late.
+        // The next tick comes a little early, so that the drift of the server's clock cannot make
+        // it late.
         let next_at = self.now + TICK * 94 / 100;
         let excess = next_at.saturating_sub(self.recording.paused_until[&node]);
         if excess > 0 {

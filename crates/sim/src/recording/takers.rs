@@ -1,4 +1,4 @@
-//! The host of a moment's [`Taker`], with a link to each primary that it can reach (R128).
+//! The host of a snapshot's [`Taker`], with a link to each primary that it can reach (R128).
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use super::servers::{Asker, CLUSTER, Work};
 use crate::queue::{Nanos, SECOND};
 use crate::world::World;
 
-/// A moment that a server is taking.
+/// A snapshot that a server is taking.
 #[derive(Debug)]
 pub(super) struct Taking {
     node: usize,
@@ -17,12 +17,12 @@ pub(super) struct Taking {
     asker: Asker,
     take: Take,
     source: SourceId,
-    /// The server's map when it was asked.
+    /// The server's map at the time of the request.
     map: Map,
     links: BTreeMap<ServerId, Link>,
     /// `None` until the links are open.
     taker: Option<Taker>,
-    /// The deadline for which a tick is planned.
+    /// The deadline for which a tick is scheduled.
     deadline: Time,
 }
 
@@ -36,7 +36,7 @@ struct Link {
 }
 
 impl World {
-    /// Opens the links for a moment. One across a partition takes long to fail.
+    /// Opens the links for a snapshot. A link across a partition takes long to fail.
     pub(super) fn open_links(&mut self, node: usize, asker: Asker, take: Take) {
         let machine = self.servers[node].machine.as_ref().unwrap();
         let source = match machine.history_source(CLUSTER) {
@@ -92,7 +92,7 @@ impl World {
         self.act_for_taker(id, actions);
     }
 
-    /// Executes a taker's actions, and plans a tick for its deadline.
+    /// Executes a taker's actions, and schedules a tick for its deadline.
     fn act_for_taker(&mut self, id: u64, actions: Vec<TakerAction>) {
         for action in actions {
             match action {
@@ -120,7 +120,8 @@ impl World {
         }
     }
 
-    /// Draws how long a message on a link takes. Late ones make a pause last, and outlast it.
+    /// Draws how long a message on a link takes. Late messages prolong a pause, and may arrive
+    /// after it has ended.
     fn link_delay(&mut self) -> Nanos {
         let recording = &mut self.recording;
         let is_late = !self.faults.is_over && recording.rng.u8(..3) == 0;

@@ -1,6 +1,6 @@
-//! Connections, each a thread with a shipped [`Pipeline`].
+//! The standalone server's client connections. Each is a thread with a production [`Pipeline`].
 //!
-//! Until a process has met a fault, it must execute every request. It must always answer.
+//! A process must execute every request until it has had a fault. It must always answer.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -18,13 +18,13 @@ use crate::workloads::transactions::{Drawn, Kind, decode};
 
 const CONNECTION_COUNT: usize = 4;
 
-/// Connections send at about the same moments, this far apart, so that few requests meet often.
+/// Connections send in bursts this far apart, so that even a few requests often overlap.
 pub(crate) const BURST_EVERY: Nanos = 20 * MS;
 
 /// Longer than all time limits of a pipeline together.
 const ANSWER_MAX: Nanos = 120 * SECOND;
 
-/// A client of the line protocol repeats a refused put so often, after this pause.
+/// How often a client of the line protocol tries a refused put, and the pause between the attempts.
 const PUT_TRY_COUNT: usize = 400;
 const PUT_PAUSE: Nanos = 10 * MS;
 
@@ -121,8 +121,8 @@ fn put_by_line(node: &Arc<Node>, put: &Drawn, output: &mut Output<'_>) {
     output.reply(put, reply, false);
 }
 
-/// Checks that nobody can read past an open vote. Replies would show that only in the short time
-/// between two of its resolutions.
+/// Checks that a slot with an open vote has no permit for reads. Replies would show such a bug only
+/// in the short time between two of the transaction's resolutions.
 fn check_permit(world: &World, node: &Node, drawn: &Drawn) {
     let (slot, key) = &world.workload.keys[drawn.request.keys[0]];
     let state = world.state();
@@ -140,7 +140,7 @@ fn check_permit(world: &World, node: &Node, drawn: &Drawn) {
 struct Output<'a> {
     world: &'a World,
     drawn: &'a [Drawn],
-    /// What must be synced before the held replies are sent.
+    /// The position that must be synced before the held replies are sent.
     position: Option<u64>,
     /// The held replies, and how many came before them.
     replies: Vec<Reply>,
@@ -168,7 +168,7 @@ impl Output<'_> {
         world.tell(|| format!("request {number} is answered: {}", words::reply(&reply)));
         let mut state = world.state();
         if matches!(reply, Reply::Refused(_) | Reply::Unknown) {
-            // A request with an id of its own may come after a later one of its client.
+            // A request with its own id may arrive after a later request of the same client.
             let may_fail =
                 state.faults.has_begun || request.own_id.is_some() || request.is_abandoned;
             let is_halted = self.has_failure && reply == Reply::Refused(Refusal::AfterFailure);

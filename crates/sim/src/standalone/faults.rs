@@ -1,13 +1,14 @@
-//! What goes wrong in a process: at most one fault of the disk, and then its crash.
+//! The faults of a standalone server's process: at most one disk fault, and then a crash.
 //!
-//! A server without syncs promises only that writes survive a kill. So its disk may be full, but it
+//! A server without syncs promises only that writes survive a kill. So its disk may be full, but
 //! neither fails nor loses power.
 //!
 //! Four times in a seed the server is killed or loses power, often in the middle of a write. One
 //! seed in five has `--sync never`. In half of the seeds, transactions of two keys count as large.
-//! Nothing that was acknowledged or read may be lost (R3), and no atomic batch be torn (R25). A
-//! start must leave no vote open (R69), and write in an epoch above all that have survived (R19).
-//! Every request is answered, and is executed unless the disk has failed or was full.
+//! Nothing that was acknowledged or read may be lost (R3), and no atomic batch may be torn (R25).
+//! After a start no vote may be open (R69), and new writes must have an epoch above all that have
+//! survived (R19). Every request is answered, and is executed unless the disk has failed or was
+//! full.
 
 use bitcask::{CrashMode, Fault, FaultKind, Store};
 
@@ -16,7 +17,7 @@ use super::process::{FOLDER, RESERVE_LEN};
 use crate::plan::Policy;
 use crate::queue::{MS, Nanos};
 
-/// The longest time before a fault, of a fault, and after it.
+/// The longest duration of each phase: before a fault, during it, and after it.
 const PHASE_MAX: Nanos = 100 * MS;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,7 +26,7 @@ enum DiskFault {
     FailedSync,
     /// One operation of any kind fails, perhaps half done.
     FailedOperation(FaultKind),
-    /// Another program leaves only so many bytes.
+    /// Another program fills the disk, and leaves only `free_len` bytes free.
     Full {
         free_len: u64,
     },
@@ -34,15 +35,15 @@ enum DiskFault {
 /// The faults of one process.
 #[derive(Default)]
 pub(super) struct Faults {
-    /// Whether there has been one that may make requests fail.
+    /// Whether there has been a fault that may make requests fail.
     pub has_begun: bool,
     present: Option<DiskFault>,
-    /// The operation of the disk in which the process dies.
+    /// The number of the disk operation in which the process dies.
     dies_at: Option<u64>,
 }
 
 impl World {
-    /// Lets the server work for a while before a fault, with it, and after it.
+    /// Lets the server work for a while before a disk fault, during it, and after it.
     pub(super) fn cause_fault(&self) {
         let mut rng = self.rng();
         self.scheduler.pause(rng.u64(..PHASE_MAX));
@@ -80,7 +81,7 @@ impl World {
         files.map(|bytes| bytes.len() as u64).sum()
     }
 
-    /// Takes the time until a sync reaches the disk, and makes it fail if that is the fault.
+    /// Waits until a sync reaches the disk, and makes the sync fail if that is the current fault.
     pub(super) fn begin_sync(&self) {
         let fault = self.state().faults.present;
         let time_max = if fault == Some(DiskFault::SlowSyncs) { PHASE_MAX } else { 3 * MS };
@@ -90,23 +91,25 @@ impl World {
         }
     }
 
-    /// Returns whether the process has died in an operation of the disk. Its threads run a moment
-    /// longer, but reach neither the disk nor a client.
+    /// Returns whether the process has died in a disk operation. Its threads run a little longer,
+    /// but reach neither the disk nor a client.
     pub(super) fn has_died(&self) -> bool {
         self.state().faults.dies_at.is_some_and(|at| self.disk.op_count() >= at)
     }
 
-    /// Kills the process or cuts the power, in one of the next operations of the disk if any come.
+    /// Kills the process or cuts the power, during one of the next disk operations if there are
+    /// any.
     pub(super) fn crash(&self, store: &Store) {
         let mut rng = self.rng();
-        // After a failed sync the page cache is worth nothing.
+        // After a failed sync the page cache cannot be trusted.
         let has_failed = store.poison_cause().is_some();
         let loses_power = self.plan.policy == Policy::Always && (has_failed || rng.u8(..3) > 0);
         let mode = if loses_power { CrashMode::Any } else { CrashMode::Kept };
         self.crash_after(rng.u64(1..20), rng.u64(..PHASE_MAX), mode);
     }
 
-    /// Crashes in the last of so many operations of the disk, or after `time_max` without it.
+    /// Crashes the process after `op_count` disk operations, in the last of them, or else after
+    /// `time_max`.
     pub(super) fn crash_after(&self, op_count: u64, time_max: Nanos, mode: CrashMode) {
         let dies_at = self.disk.op_count() + op_count;
         self.disk.heal();

@@ -10,7 +10,7 @@
 //! | R25 | an atomic batch survives whole or not at all |
 //! | R3 | each start finds the newest survivor of each key, as it was written |
 //!
-//! Whether a batch was allowed to be lost shows at the end, when the replies are checked.
+//! Whether a batch was allowed to be lost is decided at the end, when the replies are checked.
 
 use bitcask::{Error, Op, Store, Write};
 use cluster::txn::FIRST_VOTE;
@@ -21,15 +21,15 @@ use crate::check::invariants::SlotTruth;
 use crate::hosts::disk::Ends as _;
 use crate::words;
 
-/// The records of an atomic batch, or a single one.
+/// The records of an atomic batch, or a single record.
 type Batch = Vec<(SlotId, Record)>;
 
 pub(super) struct Ledger {
     staged: Vec<Batch>,
-    /// What the present process has written, or may have.
+    /// The batches that the current process has written, or may have written.
     written: Vec<Batch>,
     survivors: Vec<SlotTruth>,
-    /// The highest lsn of a survivor.
+    /// The highest lsn of a surviving record.
     highest: Lsn,
 }
 
@@ -80,7 +80,8 @@ impl Ledger {
         }
     }
 
-    /// Returns whether the present process has written a vote in the slot, and not yet its end.
+    /// Returns whether the current process has written a vote in the slot, and has not yet written
+    /// its resolution.
     pub fn has_open_vote(&self, slot: SlotId) -> bool {
         let mut records = self.written.iter().flatten();
         let last = records.rfind(|(of, record)| *of == slot && *record.key == FIRST_VOTE);
@@ -94,8 +95,8 @@ impl Ledger {
         self.staged.push(batch);
     }
 
-    /// Notes how the append of the staged batches has ended. After a passing error nothing was
-    /// done. After any other, only the next start can tell.
+    /// Notes the result of appending the staged batches. After a transient error nothing was
+    /// written. After any other error, only the next start can tell.
     pub fn end_append(&mut self, error: Option<&Error>) {
         let staged = std::mem::take(&mut self.staged);
         if !error.is_some_and(Error::is_passing) {
@@ -103,7 +104,8 @@ impl Ledger {
         }
     }
 
-    /// Learns from a store that was just opened what has survived. Returns how many batches have not.
+    /// Finds out from a newly opened store which batches have survived. Returns the number of lost
+    /// batches.
     pub fn recover(&mut self, store: &Store, now_ms: u64) -> Result<usize, String> {
         self.staged.clear();
         let mut lost_count = 0;

@@ -1,5 +1,5 @@
-//! A whole standalone server in virtual time: the shipped [`node::Node`] with its threads, on the
-//! shipped engine and a simulated disk.
+//! Simulates a whole standalone server in virtual time: the production [`node::Node`] with its
+//! threads, on the production engine and a simulated disk.
 //!
 //! ```text
 //! start ─▶ compare the store with the ledger ─▶ clients and a fault ─▶ kill or power cut ─▶ start …
@@ -44,21 +44,21 @@ use ledger::Ledger;
 use process::Process;
 use scheduler::Scheduler;
 
-/// Processes that serve clients in one run.
+/// The number of successive processes that serve clients in one run.
 const INCARNATION_COUNT: usize = 4;
 
-/// All that outlasts a process.
+/// The state that survives the crash of a process.
 struct World {
     plan: Plan,
     disk: SimWorld,
     scheduler: Arc<Scheduler>,
     workload: Arc<Workload>,
-    /// The first microsecond that `TIME` has not shown.
+    /// The first microsecond that `TIME` has not returned yet.
     unused_us: AtomicU64,
     state: Mutex<State>,
 }
 
-/// What threads change. None of them waits while it has the lock.
+/// The state that threads change. No thread waits while it holds the lock.
 struct State {
     rng: Rng,
     transactions: Transactions,
@@ -69,7 +69,8 @@ struct State {
 }
 
 impl Plan {
-    /// Returns the plan of a seed for a standalone server. A third has lists, and a fifth no syncs.
+    /// Returns the plan of a seed for a standalone server. A third of the plans have lists, and a
+    /// fifth have no syncs.
     pub fn standalone(seed: u64) -> Self {
         Self {
             is_standalone: true,
@@ -83,7 +84,7 @@ impl Plan {
     }
 }
 
-/// Lives through a plan.
+/// Runs a plan.
 pub(crate) fn run(plan: &Plan) -> Report {
     let world = World::new(plan);
     let outcome = world.live();

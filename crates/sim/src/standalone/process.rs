@@ -23,13 +23,13 @@ use crate::words;
 /// The data folder on the simulated disk.
 pub(super) const FOLDER: &str = "/store";
 
-/// Bytes that are kept free: those of some dozen records.
+/// The disk's reserve, which is enough for a few dozen records.
 pub(super) const RESERVE_LEN: u64 = 2_000;
 
 #[derive(Clone)]
 pub(super) struct Process {
     pub world: Arc<World>,
-    /// The defect that each of its threads plants.
+    /// The planted defect that is active in all threads of the process.
     defect: Option<&'static str>,
 }
 
@@ -112,10 +112,11 @@ impl Process {
         Ok(Started { store, node, rng, _threads: threads })
     }
 
-    /// Serves clients until it crashes.
+    /// Serves clients until the process crashes.
     pub fn serve(&self) -> Result<(), String> {
         let Started { store, node, mut rng, _threads } = self.start()?;
-        // The sweeper's first round comes after two seconds, and tombstones may go after fifteen.
+        // The sweeper's first round comes after two seconds, and tombstones may be dropped after
+        // fifteen.
         let idle_for = match rng.u8(..64) {
             0 => 20 * SECOND,
             1..24 if self.world.plan.has_lists => 1_950 * MS,

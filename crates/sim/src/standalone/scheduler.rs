@@ -1,10 +1,10 @@
-//! Real threads that take turns in virtual time.
+//! A deterministic scheduler: real threads take turns in virtual time.
 //!
-//! One thread runs until it waits. Then the clock jumps to the earliest end of a wait, and that
-//! thread runs. So the operating system decides nothing, and a seed repeats exactly.
+//! One thread runs until it waits. Then the clock jumps to the earliest wake-up time, and the
+//! thread that is due runs. So the operating system decides nothing, and a seed repeats exactly.
 //!
-//! Coroutines would switch faster. But the shipped code waits deep in its calls, which could reach
-//! a coroutine's handle only by `unsafe` code.
+//! Coroutines would switch faster. But the production code waits deep inside its calls, where it
+//! could reach a coroutine's handle only through `unsafe` code.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -34,7 +34,7 @@ struct State {
 
 struct Thread {
     handle: JoinHandle<()>,
-    /// `Nanos::MAX`: never, unless its signal comes.
+    /// When the thread wakes. `Nanos::MAX` means never, unless its signal comes.
     wake_at: Nanos,
     awaited: Option<Signal>,
 }
@@ -51,7 +51,7 @@ impl Scheduler {
         self.state().now
     }
 
-    /// Adds a thread, which runs when its turn comes. Its panic ends the process.
+    /// Adds a thread, which runs when its turn comes. A panic in the thread ends the process.
     pub fn spawn(self: &Arc<Self>, work: impl FnOnce() + Send + 'static) {
         let mut state = self.state();
         let index = state.threads.len();
@@ -114,7 +114,7 @@ impl Scheduler {
         self.await_turn(index);
     }
 
-    /// Ends the waits for a signal, each after its own `delay`.
+    /// Wakes the threads that wait for a signal, each after its own `delay`.
     pub fn signal(&self, signal: Signal, mut delay: impl FnMut() -> Nanos) {
         let State { now, threads, .. } = &mut *self.state();
         for thread in threads.iter_mut().filter(|thread| thread.awaited == Some(signal)) {

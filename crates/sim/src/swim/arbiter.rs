@@ -1,9 +1,11 @@
-//! The real coordinator and ring with servers that are played: they ask for what servers ask for, and copy slots at the rates
-//! of servers, in virtual time.
+//! Runs the real coordinator and ring against model servers. The models request what real servers
+//! would, and copy slots at real servers' rates, in virtual time.
 //!
-//! A played server knows the coordinator's map at once; what gossip takes for that is measured elsewhere. It follows the
-//! rules of `replication/transfer.rs` and `membership/member_changes.rs`: all transfers of a primary share its move rate, so many slots go
-//! at a time, a learner that has everything is asked for as a member, what a learner has it keeps.
+//! A model server knows the coordinator's map at once. The time that gossip needs for that is
+//! measured elsewhere. The model follows the rules of `replication/transfer.rs` and
+//! `membership/member_changes.rs`: all transfers of a primary share its move rate, a limited number
+//! of slots move at a time, a learner that has everything is proposed as a member, and a learner
+//! keeps what it has copied.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +20,7 @@ use fastrand::Rng;
 
 use super::world::id;
 
-/// Time between two rounds of the played servers.
+/// The time between two rounds of the model servers.
 const ROUND: Duration = Duration::from_millis(200);
 
 struct Played {
@@ -34,7 +36,7 @@ pub struct Arbiter {
     /// Messages that the coordinator sent.
     pub sent_count: u64,
     servers: BTreeMap<usize, Played>,
-    /// Bytes of a slot that a learner has.
+    /// The bytes of each slot that each learner has copied.
     copied: BTreeMap<(SlotId, ServerId), u64>,
 }
 
@@ -42,7 +44,8 @@ fn connection(at: usize) -> ConnectionId {
     ConnectionId(at as u64 + 1)
 }
 
-/// Returns stored bytes of each slot as so many keys leave them, with values of 100 to 2,000 bytes.
+/// Returns the stored bytes of each slot for `key_count` random keys, with values of 100 to 2,000
+/// bytes.
 pub fn loads_of(key_count: u64, rng: &mut Rng) -> Vec<u64> {
     let slot_count = usize::from(hashring::SLOT_COUNT);
     let mut loads = vec![0; slot_count];
@@ -66,7 +69,8 @@ impl Arbiter {
         for at in 0..count {
             arbiter.register(at, at > 0);
             if at == 0 {
-                // The first holds everything, and tells how much that is: placement goes by it.
+                // The first server holds all slots, and reports their sizes, which determine the
+                // placement.
                 let loads = (0..)
                     .map_while(SlotId::new)
                     .zip(arbiter.loads.iter().copied().map(SlotLoad::of_len))
@@ -83,7 +87,7 @@ impl Arbiter {
         self.machine.map()
     }
 
-    /// A server registers, to wait to be asked or to join.
+    /// Registers a server, which either waits in standby or joins the ring.
     pub fn register(&mut self, at: usize, is_standby: bool) {
         self.servers.insert(at, Played { number: 0, is_up: true });
         self.step(Event::Connected(connection(at)));
@@ -105,7 +109,8 @@ impl Arbiter {
         self.step(Event::Command(Ticket(1), command)).expect("a command is answered")
     }
 
-    /// A server asks; also its sign of life.
+    /// Sends a server's request to the coordinator. The request also shows that the server is
+    /// alive.
     pub fn ask(&mut self, at: usize, changes: Vec<Change>, loads: Vec<(SlotId, SlotLoad)>) {
         let version = self.map().version();
         let Some(played) = self.servers.get_mut(&at).filter(|played| played.is_up) else { return };
@@ -137,7 +142,7 @@ impl Arbiter {
         answer
     }
 
-    /// Every slot's members become its ideal ones, without the time that takes.
+    /// Gives every slot its ideal members, by copying at an unlimited rate.
     pub fn settle(&mut self) {
         while self.machine.moves().count() > 0 {
             let rate = u64::MAX / 2;
@@ -145,7 +150,7 @@ impl Arbiter {
         }
     }
 
-    /// One round: servers copy, then ask for what can be done.
+    /// Runs one round: the servers copy, and then request the changes that have become possible.
     pub fn round(&mut self, move_rate: u64) {
         self.now = self.now + ROUND;
         self.copy(move_rate);
@@ -157,7 +162,7 @@ impl Arbiter {
         self.step(Event::Tick);
     }
 
-    /// Each primary sends to its learners for as long as a round, a few at a time.
+    /// Makes each primary send data to its learners for one round, a few slots at a time.
     fn copy(&mut self, move_rate: u64) {
         let count_max = Config::default().transfer_count_max;
         let mut transfers: BTreeMap<ServerId, Vec<(SlotId, ServerId)>> = BTreeMap::new();
@@ -184,7 +189,8 @@ impl Arbiter {
         }
     }
 
-    /// Returns what primaries ask for: the way to the ideal members.
+    /// Returns the changes that each primary requests to bring its slots closer to their ideal
+    /// members.
     fn wishes(&self) -> BTreeMap<ServerId, Vec<Change>> {
         let map = self.map();
         let mut wishes: BTreeMap<ServerId, Vec<Change>> = BTreeMap::new();
@@ -209,7 +215,7 @@ impl Arbiter {
         wishes
     }
 
-    /// A server ends for good: the others accuse it.
+    /// Stops a server permanently, and makes the others accuse it.
     pub fn end(&mut self, at: usize) {
         let dead = id(at);
         if let Some(played) = self.servers.get_mut(&at) {
@@ -235,7 +241,7 @@ impl Arbiter {
         }
     }
 
-    /// Returns how many members the slot with the fewest has.
+    /// Returns the smallest number of members that any slot has.
     pub fn copies_min(&self) -> usize {
         self.map().slots().map(|(_, slot)| slot.members().count()).min().unwrap_or(0)
     }
@@ -252,7 +258,7 @@ impl Arbiter {
         shares.into_values().collect()
     }
 
-    /// Returns the busiest server's share, in means.
+    /// Returns the busiest server's bytes as a multiple of the mean.
     pub fn busiest(&self) -> f64 {
         let shares = self.shares();
         let mean = shares.iter().sum::<u64>() as f64 / shares.len() as f64;
@@ -260,7 +266,8 @@ impl Arbiter {
     }
 }
 
-/// Returns the busiest server's share after each of `step_count` joins and leaves among about `count` servers, rising.
+/// Simulates `step_count` joins and leaves among about `count` servers. Returns the busiest
+/// server's bytes as a multiple of the mean after each step, in ascending order.
 pub fn balance(count: usize, key_count: u64, step_count: usize, seed: u64) -> Vec<f64> {
     let mut rng = Rng::with_seed(seed);
     let loads = loads_of(key_count, &mut rng);
@@ -270,7 +277,7 @@ pub fn balance(count: usize, key_count: u64, step_count: usize, seed: u64) -> Ve
     let mut next = count;
     let mut found = Vec::new();
     for _ in 0..step_count {
-        // Few servers come and go between two thirds and four thirds of what they were.
+        // Keep the number of servers between two thirds and four thirds of `count`.
         let (least, most) = ((count * 2 / 3).max(2), count * 4 / 3 + 1);
         let is_join = on_ring.len() <= least || (on_ring.len() < most && rng.bool());
         let command = if is_join {
@@ -288,7 +295,7 @@ pub fn balance(count: usize, key_count: u64, step_count: usize, seed: u64) -> Ve
     found
 }
 
-/// Returns how many messages the coordinator sends for a change that one server asks for.
+/// Returns how many messages the coordinator sends for a change that one server requests.
 pub fn told(count: usize, push_count_max: Option<usize>) -> u64 {
     let settings = Settings { push_count_max, ..Settings::default() };
     let loads = vec![0; usize::from(hashring::SLOT_COUNT)];
@@ -303,25 +310,26 @@ pub fn told(count: usize, push_count_max: Option<usize>) -> u64 {
     arbiter.sent_count - before
 }
 
-/// What became of the loss of a server.
+/// The cost of recovering from the loss of a server.
 #[derive(Clone, Copy, Debug)]
 pub struct Restored {
-    /// From the end of the grace until every slot has all its copies.
+    /// The time from the end of the rejoin grace until every slot has all its copies.
     pub time: Duration,
     /// Servers that sent copies.
     pub sender_count: usize,
-    /// Bytes that were copied for it.
+    /// Bytes that were copied.
     pub copied_len: u64,
 }
 
-/// Returns how long it takes to make third copies of what a lost server held, when each of `count` holds `held_len` bytes.
+/// Measures how long it takes to rebuild the third copies that a lost server held, if each of
+/// `count` servers holds `held_len` bytes.
 pub fn restore(count: usize, held_len: u64, seed: u64) -> Restored {
     let mut rng = Rng::with_seed(seed);
     let config = Config::default();
     let slot_count = u64::from(hashring::SLOT_COUNT);
     let copies = 3.min(count) as u64;
     let mean = held_len * count as u64 / copies / slot_count;
-    // Slots differ as those of some thousand keys do.
+    // The slots' sizes vary as they would with a few thousand keys each.
     let loads = (0..slot_count).map(|_| mean * rng.u64(950..=1050) / 1000).collect();
     let settings = Settings { push_count_max: Some(3), ..Settings::default() };
     let rejoin_grace = settings.rejoin_grace;

@@ -1,4 +1,5 @@
-//! Measurements of many machines, for the tables of `docs/reference/simulated-clusters.md` and, in small, for tests.
+//! Measures gossip among many servers, for the tables of `docs/reference/simulated-clusters.md`
+//! and, at a small scale, for tests.
 
 use std::time::Duration;
 
@@ -7,25 +8,26 @@ use fastrand::Rng;
 
 use super::world::{World, nanos};
 
-/// Servers that the coordinator tells of a change.
+/// The number of servers that the coordinator tells of a change.
 pub const TOLD_COUNT: usize = 3;
 
-/// Time after which those who began together have told each other that they live.
+/// The time that servers which started together need to learn that all others are alive.
 const WARM_UP: Duration = Duration::from_secs(20);
 
-/// Time between two looks at what servers see.
+/// The time between two samples of the servers' views.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-/// How the servers pause, each by itself.
+/// Random pauses, which hit each server independently.
 #[derive(Clone, Copy, Debug)]
 pub struct Pauses {
-    /// From one pause of a server to its next, at most; half of it on the average.
+    /// The longest time between two pauses of a server. The mean is half of this.
     pub every: Duration,
-    /// A pause, at least and at most.
+    /// The shortest and the longest pause.
     pub time: (Duration, Duration),
 }
 
-/// Returns how long it took until a change of the map was everywhere, in periods, rising: one for each trial.
+/// Measures how many gossip periods a change of the map needs to reach all servers. Returns one
+/// value for each trial, in ascending order.
 pub fn spread(count: usize, trial_count: usize, lost_permille: u64, seed: u64) -> Vec<f64> {
     let settings = Settings::default();
     let period = settings.period.as_secs_f64();
@@ -49,20 +51,20 @@ pub fn spread(count: usize, trial_count: usize, lost_permille: u64, seed: u64) -
     times
 }
 
-/// What servers say when nothing happens.
+/// The gossip traffic of an idle cluster.
 #[derive(Clone, Copy, Debug)]
 pub struct Idle {
     /// Bytes that a server sends in a second.
     pub byte_rate: f64,
     /// Lines that a server sends in a second.
     pub line_rate: f64,
-    /// How old the loads are that servers know of others, on the average, in seconds.
+    /// The mean age of the load reports that servers have from each other, in seconds.
     pub load_age: f64,
 }
 
 pub fn idle(count: usize, time: Duration, seed: u64) -> Idle {
     let mut world = World::new(count, Settings::default(), seed);
-    // With many servers it takes a while until each was heard of once.
+    // With many servers it takes a while until each has been heard from once.
     let period = Settings::default().report_interval(count);
     world.run(WARM_UP + period * 3);
     let before = world.traffic;
@@ -72,7 +74,8 @@ pub fn idle(count: usize, time: Duration, seed: u64) -> Idle {
     let now = cluster::Time(world.now);
     let ages =
         world.nodes.iter().take(10).flat_map(|node| node.gossip.loads(now).into_iter().skip(1));
-    // An age counts from when it was heard: what matters is how long the newest report lasts.
+    // A report's age counts from its arrival, because what matters is how long it stays the newest
+    // one.
     let ages: Vec<_> = ages.map(|(_, _, age)| age.as_secs_f64()).collect();
     let heard_share = ages.len() as f64 / ((count - 1) * count.min(10)) as f64;
     assert!(heard_share > 0.99, "{heard_share} of the loads are known");
@@ -83,9 +86,9 @@ pub fn idle(count: usize, time: Duration, seed: u64) -> Idle {
     }
 }
 
-/// Bytes that a server sends because of one change of the map, gossip and deltas.
+/// Returns the bytes of gossip and deltas that a server sends because of one change of the map.
 pub fn cost_of_a_change(count: usize, seed: u64) -> f64 {
-    /// Changes that are made.
+    /// The number of changes to average over.
     const CHANGE_COUNT: u64 = 20;
     let time = Duration::from_secs(2);
     let mut world = World::new(count, Settings::default(), seed);
@@ -104,16 +107,16 @@ pub fn cost_of_a_change(count: usize, seed: u64) -> f64 {
     busy.saturating_sub(idle) as f64 / (CHANGE_COUNT * count as u64) as f64
 }
 
-/// What was wrongly said of running servers in some time.
+/// The failure detector's false positives in a measurement.
 #[derive(Clone, Copy, Debug)]
 pub struct Wrong {
-    /// Lives that anybody suspected.
+    /// Incarnations of running servers that some server suspected.
     pub suspicion_count: usize,
-    /// Lives that anybody took for dead.
+    /// Incarnations of running servers that some server declared dead.
     pub death_count: usize,
 }
 
-/// Returns what is wrongly said of `count` servers in `time`.
+/// Counts the false positives among `count` servers during `time`.
 pub fn wrong(
     count: usize,
     time: Duration,
@@ -147,16 +150,17 @@ pub fn wrong(
     Wrong { suspicion_count, death_count }
 }
 
-/// One slow server among healthy ones: it runs for a moment and stands still for 300 ms, again and again.
+/// The false positives with one slow server among healthy ones. The slow server repeatedly runs
+/// briefly and then pauses for 300 ms.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Slow {
-    /// Healthy servers that anybody took for dead.
+    /// Healthy servers that some server declared dead.
     pub healthy_deaths: usize,
-    /// Lives of healthy servers that anybody suspected.
+    /// Incarnations of healthy servers that some server suspected.
     pub healthy_suspicions: usize,
-    /// How often the slow one was taken for dead.
+    /// How often the slow server was declared dead.
     pub slow_deaths: usize,
-    /// How often it was suspected.
+    /// How often the slow server was suspected.
     pub slow_suspicions: usize,
 }
 
@@ -181,14 +185,16 @@ pub fn slow(count: usize, time: Duration, seed: u64) -> Slow {
     }
 }
 
-/// Returns after how long the first suspects a server that ended, and all others see it dead.
+/// Kills a server. Returns the time until the first peer suspects it, and the time until all peers
+/// see it as dead.
 pub fn death(count: usize, lost_permille: u64, seed: u64) -> (Duration, Duration) {
     let mut world = World::new(count, Settings::default(), seed);
     world.network.lost_permille = lost_permille;
     world.run(WARM_UP);
     world.end(0);
     let begin = world.now;
-    // Looked at every so often: to ask a thousand servers after each line would take longer than all the rest.
+    // Sample at intervals. Asking a thousand servers after each message would take longer than the
+    // rest of the simulation.
     let look = |world: &mut World, seen: Seen, wanted: usize| loop {
         world.run(LOOK_EVERY);
         let sees = (1..count).filter(|by| world.seen(*by, 0) == Some(seen)).count();

@@ -1,14 +1,15 @@
-//! Many real gossip machines in one thread and in virtual time, from one seed.
+//! Runs many real gossip state machines in one thread and in virtual time, from one seed.
 //!
 //! ```text
 //!   machine ──Send──▶ its real text line ──loss, delay, cut?──▶ read from the line ──▶ machine
 //!           ──Pull──▶ `pull` ──▶ the other's map ──▶ `push` ──▶ Map
 //! ```
 //!
-//! A server can be ended, paused (what comes for it waits, and its clock goes on), cut off, or begun again. Everything
-//! that crosses the network is written as the line that a process would write, and counted. What the machines say of each other
-//! is compared with what is true: a *false suspicion* is a life of a running server that somebody suspects, a *false
-//! death* one that somebody takes for dead.
+//! A server can be killed, cut off, restarted or paused. During a pause its messages wait and its
+//! clock keeps running. Every message is encoded as the line that a real process would write, and
+//! counted. The state machines' views of each other are compared with the truth. A *false
+//! suspicion* is an incarnation of a running server that some server suspects, and a *false death*
+//! is one that some server declares dead.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -22,12 +23,12 @@ use cluster::{
 };
 use fastrand::Rng;
 
-/// What the network does to lines.
+/// The network's delay and loss rate.
 #[derive(Clone, Debug)]
 pub struct Network {
-    /// Time on the way, at least and at most, in microseconds.
+    /// The shortest and the longest delay, in microseconds.
     pub delay_us: (u64, u64),
-    /// Of a thousand lines so many are lost.
+    /// How many lines in a thousand are lost.
     pub lost_permille: u64,
 }
 
@@ -42,18 +43,18 @@ impl Default for Network {
 pub struct Traffic {
     /// Lines of gossip.
     pub line_count: u64,
-    /// Their bytes.
+    /// Bytes of gossip lines.
     pub line_len: u64,
     /// Bytes of `pull` and `push` lines.
     pub map_len: u64,
 }
 
-/// What was said of servers that were running all the while.
+/// The false positives: claims about servers that were running the whole time.
 #[derive(Clone, Debug, Default)]
 pub struct Falsehoods {
-    /// Lives that somebody suspected.
+    /// Incarnations that some server suspected.
     pub suspicions: BTreeSet<(usize, u64, u32)>,
-    /// Lives that somebody took for dead.
+    /// Incarnations that some server declared dead.
     pub deaths: BTreeSet<(usize, u64, u32)>,
 }
 
@@ -93,12 +94,12 @@ pub struct Node {
     pub gossip: Gossip,
     pub map: Arc<Map>,
     pub is_up: bool,
-    /// What comes before this waits until then.
+    /// The end of the server's pause. Earlier events wait until then.
     pub stands_until: u64,
-    /// On which side of a cut it is.
+    /// The side of a partition that the server is on.
     pub side: u8,
     pub incarnation: u64,
-    /// Its newest tick: earlier ones are late.
+    /// The time and number of the most recently scheduled tick. Earlier ticks are ignored.
     wake: (u64, u64),
 }
 
@@ -108,11 +109,11 @@ pub struct World {
     pub network: Network,
     pub traffic: Traffic,
     pub false_talk: Falsehoods,
-    /// Whether lines are read from their text, or handed over as they were written.
+    /// Whether the receiver parses each line from its text, instead of getting the sender's value.
     pub is_read: bool,
     /// The newest map.
     pub map: Arc<Map>,
-    /// Servers that have it.
+    /// The number of servers that have the newest map.
     pub with_newest: usize,
     settings: Settings,
     rng: Rng,
@@ -124,7 +125,7 @@ pub struct World {
 
 /// Returns the server at an index.
 pub fn id(index: usize) -> ServerId {
-    // Spread as real ids are, so that every line has its length.
+    // Make the id as long as a real one, so that every line has its real length.
     ServerId((index as u128 + 1) << 64 | 0x5e81_c0de)
 }
 
@@ -151,7 +152,7 @@ fn info(index: usize, incarnation: u64, standing: Standing, changed: Version) ->
 }
 
 impl World {
-    /// Returns a world of so many servers that know each other by the map.
+    /// Returns a world of `count` servers that know each other from the map.
     pub fn new(count: usize, settings: Settings, seed: u64) -> Self {
         let mut map = Map::new(16, 3);
         let to = Version(1);
@@ -199,7 +200,7 @@ impl World {
         self.step(at, Event::Load(load));
     }
 
-    /// The coordinator decides something about a slot. Nobody is told.
+    /// Makes the coordinator change a slot, without telling any server.
     pub fn change_map(&mut self) -> Version {
         let (from, to) = (self.map.version(), self.map.version().next());
         let slot = SlotId::new((to.0 % 16) as u16).unwrap();
@@ -210,7 +211,7 @@ impl World {
         self.decide(Delta { from, to, slots: vec![(slot, after)], ..Delta::default() })
     }
 
-    /// The coordinator decides what a server is, and in which life.
+    /// Makes the coordinator set a server's incarnation and standing.
     pub fn change_server(&mut self, at: usize, incarnation: u64, standing: Standing) -> Version {
         let (from, to) = (self.map.version(), self.map.version().next());
         let servers = vec![(id(at), info(at, incarnation, standing, to))];
@@ -225,13 +226,13 @@ impl World {
         delta.to
     }
 
-    /// The coordinator tells a server.
+    /// Gives a server the coordinator's newest map.
     pub fn tell(&mut self, at: usize) {
         let map = Arc::clone(&self.map);
         self.take_map(at, map);
     }
 
-    /// A server begins a new life, registered and told by the coordinator.
+    /// Starts a new incarnation of a server, which is registered and has the newest map.
     pub fn begin_again(&mut self, at: usize) {
         let incarnation = self.nodes.get(at).map_or(1, |node| node.incarnation + 1);
         self.change_server(at, incarnation, Standing::Serving);
@@ -247,7 +248,7 @@ impl World {
         self.nodes[at].is_up = false;
     }
 
-    /// A server stands still from now on.
+    /// Pauses a server for `time`.
     pub fn pause(&mut self, at: usize, time: Duration) {
         let until = self.now + nanos(time);
         let node = &mut self.nodes[at];
@@ -267,7 +268,8 @@ impl World {
         self.now = end;
     }
 
-    /// Lets time pass until something is so. Returns how long that took; `None` if it is not so in time.
+    /// Lets time pass until `is_so` holds. Returns how long that took, or `None` if it does not
+    /// hold within `time`.
     pub fn until(&mut self, time: Duration, is_so: impl Fn(&Self) -> bool) -> Option<Duration> {
         let (begin, end) = (self.now, self.now + nanos(time));
         while !is_so(self) {
@@ -318,7 +320,7 @@ impl World {
                 if delta.from > version || delta.to <= version {
                     return;
                 }
-                // One copy for all who have the same.
+                // All servers with the newest map share one copy of it.
                 if delta.to == self.map.version() {
                     return self.take_map(to, Arc::clone(&self.map));
                 }
@@ -336,7 +338,7 @@ impl World {
         self.step(at, Event::Map(&map));
     }
 
-    /// Gives a machine an event, and carries out what it asks for.
+    /// Steps a server's state machine, and executes its actions.
     pub fn step(&mut self, at: usize, event: Event<'_>) {
         let mut actions = Vec::new();
         self.nodes[at].gossip.step(Time(self.now), event, &mut actions);

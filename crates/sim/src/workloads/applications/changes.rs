@@ -1,4 +1,4 @@
-//! An operator's changes of the stored settings, by the shipped functions.
+//! Applies an operator's changes to the stored settings, using the production functions.
 
 use applications::changes::{self, Facts};
 use applications::{
@@ -9,7 +9,7 @@ use super::FIRST_FREE_DATABASE;
 use super::operators::Operation;
 use crate::world::World;
 
-/// A change for the application of an operation.
+/// A change to the application that an operation works on.
 #[derive(Clone, Debug)]
 pub(super) enum Change {
     Reserve(Options),
@@ -25,7 +25,7 @@ pub(super) enum Change {
     RaiseFence,
     /// Changes nothing, and fails if the grant's application has another id.
     Use(Grant),
-    /// A plain client's `CONFIG SET maxmemory-policy allkeys-lru`.
+    /// `CONFIG SET maxmemory-policy allkeys-lru` from a client without an application.
     EvictPlainKeys,
 }
 

@@ -1,18 +1,18 @@
-//! What users are promised of applications.
+//! Checks the guarantees that applications give to users.
 //!
 //! | rule | what must hold |
 //! |---|---|
-//! | R126, R158 | a client reads only values that its application has during the request |
-//! | R126, R158 | a value is committed only in a database that its writer's application has |
+//! | R126, R158 | a client reads only values that its application owns during the request |
+//! | R126, R158 | a value is committed only in a database that its writer's application owns |
 //! | R126 | no key of an application that is ready loses its value, except in an unfinished sibling |
-//! | R156 | no policy of plain clients evicts from an application |
+//! | R156 | no policy of the shared databases evicts from an application |
 //! | R157 | no client writes from the success of `app close` until an `app open` |
-//! | R159 | a change of form keeps every value; a rewind gives the moment's, and keeps the others |
+//! | R159 | a change of placement keeps every value; a rewind gives the restore point's values, and keeps the previous ones |
 //! | R160 | a command swaps once, however often it is repeated |
 //! | R162 | a restore ends only with all keys, and overwrites no acknowledged write |
 //!
-//! A write that its primary has taken before a swap may be committed after it. It then counts as
-//! earlier than the swap, so it must not replace a value that was written since.
+//! A write that its primary accepted before a swap may be committed after the swap. It then counts
+//! as earlier than the swap, so it must not replace a value that was written since.
 
 use applications::{Application, Milestone, Settings, Stage, Task, Work};
 use cluster::{Bytes, Record};
@@ -108,7 +108,7 @@ impl World {
         if write.was_closed && write.content == Content::Written(attempt) {
             return Err(format!("R157: op {attempt} of a client writes while {owner} is closed"));
         }
-        // An operator who opens the half of a restore has been warned.
+        // An operator who opens a half-restored application has been warned.
         if matches!(write.content, Content::Saved(_))
             && replaced.is_some_and(|it| it.is_acknowledged)
             && !ledger.is_opened_after(owner, write.revision)
@@ -148,7 +148,7 @@ impl World {
         Ok(())
     }
 
-    /// Checks what the `new` settings make of an application that had work under way.
+    /// Checks how the `new` settings change an application that had work in progress.
     fn check_work(
         &mut self,
         name: &str,

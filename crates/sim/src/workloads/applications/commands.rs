@@ -1,7 +1,7 @@
 //! The commands that operators give, and the steps that `kvclient` and a server take for them.
 //!
-//! The order of the steps comes from the shipped [`work::steps`], [`Closing`] and `Removal`. This
-//! file adds what their hosts do: they enter applications, and delete, copy and store keys.
+//! The order of the steps comes from the production [`work::steps`], [`Closing`] and `Removal`.
+//! This file adds what their hosts do: enter applications, and delete, copy and store keys.
 
 use applications::work::{self, Progress};
 use applications::{
@@ -15,15 +15,16 @@ use super::ledger::Content;
 use super::operators::Step;
 use crate::world::World;
 
-/// The plain databases that are adopted. Plain clients use others, because they cannot be closed.
+/// The shared databases that applications adopt. Clients without an application use other
+/// databases, because such clients cannot be closed out.
 const ADOPTED_DATABASES: [u8; 2] = [2, 3];
 
-/// One in so many requests for a closing is sent twice, as after a lost reply.
+/// One in this many requests for a closing is sent twice, as after a lost reply.
 const REPEAT_EVERY: u8 = 8;
 
 impl World {
     /// Returns the application of an operator's next command, and the command's first steps.
-    /// `number` is for a new application or moment.
+    /// `number` names a new application or restore point.
     pub(super) fn draw_command(&mut self, node: usize, number: u32) -> Option<(String, Vec<Step>)> {
         let rng = &mut self.applications.rng.fork();
         let known = self.application_server(node).settings.applications.clone();
@@ -34,7 +35,8 @@ impl World {
             return Some((format!("a{number}"), draw_addition(moment, rng)));
         };
 
-        // Most commands that come between would only make the other one fail.
+        // Usually avoid an application that another command is working on, because most commands
+        // would only make that one fail.
         let servers = self.applications.servers.iter();
         let mut running = servers.flat_map(|server| server.operations.iter().flatten());
         if running.any(|it| it.name == *name) && rng.u8(..8) > 0 {
@@ -54,7 +56,8 @@ impl World {
     }
 }
 
-/// Returns the steps of `app add`, or of a restore that adds an application or follows its addition.
+/// Returns the steps of `app add`, or of a restore that adds an application or runs right after
+/// `app add`.
 fn draw_addition(moment: Moment, rng: &mut Rng) -> Vec<Step> {
     let mut options = Options { kind: Some(Kind::Store), ..Options::default() };
     if rng.u8(..6) == 0 {
@@ -90,22 +93,22 @@ fn draw_for_existing(
     }
 }
 
-/// `APP REMOVE`.
+/// Returns the steps of `APP REMOVE`.
 pub(super) fn removal() -> Vec<Step> {
     vec![Step::Change(Change::BeginRemoval), Step::PlanRemoval]
 }
 
-/// `APP BEGIN`, and then the task.
+/// Returns the steps of `APP BEGIN`, followed by the task.
 fn beginning(task: Task) -> Vec<Step> {
     vec![Step::Change(Change::Begin(task)), Step::Confirm(Needed::Holders), Step::PlanWork]
 }
 
-/// `APP OPEN`.
+/// Returns the steps of `APP OPEN`.
 fn opening() -> Vec<Step> {
     vec![Step::Change(Change::Open), Step::Await(Needed::Serving), Step::RemoveLeftover]
 }
 
-/// `APP CLOSE` or `APP SWAP`.
+/// Returns the steps of `APP CLOSE` or `APP SWAP`.
 fn closing(closing: Closing) -> Vec<Step> {
     vec![Step::BeginClosing(closing), Step::EndClosing]
 }
@@ -120,7 +123,7 @@ pub(super) fn steps_of_closing(closing: &Closing, has_fences: bool) -> Vec<Step>
     steps
 }
 
-/// `APP USE` with an id.
+/// Returns the steps of `APP USE` with an id.
 fn entering(application: &Description) -> Vec<Step> {
     let grant = Grant { name: application.name.clone(), id: application.id, digest: None };
     vec![Step::Change(Change::Use(grant.clone())), Step::Enter(grant)]
