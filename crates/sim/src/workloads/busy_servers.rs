@@ -1,7 +1,9 @@
-//! Most writes of the pinned slots seem to come through one server, and then through another (R196).
+//! Makes most writes to the pinned slots appear to come through one server, and later through
+//! another, so that their primaries move (R196).
 //!
-//! The other workloads spread their connections, and write too seldom to move a primary. So this one
-//! only adds to a server's counts of writes. The others then meet the hand-overs.
+//! The other workloads spread their connections, and write too seldom to move a primary. This
+//! workload only adds to a server's write counts. The other workloads then experience the
+//! hand-overs.
 
 use std::time::Duration;
 
@@ -14,13 +16,13 @@ use crate::world::World;
 /// How often the busy server counts writes, and how often servers report their counts.
 pub const COUNT_EVERY: Nanos = 50 * MS;
 
-/// Far more writes than all real clients send in that time.
+/// The writes counted each time. It is far more than all real clients send in `COUNT_EVERY`.
 pub const WRITE_COUNT: u32 = 1_000;
 
-/// A round so short that a run has time for several changes.
+/// The length of a round. It is so short that a run has time for several changes of primary.
 pub const ROUND: Nanos = 300 * MS;
 
-/// The busy server changes at one count in so many: after about five rounds.
+/// The busy server changes at one in this many counts, which is after about five rounds.
 const CHANGE_ONE_IN: u8 = 30;
 
 impl Plan {
@@ -34,14 +36,14 @@ impl Plan {
     }
 
     /// Returns how often servers report their writes. In other plans they never do, so that the
-    /// reports shift no seed that finds a defect.
+    /// reports do not change the runs of seeds that find a defect.
     pub(crate) fn write_report_every(&self) -> Duration {
         if self.has_busy_servers { Duration::from_nanos(COUNT_EVERY) } else { Duration::MAX }
     }
 }
 
 impl World {
-    /// Counts writes at the busy server, as long as faults come.
+    /// Counts writes at the busy server, as long as the faults last.
     pub fn keep_busy(&mut self, node: usize) {
         if self.healed_at > 0 {
             return;

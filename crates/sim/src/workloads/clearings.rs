@@ -1,10 +1,12 @@
-//! An actor that clears slots again and again, while clients use their keys (R50).
+//! A workload that clears slots again and again, while clients use their keys (R50).
 //!
-//! The truth takes a committed clearing for a tombstone of every unreserved key, so all invariants apply. In the history it is a
-//! delete of each key, at the very moment of its commit. Counters and keys that are written once do not expect that, so such a
-//! history is only checked for linearizable registers with rising versions.
+//! The ground truth treats a committed clearing as a tombstone for every unreserved key, so all
+//! invariants apply. The history records it as a delete of each key, at the instant of its commit.
+//! Counters and write-once keys do not expect such deletes, so the history is checked only for
+//! linearizable registers with rising versions.
 //!
-//! Only [`Plan::with_clearings`] does this. It runs on the engine itself: the model of storage knows no clearings.
+//! Only [`Plan::with_clearings`] has this workload. It runs on the real engine, because the model
+//! of the storage has no clearings.
 
 use std::sync::Arc;
 
@@ -17,16 +19,17 @@ use crate::plan::{Plan, Under};
 use crate::queue::{MS, Nanos, What};
 use crate::world::World;
 
-/// The longest pause between two tries in a slot.
+/// The longest pause between two attempts in a slot.
 const PAUSE_MAX: Nanos = 900 * MS;
 
-/// The actor's client number in request ids and histories.
+/// The workload's client number in request ids and histories.
 const CLIENT: u32 = u32::MAX;
 
-/// What is known of a slot's clearings.
+/// The progress of a slot's clearings.
 #[derive(Clone, Debug, Default)]
 pub struct Clearings {
-    /// The number of the last request that was answered. The next one is tried until it is.
+    /// The number of the last request that was answered. The next request is retried until it is
+    /// answered too.
     answered: u64,
     /// The number of the last request that was committed.
     committed: u64,
@@ -52,7 +55,7 @@ pub fn clearing(request: Option<(u64, u64)>) -> Ask {
     Ask::Update { update: Update(Arc::new(Clear)), request }
 }
 
-/// Returns whether a clearing ends the records of a key.
+/// Returns whether a clearing deletes the records of a key.
 pub fn is_cleared(key: &[u8]) -> bool {
     !key.is_empty() && !is_reserved(key)
 }
@@ -65,7 +68,7 @@ impl Plan {
 }
 
 impl World {
-    /// Asks for a slot's next clearing, or for the last one again.
+    /// Requests a slot's next clearing, or retries the last one.
     pub fn clear(&mut self, index: u16) {
         if self.healed_at > 0 {
             return;
@@ -81,7 +84,7 @@ impl World {
         self.ask(Owner::Clearer, number, node, slot, CLEARING.into(), ask);
     }
 
-    /// A try is answered.
+    /// Handles the reply to a clearing.
     pub fn clearing_answered(&mut self, slot: SlotId, number: u64, reply: &Reply) {
         let clearings = &mut self.clearings[usize::from(slot.index())];
         if matches!(reply, Reply::Updated { .. } | Reply::Deleted) {
@@ -92,7 +95,8 @@ impl World {
         }
     }
 
-    /// A primary commits a clearing, which the truth does not have yet.
+    /// Checks a clearing that a primary commits, and adds its deletes to the history. Call it
+    /// before the clearing is added to the ground truth.
     pub fn clearing_committed(&mut self, slot: SlotId, record: &Record) {
         let index = usize::from(slot.index());
         let number = record.request.map_or(0, |request| request.number);

@@ -1,4 +1,5 @@
-//! A sequential client: draws operations, sends them as the client library would, and notes what is certain.
+//! A sequential client. It draws random operations, sends them as the client library would, and
+//! records in the history what it knows about their outcomes.
 //!
 //! ```text
 //!            ┌──────────────── refused: back off ────────────────┐
@@ -10,17 +11,21 @@
 //!            └── asks a server for its map
 //! ```
 //!
-//! **What is certain** (P3, R11). An attempt is *open* until it was definitely refused: its reply may still come, and it
-//! may still take effect. An operation fails only when no attempt is open. A success of any attempt is the operation's,
-//! however late it comes. *Condition failed* and *missing* change nothing, so the servers need not remember them: while
-//! another attempt is open, which may still be carried out after them, they settle nothing, and the outcome
-//! is unknown. Without a request id a write is not sent again after an attempt whose outcome is open.
+//! **What is certain** (P3, R11). An attempt is *open* until it was definitely refused: its reply
+//! may still come, and it may still take effect. An operation fails only when no attempt is open.
+//! The success of any attempt is the operation's success, however late it comes.
 //!
-//! **What is asked** is drawn in `wishes.rs`. Most operations are tried until their deadline; a few writes are of callers
-//! without patience, who take the first definite refusal for an answer: what they were refused must never be seen.
-//! A [reader](Client::reader) reads given keys when all is over, each at its primary and at any member.
+//! The replies *condition failed* and *missing* change nothing, so servers need not remember them.
+//! If another attempt is open, it may still be executed later, so these replies leave the outcome
+//! unknown. A write without a request id is not sent again after an attempt whose outcome is open.
 //!
-//! Left out: connections. The world delays, breaks and pairs them; an attempt is one request on one of them.
+//! **The operations** are drawn in `wishes.rs`. Most are retried until their deadline. A few writes
+//! are not retried, and accept the first definite refusal as their answer. The values of those
+//! writes must never be seen. A [reader](Client::reader) reads given keys at the end of the run,
+//! each at its primary and at a random member.
+//!
+//! Connections are left out. The world delays, breaks and pairs them, and an attempt is one request
+//! on one of them.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -34,33 +39,33 @@ use crate::workloads::wishes::Wishes;
 const MS: u64 = 1_000_000;
 /// How long a reply may take before the client sends again.
 const ATTEMPT_MAX: u64 = 1_500 * MS;
-/// How long an operation is tried.
+/// How long an operation is retried.
 const OPERATION_MAX: u64 = 10_000 * MS;
-/// How long it is tried once the client was stopped: faults are over, and what was under way shall be done, unless its
-/// slot has lost its last copy.
+/// How long an operation is retried once the client was stopped. The faults are over by then, so
+/// the operation should complete, unless its slot has lost its last copy.
 const LAST_OPERATION_MAX: u64 = 40_000 * MS;
-/// How long a server may take to tell its map.
+/// How long a server may take to send its map.
 const MAP_MAX: u64 = 200 * MS;
-/// The first pause after a refusal; doubled with each, up to the longest.
+/// The first pause after a refusal. It doubles with each refusal, up to `BACKOFF_MAX`.
 const BACKOFF: u64 = 5 * MS;
 const BACKOFF_MAX: u64 = 400 * MS;
-/// Refusals after which the map is asked for again, whatever they said.
+/// After this many refusals of any kind, the client requests the map again.
 const REFUSALS_PER_MAP: u32 = 4;
 
-/// What a client is told.
+/// An event for a client.
 #[derive(Debug)]
 pub enum ClientEvent {
-    /// A time that it asked for has come; more often does no harm.
+    /// The client's timer has fired. Spurious wake-ups do no harm.
     Wake,
     /// A server answered.
     Reply { attempt: u64, reply: Reply },
     /// The connection broke, could not be made, or timed out.
     Lost { attempt: u64 },
-    /// A server told its map.
+    /// A server sent its map.
     Map(Box<Map>),
 }
 
-/// What a client asks to be done.
+/// An action for the client's host to execute.
 #[derive(Debug, PartialEq, Eq)]
 pub enum ClientAction {
     Send { attempt: u64, server: ServerId, slot: SlotId, key: Bytes, ask: Ask },
@@ -68,7 +73,8 @@ pub enum ClientAction {
     WakeAt(u64),
 }
 
-/// Returns the slot of a key when the ring is cut into `slot_count` equal pieces: with a power of two, the token's first bits.
+/// Returns the slot of a key when the ring is divided into `slot_count` equal parts. For a power of
+/// two, this is the first bits of the key's token.
 pub fn slot_of(key: &[u8], slot_count: u16) -> SlotId {
     let high = record_names::token_of(key).0 >> 64;
     let index = (high * u128::from(slot_count)) >> 64;
@@ -85,15 +91,15 @@ enum Place {
 /// What an operation waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Waits {
-    /// The reply to this attempt, until a time.
+    /// The reply to this attempt, until a deadline.
     Reply(u64, u64),
-    /// A map, until a time.
+    /// A map, until a deadline.
     Map(u64),
-    /// A time, to send again.
+    /// The end of a pause, after which the request is sent again.
     Pause(u64),
 }
 
-/// The operation under way.
+/// The operation in progress.
 #[derive(Debug)]
 struct Running {
     number: usize,
@@ -106,7 +112,7 @@ struct Running {
     /// Attempts that may still take effect or be answered.
     open: BTreeSet<u64>,
     refusals: u32,
-    /// Whether it is sent again after a definite refusal.
+    /// Whether the operation is retried after a definite refusal.
     is_patient: bool,
 }
 
@@ -155,22 +161,22 @@ impl Client {
         Self { to_read, is_stopped: true, next_at: 0, ..client }
     }
 
-    /// Begins no new operation; the one under way is given more time.
+    /// Stops the client from starting new operations. The operation in progress gets more time.
     pub fn stop(&mut self) {
         self.is_stopped = true;
     }
 
-    /// Returns whether it was stopped and has nothing under way.
+    /// Returns whether the client was stopped and has nothing left to do.
     pub fn is_done(&self) -> bool {
         self.is_stopped && self.running.is_none() && self.to_read.is_empty()
     }
 
-    /// Returns the key of the operation under way.
+    /// Returns the key of the operation in progress.
     pub fn key(&self) -> Option<&Bytes> {
         self.running.as_ref().map(|running| &running.key)
     }
 
-    /// Gives the operation under way up: nobody will ever answer.
+    /// Gives up the operation in progress, because no reply will ever come.
     pub fn give_up(&mut self, now: u64, history: &mut History) {
         let Some(running) = &self.running else { return };
         let is_definite = running.open.is_empty() || running.ask == Ask::Get;
@@ -208,7 +214,7 @@ impl Client {
         if let Some(running) = &mut self.running
             && matches!(running.waits, Waits::Map(_))
         {
-            // A server that knows no better than this client shall not be asked in a loop.
+            // Back off, so that a server without a newer map is not asked in a tight loop.
             let longest = (BACKOFF << running.refusals.min(10)).min(BACKOFF_MAX / 4);
             let pause = if running.refusals > 1 { self.rng.u64(0..=longest) } else { 0 };
             running.waits = Waits::Pause(now + pause);
@@ -224,7 +230,7 @@ impl Client {
             return self.end(now, Status::Info, Told::Unknown, None, history);
         }
         running.refusals += 1;
-        // Whoever does not answer may not be in charge any more.
+        // A server that does not answer may no longer be responsible for the key.
         running.waits = Waits::Map(now);
     }
 
@@ -239,8 +245,8 @@ impl Client {
             running.open.remove(&attempt);
         }
         let is_definite = running.open.is_empty();
-        // Whether this reply ends the operation although it changed nothing. A later attempt that is under way may
-        // still change something, and its reply is worth waiting for.
+        // Decide whether a reply that changed nothing ends the operation. A later attempt in flight
+        // may still change something, and its reply is worth waiting for.
         let is_last = is_definite || is_waited_for;
         let sure = |status| if is_definite { status } else { Status::Info };
         match reply {
@@ -265,7 +271,7 @@ impl Client {
                 self.end(now, sure(Status::Fail), Told::Old, None, history);
             }
             Reply::Refused(refusal) if is_waited_for => {
-                // Who only asked the wrong server was not refused by anybody in charge.
+                // A refusal from a server that is not responsible for the key is not an answer.
                 let is_answer = refusal != Refusal::NotResponsible && !running.is_patient;
                 match is_answer && is_definite {
                     true => self.end(now, Status::Fail, Told::Refused, None, history),
@@ -291,7 +297,7 @@ impl Client {
         };
     }
 
-    /// Notes the end of the operation under way, and plans the next.
+    /// Records the end of the operation in progress, and schedules the next one.
     fn end(
         &mut self,
         now: u64,
@@ -309,7 +315,8 @@ impl Client {
         operation.attempts = u32::try_from(self.attempt_next - running.attempt_first).unwrap();
         let is_burst = !self.to_read.is_empty() || self.rng.u8(0..4) == 0;
         let pause = if is_burst { 0 } else { self.rng.u64(0..=self.mix.think * 2) };
-        // Not at the same moment: an operation that ends when another begins would count as overlapping it.
+        // Start strictly later, because an operation that ends at the instant when another begins
+        // counts as overlapping it.
         self.next_at = now + 1 + pause;
         let is_known = status == Status::Ok && (lsn.is_some() || told == Told::Absent);
         if is_known {
@@ -352,7 +359,7 @@ impl Client {
         });
     }
 
-    /// Looks at the clock: gives up, stops waiting, sends.
+    /// Acts on expired deadlines: gives up the operation, stops waiting, or sends the next attempt.
     fn go_on(&mut self, now: u64, history: &mut History, actions: &mut Vec<ClientAction>) {
         let operation_max = if self.is_stopped { LAST_OPERATION_MAX } else { OPERATION_MAX };
         let Some(running) = &self.running else { return };
@@ -392,7 +399,7 @@ impl Client {
             }
         };
         let Some(server) = server else {
-            // The map names nobody: it may know more in a moment.
+            // The map names no server for the key. A newer map may name one soon.
             running.refusals += 1;
             running.waits = Waits::Map(now + MAP_MAX / 2);
             let server = self.any_server();
@@ -422,7 +429,8 @@ impl Client {
     }
 }
 
-/// Returns whether the outcome of the operation is final once an attempt's is unknown: nothing would recognise a retry.
+/// Returns whether an unknown outcome of one attempt ends the operation, because servers could not
+/// recognise a retry.
 fn is_final_when_unknown(ask: &Ask) -> bool {
     matches!(ask, Ask::Put { request: None, .. } | Ask::Delete { request: None })
 }

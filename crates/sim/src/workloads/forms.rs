@@ -1,11 +1,13 @@
-//! An operator pins a database and spreads it again at random moments, while visitors use it (R106).
+//! A workload that changes a database's placement (R106). An operator pins the database and spreads
+//! it again at random times, while clients called *visitors* use it.
 //!
 //! The visitors put, read and delete a few keys, so the database is often empty and often about to
-//! get a key. Some go by an old map, and use names of the wrong form. What must hold:
+//! get a key. Some visitors have an old map, and use names of the wrong placement. These rules must
+//! hold:
 //!
-//! * No value is committed under a name of the form that its database does not have.
-//! * The form changes only while no committed or acknowledged value is there.
-//! * A read under such a name is refused, if it was sent after the change.
+//! * No value is committed under a name of the wrong placement for its database.
+//! * The placement changes only while the database has no committed or acknowledged value.
+//! * A read under a name of the wrong placement is refused, if it was sent after the change.
 //! * No database stays closed after the faults.
 
 use std::sync::Arc;
@@ -23,8 +25,8 @@ use crate::world::World;
 
 const KEY_COUNT: u8 = 4;
 
-/// The offsets of the databases, each for so many seeds in a row. They reach the last plain database,
-/// both halves of a mask, and its last bit (R120).
+/// The offsets of the databases. Each is used for `SEEDS_PER_OFFSET` seeds in a row. They reach the
+/// last shared database, both halves of a mask, and its last bit (R120).
 const DATABASE_OFFSETS: [u8; 4] = [0, 14, 30, 60];
 const SEEDS_PER_OFFSET: u64 = 128;
 
@@ -60,7 +62,7 @@ impl Plan {
         self.database_offset + 1
     }
 
-    /// Returns the database whose form changes. No other workload uses it.
+    /// Returns the database whose placement changes. No other workload uses it.
     fn changing_database(&self) -> u8 {
         self.database_offset + 2
     }
@@ -70,14 +72,15 @@ impl Plan {
         self.database_offset + 3
     }
 
-    /// Returns the form of a name, if it is that of a key of the changing database.
+    /// Returns the placement that a name implies, if it names a key of the changing database.
     fn form_of(&self, name: &[u8]) -> Option<Form> {
         let (database, form) = database_and_form(name)?;
         (database == self.changing_database()).then_some(form)
     }
 
-    /// Returns the plan of a seed in which a database changes its form. Every third has a replicated
-    /// ECS, and every second has transactions whose votes have parts. Without syncs, a committed key could be lost and so not be counted.
+    /// Returns the plan of a seed in which a database changes its placement. Every third plan has a
+    /// replicated ECS, and every second has transactions whose votes have parts. Writes are always
+    /// synced, because otherwise a committed key could be lost and so not be counted.
     pub fn with_forms(seed: u64) -> Self {
         let plan = if seed.is_multiple_of(3) { Self::with_group(seed) } else { Self::new(seed) };
         // Each slot with a few keys counts as large, so that its copy sends chunks ahead (R109).
@@ -93,9 +96,10 @@ impl Plan {
         }
     }
 
-    /// Returns such a plan in which further databases are pinned from the start: one with half of the
-    /// keys of transactions, lists, crowds or caches, and one that is scanned. In three seeds of four,
-    /// some or all of these databases lie above 15. In one of four, their primaries follow a busy server.
+    /// Returns a plan in which a database changes its placement, and two more are pinned from the
+    /// start. One holds half of the keys of transactions, lists, crowds or caches, and the other is
+    /// scanned. In three seeds of four, some or all of these databases lie above 15. In one of
+    /// four, their primaries follow a busy server.
     pub fn with_pinned(seed: u64) -> Self {
         let mut plan = match seed % 8 {
             2 => Self::with_crowds(seed),
@@ -128,7 +132,7 @@ impl World {
         match self.net_rng.u8(0..10) {
             0 | 1 => {
                 self.command(Command::SetForm(self.plan.changing_database(), other(form)));
-                // This write races with the closed map.
+                // This write races with the map that closes the database.
                 if self.net_rng.bool() {
                     self.put_key(form);
                 }
@@ -208,7 +212,7 @@ impl World {
         }
     }
 
-    /// Checks a decision of the ECS, before its map has it.
+    /// Checks a decision of the ECS, before it is applied to the map.
     pub fn check_form_change(&mut self, entry: &Entry) {
         let Some((_, forms)) = entry.delta.forms else { return };
         if forms.pinned.form_of(self.plan.changing_database()) == self.present_form() {
@@ -223,7 +227,7 @@ impl World {
         }
     }
 
-    /// Returns a complaint while a database is closed.
+    /// Returns an error message while a database is closed.
     pub fn closed_database(&self) -> Option<String> {
         self.ecs
             .map

@@ -3,15 +3,15 @@
 //! | file | its clients |
 //! |---|---|
 //! | `client`, `wishes` | send one operation of the line protocol at a time |
-//! | `pipelines` | send pipelines through the shipped router |
+//! | `pipelines` | send pipelines through the production router |
 //! | `transactions/` | use keys of several slots at once, or lists |
 //! | `queues/` | block, publish and scan, on a model of the store |
 //! | `pairs`, `clearings` | change two keys together; clear slots |
-//! | `forms`, `scans` | use a database while its form changes; scan a pinned one |
-//! | `busy_servers` | seem to write to the pinned slots through one server |
+//! | `forms`, `scans` | use a database while its placement changes; scan a pinned one |
+//! | `busy_servers` | appear to write to the pinned slots through one server |
 //! | `applications/` | use applications while those are added and removed |
 //!
-//! **Owns** what each client has asked and was told.
+//! **Owns** each client's requests and replies.
 //!
 //! **May call** `hosts/` with requests, `check/` with histories, and `faults/` to strike at a
 //! chosen moment.

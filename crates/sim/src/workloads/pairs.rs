@@ -1,9 +1,10 @@
-//! Pairs of counters, one pair in each slot, which an actor of its own counts up together (R25).
+//! A workload with one pair of counters in each slot, which it increments atomically (R25).
 //!
-//! Each step adds one to both, as one update that reads both. So two things must hold whatever goes wrong: both have the same number at every
-//! server that may read them, at any time, and at the end that number is between the steps that were acknowledged and those that were begun (R24).
+//! Each step adds one to both counters, in one update that reads both. So two things must hold
+//! under any faults. The counters are always equal at every server that may read them. At the end
+//! their value lies between the number of acknowledged steps and the number of started steps (R24).
 //!
-//! Only plans with [`has_pairs`](crate::plan::Plan) do this.
+//! Only plans with [`has_pairs`](crate::plan::Plan) have this workload.
 
 use std::sync::Arc;
 
@@ -18,23 +19,23 @@ use crate::world::World;
 /// Pause between two steps of a pair.
 const EVERY: Nanos = 70 * MS;
 
-/// The request ids of the actor begin here, above those of clients.
+/// The workload's request ids begin here, above those of clients.
 const CLIENT_FIRST: u64 = 1 << 32;
 
-/// What is known of a slot's pair.
+/// The keys and the progress of a slot's pair.
 #[derive(Debug)]
 pub struct Pair {
     keys: [Bytes; 2],
     begun_count: u64,
     done_count: u64,
-    /// The attempt under way.
+    /// The number of the latest attempt.
     attempt: u64,
     /// Whether the last step has to be tried again, because its outcome is unknown.
     is_open: bool,
 }
 
 impl Pair {
-    /// Returns the pair of a slot, of which nothing was asked yet.
+    /// Returns a slot's pair before its first step.
     pub fn new(slot: u16, slot_count: u16) -> Self {
         let texts = (0_u32..).map(|number| format!("pair{number}"));
         let mut texts = texts.filter(|text| slot_of(text.as_bytes(), slot_count).index() == slot);
@@ -77,7 +78,7 @@ impl Compute for CountBoth {
     }
 }
 
-/// Returns whether only the actor changes this key.
+/// Returns whether a key belongs to a pair, so that only this workload changes it.
 pub fn is_of_pair(key: &[u8]) -> bool {
     key.starts_with(b"pair")
 }
@@ -91,7 +92,7 @@ impl World {
         let slot = SlotId::new(index).unwrap();
         let primary = self.ecs.map.slot(slot).primary_id();
         let node = self.servers.iter().position(|host| Some(host.id) == primary);
-        // Afterwards nothing new begins.
+        // No new step begins after the faults have ended.
         let is_over = self.healed_at > 0;
         let pair = &mut self.pairs[usize::from(index)];
         let Some(node) = node.filter(|_| pair.is_open || !is_over) else { return };
@@ -114,18 +115,18 @@ impl World {
         );
     }
 
-    /// A step is answered.
+    /// Handles the reply to a step.
     pub fn pair_counted(&mut self, slot: SlotId, attempt: u64, reply: &Reply) {
         let pair = &mut self.pairs[usize::from(slot.index())];
         let is_done =
             matches!(reply, Reply::Updated { .. } | Reply::Stored(_) | Reply::Replaced(_));
-        // A late answer may be that of an earlier try of this step, or of an earlier step.
+        // A late reply may belong to an earlier attempt of this step, or to an earlier step.
         if is_done && pair.is_open && attempt == pair.attempt {
             (pair.done_count, pair.is_open) = (pair.done_count + 1, false);
         }
     }
 
-    /// Looks at a slot's pair at every member.
+    /// Checks a slot's pair at every server that can read it.
     pub fn check_pair(&mut self, slot: SlotId) {
         let pair = &self.pairs[usize::from(slot.index())];
         let truth = &self.truth[usize::from(slot.index())];

@@ -1,5 +1,5 @@
-//! How servers learn of a change of the settings, which of them must confirm it, and the absences
-//! that make a server miss one (R117, R157, R177).
+//! Simulates how servers learn of a change to the settings, which of them must confirm it, and the
+//! absences that make a server miss a change (R117, R157, R177).
 
 use std::collections::BTreeSet;
 
@@ -10,18 +10,19 @@ use super::Server;
 use crate::queue::{Nanos, SECOND};
 use crate::world::World;
 
-/// A server falls silent at one in so many beginnings of a task.
+/// When a task begins, a server goes silent with a chance of one in this number.
 const ABSENCE_EVERY: u8 = 2;
 
-/// How long it stands still: long enough to lose its slots, and to miss a swap.
+/// How long an absent server is paused: long enough to lose its slots, and to miss a swap.
 const ABSENCE_MIN: Nanos = 3 * SECOND;
 const ABSENCE_MAX: Nanos = 5 * SECOND;
 
-/// How long it may then go on with its old settings: long enough to become a member again.
+/// How long the server may keep its old settings after the pause: long enough to become a member
+/// again.
 const READ_DELAY_MAX: Nanos = 3 * SECOND;
 
 impl World {
-    /// Returns whether `other` answers a question of `node` now.
+    /// Returns whether `other` would answer a request from `node` now.
     fn answers(&self, node: usize, other: usize) -> bool {
         self.servers[other].machine.is_some()
             && self.faults.paused_until[other] <= self.now
@@ -33,7 +34,8 @@ impl World {
         self.servers[node].machine.as_ref().unwrap().map().allows(Feature::Fence)
     }
 
-    /// Tells the servers to read the settings now. Some miss that, and read at their usual time.
+    /// Tells the servers to read the settings now. Some miss the announcement, and read at their
+    /// usual time.
     pub(super) fn announce_change(&mut self, node: usize) {
         for other in 0..self.servers.len() {
             if self.answers(node, other) && self.applications.rng.u8(..4) > 0 {
@@ -42,7 +44,7 @@ impl World {
         }
     }
 
-    /// Now and then makes another server than `node` stand still, and read the settings late.
+    /// Now and then pauses a server other than `node`, and makes it read the settings late.
     pub(super) fn risk_absence(&mut self, node: usize) {
         let rng = &mut self.applications.rng.fork();
         let other = rng.usize(..self.servers.len());
@@ -76,7 +78,7 @@ impl World {
         maps.flat_map(|map| map.slots().flat_map(|(_, slot)| slot.holders())).collect()
     }
 
-    /// Returns whether the needed servers answer a server now, and confirm a revision.
+    /// Returns whether the `needed` servers answer `node` now, and confirm a revision.
     pub(super) fn is_confirmed(&mut self, node: usize, revision: u64, needed: Needed) -> bool {
         let map = self.servers[node].machine.as_ref().unwrap().shared_map();
         let holders = self.known_holders(node);
@@ -91,7 +93,8 @@ impl World {
             if self.answers(node, other) {
                 return self.confirm(other) >= Some(revision);
             }
-            // Any host without a process counts as one whose port refuses, which covers more cases.
+            // Treat any host without a process as one whose port refuses connections, which covers
+            // more cases.
             let has_ended = self.servers[other].machine.is_none() && !self.net.is_cut(node, other);
             match needed {
                 Needed::Serving => map.slots().all(|(_, slot)| slot.primary_id() != Some(id)),

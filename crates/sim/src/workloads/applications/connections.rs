@@ -1,4 +1,4 @@
-//! Clients that log in to any application, or to none, and swap and read its values.
+//! Clients that log in to a random application, or to none, and swap and read its values.
 //!
 //! A request may wait for seconds before it is sent, as a blocked pop or a long script does. Its
 //! connection ends only after it.
@@ -12,14 +12,14 @@ use super::requests::{Origin, Pending};
 use crate::queue::{Nanos, SECOND};
 use crate::world::World;
 
-/// One in so many requests waits, and for at most so long.
+/// One in `WAIT_EVERY` requests waits before it is sent, for at most `WAIT_MAX`.
 const WAIT_EVERY: u8 = 12;
 const WAIT_MAX: Nanos = 3 * SECOND;
 
-/// One in so many requests is a transaction.
+/// One in this many requests is a transaction.
 const TRANSACTION_EVERY: u8 = 3;
 
-/// Swaps a value in the database that its client calls `ARGV[1]`.
+/// A script that swaps a value in the database that the client calls `ARGV[1]`.
 const SWAP: &str =
     "redis.call('SELECT', ARGV[1]) return redis.call('SET', KEYS[1], ARGV[2], 'GET')";
 
@@ -27,9 +27,9 @@ const SWAP: &str =
 #[derive(Debug)]
 pub(super) struct Connection {
     pub id: ConnectionId,
-    /// Whether the server has closed it.
+    /// Whether the server has closed the connection.
     pub must_end: bool,
-    /// The name of its application, or [`PLAIN_OWNER`].
+    /// The name of the connection's application, or [`PLAIN_OWNER`].
     owner: String,
     origin: Origin,
     request: Option<Request>,
@@ -44,7 +44,7 @@ enum Request {
 }
 
 impl World {
-    /// Lets a connection log in, go on with its request, or end.
+    /// Lets a connection log in, continue its request, or end.
     pub(super) fn run_connection(&mut self, node: usize, index: usize) {
         let Some(mut connection) = self.application_server(node).connections[index].take() else {
             self.application_server(node).connections[index] = self.log_in(node);
@@ -89,7 +89,7 @@ impl World {
         self.application_server(node).connections[index] = Some(connection);
     }
 
-    /// Returns a new connection. Now and then it is a plain one.
+    /// Returns a new connection. Now and then it has no application.
     fn log_in(&mut self, node: usize) -> Option<Connection> {
         let id = ConnectionId(self.applications.next_number().into());
         let mut rng = self.applications.rng.fork();
@@ -129,7 +129,7 @@ impl World {
         Some(pending)
     }
 
-    /// Takes the reply that a client of `owner` gets.
+    /// Checks the reply to a client of `owner`, and notes whether it acknowledges a synced write.
     fn take_client_reply(&mut self, owner: &str, pending: Pending, reply: &[u8]) {
         let attempt = &self.attempts[pending.attempt];
         if let Some(write) = self.applications.ledger.writes.get_mut(&pending.attempt) {

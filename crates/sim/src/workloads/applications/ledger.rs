@@ -1,4 +1,5 @@
-//! What the checks remember: who has sent each value, and whose each database has been.
+//! The checker's records for applications: who sent each value, and who owned each database at each
+//! time.
 //!
 //! A value is the number of the attempt that writes it, so no two are the same.
 
@@ -8,57 +9,57 @@ use applications::Settings;
 
 use crate::queue::Nanos;
 
-/// The owner of those of the databases 0 to 15 that no application has adopted.
+/// The owner of the shared databases: those among 0 to 15 that no application has adopted.
 pub(super) const PLAIN_OWNER: &str = "plain";
 
 /// What a value stands for. A copy has the content of its original.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Content {
-    /// What a client has written in this attempt.
+    /// The value that a client wrote in this attempt.
     Written(usize),
-    /// What a backup of this time has.
+    /// The value in the backup of this time.
     Saved(u64),
 }
 
 /// A write of a client or an operator.
 #[derive(Clone, Debug)]
 pub(super) struct Write {
-    /// The application of its connection, or [`PLAIN_OWNER`].
+    /// The application of the writer's connection, or [`PLAIN_OWNER`].
     pub owner: String,
-    /// The stored database that it is meant for.
+    /// The stored database that the write is meant for.
     pub database: u8,
-    /// The revision of the settings by which its connection goes.
+    /// The revision of the settings that the writer's connection uses.
     pub revision: u64,
     pub content: Content,
-    /// When its primary took it.
+    /// When the primary accepted the write.
     pub taken_at: Nanos,
-    /// Whether an operator had been told by then that its application is closed.
+    /// Whether an operator had been told by `taken_at` that the application is closed.
     pub was_closed: bool,
-    /// Whether its client has been told that it is synced.
+    /// Whether the client has been told that the write is synced.
     pub is_acknowledged: bool,
 }
 
-/// A time in which a database has one owner.
+/// A period in which a database has one owner.
 #[derive(Clone, Debug)]
 pub(super) struct Tenure {
     pub owner: String,
     pub since: Nanos,
-    /// The owner has a right to the values from this time on. A swap leaves it as it was.
+    /// The owner has a right to the values written from this time on. A swap does not change it.
     pub data_since: Nanos,
 }
 
 /// The history of a run's applications.
 #[derive(Debug)]
 pub(super) struct Ledger {
-    /// By their attempts.
+    /// The writes, by attempt.
     pub writes: BTreeMap<usize, Write>,
-    /// By stored database, the oldest first.
+    /// The tenures of each stored database, oldest first.
     tenures: Vec<Vec<Tenure>>,
     /// The applications that operators have tried to open, each with the revision of that change.
     pub openings: BTreeSet<(String, u64)>,
     /// The applications whose `app close` has succeeded, and that nobody has opened since.
     pub closed: BTreeSet<String>,
-    /// The applications whose present work has exchanged their data.
+    /// The applications whose current work has already swapped their data.
     pub swapped: BTreeSet<String>,
 }
 
@@ -67,7 +68,7 @@ pub(super) fn value_of(attempt: usize) -> String {
     format!("<op {attempt}>")
 }
 
-/// Returns the attempt that has written the value in these bytes, if they have one.
+/// Returns the attempt that wrote the value in `bytes`, if they contain a value.
 pub(super) fn attempt_in(bytes: &[u8]) -> Option<usize> {
     String::from_utf8_lossy(bytes).split_once("<op ")?.1.split_once('>')?.0.parse().ok()
 }
@@ -95,12 +96,12 @@ impl Ledger {
         }
     }
 
-    /// Returns the write of the value in these bytes, if they have one.
+    /// Returns the write of the value in `bytes`, if they contain a value.
     pub fn write_in(&self, bytes: &[u8]) -> Option<&Write> {
         self.writes.get(&attempt_in(bytes)?)
     }
 
-    /// Notes that a primary takes an attempt, which need not be a write.
+    /// Notes that a primary accepts an attempt, which need not be a write.
     pub fn note_taken(&mut self, attempt: usize, now: Nanos) {
         if let Some(write) = self.writes.get_mut(&attempt) {
             write.taken_at = now;
@@ -108,7 +109,7 @@ impl Ledger {
         }
     }
 
-    /// Notes who has each database now that the `new` settings are committed.
+    /// Notes each database's owner now that the `new` settings are committed.
     pub fn note_owners(&mut self, old: &Settings, new: &Settings, now: Nanos) {
         for (database, tenures) in (0..).zip(&mut self.tenures) {
             let last = tenures.last().unwrap();

@@ -5,18 +5,18 @@
 //! |---|---|
 //! | `mod` | what each server keeps, and its reads of the settings |
 //! | `commands` | which commands operators give, and their steps |
-//! | `operators` | takes those steps, fails, and dies |
-//! | `changes` | the shipped changes of the settings |
+//! | `operators` | operators, who take those steps, fail, and die |
+//! | `changes` | the production changes of the settings |
 //! | `confirmations` | which servers must confirm a change |
-//! | `connections` | clients, which log in at the shipped `Logins` |
-//! | `requests` | the way of real commands to their primaries, in the bytes of forwarded requests |
+//! | `connections` | clients, which log in through the production `Logins` |
+//! | `requests` | how real commands reach their primaries, encoded as forwarded requests |
 //! | `transactions` | their transactions, as the steps of a coordinator |
 //! | `ledger`, `checks` | who has written and owned what, and what must hold |
 //!
-//! The settings lie in their real key. Only five databases are free, so each soon has its next
-//! owner, and all owners use the same keys. Every request stays in one slot, and is tried once.
-//! Operators delete and copy keys by name, where the real ones list them first. A change of form
-//! copies the keys, and leaves the forms as they are.
+//! The settings are stored under their real key. Only five databases are free, so each soon has a
+//! new owner, and all owners use the same keys. Every request stays in one slot, and is tried once.
+//! Operators delete and copy keys by name, whereas real ones list the keys first. A change of
+//! placement copies the keys, and leaves the databases' placements as they are.
 //!
 //! **Owns** each server's applications, connections and operators.
 //!
@@ -48,7 +48,7 @@ use ledger::Ledger;
 use operators::Operation;
 use requests::{InTransit, Pending};
 
-/// The databases from this one on are free. The operators take all others to have keys.
+/// The databases from this one on are free. The operators treat all others as having keys.
 const FIRST_FREE_DATABASE: u8 = 59;
 
 /// The keys of every database. Without a tag, a key has the same slot in all spread databases.
@@ -65,7 +65,7 @@ const OPERATOR_COUNT: usize = 2;
 /// The longest pause between two turns of a server's connections and operators.
 const TURN_PAUSE_MAX: Nanos = 30 * MS;
 
-/// The longest pause between two reads of the settings, as in a server without a limit of data.
+/// The longest pause between two reads of the settings, as in a server without a data limit.
 const READ_PAUSE_MAX: Nanos = 500 * MS;
 
 /// The applications at all servers.
@@ -75,7 +75,7 @@ pub struct Applications {
     /// The attempts that have not arrived yet.
     in_transit: BTreeMap<usize, InTransit>,
     ledger: Ledger,
-    /// The last number given to an application, a moment or a connection.
+    /// The last number given to an application, a restore point or a connection.
     counter: u32,
     rng: Rng,
 }
@@ -84,18 +84,18 @@ pub struct Applications {
 #[derive(Debug, Default)]
 struct Server {
     boot: u32,
-    /// The settings that it has read last, and their users.
+    /// The settings that the server last read, and the state derived from them.
     settings: Settings,
     logins: Logins,
     shared: redis::Shared,
     read: Option<Pending>,
     next_read_at: Nanos,
-    /// It begins no read before this time, whoever wakes it.
+    /// The server starts no read before this time, even if a change is announced.
     reads_from: Nanos,
     fence: Fence,
-    /// The passes of other servers' attempts that it executes.
+    /// The fence's passes for the attempts from other servers that this server is executing.
     passes: BTreeMap<usize, Pass>,
-    /// The attempts that it waits for, with their replies once these have arrived.
+    /// The attempts that the server waits for, with their replies once those have arrived.
     outcomes: BTreeMap<usize, Option<Reply>>,
     connections: [Option<Connection>; CONNECTION_COUNT],
     operations: [Option<Operation>; OPERATOR_COUNT],
@@ -106,11 +106,12 @@ fn settings_name() -> Bytes {
 }
 
 impl Plan {
-    /// Returns the plan of a seed with applications. Every third has a replicated ECS, and in every
-    /// second the last database is pinned. Without syncs, a committed delete could be lost.
+    /// Returns the plan of a seed with applications. Every third plan has a replicated ECS, and in
+    /// every second the last database is pinned. Writes are always synced, because otherwise a
+    /// committed delete could be lost.
     ///
-    /// Every fourth has hardly any fault but the absences of servers, so that many tasks get to
-    /// their end while a server misses them (R177).
+    /// Every fourth plan has hardly any faults except absent servers, so that many tasks finish
+    /// while a server misses them (R177).
     pub fn with_applications(seed: u64) -> Self {
         let mut plan = if seed % 4 == 1 {
             let kinds = vec![(Kind::Pause, 1)];
@@ -122,7 +123,7 @@ impl Plan {
             Self::new(seed)
         };
         if seed % 8 == 1 {
-            // Below level 10 no fence stops a late request, so the other checks must.
+            // Below level 10 no fence stops a late request, so the other checks must stop it.
             plan.settings.level_max = Some(cluster::Level::OLDEST);
         }
         plan.has_applications = true;
@@ -153,7 +154,7 @@ impl Applications {
 }
 
 impl World {
-    /// Plans the first turn of each server.
+    /// Schedules the first turn of each server.
     pub fn begin_applications(&mut self) {
         if !self.plan.has_applications {
             return;
@@ -169,7 +170,8 @@ impl World {
     /// Gives a turn to a server's read of the settings, its connections and its operators.
     pub fn run_applications(&mut self, node: usize) {
         if self.healed_at > 0 {
-            // Its clients have gone, so it may become a member without another read.
+            // The server's clients have gone, so it may become a member without reading the
+            // settings again.
             if let Some(machine) = &mut self.servers[node].machine {
                 machine.follow_fence(&Fence::default());
             }
@@ -187,7 +189,7 @@ impl World {
         (0..OPERATOR_COUNT).for_each(|index| self.run_operator(node, index));
     }
 
-    /// Returns what a server keeps, which is nothing after a restart.
+    /// Returns a server's state, which is reset after a restart.
     fn application_server(&mut self, node: usize) -> &mut Server {
         let boot = self.servers[node].boot;
         let server = &mut self.applications.servers[node];

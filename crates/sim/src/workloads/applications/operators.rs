@@ -1,8 +1,9 @@
-//! Operators who take the steps of their commands at any server, also for one application at once.
+//! Operators, who execute the steps of their commands at any server. Several may work on the same
+//! application at once.
 //!
-//! An operation dies with its server, or by chance before any step. After a step that fails it
-//! takes back what the real hosts do. So entries stay half added, half removed or closed, until a
-//! later command finishes the work or gives it up.
+//! An operation dies with its server, or at random before any step. After a failed step it undoes
+//! what the real hosts would undo. So applications can stay half added, half removed or closed,
+//! until a later command finishes or abandons the work.
 
 use std::collections::VecDeque;
 
@@ -22,52 +23,54 @@ use crate::queue::{Nanos, SECOND};
 use crate::tell;
 use crate::world::World;
 
-/// Some operator begins an operation in about one of so many turns.
+/// Some operator begins an operation in about one of this many turns.
 const OPERATION_EVERY: usize = 6;
 
-/// An operator dies before one in so many steps. Few steps lie between a swap and the end of its
-/// work, so it dies more often there.
+/// An operator dies before one in `DEATH_EVERY` steps. Few steps lie between a swap and the end of
+/// its work, so operators die more often there.
 const DEATH_EVERY: u8 = 150;
 const DEATH_BEFORE_END_EVERY: u8 = 6;
 
 /// How long a change waits for the servers' confirmations.
 const CONFIRMATION_WAIT_MAX: Nanos = 10 * SECOND;
 
-/// A command under way.
+/// An operator's command in progress.
 #[derive(Debug, Default)]
 pub(super) struct Operation {
-    /// The application that it is for.
+    /// The application that the command is for.
     pub name: String,
-    /// Its connections that have entered an application.
+    /// The operation's connections that have entered an application.
     pub connections: Vec<ConnectionId>,
-    /// Whether the server has closed one of those, because another command has come between.
+    /// Whether the server has closed one of those connections, because another command has
+    /// intervened.
     pub must_end: bool,
     pub removal: Option<Removal>,
     pub closing: Option<Closing>,
-    /// What the server has last said of its work.
+    /// The server's last report on the progress of the work.
     progress: Option<Progress>,
     steps: VecDeque<Step>,
-    /// The attempt of its first step.
+    /// The attempt that the current step waits for.
     pending: Option<Pending>,
-    /// The settings as its last change has left them, and when.
+    /// The settings after the operation's last change, and the time of that change.
     pub settings: Settings,
     changed_at: Nanos,
-    /// The revision that servers must confirm: that of its last change, or of the fence after it.
+    /// The revision that servers must confirm: that of the operation's last change, or of the fence
+    /// after it.
     awaited_revision: u64,
-    /// The revision of the settings that it has read first.
+    /// The revision of the settings that the operation read first.
     first_revision: Option<u64>,
 }
 
 /// What an operation does next. Databases have their stored numbers.
 #[derive(Clone, Debug)]
 pub(super) enum Step {
-    /// Reads the settings, and stores them with a change unless somebody else has come between.
+    /// Reads the settings, and stores them with a change unless another writer has intervened.
     Change(Change),
     /// Waits until these servers have confirmed the last change.
     Await(Needed),
     /// Adds the steps that confirm the last change, and shut the other servers out.
     Confirm(Needed),
-    /// Lets a further connection enter an application.
+    /// Lets another connection enter an application.
     Enter(Grant),
     /// Closes all connections.
     Leave,
@@ -93,7 +96,7 @@ pub(super) enum Step {
     /// From here to `EndClosing` a failure undoes the closing.
     BeginClosing(Closing),
     EndClosing,
-    /// Goes on with the removal of a sibling that the work has left.
+    /// Continues the removal of a sibling that the work has left behind.
     RemoveLeftover,
 }
 
@@ -106,10 +109,10 @@ impl From<Confirmation> for Step {
     }
 }
 
-/// What has become of a step.
+/// The outcome of a step.
 enum Outcome {
     Waits,
-    /// It is done, and these steps come before the others.
+    /// The step is done, and these steps are inserted before the remaining ones.
     Done(Vec<Step>),
     Failed,
 }
@@ -117,7 +120,7 @@ enum Outcome {
 const DONE: Outcome = Outcome::Done(Vec::new());
 
 impl Operation {
-    /// Goes on with the removal of a sibling that an earlier operation has left half removed.
+    /// Continues the removal of a sibling that an earlier operation has left half removed.
     fn turn_to_leftover(&mut self) -> Outcome {
         let mut entries = self.settings.applications.iter();
         let leftover = entries.find(|(_, it)| {
@@ -136,7 +139,8 @@ impl Operation {
         Origin { numbering, revision: self.settings.revision }
     }
 
-    /// Takes the settings after a change. Those after a fence may show another command's work.
+    /// Stores the settings after a change. The settings after a fence are not stored, because they
+    /// may show another command's work.
     fn note_settings(&mut self, settings: Settings, change: &Change) {
         self.awaited_revision = settings.revision;
         if !matches!(change, Change::RaiseFence) {
@@ -149,8 +153,8 @@ impl Operation {
         if pending.is_some() { Outcome::Waits } else { Outcome::Failed }
     }
 
-    /// Replaces the steps by those that follow a failure. `kvclient` gives its work up only if the
-    /// failure `is_certain`, and never the half of a restore.
+    /// Replaces the steps with those that follow a failure. `kvclient` abandons its work only if
+    /// the failure `is_certain`, and never abandons a half-done restore.
     fn fail(&mut self, is_certain: bool) {
         let is_undoing =
             matches!(self.steps[0], Step::Change(Change::Closing(ClosingChange::Undo)));
@@ -307,7 +311,7 @@ impl World {
     ) -> Outcome {
         let connection = ConnectionId(self.applications.next_number().into());
         let logins = &mut self.application_server(node).logins;
-        // A real server waits until it has read the settings by which its command goes.
+        // A real server waits until it has read the settings that the command is based on.
         if logins.revision() < Some(operation.settings.revision) {
             return Outcome::Waits;
         }
@@ -318,7 +322,7 @@ impl World {
         DONE
     }
 
-    /// Takes the reply to a closing that has succeeded.
+    /// Handles the success of a closing.
     fn end_closing(&mut self, operation: &mut Operation) {
         operation.closing = None;
         if operation.progress.is_some() {
@@ -358,7 +362,7 @@ impl World {
         }
     }
 
-    /// Sends the changed settings, on the condition that the stored ones are still there.
+    /// Sends the changed settings, on the condition that the stored ones have not changed.
     fn store_change(
         &mut self,
         node: usize,
@@ -391,7 +395,7 @@ impl World {
     }
 }
 
-/// Returns what a server does for a step of the shipped removal.
+/// Returns what a server does for a step of the production removal.
 fn steps_of_removal(step: RemovalStep) -> Vec<Step> {
     match step {
         RemovalStep::AwaitServers(needed) => vec![Step::Confirm(needed)],

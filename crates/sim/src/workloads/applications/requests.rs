@@ -1,7 +1,7 @@
-//! Carries the requests of connections and operators to their primaries.
+//! Delivers the requests of connections and operators to their primaries.
 //!
-//! A command for another server travels as the bytes of a forwarded request, which that server reads
-//! when they arrive. Now and then their link breaks, and they arrive seconds after the sender has
+//! A command for another server is encoded as a forwarded request, which that server parses on
+//! arrival. Now and then the link breaks, and the request arrives seconds after the sender has
 //! given up.
 
 use std::sync::{Arc, LazyLock};
@@ -30,11 +30,11 @@ use crate::world::World;
 /// How long a server waits for another.
 const TIME_LIMIT: Nanos = 2 * SECOND;
 
-/// One in so many forwarded requests is late, and by at most so much.
+/// One in `LATE_EVERY` forwarded requests is late, by at most `LATE_MAX`.
 const LATE_EVERY: u8 = 20;
 const LATE_MAX: Nanos = 4 * SECOND;
 
-/// The processor's real time must decide nothing.
+/// A budget under which real CPU time affects no decision.
 static BUDGET: LazyLock<Budget> = LazyLock::new(|| {
     let mut budget = Budget::USUAL;
     budget.read.script_time = Allowance::NOT_LONG.script_time;
@@ -49,18 +49,18 @@ pub(super) struct Pending {
     until: Nanos,
 }
 
-/// An attempt on its way.
+/// An attempt in flight.
 #[derive(Debug)]
 pub(super) struct InTransit {
-    /// The incarnation of the server that it is sent to. A link does not outlast a restart.
+    /// The incarnation of the receiving server. A link does not survive a restart.
     boot: u32,
-    /// Its sender's stamp when it was sent.
+    /// The sender's stamp at the time of sending.
     stamp: Stamp,
-    /// Its bytes, if it is a forwarded request.
+    /// The encoded request, if it is forwarded.
     bytes: Option<Vec<u8>>,
 }
 
-/// The databases of a request's connection, and the revision of the settings that has given them.
+/// The databases of a request's connection, and the revision of the settings that assigned them.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Origin {
     pub numbering: Numbering,
@@ -196,13 +196,15 @@ impl World {
         self.applications.ledger.writes.insert(pending.attempt, write);
     }
 
-    /// Has a server read an attempt that `sender` has sent. Returns whether the server executes it.
+    /// Makes a server read an attempt from `sender`. Returns whether the server executes the
+    /// attempt.
     pub fn receive_for_application(&mut self, sender: usize, attempt: usize) -> bool {
         let InTransit { boot, stamp, bytes } =
             self.applications.in_transit.remove(&attempt).unwrap();
         let node = self.attempts[attempt].node;
         let is_awaited = self.application_server(sender).outcomes.contains_key(&attempt);
-        // Without fences, a server that has never read the settings cannot tell a late request.
+        // Without fences, a server that has never read the settings cannot recognise a late
+        // request.
         let is_blind =
             !self.has_fences(node) && self.application_server(node).logins.revision().is_none();
         if boot != self.servers[node].boot || !is_awaited && (node == sender || is_blind) {
@@ -223,7 +225,7 @@ impl World {
             (Some(bytes), _) => self.read_command(node, &bytes, has_pass),
             (None, ask) if has_pass => Some(ask),
             (None, Ask::Step(step)) => step.behind_fence().map(|step| Ask::Step(Box::new(step))),
-            // The others read and change the settings.
+            // The remaining requests read and change the settings.
             (None, ask) => (ask == Ask::Get).then_some(ask),
         };
         let Some(ask) = ask else {
@@ -257,7 +259,7 @@ impl World {
         }
     }
 
-    /// Returns the outcome of an attempt, once it has one or its time is over.
+    /// Returns the outcome of an attempt, once it has one or has timed out.
     pub(super) fn take_outcome(&mut self, node: usize, pending: Pending) -> Option<Reply> {
         let is_over = self.now >= pending.until;
         let outcomes = &mut self.application_server(node).outcomes;

@@ -11,10 +11,11 @@ use crate::queue::MS;
 use crate::workloads::client::slot_of;
 use crate::world::World;
 
-/// Locks outlast a few turns of their connection, and hold up no closing.
+/// A lock lives long enough for a few turns of its connection, but not long enough to delay a
+/// closing.
 const LOCK_LIFETIME_MS: u64 = 300;
 
-/// Returns the name of the transaction whose request for its lock is this attempt.
+/// Returns the name of the transaction that requested its lock in `lock_attempt`.
 fn name_of(lock_attempt: usize) -> Name {
     Name { number: lock_attempt as u64, run: 0 }
 }
@@ -40,7 +41,7 @@ impl World {
         self.send_ask(node, key, Ask::Step(Box::new(Step::Lock(lock))))
     }
 
-    /// Takes the reply to that request, and commits if it has the lock.
+    /// Handles the reply to `send_lock`, and commits if the lock was granted.
     pub(super) fn send_commit(
         &mut self,
         node: usize,
