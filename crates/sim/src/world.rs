@@ -1,4 +1,5 @@
-//! The world: servers, a coordinator, clients, disks and a network in one thread, in virtual time, from one seed.
+//! The simulated world: servers, a coordinator, clients, disks and a network in one thread, in
+//! virtual time, from one seed.
 //!
 //! ```text
 //!             ┌──────────── queue of (time, what) ◀───────────────┐
@@ -6,8 +7,8 @@
 //!   World::happen ──▶ a machine's step ──▶ checks ──▶ its actions ┘ with delays, losses, crashes
 //! ```
 //!
-//! Every purpose draws from a stream of its own, so that a draw more here does not shift the others. A run depends on its plan
-//! only, and a plan on its seed.
+//! Each purpose has its own stream of random numbers, so that an extra draw for one does not shift
+//! the others. A run depends only on its plan, and a plan only on its seed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,27 +46,27 @@ use crate::workloads::pairs::Pair;
 use crate::workloads::pipelines::Pipelines;
 use crate::workloads::transactions::{Threads, Transactions};
 
-/// Clients that read everything at the end.
+/// The number of clients that read all keys at the end.
 pub const READER_COUNT: usize = 4;
 
-/// The world.
+/// The whole state of a simulated cluster, with its clients, faults and checkers.
 #[derive(Debug)]
 pub struct World {
-    /// What it was made from.
+    /// The plan of the run.
     pub plan: Plan,
-    /// The present moment.
+    /// The current virtual time.
     pub now: Nanos,
-    /// What is to happen.
+    /// The scheduled events.
     pub queue: Queue,
-    /// The story.
+    /// The trace of the run.
     pub trace: Trace,
     /// The network.
     pub net: Network,
-    /// Draws for connections and clients' ways.
+    /// The random number generator for connections and for clients' requests.
     pub net_rng: Rng,
-    /// Gossip on its way.
+    /// The gossip messages in flight.
     pub letters: Vec<Option<Letter>>,
-    /// Draws for gossip.
+    /// The random number generator for gossip.
     pub gossip_rng: Rng,
     /// The servers.
     pub servers: Vec<Host>,
@@ -75,79 +76,81 @@ pub struct World {
     pub group: Option<Group>,
     /// The clients.
     pub clients: Vec<Client>,
-    /// What the clients are like.
+    /// The parameters of the clients' workload.
     pub mix: Mix,
-    /// Whether the clients at work are those that read at the end.
+    /// Whether the final reads of all keys have begun.
     pub is_reading: bool,
-    /// What the clients saw.
+    /// The clients' requests and replies.
     pub history: History,
-    /// Attempts of each client in each slot that nobody answered yet, or ever.
+    /// The number of attempts of each client in each slot that are unanswered, including those that
+    /// never will be.
     pub unanswered: BTreeMap<(usize, SlotId), u32>,
     /// Every attempt of a client.
     pub attempts: Vec<Attempt>,
-    /// When each client was told a map last.
+    /// When each client was last sent a map.
     pub told_at: BTreeMap<usize, Nanos>,
-    /// Connections asked for.
+    /// The connections that servers have requested.
     pub asked: Vec<Asked>,
     /// The faults.
     pub faults: Faults,
-    /// What is known of each slot.
+    /// The ground truth about each slot.
     pub truth: Vec<SlotTruth>,
-    /// What each slot has answered before its sync.
+    /// The records that each slot has acknowledged before their sync.
     pub promises: Vec<Promises>,
-    /// What is known of old and forged copies.
+    /// The checker's knowledge of old and forged copies.
     pub forks: Forks,
-    /// The values that must outlast those faults.
+    /// The values that must survive old images and forgeries.
     pub losses: Losses,
-    /// The keys that a server has logged as values that may be deleted (R81).
+    /// The keys whose values a server has logged as possibly deleted (R81).
     pub doubtful_keys: BTreeSet<(SlotId, Bytes)>,
-    /// What is known of each slot's pair of counters.
+    /// The state of each slot's pair of counters.
     pub pairs: Vec<Pair>,
     /// The connections that send pipelines.
     pub pipelines: Pipelines,
-    /// What is known of each slot's clearings.
+    /// The progress of each slot's clearings.
     pub clearings: Vec<Clearings>,
-    /// When a database last changed its form.
+    /// When a database last changed its placement.
     pub form_changed_at: Nanos,
-    /// The scan of a pinned database that is under way.
+    /// The scan of a pinned database that is in progress.
     pub scan: Option<crate::workloads::scans::Scan>,
     /// The applications, with their clients and operators.
     pub applications: Applications,
     /// The connections that send transactions.
     pub transactions: Transactions,
-    /// Their threads.
+    /// The threads of the connections that send transactions.
     pub threads: Threads,
     /// The feeds of events, and their subscribers.
     pub feeds: Feeds,
-    /// The recorder, and what is under way for it.
+    /// The recorder, and the work in progress for it.
     pub recording: Recording,
     /// The writers of the load.
     pub crowd: Crowd,
     /// The restarts.
     pub restarter: Restarter,
-    /// What is measured.
+    /// The probes that measure outages.
     pub probes: Probes,
     /// The first violation.
     pub violation: Option<Violation>,
     /// Counts for the report.
     pub tally: Report,
-    /// Steps of machines.
+    /// Steps of state machines.
     pub steps: u64,
     /// Changes of slots' epochs.
     pub changes: u64,
     /// When the faults ended.
     pub healed_at: Nanos,
-    /// By when all must be whole, and after that, by when all keys must be read.
+    /// The time by which the cluster must have recovered, and later the time by which all keys must
+    /// be read.
     pub deadline: Nanos,
     /// Whether the run has come to its end.
     pub is_done: bool,
-    /// Room for a step's actions.
+    /// A reusable buffer for a step's actions.
     pub actions: Vec<Action>,
-    /// Room for a client's actions.
+    /// A reusable buffer for a client's actions.
     pub client_actions: Vec<ClientAction>,
 }
 
-/// Returns the id of the server at a place.
+/// Returns the id of the server at an index.
 pub fn server_id(node: usize) -> ServerId {
     format!("{:032x}", node + 1).parse().expect("an id of 32 digits")
 }
@@ -224,17 +227,17 @@ impl World {
         }
     }
 
-    /// Returns a server's place among the nodes.
+    /// Returns a server's index among the network's nodes.
     pub fn node_of(&self, id: ServerId) -> usize {
         self.servers.iter().position(|host| host.id == id).unwrap()
     }
 
-    /// Returns the coordinator's place among the nodes.
+    /// Returns the coordinator's index among the network's nodes.
     pub fn ecs_node(&self) -> usize {
         self.servers.len()
     }
 
-    /// Returns the places of the ECS: of the coordinator, or of all machines of its group.
+    /// Returns the network indexes of the ECS: of the coordinator, or of all its replicated nodes.
     pub fn ecs_nodes(&self) -> std::ops::Range<usize> {
         match &self.group {
             Some(group) => {
@@ -244,12 +247,12 @@ impl World {
         }
     }
 
-    /// Returns the places of the servers and the ECS.
+    /// Returns the network indexes of the servers and the ECS.
     pub fn parties(&self) -> Vec<usize> {
         (0..self.servers.len()).chain(self.ecs_nodes()).collect()
     }
 
-    /// Plans the beginning.
+    /// Schedules the first events.
     pub fn begin(&mut self) {
         match self.group {
             Some(_) => self.begin_group(),
@@ -288,7 +291,7 @@ impl World {
         }
     }
 
-    /// Returns the node that something is for, if it must wait while that stands still.
+    /// Returns the node that an event is for, if the event must wait while that node is paused.
     fn waits_for(&self, what: &What) -> Option<usize> {
         match *what {
             What::Tick { node, .. }
@@ -329,7 +332,8 @@ impl World {
         }
     }
 
-    /// Returns until when something must wait for a step that a server's machine is busy with.
+    /// Returns the time until which an event must wait because a server's state machine is busy
+    /// with a step.
     fn locked_until(&self, node: usize, what: &What) -> Nanos {
         let until = self.servers.get(node).map_or(0, |host| host.locked_until);
         match *what {
@@ -341,7 +345,7 @@ impl World {
         }
     }
 
-    /// Lets one thing happen.
+    /// Executes one event, or postpones it if its node is paused or busy.
     pub fn happen(&mut self, what: What) {
         let _entered = self.plan.has_transactions.then(|| self.threads.enter(self.now));
         let waits_until = self
@@ -474,7 +478,8 @@ impl World {
 
     fn restart_ecs(&mut self) {
         if self.ecs.is_dying {
-            // It had nothing to do since; it dies as it is.
+            // The coordinator was to die in its next step with actions, but has had none. Crash it
+            // now.
             self.crash_ecs();
         }
         self.start_ecs();

@@ -1,4 +1,4 @@
-//! Parses the arguments of `FT.AGGREGATE`. Names and expressions stay texts here.
+//! Parses the arguments of `FT.AGGREGATE`. Names and expressions are left as text here.
 
 use super::limits::{
     CURSOR_IDLE_MS_MAX, EXPRESSIONS_LEN_MAX, OPTION_COUNT_MAX, PROPERTY_COUNT_MAX,
@@ -6,24 +6,24 @@ use super::limits::{
 use crate::arguments::Arguments;
 use crate::error::{Error, Result, shown};
 
-/// The rows of a cursor's page without `COUNT`, as in Redis.
+/// The default number of rows in a cursor's page, as in Redis.
 const USUAL_PAGE_COUNT: usize = 1000;
 
-/// The rows that `SORTBY` keeps without `MAX` or `LIMIT`, as in Redis.
+/// The number of rows that `SORTBY` keeps without `MAX` or `LIMIT`, as in Redis.
 const USUAL_SORTED_COUNT: usize = 10;
 
-/// Most arguments of a reducer: `FIRST_VALUE 4 @a BY @b DESC`.
+/// The most arguments that a reducer takes, as in `FIRST_VALUE 4 @a BY @b DESC`.
 const REDUCER_ARG_COUNT_MAX: usize = 4;
 
-/// The largest number of `LIMIT`, `MAX` and `COUNT`. Two of them can be added.
+/// The largest value of `LIMIT`, `MAX` and `COUNT`. Two such values can be added without overflow.
 const ROW_COUNT_MAX: usize = usize::MAX / 2;
 
-/// What `WITHCURSOR` asks for.
+/// The options of `WITHCURSOR`.
 #[derive(Clone, Copy, Debug)]
 pub struct CursorOptions {
-    /// Most rows of a page.
+    /// The most rows in a page.
     pub count: usize,
-    /// The cursor ends if it is not read for so many milliseconds.
+    /// The cursor expires if it is not read for this many milliseconds.
     pub idle_ms: u64,
 }
 
@@ -41,23 +41,23 @@ pub(super) enum Clause<'a> {
 /// `REDUCE function count argument … [AS name]`.
 #[derive(Debug)]
 pub(super) struct ReduceClause<'a> {
-    /// In capital letters.
+    /// The function's name, in upper case.
     pub(super) function: String,
     pub(super) args: &'a [&'a [u8]],
     pub(super) name: Option<&'a [u8]>,
 }
 
-/// `SORTBY` and `LIMIT`. As in Redis, all of them between two `GROUPBY`s are one step, which stands
-/// where the first does.
+/// `SORTBY` and `LIMIT`. As in Redis, all such clauses between two `GROUPBY`s form one step, at the
+/// position of the first.
 #[derive(Debug, Default)]
 pub(super) struct Arrangement<'a> {
-    /// The names, and whether each is descending.
+    /// The sort keys: each property's name, and whether it is descending.
     pub(super) keys: Vec<(&'a [u8], bool)>,
     pub(super) offset: usize,
     count: Option<usize>,
 }
 
-/// The arguments behind the query.
+/// The arguments that follow the query.
 #[derive(Debug, Default)]
 pub(super) struct Clauses<'a> {
     /// The options that `FT.SEARCH` has too.
@@ -68,12 +68,12 @@ pub(super) struct Clauses<'a> {
     pub(super) cursor: Option<CursorOptions>,
 }
 
-/// Returns a property's name without its `@`, where that is optional.
+/// Strips the `@` from a property's name, if there is one.
 pub(super) fn bare(name: &[u8]) -> &[u8] {
     name.strip_prefix(b"@").unwrap_or(name)
 }
 
-/// Returns a property's name without its `@`, where that is needed.
+/// Strips the `@` from a property's name. Fails if there is none.
 fn property<'a>(name: &'a [u8], option: &str) -> Result<&'a [u8]> {
     let wrong = || Error::Argument(format!("{option}: `{}` does not begin with @", shown(name)));
     name.strip_prefix(b"@").ok_or_else(wrong)
@@ -199,13 +199,13 @@ impl<'a> Clauses<'a> {
             arrangement.keys.push((name, !list.take("ASC") && list.take("DESC")));
         }
         if args.take("MAX") {
-            // `MAX 0` is no limit of its own.
+            // `MAX 0` counts as no `MAX`.
             arrangement.count = Some(args.count("MAX", 0..=ROW_COUNT_MAX)?).filter(|it| *it > 0);
         }
         Ok(())
     }
 
-    /// Returns the arrangement behind the last `GROUPBY`, and adds one if there is none.
+    /// Returns the arrangement after the last `GROUPBY`, and adds one if there is none.
     pub(super) fn arrangement(&mut self) -> &mut Arrangement<'a> {
         let is_bound =
             |clause: &Clause<'_>| matches!(clause, Clause::Arrange(_) | Clause::Group { .. });

@@ -1,12 +1,13 @@
-//! Connections that send pipelines to any server, whose shipped router forwards and repeats them.
+//! A workload of connections that send pipelines to any server, whose production router forwards
+//! and retries the commands.
 //!
 //! Each write appends its own number to a list, so the committed lists show what took effect, how
 //! often, and in which order. A list's length is a counter.
 //!
 //! | rule | what must hold |
 //! |---|---|
-//! | R24 | a write that was answered *done* is in its list once, an *unknown* one at most once, any other never |
-//! | R30 | a connection's writes are in a list in their order. A command sees its connection's earlier writes and no later one. A command waits for all before it that are in other slots |
+//! | R24 | a write that was answered as *done* is in its list once, an *unknown* one at most once, and any other never |
+//! | R30 | a connection's writes are in a list in the order sent. A command sees its connection's earlier writes and no later one. A command waits for all earlier commands in other slots |
 //! | R31 | no write of a pipeline that may be repeated is in any list |
 //!
 //! Every third seed has such connections.
@@ -29,7 +30,8 @@ use crate::world::World;
 
 const CONNECTION_COUNT: usize = 2;
 
-/// The keys in use at a time, and how long they are used: lists stay short.
+/// The number of keys in use at a time, and how long each is used. Replacing the keys keeps the
+/// lists short.
 const KEY_COUNT: usize = 3;
 const KEYS_LAST: Nanos = 6 * SECOND;
 
@@ -44,7 +46,7 @@ enum Kind {
     AppendIfEven,
 }
 
-/// A command, as it is executed. Its reply is the list that it found.
+/// The update that executes a command. Its reply is the list that it found.
 #[derive(Debug)]
 struct Program {
     kind: Kind,
@@ -79,13 +81,13 @@ fn ids_in(list: &[u8]) -> Vec<u32> {
     list.chunks(4).map(|id| u32::from_le_bytes(id.try_into().unwrap())).collect()
 }
 
-/// A command that was sent. Its id is its position among all.
+/// A command that was sent. Its id is its index among all sent commands.
 #[derive(Debug)]
 struct Sent {
     client: u64,
     kind: Kind,
     key: Bytes,
-    /// The commands below this id must be answered before it is tried.
+    /// The commands below this id must be answered before this command is tried.
     after: usize,
     reply: Option<Reply>,
     /// Whether the client was told that it may send its pipeline again.
@@ -96,9 +98,9 @@ struct Sent {
 #[derive(Debug)]
 pub struct Pipelines {
     connections: [Option<Connection>; CONNECTION_COUNT],
-    /// The tries that each has under way, by their attempts.
+    /// Each connection's tries in flight, by attempt.
     tries: [BTreeMap<usize, TryId>; CONNECTION_COUNT],
-    /// When each wants to be woken.
+    /// When each connection wants to be woken.
     wake_at: [Nanos; CONNECTION_COUNT],
     sent: Vec<Sent>,
     client_count: u64,
@@ -122,12 +124,12 @@ impl Pipelines {
         self.connections.iter().flatten().all(|connection| connection.router.is_idle())
     }
 
-    /// Returns whether a server owes replies to them.
+    /// Returns whether a server owes replies to any of these connections.
     pub fn are_busy_at(&self, node: usize) -> bool {
         self.connections.iter().flatten().any(|connection| connection.is_busy_at(node))
     }
 
-    /// Takes back the reply to a command, because it built on a write that is lost (R140).
+    /// Retracts the reply to a command, because the reply depended on a write that was lost (R140).
     pub fn retract(&mut self, id: usize) {
         self.sent[id].reply = Some(Reply::Unknown);
     }
@@ -212,7 +214,7 @@ impl Pipelines {
 }
 
 impl World {
-    /// Plans the first pipelines.
+    /// Schedules the first pipelines.
     pub fn begin_pipelines(&mut self) {
         for index in (0..CONNECTION_COUNT).filter(|_| self.plan.has_pipelines) {
             self.pipelines.wake_at[index] = SECOND;
@@ -225,7 +227,7 @@ impl World {
         self.queue.push(at, What::Pipeline { index });
     }
 
-    /// A connection's time has come: it connects, sends a pipeline, or goes on with one.
+    /// Wakes a connection, which then connects, sends a pipeline, or continues its current one.
     pub fn tick_pipeline(&mut self, index: usize) {
         if self.now < self.pipelines.wake_at[index] {
             return;
@@ -251,7 +253,8 @@ impl World {
         self.step_router(index, events);
     }
 
-    /// Connects to any server unless there is a connection. Returns its client id.
+    /// Connects to a random server, unless there is a connection already. Returns the connection's
+    /// client id.
     fn connect_pipeline(&mut self, index: usize) -> Option<u64> {
         let Pipelines { connections, tries, client_count, rng, .. } = &mut self.pipelines;
         if connections[index].is_none() {
@@ -265,7 +268,7 @@ impl World {
         connections[index].as_ref().map(|connection| connection.router.ids().0)
     }
 
-    /// A try has ended; `None`: its connection has broken.
+    /// Tells a router the outcome of a try. `None` means that the connection has broken.
     pub fn tried(&mut self, index: usize, attempt: usize, reply: Option<Reply>) {
         let id = self.pipelines.tries[index].remove(&attempt);
         let Some(id) = id.filter(|_| self.pipelines.connections[index].is_some()) else { return };
@@ -279,7 +282,7 @@ impl World {
         let connection = self.pipelines.connections[index].as_mut().unwrap();
         let Some(all) = connection.route(&self.servers, self.now, events) else { return };
         let is_idle = connection.router.is_idle();
-        // The last attempt for each server, behind which the next one travels.
+        // The last attempt sent to each server. The next attempt follows it on the same link.
         let mut last = BTreeMap::new();
         for routed in all {
             match routed {
@@ -307,7 +310,8 @@ impl World {
         let is_early = connection.next < *after;
         let node = match tried.place {
             Place::Replica => from,
-            // A try has met its own fence. Its one key needs no transaction, only the new number.
+            // The try has hit its own fence. Its single key needs no transaction, only the new
+            // number.
             Place::Coordinator => {
                 let primary = self.ecs.map.slot(slot_of(key, self.plan.slots)).primary_id();
                 self.servers.iter().position(|host| Some(host.id) == primary).unwrap_or(from)

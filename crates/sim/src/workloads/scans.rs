@@ -1,7 +1,8 @@
-//! A client scans a pinned database whose slot has tiny parts, and asks another copy for each page (R108).
+//! A client that scans a pinned database whose slot has tiny parts, and reads each page from a
+//! random copy (R108).
 //!
-//! Keys are put and deleted meanwhile, so the copies split and join their parts at different times. A
-//! scan must return each key that had the same record at every copy that it has asked.
+//! Keys are put and deleted meanwhile, so the copies split and join their parts at different times.
+//! A scan must return each key that had the same record at every copy that the scan has read.
 
 use std::collections::BTreeMap;
 
@@ -12,17 +13,17 @@ use record_names::Pinned;
 use crate::workloads::client::slot_of;
 use crate::world::World;
 
-/// The keys fill about ten parts.
+/// The number of keys, which fill about ten parts.
 const KEY_COUNT: u8 = 32;
 
 /// A page has as many keys as a tiny part, so a copy's own cursors lie between its parts.
 const PAGE_COUNT: usize = 4;
 
-/// A scan that is under way.
+/// A scan in progress.
 #[derive(Debug)]
 pub struct Scan {
     cursor: ScanHash,
-    /// The keys that it has yet to return, with their records when it began.
+    /// The keys that the scan has yet to return, with their lsns when it began.
     due: BTreeMap<Bytes, Lsn>,
 }
 
@@ -47,7 +48,7 @@ impl World {
             _ => {}
         }
 
-        // Choose a copy, and forget the keys that have another record there.
+        // Choose a copy, and forget the keys whose record is different there.
         let members: Vec<_> = self.ecs.map.slot(slot).members().collect();
         let chosen = self.net_rng.choice(members);
         let host = self.servers.iter().find(|host| Some(host.id) == chosen);

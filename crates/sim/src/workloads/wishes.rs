@@ -1,13 +1,14 @@
-//! What a client asks for: kinds of operations, keys and values, drawn from a mix.
+//! The workload of a sequential client: its operations, keys and values, drawn from a random mix.
 //!
 //! | keys | |
 //! |---|---|
-//! | `h<i>-<g>` | a few hot ones that all clients share, replaced by new ones after a while: their histories are dense, and short enough to be checked |
-//! | `c<i>` | counters, one up at a time by conditional puts, never deleted |
-//! | `u<client>-<n>` | unique ones, each put once by its client and never again, some deleted once |
-//! | `m<client>-<n>` | mortal ones, each put once by its client with an end |
+//! | `h<i>-<g>` | a few hot keys that all clients share. They are replaced after a while, so their histories are dense but short enough to check |
+//! | `c<i>` | counters, incremented by conditional puts, never deleted |
+//! | `u<client>-<n>` | write-once keys, each put once by its client; some are deleted once |
+//! | `m<client>-<n>` | expiring keys, each put once by its client |
 //!
-//! Every value is of one operation only: `<client>.<count>`, on counters `<client>.<count>=<n>`.
+//! Each value is written by only one operation. It has the form `<client>.<count>`, or
+//! `<client>.<count>=<n>` for a counter.
 
 use std::collections::BTreeMap;
 
@@ -17,31 +18,31 @@ use fastrand::Rng;
 /// A millisecond in nanoseconds.
 const MS: u64 = 1_000_000;
 
-/// How long a mortal key lives, in milliseconds.
+/// The range of an expiring key's time to live, in milliseconds.
 const MORTAL_MS: std::ops::Range<u64> = 100..8_000;
 
-/// What clients ask for, drawn for each run.
+/// The parameters of the clients' workload, drawn for each run.
 #[derive(Clone, Debug)]
 pub struct Mix {
     /// Servers that clients know from the start.
     pub servers: Vec<ServerId>,
-    /// Clients are numbered from zero to this.
+    /// The number of clients. They are numbered from zero.
     pub client_count: u32,
-    /// Keys that all clients share at a time.
+    /// The number of hot keys that all clients share at a time.
     pub hot_count: u32,
     /// How long a hot key is used, in nanoseconds.
     pub hot_for: u64,
-    /// Counters that all clients share.
+    /// The number of counters that all clients share.
     pub counter_count: u32,
     /// Mean pause between two operations, in nanoseconds.
     pub think: u64,
-    /// In a hundred: clients whose writes carry request ids.
+    /// The percentage of clients whose writes carry request ids.
     pub id_percent: u32,
-    /// In a hundred: writes that are not sent again after a definite refusal.
+    /// The percentage of writes that are not retried after a definite refusal.
     pub impatient_percent: u32,
-    /// In a hundred: reads that may go to any member.
+    /// The percentage of reads that may go to any member.
     pub spread_percent: u32,
-    /// How often each kind is asked.
+    /// The relative frequency of each kind of operation.
     pub weights: [(Choice, u32); 9],
 }
 
@@ -60,7 +61,8 @@ pub enum Choice {
 }
 
 impl Mix {
-    /// Asks for nothing that ends: where the clock is not the simulator's.
+    /// Removes expiring values from the mix, for runs whose storage does not use the simulator's
+    /// clock.
     pub fn without_ends(mut self) -> Self {
         let mortal = self.weights.iter_mut().filter(|(choice, _)| *choice == Choice::PutMortal);
         mortal.for_each(|(_, weight)| *weight = 0);
@@ -98,16 +100,16 @@ impl Mix {
     }
 }
 
-/// What the client read or wrote last under a key.
+/// What the client last read or wrote under a key.
 #[derive(Clone, Copy, Debug)]
 struct Known {
-    /// `None`: there was no value.
+    /// The value's version, or `None` if there was no value.
     version: Option<Lsn>,
     /// A counter's number.
     count: u64,
 }
 
-/// One client's wishes.
+/// Generates one client's operations.
 #[derive(Debug)]
 pub struct Wishes {
     id: u32,
@@ -136,18 +138,18 @@ impl Wishes {
         }
     }
 
-    /// Notes what is now surely there: its version and value, or that there is none.
+    /// Notes a key's version and value, or its absence, as confirmed by a reply.
     pub fn learn(&mut self, key: Bytes, version: Option<Lsn>, value: Option<&[u8]>) {
         let count = value.map_or(0, count_of);
         self.known.insert(key, Known { version, count });
     }
 
-    /// Forgets what was there.
+    /// Forgets what the client knew about a key.
     pub fn forget(&mut self, key: &Bytes) {
         self.known.remove(key);
     }
 
-    /// Returns what is asked next.
+    /// Draws the next operation and its key.
     pub fn draw(&mut self, now: u64, rng: &mut Rng) -> (Bytes, Ask) {
         let total = self.mix.weights.iter().map(|(_, weight)| weight).sum();
         let mut drawn = rng.u32(0..total);
@@ -194,10 +196,10 @@ impl Wishes {
 
     fn hot_key(&self, now: u64, rng: &mut Rng) -> Bytes {
         let index = rng.u32(0..self.mix.hot_count);
-        // They do not all change at the same time.
+        // Stagger the hot keys, so that they are not all replaced at the same time.
         let offset = self.mix.hot_for / u64::from(self.mix.hot_count) * u64::from(index);
         let generation = (now + offset) / self.mix.hot_for;
-        // Now and then one of those before, that nobody writes any more.
+        // Now and then use a key of the previous generation, which is otherwise no longer written.
         let generation = generation.saturating_sub(u64::from(rng.u8(0..16) == 0));
         text(format!("h{index}-{generation}"))
     }
@@ -257,7 +259,7 @@ fn text(text: String) -> Bytes {
     text.into_bytes().into()
 }
 
-/// Returns a key of one client's.
+/// Returns a key that belongs to one client.
 fn key_of(kind: char, client: u32, index: u32) -> Bytes {
     text(format!("{kind}{client}-{index}"))
 }

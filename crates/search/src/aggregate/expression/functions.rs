@@ -9,7 +9,7 @@ use crate::aggregate::meter::Meter;
 use crate::aggregate::value::Value;
 use crate::error::{Error, Result};
 
-/// A function.
+/// A function that expressions can call.
 #[derive(Debug)]
 pub(in crate::aggregate) struct Function {
     name: &'static str,
@@ -18,11 +18,12 @@ pub(in crate::aggregate) struct Function {
 
 #[derive(Debug)]
 enum Body {
-    /// Of one number. Any other value gives `nan`.
+    /// A function of one number. Any other value gives `nan`.
     Number(fn(f64) -> f64),
-    /// Of a time in UTC, given in seconds since 1970. Any other value gives null.
+    /// A function of a time in UTC, given in seconds since 1970. Any other value gives null.
     Time(fn(DateTime) -> f64),
-    /// Of so many values. The function counts the memory of its result.
+    /// A function of any values, with the allowed numbers of arguments. The function itself charges
+    /// the memory of its result to the meter.
     Values(RangeInclusive<usize>, fn(&[Value], &mut Meter<'_>) -> Result<Value>),
 }
 

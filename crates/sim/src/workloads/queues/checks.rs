@@ -1,15 +1,15 @@
-//! What must hold of all clients together.
+//! The checks that span all clients of the queues workload.
 //!
 //! | rule | what must hold |
 //! |---|---|
-//! | R57 | no client sleeps for long beside what it waits for |
+//! | R57 | no client stays blocked for long while the data that it waits for is available |
 //! | R57 | at the end each pushed job is in its list or was in one reply |
 //! | R56 | a subscriber gets a publisher's messages once, in order, and only those of committed writes |
-//! | R56 | it gets all that were published after it had subscribed, or it is disconnected |
+//! | R56 | a subscriber gets all messages published after it subscribed, or is disconnected |
 //!
-//! A client may sleep beside a job for 100 ms, or for 14 s if hints are lost. The clients
-//! themselves check that a scan returns every element that stays, and that a rank reads 12 pages at
-//! most (R52). Each seed with lists runs these clients too. Their servers do not crash.
+//! A client may stay blocked for 100 ms while a job is available, or for 14 s if hints are lost.
+//! The clients themselves check that a scan returns every element that stays, and that a rank reads
+//! at most 12 pages (R52). Each seed with lists runs these clients too. Their servers do not crash.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -20,7 +20,7 @@ use super::store::{LISTS, STREAM};
 use super::{LATE_MAX, State};
 use crate::queue::{MS, Nanos, SECOND};
 
-/// Unread messages with which a subscriber is too slow.
+/// The number of unread messages at which a subscriber counts as too slow.
 const UNREAD_COUNT_MAX: usize = 3;
 
 /// A subscriber's side of its connection.
@@ -30,7 +30,7 @@ pub struct Inbox(Arc<Mutex<Received>>);
 #[derive(Debug, Default)]
 struct Received {
     messages: Vec<String>,
-    /// While the client does not read: how many have come since.
+    /// While the client is not reading, the number of messages that have arrived since it stopped.
     unread_count: Option<usize>,
     is_closed: bool,
 }
@@ -40,10 +40,10 @@ struct Received {
 pub struct Wish {
     /// Lists, the stream, or the stream and a consumer group.
     pub keys: Vec<&'static str>,
-    /// For a reader of the stream: how many entries that had when the reader first slept.
+    /// For a reader of the stream, the stream's length when the reader first slept.
     pub entry_count: Option<usize>,
     is_asleep: bool,
-    /// Since when it has slept beside something.
+    /// The time since which the data that the client waits for has been available.
     since: Option<Nanos>,
 }
 
@@ -52,11 +52,11 @@ pub struct Wish {
 pub struct Log {
     pub pushed: Vec<String>,
     pub popped: Vec<String>,
-    /// The acknowledged messages, each with the time at which its publisher began.
+    /// The acknowledged messages, each with the time at which its publisher began to send it.
     pub published: BTreeMap<String, Nanos>,
-    /// Each with the time at which it was confirmed.
+    /// The subscriptions, each with the time at which it was confirmed.
     pub subscriptions: Vec<(Nanos, Inbox)>,
-    /// By the numbers of the clients.
+    /// What each blocked client waits for, by client number.
     pub wishes: BTreeMap<usize, Wish>,
     /// How often blocking commands have waited for the store.
     pub round_count: usize,
@@ -129,8 +129,9 @@ impl Log {
 }
 
 impl State {
-    /// Returns how long a client may sleep beside what it waits for. With mishaps, the one before it in
-    /// its queue may be stuck, and it tries by itself after ten polls.
+    /// Returns how long a client may sleep while the data that it waits for is available. With
+    /// message faults, the client ahead of it in the queue may be stuck, and it retries on its own
+    /// after ten polls.
     pub(super) fn patience(&self) -> Nanos {
         if self.mishap_rate == 0 { 100 * MS } else { 11 * SECOND + 2 * LATE_MAX }
     }
@@ -163,7 +164,7 @@ impl State {
         self.log.violation.take().map_or(Ok(()), |what| Err(format!("{what}, at {now} ns")))
     }
 
-    /// Returns how many jobs and messages have reached their clients.
+    /// Runs the final checks. Returns how many jobs and messages have reached their clients.
     pub(super) fn check_end(&mut self) -> Result<(usize, usize), String> {
         let left = LISTS.map(|list| texts_in(&self.store.ask(&["LRANGE", list, "0", "-1"])));
         let (mut pushed, mut found) = (self.log.pushed.clone(), left.concat());
@@ -176,7 +177,7 @@ impl State {
         Ok((self.log.popped.len(), counts.sum::<Result<_, _>>()?))
     }
 
-    /// Returns how many messages a subscriber has got.
+    /// Checks a subscriber's messages, and returns how many it has received.
     fn check_messages(&self, (since, inbox): &(Nanos, Inbox)) -> Result<usize, String> {
         let (got, mut last) = (inbox.lock().messages.clone(), BTreeMap::new());
         for message in &got {

@@ -1,4 +1,4 @@
-//! What the clients do, and what each demands of its own replies.
+//! The clients of the queues workload, and the checks that each makes of its own replies.
 
 use std::collections::BTreeSet;
 
@@ -40,7 +40,8 @@ pub fn draw_for_change_of_form(rng: &mut Rng) -> Vec<Client> {
     all
 }
 
-/// Pins the database while workers wait, and gives them the time that R106 allows to follow.
+/// Pins the database while workers wait, and gives them the time that R106 allows for following the
+/// change.
 fn pin_and_produce(client: &mut Connection<'_>) {
     client.host.pause(BEGIN_AT + client.draw(SECOND));
     client.host.state().store.pinned = record_names::Pinned::from_iter([0]);
@@ -57,7 +58,7 @@ impl Connection<'_> {
         self.host.state().rng.u64(..limit)
     }
 
-    /// Pauses for up to `time`, often much shorter. Returns whether clients still begin new work.
+    /// Pauses for up to `time`, often much less. Returns whether clients still begin new work.
     fn rest(&self, time: Nanos) -> bool {
         self.host.pause(self.draw(time) >> self.draw(8));
         self.host.time() < QUIET_AT
@@ -67,13 +68,13 @@ impl Connection<'_> {
         self.host.state().log.fail(what);
     }
 
-    /// Sends a command until it is not refused.
+    /// Sends a command, and repeats it as long as it is refused with `TRYAGAIN`.
     fn insist(&mut self, words: &[impl AsRef<[u8]>]) -> Vec<u8> {
         std::iter::repeat_with(|| self.ask(words)).find(|it| !it.starts_with(b"-TRYAGAIN")).unwrap()
     }
 
-    /// Sends a command that waits for these keys. Returns its reply, and how many entries the stream had
-    /// when it first slept.
+    /// Sends a command that blocks on these keys. Returns the reply, and the stream's length when
+    /// the client first slept.
     pub(super) fn block(
         &mut self,
         keys: &[&'static str],
@@ -90,7 +91,7 @@ impl Connection<'_> {
 fn produce(client: &mut Connection<'_>) {
     for round in 0.. {
         if client.draw(3) == 0 {
-            // These entries have one hint together.
+            // These entries share one hint.
             client.ask(&["MULTI"]);
             for _ in 0..=client.draw(4) >> client.draw(3) {
                 client.ask(&["XADD", STREAM, "0-*", "field", "value"]);
@@ -100,7 +101,7 @@ fn produce(client: &mut Connection<'_>) {
             let job = |index| format!("job {}.{round}.{index}", client.host.number);
             let jobs: Vec<_> = (0..=client.draw(12) >> client.draw(4)).map(job).collect();
             let head = ["LPUSH", LISTS[client.draw(2) as usize]].map(String::from);
-            // One by one, a push races with the pop of the job before it.
+            // If the jobs are pushed one by one, each push races with the pop of the previous job.
             for jobs in jobs.chunks([1, jobs.len()][client.draw(2) as usize]) {
                 if !is_error(&client.ask(&[&head[..], jobs].concat())) {
                     client.host.state().log.pushed.extend_from_slice(jobs);
@@ -113,7 +114,7 @@ fn produce(client: &mut Connection<'_>) {
     }
 }
 
-/// Pops jobs. Now and then it closes its connection while it waits.
+/// Pops jobs. Now and then the client closes its connection while it waits.
 fn work(client: &mut Connection<'_>) {
     let many = ["empty", LISTS[0], "unused", LISTS[1], LISTS[0]];
     let keys = [&LISTS[..], &LISTS[..1], &LISTS[1..], &many][client.draw(4) as usize];
@@ -152,7 +153,7 @@ pub(super) fn take_entry(client: &mut Connection<'_>, group: &'static str, time_
     client.block(&[STREAM, group], &words.split(' ').collect::<Vec<_>>());
 }
 
-/// Takes the entries of the stream in turns with the others of its group.
+/// Consumes the stream's entries, taking turns with the other consumers of its group.
 fn consume(client: &mut Connection<'_>) {
     client.host.pause(BEGIN_AT);
     let group = GROUPS[usize::from(client.draw(4) == 0)];
@@ -163,7 +164,7 @@ fn consume(client: &mut Connection<'_>) {
     }
 }
 
-/// Publishes numbered messages, by themselves or together with a write.
+/// Publishes numbered messages, on their own or together with a write.
 fn publish(client: &mut Connection<'_>) {
     client.host.pause(BEGIN_AT);
     for number in 0.. {
@@ -184,7 +185,8 @@ fn publish(client: &mut Connection<'_>) {
     }
 }
 
-/// Subscribes, and does so again when it is disconnected. Now and then it stops reading for a while.
+/// Subscribes, and subscribes again when disconnected. Now and then the client stops reading for a
+/// while.
 fn subscribe(client: &mut Connection<'_>) {
     client.host.pause(BEGIN_AT);
     while client.rest(SECOND) {
@@ -231,7 +233,8 @@ fn scan(client: &mut Connection<'_>) {
     }
 }
 
-/// Stores a copy of a head as a string, and overwrites a page.
+/// Tries to store a copy of a collection's head as a string, and to overwrite a page. Checks that
+/// neither does harm.
 fn forge(client: &mut Connection<'_>) {
     client.host.pause(BEGIN_AT);
     client.insist(&["RPUSH", "victim", &"x".repeat(100), &"y".repeat(100)]);
@@ -247,7 +250,8 @@ fn forge(client: &mut Connection<'_>) {
     }
 }
 
-/// Restores a list in pieces. After a failure or an interruption it begins with the first piece again.
+/// Restores a list in pieces. After a failure or an interruption, starts again with the first
+/// piece.
 fn restore(client: &mut Connection<'_>) {
     client.host.pause(BEGIN_AT);
     let all: Vec<_> = (0..12).map(|number| format!("{number:020}")).collect();

@@ -1,4 +1,5 @@
-//! A client's connection: gives its commands to a shipped session, and is that session's server.
+//! A client's connection. It passes the client's commands to a production session, and acts as that
+//! session's server.
 
 use std::any::Any;
 use std::borrow::Cow;
@@ -22,13 +23,13 @@ pub struct Connection<'t> {
     pub host: Host<'t>,
 }
 
-/// All that a connection's session calls.
+/// The server's interface, as a connection's session calls it.
 pub struct Host<'t> {
-    /// The number of its client.
+    /// The client's number.
     pub number: usize,
     /// When the client closes the connection.
     pub closes_at: Nanos,
-    /// Whether a crash may take back the next request after it was executed.
+    /// Whether a crash may undo the next request after it was executed.
     pub may_lose_write: bool,
     pub inbox: Inbox,
     peers: Peers,
@@ -37,7 +38,7 @@ pub struct Host<'t> {
 }
 
 impl<'t> Connection<'t> {
-    /// Connects a client to any server.
+    /// Connects a client to a random server.
     pub(super) fn open(world: &Arc<World>, number: usize, turns: &'t Yielder<(), ()>) -> Self {
         let server = world.state().rng.usize(..world.used_server_count);
         let peers = Peers { world: Arc::clone(world), server, awaited: Arc::default() };
@@ -57,7 +58,7 @@ impl<'t> Connection<'t> {
         Self { session, host }
     }
 
-    /// Closes it, and opens another.
+    /// Closes the connection, and opens a new one.
     pub fn reopen(&mut self) {
         *self = Self::open(&self.host.peers.world, self.host.number, self.host.turns);
     }
@@ -89,7 +90,7 @@ impl Host<'_> {
         self.state().now
     }
 
-    /// Lets others go on until `is_over`, at most for `time`.
+    /// Lets the other clients run until `is_over` holds, for at most `time`.
     pub fn pause_unless(&self, time: Nanos, is_over: impl Fn() -> bool) {
         let until = self.time() + time;
         self.state().plan(until, Happening::Wake);
@@ -102,13 +103,13 @@ impl Host<'_> {
         self.pause_unless(time, || false);
     }
 
-    /// Takes as long as a message.
+    /// Pauses for the delay of one message.
     fn travel(&self) {
         let time = self.state().delay();
         self.pause(time);
     }
 
-    /// Has the store execute a request, unless a mishap refuses it.
+    /// Executes a request at the store, unless a message fault refuses it.
     fn try_once(&mut self, request: &Request<'_>) -> Vec<u8> {
         self.travel();
         if self.state().has_mishap() {
@@ -141,7 +142,7 @@ impl Host<'_> {
         }
     }
 
-    /// Waits for the servers that it has broadcast to.
+    /// Waits for the answers of the servers that this connection has broadcast to.
     fn await_answers(&self) {
         let awaited = std::mem::take(&mut *self.peers.awaited.lock().unwrap());
         let late = || awaited.iter().filter(|(_, has_ended)| !has_ended.load(Relaxed));
@@ -194,7 +195,7 @@ impl host::Connection for Host<'_> {
         Box::new(self.inbox.clone())
     }
 
-    /// Each command has ended before the next is sent.
+    /// Does nothing, because each command has ended before the next is sent.
     fn settle(&mut self) {}
 }
 

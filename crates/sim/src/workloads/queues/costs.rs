@@ -1,4 +1,5 @@
-//! Counts what a write costs while many clients wait. All of it happens before their first poll.
+//! Tests that count what a write costs while many clients are blocked. Each test ends before the
+//! clients' first poll.
 
 use fastrand::Rng;
 
@@ -10,7 +11,7 @@ use crate::queue::{MS, Nanos};
 
 const IDLE_COUNT: usize = 90;
 
-/// The longest time of a try: there and back. A hint takes half of it.
+/// The longest round trip of a try. A hint takes half as long.
 const ROUND: Nanos = 2 * MS;
 
 fn run_beside(idle: Client, writer: Client) {
@@ -32,7 +33,7 @@ fn consume_once(client: &mut Connection<'_>) {
     take_entry(client, group, "900");
 }
 
-/// Waits until all others sleep. Returns their rounds since the last call.
+/// Waits until all other clients sleep. Returns their rounds since the last call.
 fn settle(client: &Connection<'_>) -> usize {
     client.host.pause(100 * MS);
     std::mem::take(&mut client.host.state().log.round_count)

@@ -1,4 +1,4 @@
-//! Carries broadcasts from server to server, as `node` does by the decisions of its `Audience`.
+//! Delivers broadcasts between servers, following the decisions of an `Audience`, as `node` does.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -10,18 +10,19 @@ use resp::Arg;
 use super::{Happening, SERVER_COUNT, State, World};
 use crate::queue::{MS, Nanos, SECOND};
 
-/// How long a publisher waits for a server, and how often a silent one is asked.
+/// How long a publisher waits for a server, and how often a silent server is probed.
 pub const ANSWER_WAIT_MAX: Nanos = SECOND;
 const PROBE_EVERY: Nanos = 200 * MS;
 
-/// What a broadcast says.
+/// The content of a broadcast.
 #[derive(Clone, Debug)]
 enum Content {
     Words(Vec<Arg<'static>>),
     Hints(Vec<Arg<'static>>),
 }
 
-/// A broadcast to one server. Without content, it is the answer or the end of its link.
+/// A broadcast to one server. Without content, it stands for the answer, or for the failure of the
+/// link.
 #[derive(Debug)]
 pub struct Letter {
     from: usize,
@@ -40,7 +41,7 @@ pub type Awaited = Vec<(usize, Arc<AtomicBool>)>;
 pub struct Peers {
     pub world: Arc<World>,
     pub server: usize,
-    /// Its connection waits for them when the shipped code has returned.
+    /// The answers that the connection waits for after the production code has returned.
     pub awaited: Arc<std::sync::Mutex<Awaited>>,
 }
 
@@ -75,7 +76,8 @@ impl redis::Peers for Peers {
 }
 
 impl State {
-    /// Sends a broadcast behind the earlier ones. Returns what tells of its end, if that is awaited.
+    /// Sends a broadcast after the earlier ones. If it is awaited, returns a flag that is set when
+    /// it ends.
     fn send(
         &mut self,
         (from, to): (usize, usize),

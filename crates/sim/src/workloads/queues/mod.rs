@@ -1,8 +1,10 @@
-//! Redis clients that block, publish and scan at three servers, in virtual time (R51, R56, R57).
+//! Simulates Redis clients that block, publish and scan at three servers, in virtual time (R51,
+//! R56, R57).
 //!
-//! Each client is a coroutine with a shipped [`redis::Session`]. Its server has the shipped waiters and
-//! subscriptions, and the shipped [`Audience`] decides what it broadcasts. The store is a model, since
-//! whole clusters show that requests are atomic and happen once.
+//! Each client is a coroutine with a production [`redis::Session`]. Its server has the production
+//! waiters and subscriptions, and the production [`Audience`] decides what the server broadcasts.
+//! The store is a model, because the simulation of whole clusters already shows that requests are
+//! atomic and happen once.
 //!
 //! | file | what |
 //! |---|---|
@@ -11,15 +13,16 @@
 //! | `links` | broadcasts between the servers |
 //! | `store` | the records |
 //! | `turns` | the reports of waits, and tests of who goes first |
-//! | `clients` | what clients do, and what they demand of their replies |
-//! | `checks` | what must hold of all of them together |
+//! | `clients` | what clients do, and how they check their replies |
+//! | `checks` | the checks that span all clients |
 //! | `costs` | tests that count the tries of many idle clients |
 //!
-//! In half of the seeds, requests and broadcasts have *mishaps*: they are late, refused or lost.
+//! In half of the seeds, requests and broadcasts have message faults (*mishaps*): they are late,
+//! refused or lost.
 //!
 //! **Owns** its clients, their servers and a model of the store.
 //!
-//! **May call** the shipped `redis` and `node`, and the settings of `transactions/`.
+//! **May call** the production `redis` and `node`, and the settings of `transactions/`.
 
 mod checks;
 mod clients;
@@ -53,33 +56,33 @@ const SERVER_COUNT: usize = 3;
 /// When most clients begin. Producers begin at once.
 const BEGIN_AT: Nanos = 20 * MS;
 
-/// From then on there are no mishaps, and clients only wait.
+/// After this time there are no message faults, and clients only wait.
 const QUIET_AT: Nanos = 4 * SECOND;
 
-/// The longest delay of a mishap. It is above the time for which a publisher waits.
+/// The longest delay of a late message. It exceeds the time for which a publisher waits.
 const LATE_MAX: Nanos = 1500 * MS;
 
-/// What happens besides the steps of clients.
+/// An event other than a client's step.
 #[derive(Debug)]
 enum Happening {
     /// A client's wait may end.
     Wake,
     /// A broadcast arrives, or its answer.
     Letter(Letter),
-    /// The servers ask silent ones whether they are back.
+    /// The servers probe the silent ones, to learn whether they are back.
     Probe,
 }
 
-/// All that the clients share.
+/// The state that all clients share.
 #[derive(Debug)]
 struct State {
     now: Nanos,
     rng: Rng,
-    /// Mishaps in a thousand occasions.
+    /// The chance of a message fault, per thousand.
     mishap_rate: u32,
-    /// By time, and then in the order of their planning.
+    /// The scheduled events, by time and then in the order of scheduling.
     happenings: BTreeMap<(Nanos, u64), Happening>,
-    /// Rises with all that is planned.
+    /// A counter that rises with each scheduled event.
     counter: u64,
     store: Store,
     reporters: [WaitReporter; SERVER_COUNT],
@@ -89,13 +92,13 @@ struct State {
     log: Log,
 }
 
-/// The servers and the state. Shipped code is never called while the state is locked.
+/// The servers and the shared state. Production code is never called while the state is locked.
 #[derive(Debug)]
 struct World {
     servers: [Arc<Shared>; SERVER_COUNT],
-    /// How many of them have clients. A single one counts as standalone.
+    /// How many servers have clients. If only one has, it counts as standalone.
     used_server_count: usize,
-    /// Stands for time zero.
+    /// The instant that stands for time zero.
     origin: Instant,
     state: Mutex<State>,
 }
@@ -110,7 +113,7 @@ impl State {
         self.rng.u32(..1000) < self.mishap_rate && self.now < QUIET_AT
     }
 
-    /// Returns how long a message is on its way.
+    /// Draws the delay of a message.
     fn delay(&mut self) -> Nanos {
         if self.has_mishap() {
             self.rng.u64(..LATE_MAX) >> self.rng.u8(..6)
@@ -125,7 +128,7 @@ impl World {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lets the next thing happen, and returns its time.
+    /// Executes the next event, and returns its time.
     fn happen(&self) -> Nanos {
         let mut state = self.state();
         let ((now, _), happening) = state.happenings.pop_first().unwrap();
@@ -140,7 +143,7 @@ impl World {
     }
 }
 
-/// Lives through a seed. Returns how many jobs and messages have reached their clients.
+/// Runs a seed. Returns how many jobs and messages have reached their clients.
 ///
 /// # Errors
 /// The first broken promise.
@@ -154,7 +157,8 @@ pub fn run(seed: u64) -> Result<(usize, usize), String> {
     run_clients(rng, mishap_rate, used_server_count, all)
 }
 
-/// Does the same with clients that block while their empty database is pinned (R106).
+/// Runs a seed whose clients block while their empty database is being pinned (R106). Returns the
+/// same counts as `run`.
 ///
 /// # Errors
 /// The first broken promise.
@@ -195,7 +199,7 @@ fn run_clients(
         let world = Arc::clone(&world);
         Coroutine::new(move |turns, ()| {
             client(&mut Connection::open(&world, number, turns));
-            // Its last step may have woken others.
+            // The client's last step may have woken others.
             world.state().counter += 1;
         })
     };

@@ -1,4 +1,4 @@
-//! The records of all servers, as a map.
+//! A model of the store: the records of all servers, in one map.
 
 use std::collections::BTreeMap;
 
@@ -20,15 +20,15 @@ pub struct Store {
     pub pinned: record_names::Pinned,
     /// How many pages the last request has read.
     pub page_count: usize,
-    /// The length of the stream, unless a write may have changed it.
+    /// The cached length of the stream, or `None` if a write may have changed it.
     entry_count: Option<usize>,
     /// How many entries each consumer group was given. Consumers take one at a time.
     pub given_counts: BTreeMap<Vec<u8>, usize>,
-    /// What blocked clients have reported. All keys count as one slot.
+    /// The waits that blocked clients have reported. All keys count as one slot.
     pub waits: KnownWaits,
-    /// Whether the last request has left for them.
+    /// Whether the last request was held back so that blocked clients can go first.
     pub is_held: bool,
-    /// Whether the next request has waited long enough.
+    /// Whether the next request has been held back long enough, and ignores the blocked clients.
     pub ignores_waits: bool,
 }
 

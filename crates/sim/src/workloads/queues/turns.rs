@@ -1,4 +1,4 @@
-//! Carries the shipped reports of waits to the store (R90). They take no time.
+//! Delivers the production code's reports of blocked clients to the store, without delay (R90).
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use redis::host::AwaitedKey;
 
 use super::{State, World};
 
-/// The waits of one client, until this is dropped.
+/// The waits of one client. They end when this value is dropped.
 pub(super) struct Reported {
     world: Arc<World>,
     server: usize,
