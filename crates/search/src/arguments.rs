@@ -1,4 +1,4 @@
-//! Reads the arguments of a command from the front.
+//! A cursor over a command's arguments, which consumes them from the front.
 
 use std::ops::RangeInclusive;
 use std::str::FromStr;
@@ -13,7 +13,7 @@ pub(crate) fn parse<T: FromStr>(text: &[u8]) -> Option<T> {
     str::from_utf8(text).ok()?.parse().ok()
 }
 
-/// Parses a number that can be ordered. It may be infinite.
+/// Parses a number. Infinities are allowed, but NaN is not, because it has no order.
 pub(crate) fn parse_number(text: &[u8]) -> Option<f64> {
     // The addition turns -0 into 0.
     parse::<f64>(text).filter(|number| !number.is_nan()).map(|number| number + 0.0)
@@ -24,7 +24,7 @@ impl<'a> Arguments<'a> {
         self.0.is_empty()
     }
 
-    /// Takes the next argument in capital letters.
+    /// Takes the next argument, converted to upper case.
     pub(crate) fn keyword(&mut self) -> Option<String> {
         self.0.split_off_first().map(|word| shown(word).to_ascii_uppercase())
     }
@@ -41,7 +41,7 @@ impl<'a> Arguments<'a> {
         value.ok_or_else(|| Error::Argument(format!("{option} needs a value")))
     }
 
-    /// Takes the value of an option in capital letters.
+    /// Takes the value of an option, converted to upper case.
     pub(crate) fn choice(&mut self, option: &str) -> Result<String> {
         self.value(option).map(|value| shown(value).to_ascii_uppercase())
     }
@@ -61,7 +61,7 @@ impl<'a> Arguments<'a> {
         parse_number(self.value(option)?).filter(|number| range.contains(number)).ok_or_else(wrong)
     }
 
-    /// Takes a count, and so many arguments.
+    /// Takes a count, and then that many arguments.
     pub(crate) fn list(&mut self, option: &str, count_max: usize) -> Result<&'a [&'a [u8]]> {
         let count = self.count(option, 0..=count_max)?;
         let short =

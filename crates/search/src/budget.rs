@@ -1,4 +1,4 @@
-//! Limits the memory and the work that paths and fields take from a document.
+//! Limits the memory and the work that JSON paths and fields may spend on one document.
 //!
 //! A short path can select each value many times, and many fields can name the same value. The
 //! limits for a document depend only on its length, so all servers leave out the same documents.
@@ -14,11 +14,12 @@ use crate::limits::{
 };
 use crate::request::Order;
 
-/// A shorter JSON text takes so little memory when it is parsed that nothing counts it.
+/// A shorter JSON text needs so little memory when parsed that its memory is not counted.
 const COUNTED_TEXT_LEN_MIN: usize = 1024;
 
-/// A meter that stops the work with [`json::Error::TooLong`] when its bytes are used up. The steps
-/// count in `cost`, which several budgets may share, and end it with [`json::Error::Stopped`].
+/// A meter that stops the work with [`json::Error::TooLong`] when its bytes are used up. Steps are
+/// added to `cost`, which several budgets may share. Too many steps stop the work with
+/// [`json::Error::Stopped`].
 pub(crate) struct Budget<'c> {
     cost: &'c mut Cost,
     len: usize,
@@ -32,7 +33,7 @@ impl<'c> Budget<'c> {
         Self { cost, len: 0, len_max: PARSED_PATHS_LEN_MAX, step_count_max: usize::MAX }
     }
 
-    /// Returns the budget for following one path into a document of `document_len` bytes.
+    /// Returns the budget for evaluating one path on a document of `document_len` bytes.
     pub(crate) fn for_selection(document_len: usize, cost: &'c mut Cost) -> Self {
         Self {
             cost,
@@ -67,7 +68,7 @@ impl Allowance {
         Self(VALUES_BASE_LEN + VALUES_FACTOR * document_len)
     }
 
-    /// Takes `len` bytes. The error says what the field needs instead.
+    /// Subtracts `len` bytes from the allowance. The error says what the field needs instead.
     pub(crate) fn take(&mut self, len: usize) -> Result<(), &'static str> {
         self.0 = self.0.checked_sub(len).ok_or("fewer repetitions of the same values")?;
         Ok(())
@@ -75,7 +76,7 @@ impl Allowance {
 }
 
 impl Document {
-    /// Returns about how many more bytes it needs while its values are looked up.
+    /// Returns about how many extra bytes the document needs while it is parsed for lookups.
     #[must_use]
     pub fn parsed_len(&self) -> usize {
         match &self.body {
@@ -86,8 +87,9 @@ impl Document {
 }
 
 impl Search<'_> {
-    /// Returns the search with the memory that is left for the content of its hits, beside their
-    /// documents of `held_len` bytes. These are parsed one at a time.
+    /// Returns the search with its memory limit reduced to what is left for its hits' content.
+    /// Subtracts `held_len` bytes for the hits' documents, and the largest parsed form, since
+    /// documents are parsed one at a time.
     pub(crate) fn beside<'d>(
         self,
         held_len: usize,

@@ -1,4 +1,4 @@
-//! The names and values that a hit returns, in the order and the forms that Redis gives them.
+//! Builds a hit's content: the names and values that it returns, in Redis's order and formats.
 
 use json::{Cost, Layout, TextWriter, Value};
 
@@ -10,10 +10,10 @@ use crate::part::{Content, Hit, SortValue};
 use crate::request::{Order, Request, Returned};
 use crate::schema::{Field, Kind, Schema};
 
-/// The significant digits of a number that is no integer, as in Redis.
+/// The significant digits with which a non-integer is written, as in Redis.
 const DIGIT_COUNT: usize = 12;
 
-/// From this size on, a double does not have each integer.
+/// From this magnitude on, a double cannot represent every integer.
 const EXACT_INTEGER_END: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
 
 /// What a path has found: nothing, JSON's `null`, or a text.
@@ -23,12 +23,12 @@ type Found = Option<Option<Vec<u8>>>;
 struct Reader<'d> {
     opened: Opened<'d>,
     cost: Cost,
-    /// Most bytes of the values that are still to be read.
+    /// The most bytes that the remaining values may have.
     len_max: usize,
 }
 
 impl Document {
-    /// Returns the names and values that a request returns, which may have `len_max` bytes.
+    /// Returns the names and values that a request asks for, within a limit of `len_max` bytes.
     pub(crate) fn content(
         &self,
         request: &Request,
@@ -100,7 +100,7 @@ impl Document {
         Ok(content)
     }
 
-    /// Returns what a whole document's reply has under the name of the field of `SORTBY`.
+    /// Returns the value that a whole document's reply shows for the `SORTBY` field.
     fn sorted_value(&self, field: &Field, sorted: &SortValue<'_>, len_max: usize) -> Result<Found> {
         if let Body::Hash(pairs) = &self.body
             && let Some(own) = member(pairs, &field.name)
@@ -140,7 +140,7 @@ impl<'d> Reader<'d> {
         Ok(Self { opened, cost, len_max })
     }
 
-    /// Returns the first value of an index's field. Redis writes a hash's number anew.
+    /// Returns the first value of an index's field. As in Redis, a hash's number is reformatted.
     fn field(&mut self, field: &Field) -> Result<Found> {
         let mut found = self.first(&field.path)?;
         if let (Kind::Numeric, Some(Some(text))) = (&field.kind, &mut found)
@@ -194,7 +194,8 @@ pub(crate) fn number_text(number: f64) -> Vec<u8> {
     text.into_bytes()
 }
 
-/// Does the same, unless the text would have lost digits of what was stored.
+/// Writes a number like `number_text`, or returns `None` if that would lose digits of the stored
+/// value.
 fn exact_text(number: f64) -> Option<Vec<u8>> {
     let text = number_text(number);
     (number.abs() < EXACT_INTEGER_END && parse_number(&text) == Some(number)).then_some(text)

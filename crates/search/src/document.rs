@@ -1,6 +1,6 @@
-//! Takes the values of an index's fields from a document.
+//! Extracts the values of an index's fields from a document.
 //!
-//! As in Redis, a document with a value that does not fit its field is left out as a whole. A
+//! As in Redis, if one value does not fit its field, the whole document is left out of the index. A
 //! missing value and JSON's `null` fit any field.
 
 use json::{Cost, Tilde, Value};
@@ -14,14 +14,14 @@ use crate::schema::{Field, KeyType, Kind, Schema};
 use crate::vector::Floats;
 use crate::words::{self, Words, lowercase};
 
-/// A JSON value has at least so many bytes of its document: a digit and a comma.
+/// The fewest bytes that a JSON value takes in its document: a digit and a comma.
 const VALUE_LEN_MIN: usize = 2;
 
-/// The bytes that the index keeps of a text without `SORTABLE`. They fill a small allocation, and
-/// tell most texts apart, so `SORTBY` reads few documents beyond its page.
+/// The length of the prefix that the index keeps of a text without `SORTABLE`. Such a prefix fills
+/// a small allocation and tells most texts apart, so `SORTBY` reads few documents beyond its page.
 pub(crate) const TEXT_START_LEN: usize = 24;
 
-/// What a `GEO` field needs.
+/// The description of a valid `GEO` value, for error messages.
 const PLACE: &str = "a longitude and a latitude, such as 13.4,52.5";
 
 /// A key's value, as a server has read it.
@@ -31,9 +31,9 @@ pub struct Document {
     pub version: u64,
     /// When the key expires, in milliseconds since 1970-01-01 UTC.
     pub expires_at_ms: Option<u64>,
-    /// When the first of its fields expires.
+    /// When the first of the hash's fields expires.
     pub changes_at_ms: Option<u64>,
-    /// Its data.
+    /// The document's data.
     pub body: Body,
 }
 
@@ -46,7 +46,7 @@ pub enum Body {
     Json(Vec<u8>),
 }
 
-/// Where a document has some values.
+/// The location of a field's values in a document.
 #[derive(Debug)]
 pub(crate) enum Path {
     /// In this field of a hash.
@@ -55,29 +55,29 @@ pub(crate) enum Path {
     Json(json::Path),
 }
 
-/// The values of one field, in the form that the index has.
+/// The values of one field, in the form that the index stores.
 #[derive(Debug)]
 pub(crate) enum Values {
-    /// The tags, and what the document is sorted by unless that is the first tag.
+    /// The tags, and the document's sort text unless that is the first tag.
     Tags(Words, Option<Vec<u8>>),
-    /// Numbers, or the [scores](crate::grid) of places.
+    /// Numbers, or the [scores](crate::grid) of geographic points.
     Numbers(Vec<f64>),
-    /// The words, and what the document is sorted by: without `SORTABLE` only the text's start.
+    /// The words, and the document's sort text. Without `SORTABLE`, the sort text is only a prefix.
     Text(Words, Option<Vec<u8>>),
     Vectors(Floats),
 }
 
-/// What a document has in one field.
+/// A document's values in one field.
 #[derive(Debug)]
 pub(crate) struct FieldEntry {
     pub(crate) values: Values,
-    /// Whether the field is missing or has an empty value, if the index notes that.
+    /// Whether the field is missing or has an empty value, if the index tracks that.
     pub(crate) mark: Option<Mark>,
-    /// Whether `RETURN` gives something else than the first value, such as a whole JSON array.
+    /// Whether `RETURN` gives something other than the first value, such as a whole JSON array.
     pub(crate) is_irregular: bool,
 }
 
-/// Why a document is left out: the position of a field, and what that needs.
+/// Why a document is left out: the position of the offending field, and what the field needs.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Misfit {
     pub(crate) field: usize,
@@ -87,7 +87,7 @@ pub(crate) struct Misfit {
 /// The values of all fields of an index.
 pub(crate) type Entry = std::result::Result<Vec<FieldEntry>, Misfit>;
 
-/// A value, or what its field needs in its place.
+/// A value, or a description of what its field needs instead.
 type Fitting<T> = std::result::Result<T, &'static str>;
 
 /// A document whose values can be looked up.
@@ -117,7 +117,7 @@ impl Path {
 }
 
 impl Document {
-    /// Returns about how many bytes of memory it holds.
+    /// Returns about how many bytes of memory the document holds.
     #[must_use]
     pub fn memory_len(&self) -> usize {
         let pair_len = |pair: &(Vec<u8>, Vec<u8>)| size_of_val(pair) + pair.0.len() + pair.1.len();
@@ -158,8 +158,8 @@ pub(crate) fn member<'p>(pairs: &'p [(Vec<u8>, Vec<u8>)], name: &[u8]) -> Option
 }
 
 impl Opened<'_> {
-    /// Returns the bytes that an index can take values from. A hash may have been read with other
-    /// fields too, and those do not count.
+    /// Returns the number of bytes that the index can take values from. A hash may have been read
+    /// with other fields too, and those do not count.
     fn indexed_len(&self, schema: &Schema) -> usize {
         match self {
             Self::Hash(pairs) => {
@@ -180,7 +180,7 @@ impl Opened<'_> {
     ) -> Fitting<()> {
         match (self, &field.path) {
             (Self::Hash(pairs), Path::Member(name)) => {
-                // Libraries store a missing number or vector as an empty value.
+                // Client libraries store a missing number or vector as an empty value.
                 let is_value = |bytes: &&[u8]| {
                     !bytes.is_empty() || !matches!(field.kind, Kind::Numeric | Kind::Vector(_))
                 };
@@ -222,7 +222,7 @@ impl Values {
 }
 
 impl FieldEntry {
-    /// Sets the mark, if the field has the option for it.
+    /// Sets the mark, if the field has the option that indexes it.
     fn note(&mut self, mark: Mark, field: &Field) {
         if mark.is_indexed_in(field) {
             self.mark = Some(mark);

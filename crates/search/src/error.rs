@@ -17,7 +17,7 @@ pub enum Error {
         /// What is wrong there.
         problem: String,
     },
-    /// Redis may know this option, but Ringcask does not.
+    /// The option may exist in Redis, but Ringcask does not support it.
     #[error("{0} is not supported")]
     Unsupported(String),
     /// The search has used up its time.
@@ -29,12 +29,12 @@ pub enum Error {
     /// A document's record cannot be read, so the index may lack it.
     #[error("a document of this index cannot be read: {0}")]
     Unreadable(String),
-    /// A large hash was written during each try to read it.
+    /// A large hash was written during every attempt to read it.
     #[error("a large hash of this index changes faster than it can be read")]
     Busy,
 }
 
-/// Returns the beginning of a client's bytes, for an error.
+/// Returns the first 64 characters of a client's input, for an error message.
 pub(crate) fn shown(bytes: &[u8]) -> String {
     format!("{:.64}", String::from_utf8_lossy(bytes))
 }

@@ -1,41 +1,43 @@
-//! Points on the earth, their scores, and the cells that a search reads. `GEO` fields and the geo
-//! commands share them.
+//! Geohashing: points on the earth, their scores, and the cells that a search reads. `GEO` fields
+//! and the geo commands both use this file.
 //!
-//! A *cell* is one of 4^level rectangles into which the map is cut. Its number interleaves the bits
-//! of its row and its column, and a point's score is the number of its cell on level 26. So the
-//! points of any cell are one range of scores. The constants and the choice of cells are Redis's,
-//! because scores, distances and the order of an unsorted reply follow from them.
+//! A *cell* is one of 4^level rectangles into which the map is divided. A cell's number interleaves
+//! the bits of its row and its column, and a point's score is the number of its cell on level 26.
+//! So the points of any cell form one range of scores. The constants and the choice of cells are
+//! Redis's, because they determine scores, distances and the order of an unsorted reply.
 
 use std::ops::Range;
 
-/// The level of a score, which then has 52 bits and fits into a float.
+/// The level of the cells whose numbers are scores. A score then has 52 bits, and fits into a
+/// float.
 const SCORE_LEVEL: u32 = 26;
 
 const LONGITUDE_MAX: f64 = 180.0;
 
-/// Where the square map of Web Mercator (EPSG:3857) ends.
+/// The latitude at which the square map of Web Mercator (EPSG:3857) ends.
 const LATITUDE_MAX: f64 = 85.051_128_78;
 
 const EARTH_RADIUS_M: f64 = 6_372_797.560_856;
 
-/// Half the width of that map.
+/// Half the width of the Web Mercator map.
 const MAP_RADIUS_M: f64 = 20_037_726.37;
 
 const RADIANS_PER_DEGREE: f64 = std::f64::consts::PI / 180.0;
 
-/// Cells are narrower beyond each of these latitudes, so a search takes larger ones.
+/// Cells are narrower beyond each of these latitudes, so a search there uses larger cells.
 const HIGH_LATITUDES: [f64; 2] = [66.0, 80.0];
 
-/// The steps east and north from a search's own cell to each cell that it reads, in that order.
+/// The offsets east and north from a search's own cell to each cell that it reads, in reading
+/// order.
 const NEIGHBOURS: [(i32, i32); 9] =
     [(0, 0), (0, 1), (0, -1), (1, 0), (-1, 0), (1, 1), (-1, 1), (1, -1), (-1, -1)];
 
 const GEOHASH_LETTERS: &[u8; 32] = b"0123456789bcdefghjkmnpqrstuvwxyz";
 
-/// Each unit of length, with its metres.
+/// Each unit of length, with its size in metres.
 const UNITS: [(&str, f64); 4] = [("m", 1.0), ("km", 1000.0), ("ft", 0.3048), ("mi", 1609.34)];
 
-/// A place, in degrees.
+/// A point on the earth, in degrees.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Point {
     /// Degrees east.
@@ -47,16 +49,16 @@ pub struct Point {
 /// The area of a search, around its centre.
 #[derive(Clone, Copy, Debug)]
 pub enum Shape {
-    /// All within a distance.
+    /// All points within a distance of the centre.
     Circle {
-        /// That distance.
+        /// The radius in metres.
         radius_m: f64,
     },
     /// A rectangle.
     Box {
-        /// Its size from west to east.
+        /// The size from west to east.
         width_m: f64,
-        /// Its size from south to north.
+        /// The size from south to north.
         height_m: f64,
     },
 }
@@ -74,20 +76,21 @@ struct Bounds {
     max: Point,
 }
 
-/// Returns the metres of a unit of length, such as `km`.
+/// Returns the size in metres of a unit of length, such as `km`.
 #[must_use]
 pub fn unit_m(name: &[u8]) -> Option<f64> {
     let found = UNITS.iter().find(|(known, _)| name.eq_ignore_ascii_case(known.as_bytes()));
     found.map(|(_, unit_m)| *unit_m)
 }
 
-/// Returns which of 2^level equal parts between `-max` and `max` has a coordinate.
+/// Divides the range from `-max` to `max` into 2^level equal parts, and returns the part that
+/// contains a coordinate.
 #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it is 2^26 at most")]
 fn part_of(degrees: f64, max: f64, level: u32) -> u32 {
     ((degrees + max) / (2.0 * max) * f64::from(1_u32 << level)) as u32
 }
 
-/// Returns the coordinate at which such a part begins.
+/// Returns the coordinate at which a part from `part_of` begins.
 fn start_of(part: u32, max: f64, level: u32) -> f64 {
     -max + f64::from(part) / f64::from(1_u32 << level) * (2.0 * max)
 }
@@ -125,7 +128,7 @@ impl Cell {
         Bounds { min: corner(0), max: corner(1) }
     }
 
-    /// Returns the cell so many steps away. The map goes on at its other end.
+    /// Returns the cell at this offset. The map wraps around at its edges.
     fn moved(self, east: i32, north: i32) -> Self {
         let moved = |part: u32, step: i32| match step {
             0 => part,
@@ -136,7 +139,7 @@ impl Cell {
 }
 
 impl Point {
-    /// Parses the value of a `GEO` field: a longitude, a comma or a blank, and a latitude.
+    /// Parses the value of a `GEO` field: a longitude, a comma or a space, and a latitude.
     pub(crate) fn parse(text: &[u8]) -> Option<Self> {
         let (longitude, latitude) = str::from_utf8(text).ok()?.split_once([',', ' '])?;
         let longitude = longitude.parse().ok()?;
@@ -144,7 +147,7 @@ impl Point {
         Some(Self { longitude, latitude }).filter(|point| point.is_on_map())
     }
 
-    /// Returns whether the map has it.
+    /// Returns whether the point lies within the map's bounds.
     pub fn is_on_map(self) -> bool {
         self.longitude.abs() <= LONGITUDE_MAX && self.latitude.abs() <= LATITUDE_MAX
     }
@@ -159,12 +162,13 @@ impl Point {
         }
     }
 
-    /// Returns the score under which it is stored.
+    /// Returns the score under which the point is stored.
     pub fn score(self) -> f64 {
         Cell::of(self, SCORE_LEVEL).number() as f64
     }
 
-    /// Returns its standard geohash, whose map reaches the poles. The last of 11 letters is `0`.
+    /// Returns the point's standard geohash, whose map reaches the poles. The last of its 11
+    /// letters is `0`.
     pub fn geohash(self) -> Vec<u8> {
         let row = part_of(self.latitude, 90.0, SCORE_LEVEL);
         let bits = Cell { row, ..Cell::of(self, SCORE_LEVEL) }.number();
@@ -191,7 +195,7 @@ impl Point {
 }
 
 impl Shape {
-    /// Returns a point's distance from the centre, if it lies inside.
+    /// Returns a point's distance from the centre, if the point lies inside the shape.
     pub fn distance_inside(self, centre: Point, point: Point) -> Option<f64> {
         let distance_m = centre.distance_m(point);
         let is_inside = match self {
@@ -212,7 +216,7 @@ impl Shape {
         };
         let Point { longitude, latitude } = centre;
         let north = north_m / EARTH_RADIUS_M / RADIANS_PER_DEGREE;
-        // It spans the most degrees on its side towards the pole.
+        // The shape spans the most degrees of longitude on its side towards the pole.
         let widest_at = if latitude < 0.0 { latitude - north } else { latitude + north };
         let east =
             east_m / EARTH_RADIUS_M / (widest_at * RADIANS_PER_DEGREE).cos() / RADIANS_PER_DEGREE;
@@ -222,7 +226,7 @@ impl Shape {
         }
     }
 
-    /// Returns the level on which nine cells usually cover it.
+    /// Returns the level on which nine cells usually cover the shape.
     fn level(self, centre: Point) -> u32 {
         let radius_m = match self {
             Self::Circle { radius_m } => radius_m,
@@ -235,15 +239,15 @@ impl Shape {
         level.unwrap_or(SCORE_LEVEL).clamp(1, SCORE_LEVEL)
     }
 
-    /// Returns whether it comes so near to a pole that [`Self::score_ranges`] may miss points, as
-    /// Redis's geo commands do.
+    /// Returns whether the shape comes so near a pole that [`Self::score_ranges`] may miss points,
+    /// as Redis's geo commands do.
     pub(crate) fn is_polar(self, centre: Point) -> bool {
         let Bounds { min, max } = self.bounds(centre);
         let [_, highest] = HIGH_LATITUDES;
         min.latitude < -highest || max.latitude > highest
     }
 
-    /// Returns the ranges of scores in which its points are.
+    /// Returns the ranges of scores that contain the shape's points.
     pub fn score_ranges(self, centre: Point) -> Vec<Range<u64>> {
         let Bounds { min, max } = self.bounds(centre);
         let mut own = Cell::of(centre, self.level(centre));

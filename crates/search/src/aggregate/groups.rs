@@ -1,7 +1,8 @@
-//! `GROUPBY`: one row for each combination of values, in the order of their first rows.
+//! `GROUPBY`, which produces one row for each combination of the keys' values. Groups are in the
+//! order of their first rows.
 //!
-//! A missing property counts as null. A row with a list belongs to the group of each item, and with
-//! several lists to that of each combination.
+//! A missing property counts as null. If a key is a list, the row belongs to the group of each
+//! item. If several keys are lists, it belongs to the group of each combination of items.
 
 use foldhash::HashMap;
 
@@ -11,7 +12,8 @@ use super::table::{Column, Row};
 use super::value::Value;
 use crate::error::Result;
 
-/// The memory of a group besides its values: its entries in a table and a list, which may double.
+/// A group's memory besides its values: its entries in a hash table and a list, whose capacities
+/// may double.
 pub(super) const GROUP_LEN: usize = 256;
 
 /// A `GROUPBY` with its reducers. Its rows have the keys' values, and then the reducers' results.
@@ -61,7 +63,7 @@ impl Grouping {
         meter: &mut Meter<'_>,
     ) -> Result<()> {
         let items_in = |column: &Column| row.get(*column).map_or(&[][..], Value::items);
-        // An odometer over the items of all keys.
+        // Enumerate all combinations of the keys' items, like an odometer.
         let mut wheels: Vec<_> = self.keys.iter().map(|column| (items_in(column), 0)).collect();
         loop {
             let key = wheels.iter().map(|(items, index)| items.get(*index).unwrap_or(&Value::Null));

@@ -1,4 +1,4 @@
-//! `FT.HYBRID`: a search by text and one by vector, whose best hits become one ranking.
+//! `FT.HYBRID`: runs a text search and a vector search, and fuses their best hits into one ranking.
 //!
 //! ```text
 //! SEARCH query [SCORER scorer] [YIELD_SCORE_AS name]
@@ -24,30 +24,32 @@ use crate::request::Request;
 use crate::schema::{Kind, Metric, Schema};
 use crate::words::is_in_word;
 
-/// The defaults of Redis: the neighbours, the hits of each search that count, and the methods'.
+/// Redis's defaults: the number of neighbours, the number of hits that each search contributes, and
+/// the parameters of the fusion methods.
 const USUAL_NEIGHBOUR_COUNT: usize = 10;
 const USUAL_WINDOW: usize = 20;
 const USUAL_CONSTANT: f64 = 60.0;
 const USUAL_WEIGHTS: [f64; 2] = [0.3, 0.7];
 
-/// Most arguments of `KNN`, `RANGE` and `COMBINE`: each parameter with its value, and some to spare.
+/// The most arguments of `KNN`, `RANGE` and `COMBINE`: enough for each parameter with its value,
+/// and some to spare.
 const PARAMETER_ARG_COUNT_MAX: usize = 16;
 
-/// What the search by vector calls its distance. No reply has it.
+/// The internal name of the vector search's distance. It appears in no reply.
 const DISTANCE: &str = "__hybrid_distance";
 
 const YIELD: &str = "YIELD_SCORE_AS";
 
-/// How a hit of one search counts for the combined score.
+/// How a hit of one search contributes to the combined score.
 #[derive(Clone, Copy, Debug)]
 enum Method {
     /// Reciprocal rank fusion (Cormack, Clarke and Büttcher): `1 / (constant + rank)`.
     Rank { constant: f64 },
-    /// By its score, with a weight for each search.
+    /// A weighted sum of the scores, with one weight for each search.
     Linear { weights: [f64; 2] },
 }
 
-/// How the hits of the search by text, and of that by vector, become rows.
+/// The settings for fusing the hits of the text search and the vector search into rows.
 #[derive(Debug)]
 pub(super) struct Fusion {
     method: Method,
@@ -56,7 +58,7 @@ pub(super) struct Fusion {
     score_columns: [Option<Column>; 2],
 }
 
-/// A document with its combined score, and its single scores with their columns.
+/// A document with its combined score, and its score in each search with the column for that score.
 type Fused = (Hit<'static>, Vec<(Column, f64)>);
 
 /// The arguments before the pipeline.
@@ -71,7 +73,7 @@ struct Head<'a> {
     filter: Option<&'a [u8]>,
     method: Option<Method>,
     window: Option<usize>,
-    /// What the rows call the scores of the two searches, and the combined one.
+    /// The property names for the scores of the two searches, and for the combined score.
     score_names: [Option<&'a [u8]>; 2],
     combined_name: Option<&'a [u8]>,
 }
@@ -121,7 +123,7 @@ impl<'a> Head<'a> {
                         self.radius = Some(list.number("RADIUS", 0.0..=f64::INFINITY)?)
                     }
                     YIELD => self.score_names[1] = Some(list.value(YIELD)?),
-                    // These change no exact answer.
+                    // These options tune approximate searches, and do not affect an exact answer.
                     "EF_RUNTIME" | "EPSILON" | "SHARD_K_RATIO" => _ = list.value(&option)?,
                     _ => return Err(Error::Unsupported(format!("the option {option} of VSIM"))),
                 }
@@ -170,7 +172,7 @@ impl<'a> Head<'a> {
         Ok(())
     }
 
-    /// Returns the query of the search by vector.
+    /// Returns the query of the vector search.
     fn vector_query(&self) -> Vec<u8> {
         let mut field = vec![b'@'];
         for byte in self.field {
@@ -215,7 +217,7 @@ impl<'a> Head<'a> {
 }
 
 impl<'a> Aggregation<'a> {
-    /// Parses the arguments of `FT.HYBRID` behind the index's name.
+    /// Parses the arguments of `FT.HYBRID` that follow the index's name.
     ///
     /// # Errors
     /// A query, an option or an expression is wrong, or not supported.
@@ -286,7 +288,7 @@ impl Fusion {
                 scores.extend(column.map(|column| (column, score)));
             }
         }
-        // The sort is stable, so ties go by key.
+        // The sort is stable, so ties stay ordered by key.
         let mut ranking: Vec<_> = found.into_values().collect();
         ranking.sort_by(|(one, _), (other, _)| other.score.total_cmp(&one.score));
         let rows = ranking.into_iter().map(|(hit, scores)| {
@@ -297,7 +299,8 @@ impl Fusion {
         rows.collect()
     }
 
-    /// Returns a score that is 1 for the same vector, and falls with the distance.
+    /// Converts a distance to a score, which is 1 for identical vectors and falls as the distance
+    /// grows.
     fn similarity(&self, distance: f64) -> f64 {
         match self.metric {
             Metric::L2 => 1.0 / (1.0 + distance),

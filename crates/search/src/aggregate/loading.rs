@@ -1,8 +1,8 @@
 //! Asks a search for the values that a pipeline needs, and turns its hits into rows.
 //!
-//! The search returns each value under the number of its column. It returns only texts, so the type
-//! of a value comes from its field. For a JSON path outside the schema only the document knows the
-//! type, so that is fetched too if a step reads the value.
+//! The search returns each value under the number of its column. It returns only texts, so a
+//! value's type comes from its field. For a JSON path outside the schema only the document has the
+//! type, so the document is fetched too if a step reads the value.
 
 use std::borrow::Cow;
 
@@ -33,12 +33,12 @@ enum Source<'a> {
     Stored(Stored<'a>),
 }
 
-/// A value of the document.
+/// A value that is stored in the document.
 #[derive(Debug)]
 struct Stored<'a> {
-    /// What `RETURN` calls it.
+    /// The value's name in `RETURN`.
     name: Cow<'a, [u8]>,
-    /// The field of a hash that has it.
+    /// The hash field that holds the value.
     member: Cow<'a, [u8]>,
     form: Form,
     /// Whether JSON's `null` counts as missing, as in a `SORTABLE` field that was not loaded.
@@ -49,24 +49,25 @@ struct Stored<'a> {
 #[derive(Debug)]
 enum Form {
     Text,
-    /// Redis gives a step the `SORTABLE` field of a hash in small letters, unless it was loaded.
+    /// Redis gives steps a hash's `SORTABLE` field in lower case, unless the field was loaded.
     Lowercase,
     Number,
-    /// It is a number if the JSON document has one there. Only a step can tell the difference.
+    /// The value is a number if the JSON document has a number there. The type matters only if a
+    /// step reads the value.
     Untyped {
         is_read: bool,
     },
 }
 
-/// The first hits in some order.
+/// A request for only the first `count` hits, in a given order.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Page<'l> {
-    /// The field of the search's `SORTBY`, and whether that is descending.
+    /// The field of the search's `SORTBY`, and whether the order is descending.
     pub(super) order: Option<(&'l [u8], bool)>,
     pub(super) count: usize,
 }
 
-/// The columns that come from hits.
+/// Fills the columns whose values come from hits.
 #[derive(Debug, Default)]
 pub(super) struct Loader<'a> {
     sources: Vec<(Column, Source<'a>)>,
@@ -110,7 +111,7 @@ impl<'a> Loader<'a> {
         self.has_whole_document = true;
     }
 
-    /// Adds what `LOAD` names.
+    /// Adds a column that `LOAD` names.
     pub(super) fn add(&mut self, column: Column, identifier: &'a [u8], schema: &Schema) {
         let stored = |form| {
             Source::Stored(Stored {
@@ -168,7 +169,8 @@ impl<'a> Loader<'a> {
         Ok(())
     }
 
-    /// Returns whether a column has a `SORTABLE` field in the form that Redis keeps for sorting.
+    /// Returns whether a column holds a `SORTABLE` field in the normalized form that Redis keeps
+    /// for sorting.
     pub(super) fn is_normalized(&self, column: Column) -> bool {
         self.stored_in(column)
             .is_some_and(|it| matches!(it.form, Form::Lowercase) || (it.lacks_null && self.is_json))
@@ -185,7 +187,8 @@ impl<'a> Loader<'a> {
         self.stored().find(|(own, _)| *own == column).map(|(_, stored)| stored)
     }
 
-    /// Returns the field of a column, if an index has its values as the column gets them.
+    /// Returns a column's field, if the index stores the field's values in the same form as the
+    /// column needs.
     pub(super) fn indexed_field<'s>(
         &self,
         column: Column,
@@ -207,7 +210,8 @@ impl<'a> Loader<'a> {
         self.has_whole_document && !self.is_json
     }
 
-    /// Returns the first `count` hits in the order of `keys`, if a search has that order.
+    /// Returns the page of the first `count` hits in the order of `keys`, if a search can produce
+    /// that order.
     pub(super) fn page(&self, keys: &[SortKey], count: usize, schema: &Schema) -> Option<Page<'_>> {
         let order = match keys {
             _ if count > HIT_COUNT_MAX => return None,
@@ -285,7 +289,7 @@ impl<'a> Loader<'a> {
         for (column, stored) in self.stored() {
             meter.work(pairs.len())?;
             let Some(text) = member(&pairs, &stored.member) else { continue };
-            // Many columns can copy the same field.
+            // Charge for each copy, because many columns can copy the same field.
             meter.hold_temporary(text.len())?;
             stored.form.value_of(text).into_iter().for_each(|value| row.set(column, value));
         }
@@ -343,7 +347,8 @@ impl<'a> Loader<'a> {
 }
 
 impl Form {
-    /// Returns the value of a returned text. An empty number is missing, as it is in the index.
+    /// Converts a returned text to a value. An empty numeric field counts as missing, as it does in
+    /// the index.
     fn value_of(&self, text: &[u8]) -> Option<Value> {
         Some(match self {
             Self::Number if text.is_empty() => return None,

@@ -2,31 +2,32 @@
 
 use crate::error::{Error, Result};
 
-/// The time is checked after so much work: bytes that were copied or looked at.
+/// The time is checked after this much work, measured in bytes copied or read.
 const CHECK_WORK_LEN: usize = 1 << 18;
 
-/// The bytes that any operation on a value counts as.
+/// The fixed cost of any operation on a value, in bytes of work.
 const OPERATION_WORK_LEN: usize = 64;
 
-/// A claim exceeds the need by this part of it, so that there are few claims.
+/// A claim of memory exceeds the need by one part in this many, so that few claims are needed.
 const SPARE_PART: usize = 8;
 
-/// What the host allows a pipeline.
+/// The host's callbacks, which limit a pipeline's time and memory.
 pub struct Resources<'a> {
     /// Returns whether the pipeline has used up its time.
     pub is_late: &'a dyn Fn() -> bool,
-    /// Claims so many bytes in all, and returns whether the request has got them.
+    /// Claims this many bytes in total, and returns whether the request has got them.
     pub claim: &'a mut dyn FnMut(usize) -> bool,
 }
 
-/// Counts work and memory. A shared value counts for each row, because the reply copies it.
+/// Counts work and memory. A value that rows share counts once for each row, because the reply
+/// copies it.
 pub(super) struct Meter<'a> {
     resources: Resources<'a>,
     /// The work since the last check of the time.
     work_len: usize,
     /// The memory of rows and groups. Dropped rows still count.
     held_len: usize,
-    /// The memory of the intermediate values of the present expression.
+    /// The memory of the current expression's intermediate values.
     temporary_len: usize,
     claimed_len: usize,
 }
@@ -36,7 +37,7 @@ impl<'a> Meter<'a> {
         Self { resources, work_len: 0, held_len: 0, temporary_len: 0, claimed_len: 0 }
     }
 
-    /// Counts one operation that looks at `len` bytes.
+    /// Counts one operation that reads `len` bytes.
     pub(super) fn work(&mut self, len: usize) -> Result<()> {
         self.work_len = self.work_len.saturating_add(len).saturating_add(OPERATION_WORK_LEN);
         if self.work_len < CHECK_WORK_LEN {
@@ -53,7 +54,8 @@ impl<'a> Meter<'a> {
         self.work(len)
     }
 
-    /// Does the same until [`free_temporaries`](Self::free_temporaries).
+    /// Counts `len` bytes until [`free_temporaries`](Self::free_temporaries), and the work of
+    /// writing them.
     pub(super) fn hold_temporary(&mut self, len: usize) -> Result<()> {
         self.temporary_len = self.temporary_len.saturating_add(len);
         self.claim()?;

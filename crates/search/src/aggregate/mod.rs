@@ -7,7 +7,8 @@
 //! ```
 //!
 //! The primaries see an ordinary search, so permissions and consistency are those of `FT.SEARCH`.
-//! The pipeline runs where the parts are merged, and so its result does not depend on the placement.
+//! The pipeline runs on the server that merges the primaries' parts, so its result does not depend
+//! on the placement.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -17,7 +18,7 @@
 //! | `loading` | asks a search for the columns, and turns its hits into rows |
 //! | `steps` | applies, filters and sorts |
 //! | `groups`, `reducers` | `GROUPBY` and `REDUCE` |
-//! | `tallied` | a first `GROUPBY` that the primaries begin |
+//! | `tallied` | a first `GROUPBY` that the primaries partly compute |
 //! | `expression/` | parses and evaluates the expressions of `APPLY` and `FILTER` |
 //! | `table`, `value` | rows, and what they hold |
 //! | `meter`, `limits` | time and memory; the limits of the arguments |
@@ -69,15 +70,15 @@ pub struct Aggregation<'a> {
     pub cursor: Option<CursorOptions>,
     /// The arguments of each search.
     searches: Vec<Vec<Cow<'a, [u8]>>>,
-    /// `None` if there is only one search.
+    /// How the hits of two searches are fused, or `None` if there is only one search.
     fusion: Option<Fusion>,
     plan: Plan<'a>,
-    /// The plan's first step, if the primaries begin it.
+    /// The plan's first step, if the primaries partly compute it.
     tallied: Option<TalliedGrouping>,
 }
 
 impl<'a> Aggregation<'a> {
-    /// Parses the arguments of `FT.AGGREGATE` behind the index's name.
+    /// Parses the arguments of `FT.AGGREGATE` that follow the index's name.
     ///
     /// # Errors
     /// The query, an option or an expression is wrong, or not supported.
@@ -87,7 +88,7 @@ impl<'a> Aggregation<'a> {
         let Clauses { search_options, pipeline, has_scores, scorer, cursor } =
             Clauses::parse(args)?;
         search_args.extend(search_options);
-        // redis-py names a scorer in each aggregation, also in one that has no scores.
+        // redis-py names a scorer in every aggregation, even in one without scores.
         if has_scores && let Some(scorer) = scorer {
             search_args.push(b"SCORER");
             search_args.push(scorer);
@@ -107,7 +108,8 @@ impl<'a> Aggregation<'a> {
         Ok(Self { cursor, searches: vec![search_args], fusion: None, plan, tallied: None })
     }
 
-    /// Lets the primaries begin a first `GROUPBY`, if they can. That needs format level 10 (R48).
+    /// Pushes a first `GROUPBY` down to the primaries, if they can compute it. This needs format
+    /// level 10 (R48).
     pub fn group_at_primaries(&mut self, schema: &Schema) {
         // The nearest vectors are known only when all parts are merged.
         if let ([search], None) = (&mut self.searches[..], &self.tallied)
@@ -127,10 +129,10 @@ impl<'a> Aggregation<'a> {
         self.searches.iter().map(|args| args.iter().map(|arg| &**arg).collect())
     }
 
-    /// Executes the pipeline on the whole answers of its searches. `seed` is for `RANDOM_SAMPLE`.
+    /// Executes the pipeline on the merged answers of its searches. `seed` is for `RANDOM_SAMPLE`.
     ///
     /// # Errors
-    /// An expression does not fit a row, or the pipeline has passed a limit.
+    /// An expression cannot be evaluated for a row, or the pipeline has exceeded a limit.
     pub fn run(
         &self,
         answers: Vec<Part>,
@@ -150,7 +152,8 @@ impl<'a> Aggregation<'a> {
         Ok(table)
     }
 
-    /// Returns the rows before the first step, or behind it if the primaries have begun it.
+    /// Returns the rows before the first step, or after it if that step was pushed down to the
+    /// primaries.
     fn load(
         &self,
         mut answers: Vec<Part>,

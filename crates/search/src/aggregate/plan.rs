@@ -1,7 +1,8 @@
 //! Gives each property a column, and turns the clauses into steps.
 //!
-//! Up to the first `GROUPBY` a row is a document, and a clause that names a field of the index loads
-//! it. Each `GROUPBY` begins new rows, which have only its properties and its reducers.
+//! Up to the first `GROUPBY` a row is a document, and a clause that names a field of the index
+//! loads that field. Each `GROUPBY` produces new rows, which have only its keys and its reducers'
+//! results.
 
 use super::clauses::{Arrangement, Clause, ReduceClause};
 use super::expression::Expression;
@@ -26,19 +27,20 @@ pub(super) struct Plan<'a> {
     pub(super) shown: Vec<(Vec<u8>, Column)>,
 }
 
-/// A plan for the clauses so far.
+/// Builds a plan, one clause at a time.
 pub(super) struct Planner<'a, 's> {
     plan: Plan<'a>,
     schema: &'s Schema,
-    /// The columns of the present rows.
+    /// The number of columns in the current rows.
     column_count: usize,
     is_grouped: bool,
-    /// The columns whose lists a reducer has made.
+    /// The columns that hold lists made by a reducer.
     lists: Vec<Column>,
 }
 
 impl Plan<'_> {
-    /// Returns the only hits that the first step keeps, if a search can find just these.
+    /// Returns the page of hits that the first step keeps, if a search can return exactly that
+    /// page.
     pub(super) fn page(&self, schema: &Schema) -> Option<Page<'_>> {
         let Step::Arrange { keys, offset, count } = self.steps.first()? else { return None };
         self.loader.page(keys, offset + count, schema)
@@ -67,7 +69,8 @@ impl<'a, 's> Planner<'a, 's> {
         column
     }
 
-    /// Adds the pipeline. Steps can read the `hidden` column, but the reply lacks it.
+    /// Adds the pipeline's clauses, and returns the plan. Steps can read the `hidden` column, but
+    /// the reply omits it.
     pub(super) fn finish(
         mut self,
         clauses: Vec<Clause<'a>>,
@@ -121,7 +124,8 @@ impl<'a, 's> Planner<'a, 's> {
     }
 
     fn load(&mut self, identifier: &'a [u8], name: &[u8]) {
-        // As in Redis, `LOAD` replaces no property, except a normalized one by the stored one.
+        // As in Redis, `LOAD` does not replace an existing property, except that the stored value
+        // replaces a normalized one.
         if self.find(name).is_none_or(|column| self.plan.loader.is_normalized(column)) {
             let column = self.define(name);
             self.plan.loader.add(column, identifier, self.schema);
@@ -159,7 +163,7 @@ impl<'a, 's> Planner<'a, 's> {
         let mut keys = Vec::<SortKey>::new();
         for (name, is_descending) in &arrangement.keys {
             let column = self.read(name)?;
-            // A repeated key decides nothing, and would multiply the work of the sort.
+            // A repeated key cannot change the order, and would multiply the work of the sort.
             if keys.iter().all(|key| key.column != column) {
                 keys.push(SortKey { column, is_descending: *is_descending });
             }

@@ -1,7 +1,7 @@
-//! `REDUCE`: one value for the rows of a group.
+//! `REDUCE`: computes one value from the rows of a group.
 //!
-//! Each reducer skips the rows without a value that it can use. The results for a group without any
-//! are those of Redis 8. All results are exact, also where Redis estimates.
+//! Each reducer skips the rows that have no value it can use. If a group has no usable value, the
+//! result is the same as in Redis 8. All results are exact, even where Redis estimates.
 
 use foldhash::HashSet;
 
@@ -22,7 +22,7 @@ const ENTRY_LEN: usize = 32;
 #[derive(Debug)]
 pub(super) enum Reducer {
     Count,
-    /// The value of the first row, or of the first in this order.
+    /// The value in the group's first row. With a sort key, it is the first row in that order.
     FirstValue(Column, Option<SortKey>),
     /// A function of all values in a column.
     Of(Column, Summary),
@@ -30,7 +30,7 @@ pub(super) enum Reducer {
     OfItems(Column, Summary),
 }
 
-/// A function of some values.
+/// An aggregate function of many values.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Summary {
     Sum,
@@ -85,8 +85,8 @@ impl Reducer {
         Ok(reducer)
     }
 
-    /// Lets it take the items of `lists`, the columns whose lists a reducer has made. As in Redis, a
-    /// list from `APPLY` stays one value.
+    /// Makes the reducer work on list items if its column is in `lists`, the columns whose lists a
+    /// reducer has made. As in Redis, a list from `APPLY` stays one value.
     pub(super) fn with_items_of(self, lists: &[Column]) -> Self {
         match self {
             Self::Of(column, summary) if summary.takes_items() && lists.contains(&column) => {
@@ -96,7 +96,7 @@ impl Reducer {
         }
     }
 
-    /// Returns whether its result belongs to the `lists` of the next step.
+    /// Returns whether the reducer's result is a list that belongs in the next step's `lists`.
     pub(super) fn makes_list(&self, lists: &[Column]) -> bool {
         match self {
             Self::Count => false,
@@ -107,7 +107,7 @@ impl Reducer {
         }
     }
 
-    /// Returns the name of a clause's result. Without `AS` it is the one that Redis makes up.
+    /// Returns the name of a clause's result. Without `AS`, it is the name that Redis generates.
     pub(super) fn name(clause: &ReduceClause<'_>) -> Vec<u8> {
         if let Some(name) = clause.name {
             return name.to_vec();
@@ -148,7 +148,7 @@ impl Reducer {
     }
 }
 
-/// Returns the value of the first row in an order, in which null comes last like a missing value.
+/// Returns the value in the first row when sorted by `key`. Null sorts last, like a missing value.
 fn first_by(rows: &[&Row], column: Column, key: SortKey, meter: &mut Meter<'_>) -> Result<Value> {
     let mut best: Option<(Option<&Value>, Option<&Value>)> = None;
     for row in rows {
@@ -208,7 +208,8 @@ fn standard_deviation(numbers: impl Iterator<Item = f64>) -> f64 {
     if count > 1.0 { f64::sqrt(squares / (count - 1.0)) } else { 0.0 }
 }
 
-/// Returns the lowest number that `fraction` of all do not exceed: the nearest rank.
+/// Returns a quantile by the nearest-rank method: the lowest number such that `fraction` of all
+/// numbers do not exceed it.
 fn quantile(mut numbers: Vec<f64>, fraction: f64) -> f64 {
     if numbers.is_empty() {
         return f64::NAN;

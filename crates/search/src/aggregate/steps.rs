@@ -1,4 +1,4 @@
-//! The steps of a pipeline. Each takes all rows before the next begins.
+//! The steps of a pipeline. Each step processes all rows before the next begins.
 
 use std::cmp::Ordering;
 
@@ -16,7 +16,7 @@ pub(super) struct SortKey {
     pub(super) is_descending: bool,
 }
 
-/// A step.
+/// A step of a pipeline.
 #[derive(Debug)]
 pub(super) enum Step {
     Apply {
@@ -73,7 +73,8 @@ fn filter(table: &mut Table, expression: &Expression, meter: &mut Meter<'_>) -> 
     Ok(())
 }
 
-/// Sorts stably. Nothing can interrupt that, but the rows' memory limits its work.
+/// Sorts the rows stably. The sort cannot be interrupted, but the limit on the rows' memory bounds
+/// its work.
 fn sort(rows: &mut [Row], keys: &[SortKey], meter: &mut Meter<'_>) -> Result<()> {
     if keys.is_empty() {
         return Ok(());

@@ -1,4 +1,4 @@
-//! The rows that pass through a pipeline, and that its reply has.
+//! The rows that pass through a pipeline, and the table that becomes its reply.
 
 use super::value::Value;
 
@@ -9,7 +9,7 @@ pub(super) struct Column(pub(super) usize);
 /// A document or a group.
 #[derive(Debug, Default)]
 pub struct Row {
-    /// The values by their columns. `None`: the document lacks the property.
+    /// The values, by column. `None` means that the document lacks the property.
     pub(super) values: Vec<Option<Value>>,
     /// The names and values that `LOAD *` has found.
     pub(super) others: Vec<(Vec<u8>, Value)>,
@@ -55,7 +55,7 @@ impl Row {
 }
 
 impl Table {
-    /// Returns the names and values that the reply has for a row.
+    /// Returns a row's names and values for the reply.
     #[must_use]
     pub fn properties<'t>(&'t self, row: &'t Row) -> Vec<(&'t [u8], &'t Value)> {
         let named = self.columns.iter();

@@ -1,7 +1,9 @@
-//! A first `GROUPBY` that the primaries begin ([`crate::tally`]), and that is finished here.
+//! Finishes a first `GROUPBY` from the partial results, called tallies, that the primaries compute
+//! ([`crate::tally`]).
 //!
-//! It groups by tags, texts and numbers of the index, and has only `COUNT`, and `SUM`, `AVG`, `MIN`
-//! and `MAX` of numeric fields. Its rows are those of [`Grouping::run`], in the same order.
+//! This works for a grouping by the index's tag, text and numeric fields, whose reducers are only
+//! `COUNT`, and `SUM`, `AVG`, `MIN` and `MAX` of numeric fields. The rows are the same as those of
+//! [`Grouping::run`], in the same order.
 
 use foldhash::HashMap;
 
@@ -16,7 +18,7 @@ use crate::part::{Hit, SortValue};
 use crate::schema::{Kind, Schema};
 use crate::tally::{Measure, TALLY, Tally};
 
-/// What a reducer takes from a tally.
+/// How a reducer's result is read from a tally.
 #[derive(Clone, Copy, Debug)]
 enum Reading {
     Count,
@@ -51,7 +53,8 @@ fn malformed() -> Error {
 }
 
 impl TalliedGrouping {
-    /// Returns a grouping in this form, with the options for its search, if it has this form.
+    /// Converts a grouping to tallies, and returns it with the options for its search. Returns
+    /// `None` if tallies cannot compute the grouping.
     pub(super) fn new(
         grouping: &Grouping,
         loader: &Loader<'_>,

@@ -1,4 +1,4 @@
-//! What a property of a row holds.
+//! The dynamically typed values that the properties of a row hold.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crate::arguments::parse_number;
 use crate::content::number_text;
 
-/// The counters of an `Arc`, and the allocator's header.
+/// The overhead of an allocation: an `Arc`'s counters, and the allocator's header.
 const ALLOCATION_LEN: usize = 32;
 
 /// The value of a property.
@@ -17,7 +17,7 @@ const ALLOCATION_LEN: usize = 32;
 /// highest number and equals itself.
 #[derive(Clone, Debug)]
 pub enum Value {
-    /// JSON's `null`, or what a function or a group has in place of a value.
+    /// JSON's `null`, or the result of a function or group that has no value.
     Null,
     /// A number.
     Number(f64),
@@ -27,7 +27,7 @@ pub enum Value {
     List(Arc<[Value]>),
 }
 
-/// Returns the one form of all numbers that count as equal to this one.
+/// Returns the canonical form of a number, so that numbers which count as equal have the same bits.
 fn canonical(number: f64) -> f64 {
     if number.is_nan() { f64::NAN.abs() } else { number + 0.0 }
 }
@@ -45,7 +45,7 @@ impl Value {
         Self::Number(count as f64)
     }
 
-    /// Returns a number, or the number that a text spells.
+    /// Returns the value as a number, parsing it if it is a text.
     pub(super) fn to_number(&self) -> Option<f64> {
         match self {
             Self::Number(number) => Some(*number),
@@ -54,7 +54,8 @@ impl Value {
         }
     }
 
-    /// Returns a text, or a number as Redis writes it. Null and lists are empty.
+    /// Returns the value as text. A number is formatted as in Redis, and null and lists give an
+    /// empty text.
     #[must_use]
     pub fn to_text(&self) -> Cow<'_, [u8]> {
         match self {

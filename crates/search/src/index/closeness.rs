@@ -1,7 +1,8 @@
 //! Checks `SLOP` and `INORDER`: whether a document has the parts of an intersection close together.
 //!
-//! As in Redis, a document's texts follow each other in the order of the schema, and a part stands
-//! wherever one of its words does. A part without a word in the document, such as a tag, is ignored.
+//! As in Redis, a document's text fields count as one text, in the order of the schema. A part of
+//! the intersection occurs wherever one of its words does. A part without a word in the document,
+//! such as a tag, is ignored.
 
 use super::ranking::{Search, Timer};
 use super::word_tables::{WordTable, walk};
@@ -9,7 +10,7 @@ use super::{DocumentId, Index};
 use crate::error::Result;
 use crate::query::{Closeness, Node};
 
-/// The test of one intersection.
+/// The `SLOP` and `INORDER` test of one intersection.
 pub(super) struct ClosenessTest<'a> {
     closeness: Closeness,
     tables: Vec<WordTable<'a>>,
@@ -46,11 +47,11 @@ impl<'a> ClosenessTest<'a> {
             return Ok(true);
         }
 
-        // The window may have the parts themselves, and the slop.
+        // The window may span the parts themselves, plus the slop.
         let distance_max =
             self.closeness.slop.unwrap_or(usize::MAX).saturating_add(present.len() - 1);
-        // For each present part its last position. If the order matters, it is instead the last
-        // position of the first part from which all parts up to this one follow in order.
+        // Track the last position of each present part. If the order matters, track instead the
+        // last position of the first part from which all parts up to this one follow in order.
         let mut starts = vec![None; present.len()];
         self.find(id, timer, |part, position| {
             let rank = present.partition_point(|other| *other < part);
@@ -68,8 +69,8 @@ impl<'a> ClosenessTest<'a> {
         })
     }
 
-    /// Gives `is_found` each part with each of its positions, in the order of the document, until
-    /// it returns `true`.
+    /// Calls `is_found` with each occurrence of a part, in the order of the document, until it
+    /// returns `true`.
     fn find(
         &self,
         id: DocumentId,

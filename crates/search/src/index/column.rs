@@ -1,14 +1,14 @@
-//! A value for each small number, such as that of a document.
+//! A growable array that maps small ids, such as document ids, to values.
 
-/// The values of one block. A column grows by blocks, so it never holds twice what it needs, and
-/// never copies much.
+/// The number of values in one block. A column grows by blocks, so it never holds twice the memory
+/// that it needs, and never copies much.
 const BLOCK_LEN: usize = 1024;
 
-/// A value for each number. Those that were never set have the default.
+/// A value for each id. Ids that were never set have the default value.
 #[derive(Debug, Default)]
 pub(super) struct Column<T> {
     blocks: Vec<Vec<T>>,
-    /// The number behind the highest that was set.
+    /// One more than the highest id that was set.
     next_id: u32,
 }
 
@@ -51,7 +51,7 @@ impl<T: Default> Column<T> {
         (0..).zip(self.blocks.iter().flatten())
     }
 
-    /// Returns its own bytes, without those that its values point to.
+    /// Returns the column's own bytes, without those that its values point to.
     pub(super) fn memory_len(&self) -> usize {
         self.next_id as usize * size_of::<T>()
     }

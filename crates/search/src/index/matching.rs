@@ -1,7 +1,7 @@
 //! Finds the documents that meet a condition.
 //!
-//! Each condition gets the *candidates* that the earlier ones of its intersection have left. So a
-//! range, a phrase or a distance looks only at the documents that the cheap conditions let pass.
+//! Each condition of an intersection gets only the *candidates* that passed the earlier ones. So a
+//! range, a phrase or a distance examines only the documents that passed the cheap conditions.
 
 use std::ops::Bound::{Excluded, Included};
 
@@ -19,7 +19,7 @@ use crate::grid::{Point, Shape};
 use crate::query::{Circle, Closeness, Node, Pattern, Word};
 use crate::vector::Floats;
 
-/// A distance on the earth takes as long as a look at so many words.
+/// The cost of computing a distance on the earth, measured in words examined.
 const PLACE_WORK_COUNT: usize = 64;
 
 impl Index {
@@ -142,7 +142,8 @@ impl Index {
     }
 }
 
-/// Returns the candidates with a place in a circle. Only those in the cells around it are measured.
+/// Returns the candidates with a point inside a circle. Distances are computed only for those in
+/// the cells around the circle.
 fn inside(
     scores: &Numbers,
     Circle { centre, radius_m }: Circle,
@@ -191,7 +192,7 @@ fn with_phrase(
     filter(&left, search, |id, timer| has_phrase(terms.sequence(id), &ids, timer))
 }
 
-/// Returns whether a document's terms have those of a phrase in a row.
+/// Returns whether a document's sequence of terms contains a phrase.
 fn has_phrase(sequence: &[TermId], phrase: &[TermId], timer: &mut Timer<'_>) -> Result<bool> {
     timer.spend(sequence.len())?;
     for row in sequence.windows(phrase.len()).filter(|row| row.first() == phrase.first()) {

@@ -1,6 +1,6 @@
 //! An index in memory: the documents of all of a server's slots, with one structure for each field.
 //!
-//! Each document has a small number, which the next one takes when it is gone. Sets of these numbers
+//! Each document has a small id, which is reused after the document is removed. Sets of these ids
 //! are compressed bitmaps.
 //!
 //! | file | what it does |
@@ -11,8 +11,8 @@
 //! | `matching` | finds the documents that meet a condition |
 //! | `closeness` | `SLOP` and `INORDER` |
 //! | `scoring` | the counts that scores need, and the default scorer |
-//! | `tree_scoring`, `norms` | the other scorers; the measures of a document that these divide by |
-//! | `word_tables` | the words of a query that each term fits, for closeness and scores |
+//! | `tree_scoring`, `norms` | the other scorers; the document norms that they divide by |
+//! | `word_tables` | the query's words that each term matches, for closeness and scores |
 //! | `ranking` | counts the matches that a user may see, and keeps the best |
 //! | `tallies` | groups the matches for an aggregation |
 //!
@@ -63,18 +63,18 @@ type DocumentId = u32;
 /// What the allocator adds to each allocation, on average.
 const ALLOCATION_LEN: usize = 16;
 
-/// What an item of 16 bytes takes in a B-tree, whose nodes are partly empty.
+/// The memory that an item of 16 bytes takes in a B-tree, whose nodes are partly empty.
 const TREE_ITEM_LEN: usize = 32;
 
 /// Stands for a time that never comes.
 const NEVER_MS: u64 = u64::MAX;
 
-/// Where a record lies.
+/// Where a record is stored.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
-    /// Its slot.
+    /// The record's slot.
     pub slot: u16,
-    /// Its [stored name](record_names).
+    /// The record's [stored name](record_names).
     pub name: Vec<u8>,
 }
 
@@ -87,18 +87,18 @@ struct Row {
     changes_at_ms: u64,
     word_count: u32,
     slot: u16,
-    /// The bytes of the name before the key.
+    /// The offset of the key within the stored name.
     key_offset: u8,
 }
 
-/// The sums of one slot's documents, expired or not.
+/// The numbers of documents and words in one slot, including expired documents.
 #[derive(Clone, Copy, Debug, Default)]
 struct Totals {
     document_count: u64,
     word_count: u64,
 }
 
-/// The structure of one field.
+/// The data structure that indexes one field.
 #[derive(Debug)]
 enum FieldIndex {
     Terms(Box<Terms>),
@@ -106,14 +106,14 @@ enum FieldIndex {
     Vectors(Vectors),
 }
 
-/// An index.
+/// An in-memory index of the documents on one server.
 #[derive(Debug)]
 pub(crate) struct Index {
     schema: Arc<Schema>,
     fields: Vec<FieldIndex>,
     /// The documents that lack a field or have an empty value in it, by the field's position.
     marked: BTreeMap<(usize, Mark), Postings>,
-    /// For each field the documents for which `RETURN` does not give the first value.
+    /// For each field, the documents for which `RETURN` gives something other than the first value.
     irregular: Vec<RoaringBitmap>,
     rows: Column<Row>,
     ids: HashTable<DocumentId>,
@@ -122,16 +122,16 @@ pub(crate) struct Index {
     /// The documents whose values are in `fields`. All other rows are in `misfits`, or free.
     all: RoaringBitmap,
     misfits: BTreeMap<DocumentId, Misfit>,
-    /// The documents that expire, and those with a field that does, by these times.
+    /// The documents that expire, and those with an expiring field, ordered by expiry time.
     expiring: BTreeSet<(u64, DocumentId)>,
     changing: BTreeSet<(u64, DocumentId)>,
     totals: BTreeMap<u16, Totals>,
     names_len: usize,
-    /// The rows with a name of the pinned form (R106).
+    /// The number of rows whose stored name is a pinned database's (R106).
     pinned_count: usize,
 }
 
-/// Returns whether a stored name has the pinned form.
+/// Returns whether a stored name belongs to a pinned database.
 fn is_pinned(name: &[u8]) -> bool {
     matches!(record_names::database_and_form(name), Some((_, Form::Pinned)))
 }
@@ -169,7 +169,8 @@ impl Index {
         index
     }
 
-    /// Takes a schema that begins with the present fields. No document has values in the others yet.
+    /// Switches to a schema that appends fields to the current ones. No document has values in the
+    /// new fields yet.
     pub(crate) fn extend(&mut self, schema: &Arc<Schema>) {
         let added = schema.fields.iter().skip(self.fields.len());
         self.fields.extend(added.map(|field| match &field.kind {
@@ -188,7 +189,7 @@ impl Index {
         &self.schema
     }
 
-    /// Returns whether all its names have this form.
+    /// Returns whether all stored names in the index have this placement.
     pub(crate) fn has_only(&self, form: Form) -> bool {
         self.pinned_count == if form == Form::Pinned { self.ids.len() } else { 0 }
     }
@@ -197,7 +198,7 @@ impl Index {
         self.rows.get(id).unwrap_or_else(|| unreachable!("each document has a row"))
     }
 
-    /// Adds a document, or replaces it. `entry` has its values.
+    /// Adds or replaces a document. `entry` holds its values.
     pub(crate) fn put(&mut self, place: &Place, document: &Document, entry: Entry) {
         self.remove(place);
         let id = self.free_ids.pop().unwrap_or_else(|| self.rows.next_id());
@@ -307,7 +308,7 @@ impl Index {
         self.changing.range(..=(at_ms, DocumentId::MAX)).map(|(_, id)| self.row(*id).place())
     }
 
-    /// Counts the documents that a view has, and those that are left out.
+    /// Counts the documents that a view sees, and those that are left out of the index.
     pub(crate) fn summary(&self, view: &View<'_>) -> Summary {
         let misfits = || self.misfits.iter().filter(|(id, _)| view.has(self.row(**id)));
         let describe = |(id, misfit): (&DocumentId, &Misfit)| {
@@ -322,7 +323,7 @@ impl Index {
         }
     }
 
-    /// Returns the sums of the documents that a view has.
+    /// Returns the numbers of documents and words that a view sees.
     fn totals_in(&self, view: &View<'_>) -> Totals {
         let mut sum = Totals::default();
         if view.has_key.is_some() {
@@ -346,7 +347,7 @@ impl Index {
         sum
     }
 
-    /// Returns about how many bytes of memory it holds.
+    /// Returns about how many bytes of memory the index holds.
     pub(crate) fn memory_len(&self) -> usize {
         let field_len = |field: &FieldIndex| match field {
             FieldIndex::Terms(terms) => terms.memory_len(),

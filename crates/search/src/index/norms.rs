@@ -1,5 +1,5 @@
-//! The measures of a document that `TFIDF` and `BM25` divide by. They are computed for each search,
-//! so that an index pays nothing for scorers that few use.
+//! Document norms: the values that `TFIDF` and `BM25` divide a score by. They are computed for each
+//! search, so that an index pays nothing for these rarely used scorers.
 
 use foldhash::HashMap;
 
@@ -9,13 +9,13 @@ use super::{DocumentId, Index};
 use crate::error::Result;
 use crate::schema::{Field, Kind};
 
-/// The share of a field's weight that a word has as a stem, as in Redis.
+/// The fraction of a field's weight that a word's stem gets, as in Redis.
 const STEM_FACTOR: f64 = 0.2;
 
-/// Finding a word's stem takes as long as a look at so many words.
+/// The cost of stemming a word, measured in words examined.
 const STEM_WORK_COUNT: usize = 64;
 
-/// About the bytes that a known word takes, besides its text and its stem.
+/// The approximate memory of a cached word, besides its text and its stem.
 const KNOWN_LEN: usize = 192;
 
 /// A word, or a stem.
@@ -25,19 +25,20 @@ enum Form<'a> {
     Stem(Vec<u8>),
 }
 
-/// Measures documents.
+/// Computes the norms of documents.
 pub(super) struct Norms<'a> {
     /// The text fields, with their weights.
     texts: Vec<(&'a Terms, f64)>,
-    /// A number for each form so far, which is the same in all fields.
+    /// A number for each word and stem seen so far, which is the same in all fields.
     numbers: HashMap<Form<'a>, usize>,
     /// For a term of one of `texts`, the numbers of the word and of its stem.
     known: HashMap<(usize, TermId), [Option<usize>; 2]>,
-    /// The memory of these two.
+    /// The memory of `numbers` and `known`.
     len: usize,
 }
 
-/// Returns what a word counts as in a field of this weight. Redis counts in whole numbers.
+/// Returns how much one occurrence of a word counts in a field of this weight. Redis counts in
+/// whole numbers.
 pub(super) fn frequency_of(weight: f64, is_stem: bool) -> f64 {
     let factor = if is_stem { STEM_FACTOR } else { 1.0 };
     (weight * factor).floor().max(1.0)
@@ -53,7 +54,7 @@ impl<'a> Norms<'a> {
         Self { texts, numbers: HashMap::default(), known: HashMap::default(), len: 0 }
     }
 
-    /// Returns the number of a document's words, with the weights of their fields.
+    /// Returns the number of a document's words, weighted by their fields.
     pub(super) fn length(&self, id: DocumentId, timer: &mut Timer<'_>) -> Result<f64> {
         let mut length = 0.0;
         for (terms, weight) in &self.texts {

@@ -1,4 +1,5 @@
-//! The values of a numeric or geo field: in their order for narrow ranges, and by document for wide ones.
+//! The values of a numeric or geo field. They are kept sorted for narrow ranges, and by document
+//! for wide ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
@@ -10,10 +11,10 @@ use super::column::Column;
 use super::postings::bitmap_of;
 use super::{DocumentId, TREE_ITEM_LEN};
 
-/// A step through the ordered values costs as much as the check of so many candidates.
+/// One step through the sorted values costs as much as checking this many candidates.
 const STEP_COST: u64 = 8;
 
-/// The first number of a document. NaN, which is no value, stands for none.
+/// A document's first number. NaN, which is never a valid value, means that it has none.
 #[derive(Clone, Copy, Debug)]
 struct First(f64);
 
@@ -22,7 +23,7 @@ struct First(f64);
 pub(super) struct Numbers {
     ordered: BTreeSet<(u64, DocumentId)>,
     firsts: Column<First>,
-    /// The further values of the documents that have an array.
+    /// The values after the first, for documents that have an array.
     others: BTreeMap<DocumentId, Box<[f64]>>,
     others_len: usize,
 }
@@ -33,7 +34,7 @@ impl Default for First {
     }
 }
 
-/// Returns an integer that has the order of the number.
+/// Maps a number to an integer that sorts in the same order.
 fn rank_of(number: f64) -> u64 {
     if number.is_sign_negative() { !number.to_bits() } else { number.to_bits() | 1 << 63 }
 }
@@ -94,7 +95,7 @@ impl Numbers {
             return bitmap_of(ids) & candidates;
         }
 
-        // The range has more documents than it is worth listing.
+        // The range has too many documents to list, so check each candidate instead.
         let has_other = |id| {
             self.others.get(&id).is_some_and(|others| others.iter().any(|it| bounds.contains(it)))
         };

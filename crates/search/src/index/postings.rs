@@ -1,14 +1,17 @@
-//! The documents that have one tag or word. Most terms have few, and a bitmap would waste memory.
+//! Posting lists: the documents that have one tag or word. Most terms have few documents, so they
+//! use a short list, because a bitmap would waste memory.
 
 use roaring::{MultiOps, RoaringBitmap};
 use smallvec::SmallVec;
 
 use super::{ALLOCATION_LEN, DocumentId};
 
-/// Most documents of a list. Each change of a list looks at all of them.
+/// The most documents in a list before it becomes a bitmap. Each change of a list scans all of
+/// them.
 const LISTED_COUNT_MAX: usize = 64;
 
-/// About the bytes of a bitmap's containers, and of each document in them with spare capacity.
+/// The approximate bytes of a bitmap's containers, and of each document in them, including spare
+/// capacity.
 const BITMAP_LEN: usize = 512;
 const MEMBER_LEN: usize = 3;
 
@@ -37,7 +40,8 @@ impl Postings {
             }
             Self::Mapped(mapped) => {
                 let (bitmap, count) = &mut **mapped;
-                // While an index is built, each document has the highest number so far.
+                // While an index is built, each new document has the highest id so far, so try to
+                // append first.
                 *count += usize::from(bitmap.try_push(id).is_ok() || bitmap.insert(id));
             }
         }
@@ -60,7 +64,7 @@ impl Postings {
         }
     }
 
-    /// Returns about how many bytes it points to.
+    /// Returns about how many bytes the set holds on the heap.
     pub(super) fn heap_len(&self) -> usize {
         match self {
             Self::Listed(ids) if !ids.spilled() => 0,
@@ -69,7 +73,7 @@ impl Postings {
         }
     }
 
-    /// Returns the candidates that any of these sets has.
+    /// Returns the candidates that are in any of these sets.
     pub(super) fn union_within<'a>(
         sets: impl Iterator<Item = &'a Self>,
         candidates: &RoaringBitmap,
@@ -92,7 +96,7 @@ impl Postings {
     }
 }
 
-/// Returns the set of documents that come in any order.
+/// Returns a bitmap of ids that come in any order.
 pub(super) fn bitmap_of(mut ids: Vec<DocumentId>) -> RoaringBitmap {
     ids.sort_unstable();
     ids.into_iter().collect()

@@ -11,17 +11,17 @@ use crate::part::{Counts, Hit, Part, SortValue};
 use crate::request::{Order, Request};
 use crate::schema::{Field, Kind, Schema};
 
-/// The memory of the hits is checked once for so many documents.
+/// The memory of the hits is checked once for this many documents.
 const STEP_COUNT: usize = 256;
 
-/// The time is checked after so much work: words or numbers that were looked at. That takes less
-/// than a millisecond, and far longer than a look at the clock.
+/// The time is checked after this much work, measured in words or numbers examined. That takes less
+/// than a millisecond, but far longer than reading the clock.
 const CHECK_WORK_COUNT: usize = 1 << 16;
 
-/// The work that any document counts as, so that the time is checked once for 256 at least.
+/// The fixed cost of any document, so that the time is checked at least once for 256 documents.
 pub(super) const DOCUMENT_WORK_COUNT: usize = CHECK_WORK_COUNT / 256;
 
-/// Hits beyond the wanted ones are collected up to this number, at least, before they are dropped.
+/// At least this many extra hits are collected before the surplus is dropped.
 const SPARE_HIT_COUNT_MIN: usize = 16;
 
 /// Tells whether a search sees a key.
@@ -32,18 +32,19 @@ type HasKey<'a> = &'a dyn Fn(&[u8]) -> bool;
 pub struct View<'a> {
     /// Returns whether a slot is searched.
     pub has_slot: &'a dyn Fn(u16) -> bool,
-    /// Returns whether a key is, unless all are.
+    /// Returns whether a key is searched. `None` means that all keys are.
     pub has_key: Option<HasKey<'a>>,
-    /// The time by which keys expire, in milliseconds since 1970-01-01 UTC.
+    /// The time against which expiry is checked, in milliseconds since 1970-01-01 UTC.
     pub now_ms: u64,
 }
 
-/// How much of all documents a view has.
+/// Whether a view covers all documents of the index.
 #[derive(Clone, Copy, Debug)]
 pub enum Scope<'a> {
-    /// All, so its part is the whole answer.
+    /// The view covers all documents, so its part is the whole answer.
     Whole,
-    /// Some. Without the counts of all, a request that needs them gets only this view's counts.
+    /// The view covers some documents. The value is the counts summed over all views. Without it, a
+    /// request that needs those counts gets only this view's counts as its answer.
     Partial(Option<&'a Counts>),
 }
 
@@ -52,17 +53,18 @@ pub enum Scope<'a> {
 pub struct Search<'a> {
     /// What the client asks for.
     pub request: &'a Request,
-    /// The documents that it sees here.
+    /// The documents that the search sees on this server.
     pub view: View<'a>,
-    /// Whether there are others.
+    /// Whether there are other documents outside the view.
     pub scope: Scope<'a>,
     /// Returns whether the search has used up its time.
     pub is_late: &'a dyn Fn() -> bool,
-    /// Most bytes of its hits.
+    /// The most bytes that the hits may take.
     pub len_max: usize,
 }
 
-/// Checks a search's time by the work done, because one document can take minutes.
+/// Checks a search's time after each fixed amount of work, because a single document can take
+/// minutes.
 pub(super) struct Timer<'a> {
     is_late: &'a dyn Fn() -> bool,
     /// The work since the last check.
@@ -73,20 +75,21 @@ pub(super) struct Timer<'a> {
 #[derive(Debug, Default)]
 pub(crate) struct Found {
     pub(crate) part: Part,
-    /// For each hit its record, and the version that was matched.
+    /// For each hit, its record and the version that was matched.
     pub(crate) sources: Vec<(Place, u64)>,
     /// The hits that stand for [groups](crate::tally), and need no document.
     pub(crate) groups: Vec<Hit<'static>>,
 }
 
-/// The best hits so far, and some others.
+/// Collects the top `count` hits, with some surplus that is dropped in batches.
 struct Best<'a> {
     request: &'a Request,
     count: usize,
     hits: Vec<(Hit<'a>, DocumentId)>,
-    /// Whether the hit at `count - 1` is the worst that can still be among the best.
+    /// Whether the hit at `count - 1` is the *bar*: the worst hit that can still be among the best.
     has_bar: bool,
-    /// The dropped hits whose text starts like the bar's, so that their documents must decide.
+    /// The dropped hits whose sort text has the same prefix as the bar's, so that only their
+    /// documents can decide the order.
     ties: Vec<(Hit<'a>, DocumentId)>,
 }
 
@@ -126,14 +129,15 @@ impl Timer<'_> {
     }
 }
 
-/// Returns whether a hit is sorted by the start of a text that may go on.
+/// Returns whether a hit's sort value is a prefix of a text that may be longer.
 fn has_cut_text(hit: &Hit<'_>, request: &Request) -> bool {
     request.is_sorted_by_start
         && matches!(&hit.sort_value, SortValue::Text(text) if text.len() == TEXT_START_LEN)
 }
 
 impl<'a> Best<'a> {
-    /// Returns whether a hit that seems worse than the bar may be better.
+    /// Returns whether a hit that seems worse than the bar may turn out better, once their whole
+    /// texts are compared.
     fn is_tied(&self, hit: &Hit<'_>) -> bool {
         has_cut_text(hit, self.request)
             && self.request.query.neighbour_count.is_none()
@@ -196,7 +200,7 @@ impl Index {
         if is_whole && !request.is_sorted_by_start {
             total = request.cut_page(&mut hits, total, |(hit, _)| hit);
         }
-        // The key is in the hit and in its place.
+        // Count each hit twice, because its key is in both the hit and its place.
         search.check_len(hits.iter().map(|(hit, _)| 2 * hit.memory_len()).sum())?;
         let source_of = |id| (self.row(id).place(), self.row(id).version);
         let (hits, sources) =
@@ -205,7 +209,8 @@ impl Index {
         Ok(Found { part, sources, groups: tallies.map_or_default(Tallies::into_hits) })
     }
 
-    /// Returns the number of matches, and in no order the best of those that `tallies` do not take.
+    /// Returns the number of matches, and the best of the matches that are not added to `tallies`,
+    /// unsorted.
     fn best_hits<'a>(
         &'a self,
         search: &Search<'a>,
@@ -285,7 +290,8 @@ impl Found {
         self.part
     }
 
-    /// Replaces the starts of texts by the whole ones, and drops the hits that these rule out.
+    /// Replaces the hits' sort prefixes with the whole texts, and drops the hits that then fall out
+    /// of the best.
     fn sort_by_whole_texts<'d>(
         &mut self,
         search: &Search<'_>,

@@ -1,14 +1,14 @@
 //! The counts that scores need, and the default scorer `BM25STD`.
 //!
-//! That is Okapi BM25, with Lucene's inverse document frequency, which is never negative:
+//! The scorer is Okapi BM25, with Lucene's inverse document frequency, which is never negative:
 //!
 //! ```text
 //! score = SCORE × Σ ln(1 + (N − n + 0.5) / (n + 0.5)) × f × (k + 1) / (f + k × (1 − b + b × len / mean len))
 //! ```
 //!
 //! The sum is over the query's words. `n` of the `N` documents have the word, and `f` is how often
-//! this document has it, with the fields' weights. All that fit a stem or a prefix count as one word.
-//! `$weight` multiplies a word's term of the sum.
+//! this document has it, weighted by field. All terms that match a stem or a prefix count as one
+//! word. `$weight` multiplies a word's term of the sum.
 
 use roaring::RoaringBitmap;
 
@@ -21,7 +21,7 @@ use crate::error::Result;
 use crate::part::Counts;
 use crate::query::{Scorer, Word};
 
-/// The usual constants, which Redis has too.
+/// BM25's usual constants, which Redis uses too.
 const K: f64 = 1.2;
 const B: f64 = 0.75;
 
@@ -40,7 +40,7 @@ pub(super) struct Okapi<'a> {
     /// For each word its inverse document frequency, times its weight.
     rarities: Vec<f64>,
     mean_word_count: f64,
-    /// Memory for one document's frequencies.
+    /// A reusable buffer for one document's frequencies.
     frequencies: Vec<f64>,
 }
 
@@ -55,7 +55,8 @@ impl Index {
             let seen = found.iter().filter(|id| search.view.has(self.row(*id)));
             frequencies.push(if has_all { found.len() } else { seen.count() as u64 });
         }
-        // A part without frequencies would count as an answer.
+        // Send at least one frequency, because a part without any would be taken for a final
+        // answer.
         if frequencies.is_empty() {
             frequencies.push(0);
         }
@@ -67,7 +68,7 @@ impl Index {
         Ok(Counts { document_count, word_count, frequencies })
     }
 
-    /// Counts the words that a search sees, with the weights of their fields.
+    /// Counts the words that a search sees, weighted by their fields.
     fn weighted_word_count(&self, search: &Search<'_>) -> Result<u64> {
         let norms = Norms::new(self);
         let timer = &mut search.timer();
@@ -84,7 +85,7 @@ impl Index {
 }
 
 impl<'a> Scoring<'a> {
-    /// Prepares the scores of `hits`. Without counts they are equal.
+    /// Prepares to score `hits`. Without counts, all scores are equal.
     pub(super) fn new(
         index: &'a Index,
         search: &'a Search<'a>,

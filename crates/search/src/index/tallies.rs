@@ -1,4 +1,5 @@
-//! Puts the matches of a search into groups, by the values that the index has ([`crate::tally`]).
+//! Groups the matches of a search by the values in the index, without reading the documents
+//! ([`crate::tally`]).
 
 use foldhash::HashMap;
 
@@ -14,16 +15,16 @@ pub(super) struct Tallies<'a> {
     index: &'a Index,
     request: &'a Request,
     fields: &'a TalliedFields,
-    /// The first hit and the tally of each group, by the bytes of its keys.
+    /// The first hit and the tally of each group, by the group's encoded keys.
     groups: HashMap<Vec<u8>, (Hit<'a>, Tally)>,
-    /// The bytes of the present document's keys.
+    /// The encoded keys of the current document.
     key: Vec<u8>,
     /// The memory of the groups, and of the hits that they become.
     pub(super) memory_len: usize,
 }
 
 impl<'a> Tallies<'a> {
-    /// Returns `None` unless the request has the option.
+    /// Returns `None` unless the request asks for tallies.
     pub(super) fn new(index: &'a Index, request: &'a Request) -> Option<Self> {
         let fields = request.tallied.as_ref()?;
         let groups = HashMap::default();
@@ -35,7 +36,8 @@ impl<'a> Tallies<'a> {
         self.key.len() + self.fields.keys.len() + self.fields.measures.len()
     }
 
-    /// Adds a match to its group. Returns `false` if only its document has the needed values.
+    /// Adds a match to its group. Returns `false` if the index lacks a needed value, so that the
+    /// document must be read.
     pub(super) fn try_add(&mut self, hit: &Hit<'a>, id: DocumentId) -> bool {
         let Self { index, fields, .. } = *self;
         if fields.all().any(|field| index.irregular.get(field).is_some_and(|it| it.contains(id))) {

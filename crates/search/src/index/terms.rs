@@ -36,7 +36,8 @@ const STEM_LEN: usize = 96;
 
 #[derive(Debug, Default)]
 struct Term {
-    /// Empty if the number is free. Most terms need no allocation, which saves a cache miss too.
+    /// The term's text, or empty if the id is free. Most terms need no allocation, which also saves
+    /// a cache miss.
     text: SmallVec<u8, 16>,
     postings: Postings,
 }
@@ -130,7 +131,7 @@ impl Terms {
         self.free_ids.push(id);
     }
 
-    /// Changes the documents of a term that is in use. Returns whether it has lost the last one.
+    /// Changes the posting list of a term that is in use. Returns whether the list is now empty.
     fn edit(&mut self, id: TermId, change: impl FnOnce(&mut Postings)) -> bool {
         let Some(term) = self.terms.get_mut(id).filter(|term| !term.text.is_empty()) else {
             return false;
@@ -178,7 +179,7 @@ impl Terms {
         }
     }
 
-    /// Returns the terms that fit a pattern, each once.
+    /// Returns the terms that match a pattern, each once.
     pub(super) fn fitting(&self, pattern: &Pattern) -> Vec<TermId> {
         let text = &*pattern.text;
         match pattern.fit {

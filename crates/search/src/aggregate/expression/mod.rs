@@ -1,10 +1,10 @@
-//! The expressions of `APPLY` and `FILTER`, and their values for a row.
+//! Parses the expressions of `APPLY` and `FILTER`, and evaluates them for a row.
 //!
 //! | file | what it does |
 //! |---|---|
 //! | `parser` | turns a text into a tree |
-//! | `functions` | the table of functions, and those of numbers |
-//! | `texts`, `times` | the functions of texts, and of times |
+//! | `functions` | the table of functions, and the numeric functions |
+//! | `texts`, `times` | the string functions, and the time functions |
 //!
 //! **Owns** no state.
 //!
@@ -30,9 +30,10 @@ pub(super) enum Expression {
     /// A property, with its name for errors.
     Property(Column, Box<[u8]>),
     Not(Box<Expression>),
-    /// Operations from left to right. A long row of them makes no deep tree.
+    /// A chain of operations, applied from left to right. It is flat, so that a long chain does not
+    /// make a deep tree.
     Chain(Box<Expression>, Vec<(Operator, Expression)>),
-    /// `exists`, which alone may name a property that a row lacks.
+    /// `exists`, the only function that may name a property which the row lacks.
     Exists(Box<Expression>),
     /// `case`: a condition, and the two results, of which only one is evaluated.
     Case(Box<[Expression; 3]>),
@@ -46,7 +47,7 @@ pub(super) enum Operator {
     And,
     Equal,
     Unequal,
-    /// Holds if the function accepts the order of the two values.
+    /// An ordering comparison. It holds if the function accepts the `Ordering` of the two values.
     Order(fn(Ordering) -> bool),
     Arithmetic(fn(f64, f64) -> f64),
 }
@@ -84,13 +85,14 @@ impl Expression {
                 function.call(&args.collect::<Result<Vec<_>>>()?, meter)?
             }
         };
-        // Whatever takes this value looks at it about once.
+        // Charge for the value's consumer, which reads it about once.
         meter.work(value.memory_len())?;
         Ok(value)
     }
 }
 
-/// Libraries look for the words of Redis's error.
+/// Returns the error for a missing property. It has Redis's wording, because client libraries match
+/// on it.
 fn missing(name: &[u8]) -> Error {
     let name = shown(name);
     Error::Argument(format!("{name}: has no value, consider using EXISTS if applicable"))
@@ -107,7 +109,8 @@ fn number_in(value: &Value) -> Result<f64> {
     })
 }
 
-/// Compares two values. A text beside a number must spell one, and `nan` has no order.
+/// Compares two values. A text that is compared with a number must parse as a number, and `nan` is
+/// unordered.
 fn compare(left: &Value, right: &Value) -> Result<Option<Ordering>> {
     match (left, right) {
         (Value::Number(_), Value::Number(_) | Value::Text(_))

@@ -22,13 +22,15 @@ use crate::arguments::parse_number;
 use crate::error::{Error, Result, shown};
 use crate::limits::DEPTH_MAX;
 
-/// How tightly the operators behind a `!` must bind to belong to its operand.
+/// The precedence level of comparisons. After a `!`, operators of at least this level belong to its
+/// operand.
 const COMPARISON: u8 = 2;
 
-/// The one level whose operators go from right to left.
+/// The precedence level of `^`, the only right-associative operator.
 const POWER: u8 = 5;
 
-/// The operators with their levels. One that begins another comes behind it.
+/// The operators with their precedence levels. An operator that is a prefix of another is listed
+/// after it.
 const OPERATORS: [(&str, u8, Operator); 14] = [
     ("||", 0, Operator::Or),
     ("&&", 1, Operator::And),
@@ -51,7 +53,7 @@ type ColumnOf<'a> = &'a mut dyn FnMut(&[u8]) -> Result<Column>;
 
 struct Parser<'a> {
     text: &'a [u8],
-    /// The end of `text` that is not read yet.
+    /// The unread remainder of `text`.
     rest: &'a [u8],
     depth: usize,
     column_of: ColumnOf<'a>,
@@ -78,7 +80,7 @@ impl<'a> Parser<'a> {
         Error::Query { offset, problem: format!("{problem} in `{}`", shown(self.text)) }
     }
 
-    /// Skips blanks, and returns the next byte.
+    /// Skips whitespace, and returns the next byte without consuming it.
     fn peek(&mut self) -> Option<u8> {
         self.rest = self.rest.trim_ascii_start();
         self.rest.first().copied()
@@ -98,7 +100,8 @@ impl<'a> Parser<'a> {
         self.rest.split_off(..len).unwrap_or_default()
     }
 
-    /// Takes bytes while they belong. A backslash makes any punctuation or blank belong.
+    /// Consumes bytes while `belongs` accepts them. Punctuation and whitespace are always accepted
+    /// after a backslash.
     fn take_escaped(&mut self, belongs: impl Fn(u8) -> bool) -> Vec<u8> {
         let mut bytes = Vec::new();
         loop {
@@ -116,7 +119,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Parses operands, and the operators between them that have at least this level.
+    /// Parses operands, joined by operators whose precedence level is at least `level_min`.
     fn expression(&mut self, level_min: u8) -> Result<Expression> {
         if self.depth == DEPTH_MAX {
             return Err(self.error(&format!("more than {DEPTH_MAX} levels")));
@@ -163,7 +166,7 @@ impl<'a> Parser<'a> {
     }
 
     fn number(&mut self) -> Result<Expression> {
-        // A sign stands at the beginning, or behind the `e` of an exponent.
+        // A sign may come first, or after the `e` of an exponent.
         let mut previous = b'e';
         let belonging = self.rest.iter().take_while(|byte| {
             let is_sign = b"+-".contains(byte) && previous.eq_ignore_ascii_case(&b'e');

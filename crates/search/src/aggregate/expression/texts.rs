@@ -1,4 +1,5 @@
-//! The functions of texts. As in Redis they work on bytes, and know only the letters of ASCII.
+//! The string functions of expressions. As in Redis, they work on bytes, and change the case of
+//! ASCII letters only.
 
 use memchr::memmem::Finder;
 
@@ -17,7 +18,7 @@ pub(super) fn text_at(args: &[Value], index: usize) -> Result<&[u8]> {
     }
 }
 
-/// Returns the text of an argument that may be left out.
+/// Returns the text of an optional argument, or `usual` if it is omitted.
 pub(super) fn text_or<'a>(args: &'a [Value], index: usize, usual: &'a str) -> Result<&'a [u8]> {
     if index < args.len() { text_at(args, index) } else { Ok(usual.as_bytes()) }
 }
@@ -55,7 +56,7 @@ pub(super) fn starts_with(args: &[Value], _: &mut Meter<'_>) -> Result<Value> {
     Ok(Value::from_bool(text_at(args, 0)?.starts_with(text_at(args, 1)?)))
 }
 
-/// Counts the places at which the second text stands in the first. They may overlap.
+/// Counts the occurrences of the second text in the first. Occurrences may overlap.
 pub(super) fn contains(args: &[Value], meter: &mut Meter<'_>) -> Result<Value> {
     let text = text_at(args, 0)?;
     let finder = Finder::new(text_at(args, 1)?);
@@ -78,7 +79,7 @@ pub(super) fn substring(args: &[Value], meter: &mut Meter<'_>) -> Result<Value> 
     };
     let text = text_at(args, 0)?;
     let offset = integer_at(args, 1)?;
-    // As in Redis, an offset before the beginning finds nothing, like one behind the end.
+    // As in Redis, an offset before the start gives an empty text, like one past the end.
     let start =
         if offset.unsigned_abs() > text.len() { text.len() } else { position_in(text, offset) };
     let (_, rest) = text.split_at(start);
@@ -86,7 +87,7 @@ pub(super) fn substring(args: &[Value], meter: &mut Meter<'_>) -> Result<Value> 
     new_text(part, meter)
 }
 
-/// `format(pattern, value, …)`, whose pattern knows `%s` and `%%`.
+/// `format(pattern, value, …)`. The pattern supports `%s` and `%%`.
 pub(super) fn format(args: &[Value], meter: &mut Meter<'_>) -> Result<Value> {
     let mut pattern = text_at(args, 0)?.iter();
     let mut values = args.iter().skip(1);
@@ -131,7 +132,7 @@ pub(super) fn split(args: &[Value], meter: &mut Meter<'_>) -> Result<Value> {
     Ok(Value::List(items.into()))
 }
 
-/// Returns a function that tells in constant time whether a set has a byte.
+/// Returns a function that tells in constant time whether `set` contains a byte.
 fn member_of(set: &[u8]) -> impl Fn(&u8) -> bool {
     let mut members = [false; 256];
     for byte in set {

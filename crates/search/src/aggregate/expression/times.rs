@@ -1,4 +1,4 @@
-//! The functions of times. A time is a number of seconds since 1970-01-01, and its zone is UTC.
+//! The time functions of expressions. A time is a number of seconds since 1970-01-01, in UTC.
 
 use jiff::Timestamp;
 use jiff::civil::DateTime;
@@ -11,7 +11,7 @@ use crate::aggregate::meter::Meter;
 use crate::aggregate::value::Value;
 use crate::error::{Error, Result};
 
-/// ISO 8601.
+/// The default format, ISO 8601.
 const USUAL_FORMAT: &str = "%FT%TZ";
 
 fn timestamp(seconds: f64) -> Option<Timestamp> {
@@ -68,7 +68,7 @@ pub(super) fn format(args: &[Value], meter: &mut Meter<'_>) -> Result<Value> {
     new_text(text.as_bytes(), meter)
 }
 
-/// `parsetime(text, format)`. A text that does not fit gives null.
+/// `parsetime(text, format)`. A text that does not match the format gives null.
 pub(super) fn parse(args: &[Value], _: &mut Meter<'_>) -> Result<Value> {
     let Ok((parsed, _)) = BrokenDownTime::parse_prefix(format_in(args)?, text_at(args, 0)?) else {
         return Ok(Value::Null);
