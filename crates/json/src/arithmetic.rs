@@ -1,4 +1,5 @@
-//! Compares and combines numbers. Two integers stay exact, and anything else is done in doubles.
+//! Compares and combines JSON numbers. Operations on two integers are exact, and all others use
+//! doubles.
 
 use std::cmp::Ordering;
 
@@ -6,7 +7,7 @@ use serde_json::Number;
 
 use crate::error::Error;
 
-/// A way to combine two numbers.
+/// An arithmetic operation on two numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operator {
     /// Their sum.
@@ -21,7 +22,7 @@ impl Operator {
     /// Combines two numbers.
     ///
     /// # Errors
-    /// JSON has no such number, or an integer would be rounded.
+    /// JSON cannot represent the result, or an integer would be rounded.
     pub fn apply(self, left: &Number, right: &Number) -> Result<Number, Error> {
         let result = match (left.as_i128(), right.as_i128()) {
             // A negative power is a fraction.

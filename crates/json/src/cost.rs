@@ -1,14 +1,14 @@
 //! Counts the steps and the memory of work on documents.
 //!
-//! A short path can select each value many times, and a parsed text is up to forty times as large
-//! as the text. So all work reports to a [`Meter`] as it goes, which can stop it.
+//! A short path can select each value many times, and a parsed document is up to forty times as
+//! large as its text. So all work continuously reports its cost to a [`Meter`], which can stop it.
 
 use crate::error::Error;
 
-/// Most steps of one piece of work, such as a command: a few seconds.
+/// The most steps of one piece of work, such as a command. They take a few seconds.
 pub const STEP_COUNT_MAX: usize = 100_000_000;
 
-/// So many bytes of a string take about as long as one visit to a value.
+/// Processing this many bytes of a string takes about as long as one visit to a value.
 pub const STEP_LEN: usize = 32;
 
 /// An amount of work.
@@ -16,7 +16,7 @@ pub const STEP_LEN: usize = 32;
 pub struct Cost {
     /// Values that were parsed, visited, copied or written.
     pub step_count: usize,
-    /// Bytes that were allocated. What is freed again is not subtracted.
+    /// Bytes that were allocated. Freed bytes are not subtracted.
     pub memory_len: usize,
 }
 
@@ -34,12 +34,12 @@ impl Cost {
     }
 }
 
-/// Watches work, and may stop it.
+/// Tracks the cost of work, and may stop the work.
 pub trait Meter {
     /// Counts some work.
     ///
     /// # Errors
-    /// The work must end.
+    /// The work must stop.
     fn spend(&mut self, cost: Cost) -> Result<(), Error>;
 }
 

@@ -1,8 +1,8 @@
 //! Changes the values at some locations of a document.
 //!
-//! A path may match a value and also something inside it. So edits go from the last location to the
-//! first: none of them then moves a value that is still to be edited. Only merges go in the path's
-//! order, because their result depends on it.
+//! A path may match a value and also something inside it. So edits run from the last location to
+//! the first, and no edit moves a value that is still to be edited. Only merges run in the path's
+//! order, because their result depends on that order.
 
 use std::cmp::Reverse;
 
@@ -22,7 +22,7 @@ impl Location {
         locations.dedup_by(|later, kept| later.0.starts_with(&kept.0));
     }
 
-    /// Returns how many arrays and objects lie around the value.
+    /// Returns how many arrays and objects enclose the value.
     #[must_use]
     pub fn depth(&self) -> usize {
         self.0.len()
@@ -33,7 +33,8 @@ impl Location {
     }
 }
 
-/// One step from a value to a child. Unlike an index, a name outlasts the removal of other members.
+/// One step from a value to a child. Unlike an index, a name stays valid when other members are
+/// removed.
 enum Step {
     Member(String),
     Element(usize),
@@ -46,7 +47,7 @@ impl<'t> Value<'t> {
     /// The first error of `edit`. The document is then partly changed.
     ///
     /// # Panics
-    /// If a location is not one of this document.
+    /// If a location is not in this document.
     pub fn edit_each<T, E>(
         &mut self,
         locations: &[Location],
@@ -62,15 +63,15 @@ impl<'t> Value<'t> {
         Ok(results.into_iter().map(|(_, result)| result).collect())
     }
 
-    /// Removes the values at these locations, but not the root. Returns how many it has removed,
-    /// without those that lay inside another one.
+    /// Removes the values at these locations, except the root. Returns how many it removed, not
+    /// counting those inside another removed value.
     ///
     /// # Panics
-    /// If a location is not one of this document.
+    /// If a location is not in this document.
     pub fn remove_each(&mut self, mut locations: Vec<Location>) -> usize {
         locations.retain(|location| location.parent().is_some());
         Location::keep_outermost(&mut locations);
-        // One pass over each parent removes all its children, so the work stays linear.
+        // Remove all of a parent's selected children in one pass, so that the work stays linear.
         locations.sort_by(|a, b| b.parent().cmp(&a.parent()));
         for siblings in locations.chunk_by(|a, b| a.parent() == b.parent()) {
             let parent = siblings.first().and_then(Location::parent).unwrap_or_default();

@@ -7,7 +7,7 @@ use crate::value::DEPTH_MAX;
 /// Why a text, a path or an edit is refused.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The text is no JSON. The message ends with the line and the column.
+    /// The text is not valid JSON. The message ends with the line and the column.
     #[error("invalid JSON: {0}")]
     Text(#[source] serde_json::Error),
     /// The path cannot be parsed.
@@ -15,7 +15,7 @@ pub enum Error {
     Path {
         /// The bytes of the path before the mistake.
         offset: usize,
-        /// What may stand there.
+        /// What was expected there.
         expected: &'static str,
     },
     /// The path has the operator `~` where that is not supported.
@@ -30,19 +30,19 @@ pub enum Error {
     /// Arrays and objects are nested deeper than [`DEPTH_MAX`].
     #[error("a document has at most {DEPTH_MAX} levels of nesting")]
     TooDeep,
-    /// The written text would pass its limit.
+    /// The written text would exceed its limit.
     #[error("the JSON text would have more than {len_max} bytes")]
     TooLong {
         /// The limit.
         len_max: usize,
     },
-    /// The work has passed [`STEP_COUNT_MAX`].
+    /// The work has exceeded [`STEP_COUNT_MAX`].
     #[error("the path or the document needs more than {STEP_COUNT_MAX} steps")]
     TooMuchWork,
     /// The result is an integer beyond 64 bits, infinite, or not a number.
     #[error("result is not a number, or overflows")]
     Overflow,
-    /// The caller's [`Meter`](crate::Meter) has ended the work, and knows why.
+    /// The caller's [`Meter`](crate::Meter) has stopped the work, and holds the reason.
     #[error("the work was stopped")]
     Stopped,
 }

@@ -1,4 +1,4 @@
-//! JSON documents, and paths into them. Nothing here knows a command or a record.
+//! JSON documents, and paths into them. The crate knows nothing of commands or records.
 //!
 //! ```text
 //! text ─▶ Value::parse ─▶ Value ─▶ Path::select ─▶ the values that match
@@ -9,7 +9,7 @@
 //! | file | what it does |
 //! |---|---|
 //! | `value` | a document in memory, which borrows its strings from the text |
-//! | `parse`, `write` | convert between that and text, by `serde_json` |
+//! | `parse`, `write` | convert between text and `Value`, using `serde_json` |
 //! | `unparsed` | parses only the parts of a stored text that some paths reach |
 //! | `path/` | JSONPath, and Redis's older paths |
 //! | `edit` | changes the values at some locations |
@@ -17,8 +17,8 @@
 //! | `cost` | counts steps and memory, so that a caller can stop the work |
 //!
 //! The value type and the paths are our own. `serde_json`'s value keeps the order of members only
-//! with a feature that would reorder every map of the workspace. The libraries for JSONPath refuse
-//! Redis's dialect, and cannot be stopped in the middle of a path.
+//! with a feature that would reorder every map of the workspace. The existing JSONPath libraries
+//! reject Redis's dialect, and cannot be stopped in the middle of a path.
 //!
 //! A [`Cost`] is the simplest [`Meter`], so `&mut Cost::default()` serves wherever one is needed.
 

@@ -1,5 +1,5 @@
-//! Indexes of hashes and JSON documents, and their queries. Nothing here knows of sockets, threads,
-//! clocks or other servers.
+//! Search indexes over hashes and JSON documents, and their queries. The crate has no sockets,
+//! threads or clocks, and knows nothing of other servers.
 //!
 //! ```text
 //! FT.CREATE's arguments ─▶ Schema ─▶ LiveIndex ◀─ changed names, and documents from a Source
@@ -10,16 +10,16 @@
 //! |---|---|
 //! | `schema`, `request` | parse the arguments of `FT.CREATE` and `FT.SEARCH` |
 //! | `query/` | parses the text of a query |
-//! | `document`, `words` | take the values of fields from a document; split a text into words |
-//! | `vector`, `grid` | the numbers of vectors and their distances; places on the earth |
+//! | `document`, `words` | extract the values of fields from a document; split a text into words |
+//! | `vector`, `grid` | vectors and their distances; points on the earth |
 //! | `content` | the values that a hit returns |
 //! | `budget` | limits the memory of paths and values |
 //! | `index/` | the structures in memory, and how a query is matched, scored and ranked |
 //! | `live/` | keeps an index up to date with the records |
 //! | `overlay` | searches the documents that a transaction has changed |
 //! | `aggregate/` | `FT.AGGREGATE` and `FT.HYBRID`: a pipeline that turns the hits of searches into rows |
-//! | `tally`, `sum` | the documents of a group as a primary reduces them; exact sums |
-//! | `part`, `wire` | one server's answer, how answers are merged, and their bytes |
+//! | `tally`, `sum` | the partial aggregates that a primary computes for a group; exact sums |
+//! | `part`, `wire` | one server's answer, how answers are merged, and their encoding |
 //! | `arguments`, `error`, `limits` | what all of these share |
 //!
 //! `docs/internals/search.md` has the rules.

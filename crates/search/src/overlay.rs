@@ -1,5 +1,5 @@
 //! Searches the documents that a transaction or a script has changed, and that no server has yet.
-//! They are one more part of the answer, and the servers leave their keys out.
+//! They form one more part of the answer, and the servers leave their keys out.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use crate::index::{Index, Place, Search};
 use crate::part::Part;
 use crate::schema::Schema;
 
-/// A few documents with an index of their own.
+/// A few documents with their own index.
 #[derive(Debug)]
 pub struct Overlay {
     schema: Arc<Schema>,
@@ -20,7 +20,7 @@ pub struct Overlay {
 }
 
 impl Overlay {
-    /// Returns one without documents.
+    /// Returns an empty overlay.
     #[must_use]
     pub fn new(schema: &Arc<Schema>) -> Self {
         Self {
@@ -47,7 +47,7 @@ impl Overlay {
         self.documents_len -= self.documents.remove(&place).map_or(0, |it| it.memory_len());
     }
 
-    /// Returns about how many bytes of memory it holds.
+    /// Returns about how many bytes of memory the overlay holds.
     #[must_use]
     pub fn memory_len(&self) -> usize {
         self.documents_len + self.index.memory_len()
@@ -56,7 +56,7 @@ impl Overlay {
     /// Executes a search.
     ///
     /// # Errors
-    /// The search has passed a limit.
+    /// The search has exceeded a limit.
     pub fn search(&self, search: &Search<'_>) -> Result<Part> {
         let found = self.index.find(search)?;
         if !search.request.needs_documents() {

@@ -1,7 +1,8 @@
-//! What one server finds in its slots, and how these parts become one answer.
+//! Partial answers, called *parts*: what one server finds in its slots, and how the parts are
+//! merged into one answer.
 //!
-//! The answer does not depend on how the slots are divided: scores go by counts that are summed
-//! over all parts, and ties go by key.
+//! The answer does not depend on how the slots are divided among servers: scores use counts that
+//! are summed over all parts, and ties are ordered by key.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -18,65 +19,65 @@ pub enum SortValue<'a> {
     Number(f64),
     /// The value of a tag or text field.
     Text(Cow<'a, [u8]>),
-    /// The document lacks the field. It comes last in both directions.
+    /// The document lacks the field. Such a hit comes last in both directions.
     Missing,
 }
 
 /// A document that a search has found.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Hit<'a> {
-    /// Its key.
+    /// The document's key.
     pub key: Cow<'a, [u8]>,
-    /// Its score, if the request needs that.
+    /// The score, if the request needs scores.
     pub score: f64,
-    /// Its distance, if the query names one.
+    /// The vector distance, if the query names one.
     pub distance: Option<f64>,
-    /// What it is sorted by.
+    /// The value by which the hit is sorted.
     pub sort_value: SortValue<'a>,
     /// The names and values to return.
     pub content: Content,
 }
 
-/// What BM25 needs to know of all documents.
+/// The statistics of all documents that BM25 needs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// The documents.
+    /// The number of documents.
     pub document_count: u64,
-    /// The words of all their texts.
+    /// The number of words in all their texts.
     pub word_count: u64,
-    /// For each [scored word](crate::query::Query::scored), the documents that have it.
+    /// For each [scored word](crate::query::Query::scored), the number of documents that have it.
     pub frequencies: Vec<u64>,
 }
 
 /// What a search has found in some slots.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Part {
-    /// The counts of these slots, if the request needs counts and has not brought them.
+    /// The counts of these slots, if the request needs counts and did not carry them.
     pub counts: Counts,
     /// The number of documents that match.
     pub total: u64,
-    /// The best of them.
+    /// The best of the matches.
     pub hits: Vec<Hit<'static>>,
     /// Whether this is the whole answer, with just the hits of the page.
     pub is_whole: bool,
 }
 
-/// What `FT.INFO` tells of some slots.
+/// The statistics that `FT.INFO` reports for some slots.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
     /// The documents in the index.
     pub document_count: u64,
     /// The documents that are left out, because a value does not fit its field.
     pub failure_count: u64,
-    /// The key of one of those, and what is wrong with it.
+    /// The key of one document that is left out, and what is wrong with it.
     pub failure: Option<(Vec<u8>, String)>,
-    /// The slots.
+    /// The number of slots.
     pub slot_count: u64,
-    /// Those of them that are still being indexed.
+    /// The number of slots that are still being indexed.
     pub unfinished_count: u64,
-    /// The memory of the index at their servers, with that of other copies.
+    /// The memory of the index at these slots' servers, including that for other copies.
     pub memory_len: u64,
-    /// Whether a server has freed the index for lack of memory.
+    /// Whether a server has unloaded the index for lack of memory.
     pub is_freed: bool,
 }
 
@@ -91,7 +92,7 @@ impl Hit<'_> {
         Hit { key: key.into_owned().into(), score, distance, sort_value, content }
     }
 
-    /// Returns about how many bytes of memory it holds.
+    /// Returns about how many bytes of memory the hit holds.
     #[must_use]
     pub fn memory_len(&self) -> usize {
         let pair_len = |pair: &(Vec<u8>, Option<Vec<u8>>)| {
@@ -115,7 +116,7 @@ impl Request {
         order.then_with(|| one.key.cmp(&other.key))
     }
 
-    /// Compares two hits in the order that decides which are kept: for `KNN` the nearest.
+    /// Compares two hits in the order that decides which are kept. For `KNN` that is by distance.
     pub(crate) fn compare_to_keep(&self, one: &Hit<'_>, other: &Hit<'_>) -> Ordering {
         match (self.query.neighbour_count, one.distance, other.distance) {
             (Some(_), Some(near), Some(far)) => {
@@ -125,7 +126,7 @@ impl Request {
         }
     }
 
-    /// Reduces the best hits of all slots to the page, and returns the total that the reply has.
+    /// Cuts the best hits of all slots down to the page, and returns the total for the reply.
     pub(crate) fn cut_page<'h, T>(
         &self,
         hits: &mut Vec<T>,
@@ -156,12 +157,12 @@ impl Counts {
 }
 
 impl Part {
-    /// Leaves out the values that are `null`, for a server that does not know their bytes (R48).
+    /// Removes the values that are `null`, for a server that cannot decode them (R48).
     pub fn drop_nulls(&mut self) {
         self.hits.iter_mut().for_each(|hit| hit.content.retain(|(_, value)| value.is_some()));
     }
 
-    /// Returns the whole answer, from parts that have each slot once.
+    /// Merges parts that together cover each slot once into the whole answer.
     #[must_use]
     pub fn merge(parts: Vec<Self>, request: &Request) -> Self {
         let mut merged = Self { is_whole: true, ..Self::default() };

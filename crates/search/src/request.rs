@@ -1,4 +1,4 @@
-//! A search as a client asks for it: the arguments of `FT.SEARCH` behind the index's name.
+//! Parses a search request: the arguments of `FT.SEARCH` that follow the index's name.
 
 use crate::arguments::Arguments;
 use crate::budget::Budget;
@@ -9,15 +9,15 @@ use crate::query::{self, Circle, Closeness, Dialect, Node, Parameters, Query, Sc
 use crate::schema::{Field, KeyType, Kind, Schema};
 use crate::tally::{TALLY, TalliedFields};
 
-/// The hits of a page without `LIMIT`, as in Redis.
+/// The number of hits in a page without `LIMIT`, as in Redis.
 const USUAL_HIT_COUNT: usize = 10;
 
-/// What hits are ordered by. Ties go by key.
+/// What hits are ordered by. Ties are ordered by key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// Their scores.
+    /// The hits' scores.
     Score,
-    /// Their distances.
+    /// The hits' vector distances.
     Distance,
     /// The values of the field at this position.
     Field(usize),
@@ -40,27 +40,27 @@ pub(crate) enum Returned {
 pub struct Request {
     /// Which documents are hits.
     pub query: Query,
-    /// What they are ordered by.
+    /// What the hits are ordered by.
     pub order: Order,
     /// Whether the highest value comes first.
     pub is_descending: bool,
-    /// The hits before the page.
+    /// The number of hits to skip before the page.
     pub offset: usize,
-    /// The most hits of the page.
+    /// The most hits in the page.
     pub count: usize,
     /// Whether the reply has the hits' scores.
     pub has_scores: bool,
-    /// Whether the reply has more of the hits than their keys.
+    /// Whether the reply has the hits' content, and not only their keys.
     pub has_content: bool,
-    /// Whether the order is by a text of which the index has only the start.
+    /// Whether the order is by a text of which the index stores only a prefix.
     pub(crate) is_sorted_by_start: bool,
     /// The values of `RETURN` with their names. `None` asks for the whole document.
     pub(crate) returned: Option<Vec<(Vec<u8>, Returned)>>,
-    /// The fields by which an aggregation lets the matches be grouped.
+    /// The fields by which the matches are grouped, if an aggregation has pushed a `GROUPBY` down.
     pub(crate) tallied: Option<TalliedFields>,
 }
 
-/// The options, before the query is known.
+/// The options of a search, which are collected before the query is parsed.
 #[derive(Default)]
 struct Options<'a> {
     parameters: Parameters<'a>,
@@ -125,7 +125,8 @@ impl<'a> Options<'a> {
             }
             // The total is always exact.
             "WITHCOUNT" => {}
-            // Redis would cut the answer short. A whole answer is never worse.
+            // Redis would cut the answer short at the timeout. A complete answer is never worse, so
+            // ignore it.
             "TIMEOUT" => _ = args.count(option, 0..=usize::MAX)?,
             _ => return Err(Error::Unsupported(format!("the option {option}"))),
         }
@@ -166,7 +167,7 @@ impl<'a> Options<'a> {
 }
 
 impl Request {
-    /// Parses the arguments of `FT.SEARCH` behind the index's name.
+    /// Parses the arguments of `FT.SEARCH` that follow the index's name.
     ///
     /// # Errors
     /// The query or an option is wrong, or not supported.
@@ -215,18 +216,18 @@ impl Request {
         needs_scores && self.count > 0 && has_scored
     }
 
-    /// Returns the fields of the schema up to the last one that it searches by name, sorts by or
-    /// tallies.
+    /// Returns the number of the schema's fields up to the last one that the request searches by
+    /// name, sorts by or tallies.
     pub(crate) fn named_field_count(&self) -> usize {
         let sorted_count = if let Order::Field(position) = self.order { position + 1 } else { 0 };
         let tallied = self.tallied.iter().flat_map(TalliedFields::all).map(|position| position + 1);
         tallied.fold(self.query.named_field_count.max(sorted_count), usize::max)
     }
 
-    /// Checks that it has no option that only an aggregation may add.
+    /// Checks that the request has no private option, which only an aggregation may add.
     ///
     /// # Errors
-    /// It has one.
+    /// The request has such an option.
     pub fn check_public(&self) -> Result<()> {
         match self.tallied {
             Some(_) => Err(Error::Unsupported(format!("the option {TALLY}"))),
@@ -239,9 +240,9 @@ impl Request {
         self.has_content || self.is_sorted_by_start
     }
 
-    /// Names a part of it that needs format level 10, because servers of 0.1.16 cannot parse it,
-    /// or read it in another way (R48). What needs a [new kind of field](Schema::novelty) is
-    /// not named.
+    /// Names a feature of the request that needs format level 10, because servers of 0.1.16 cannot
+    /// parse it or interpret it differently (R48). Features that need a [new kind of
+    /// field](Schema::novelty) are not reported here.
     #[must_use]
     pub fn novelty(&self) -> Option<&'static str> {
         if self.is_sorted_by_start {
@@ -250,7 +251,8 @@ impl Request {
         self.query.novelty
     }
 
-    /// Returns the fields of a hash that a hit needs, also to be matched again. `None` means all.
+    /// Returns the fields of a hash that a hit needs, for its content and for matching it again.
+    /// `None` means all.
     #[must_use]
     pub fn hash_fields<'a>(&'a self, schema: &'a Schema) -> Option<Vec<&'a [u8]>> {
         let mut fields = schema.identifiers();
@@ -315,7 +317,7 @@ fn parse_returned(
             _ if is_distance(identifier, query) => Returned::Distance,
             Some((position, _)) => Returned::Field(position),
             None if identifier == b"__key" => Returned::Key,
-            // Libraries ask for names that nothing has, such as `id`.
+            // Client libraries ask for names that do not exist, such as `id`.
             None if schema.key_type == KeyType::Json && !identifier.starts_with(b"$") => continue,
             None => Returned::Path(Path::parse(identifier, schema.key_type, budget)?),
         };

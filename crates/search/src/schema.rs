@@ -1,7 +1,9 @@
-//! What an index covers, and its fields: the arguments of `FT.CREATE` behind the index's name.
+//! An index's definition: which keys it covers, and its fields. It is parsed from the arguments of
+//! `FT.CREATE` that follow the index's name.
 //!
-//! `FT.ALTER` appends its own arguments, from `SCHEMA ADD` on. These two words stay, because a new
-//! field such as `weight` would otherwise pass for an option of the field before it.
+//! `FT.ALTER` appends its own arguments, starting with `SCHEMA ADD`. These two words are kept,
+//! because a new field such as `weight` would otherwise be taken for an option of the previous
+//! field.
 
 use foldhash::HashSet;
 use rust_stemmers::{Algorithm, Stemmer};
@@ -14,14 +16,14 @@ use crate::limits::{DIMENSION_MAX, FIELD_COUNT_MAX, PREFIX_COUNT_MAX, WEIGHT_MAX
 pub use crate::vector::NumberType;
 use crate::words::{self, lowercase};
 
-/// The words that Redis leaves out unless `STOPWORDS` names others.
+/// Redis's default stop words, which apply unless `STOPWORDS` names others.
 const STOP_WORDS: &str = "a an and are as at be but by for if in into is it no not of on or such \
                           that the their then there these they this to was will with";
 
-/// Most words of `STOPWORDS`, as in Redis.
+/// The most words that `STOPWORDS` may name, as in Redis.
 const STOP_WORD_COUNT_MAX: usize = 1024;
 
-/// Most arguments of a vector field: a name and a value for each parameter, with some to spare.
+/// The most arguments of a vector field: a name and a value for each parameter, with some to spare.
 const VECTOR_ARG_COUNT_MAX: usize = 32;
 
 const LANGUAGES: [(&str, Algorithm); 17] = [
@@ -60,17 +62,18 @@ pub enum KeyType {
 /// What an index covers, and its fields.
 #[derive(Debug)]
 pub struct Schema {
-    /// The type of its keys.
+    /// The type of the covered keys.
     pub key_type: KeyType,
-    /// One of these begins each of its keys. There is at least one, which may be empty.
+    /// Each covered key begins with one of these prefixes. There is at least one, which may be
+    /// empty.
     pub prefixes: Vec<Vec<u8>>,
-    /// The factor of all scores.
+    /// The factor by which all scores are multiplied.
     pub score: f64,
-    /// The language of its stems, in small letters.
+    /// The language for stemming, in lower case.
     pub language: &'static str,
     /// The words of `STOPWORDS`, if that was given.
     pub own_stop_words: Option<Vec<Vec<u8>>>,
-    /// Its fields. A query refers to them by their positions here.
+    /// The index's fields. A query refers to them by their positions here.
     pub fields: Vec<Field>,
     /// How often `FT.ALTER` has added fields.
     pub revision: u64,
@@ -83,15 +86,15 @@ pub struct Schema {
 pub struct Field {
     /// The field of a hash or the path into a JSON document, as it was given.
     pub identifier: Vec<u8>,
-    /// What queries call it.
+    /// The field's name in queries.
     pub name: Vec<u8>,
-    /// Its type.
+    /// The field's type.
     pub kind: Kind,
     /// `SORTABLE`: the index keeps a whole text, so that `SORTBY` reads no documents.
     pub is_sortable: bool,
-    /// `UNF`: a hash's text or tag is sorted with the case of its letters.
+    /// `UNF`: a hash's text or tag is sorted case-sensitively.
     pub is_sorted_by_case: bool,
-    /// Whether queries find its values. Otherwise it has `NOINDEX`.
+    /// Whether queries find the field's values. It is `false` with `NOINDEX`.
     pub is_searchable: bool,
     /// `WITHSUFFIXTRIE`, which only `FT.INFO` shows. Suffixes are found without it.
     pub has_suffix_option: bool,
@@ -121,7 +124,7 @@ pub enum Kind {
         /// Whether a word also finds others with its stem.
         is_stemmed: bool,
     },
-    /// Places on the earth.
+    /// Points on the earth.
     Geo,
     /// Vectors.
     Vector(VectorKind),
@@ -130,9 +133,9 @@ pub enum Kind {
 /// The parameters of a vector field.
 #[derive(Debug)]
 pub struct VectorKind {
-    /// The type of their numbers.
+    /// The type of the vectors' numbers.
     pub number_type: NumberType,
-    /// The numbers of each vector.
+    /// The count of numbers in each vector.
     pub dimension: usize,
     /// How distances are measured.
     pub metric: Metric,
@@ -154,7 +157,7 @@ pub enum Metric {
 }
 
 impl Metric {
-    /// Returns its name in `FT.CREATE`.
+    /// Returns the metric's name in `FT.CREATE`.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -166,7 +169,7 @@ impl Metric {
 }
 
 impl Kind {
-    /// Returns its name in `FT.CREATE`.
+    /// Returns the type's name in `FT.CREATE`.
     #[must_use]
     pub fn name(&self) -> &'static str {
         match self {
@@ -180,7 +183,7 @@ impl Kind {
 }
 
 impl Schema {
-    /// Parses the arguments of `FT.CREATE` behind the index's name.
+    /// Parses the arguments of `FT.CREATE` that follow the index's name.
     ///
     /// # Errors
     /// An argument is wrong, or not supported.
@@ -258,8 +261,8 @@ impl Schema {
         Ok(())
     }
 
-    /// Names an option of it that needs format level 10, because servers of 0.1.16 cannot read the
-    /// stored definition (R48).
+    /// Names an option of the schema that needs format level 10, because servers of 0.1.16 cannot
+    /// read the stored definition (R48).
     #[must_use]
     pub fn novelty(&self) -> Option<&'static str> {
         if self.revision > 0 {
@@ -315,8 +318,8 @@ impl Schema {
         words::stem_of(word, &self.stemmer()).into_owned()
     }
 
-    /// Returns whether `SORTBY` compares a field's values in small letters. Redis does so only for
-    /// the `SORTABLE` fields of hashes.
+    /// Returns whether `SORTBY` compares a field's values in lower case. Redis does so only for the
+    /// `SORTABLE` fields of hashes.
     pub(crate) fn sorts_without_case(&self, field: &Field) -> bool {
         let has_case = matches!(field.kind, Kind::Tag { is_case_sensitive: true, .. });
         self.key_type == KeyType::Hash && field.is_sortable && !field.is_sorted_by_case && !has_case

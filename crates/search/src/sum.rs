@@ -2,7 +2,8 @@
 //!
 //! This is Shewchuk's algorithm ("Adaptive Precision Floating-Point Arithmetic", 1997), as in
 //! Python's `math.fsum`. The exact sum is kept as doubles whose bits do not overlap: usually one or
-//! two, and never more than 40. Only a sum that overflows on its way can depend on the order.
+//! two, and never more than 40. The result can depend on the order only if an intermediate sum
+//! overflows.
 
 use smallvec::SmallVec;
 
@@ -11,11 +12,11 @@ use smallvec::SmallVec;
 pub(crate) struct ExactSum {
     /// The finite parts, the smallest first.
     parts: SmallVec<f64, 2>,
-    /// The sum of all that is not finite, or 0.
+    /// The sum of all values that are not finite, or 0.
     rest: f64,
 }
 
-/// Returns the rounded sum of two numbers, and its error.
+/// Returns the rounded sum of two numbers, and its rounding error.
 fn two_sum(one: f64, other: f64) -> (f64, f64) {
     let (large, small) = if one.abs() < other.abs() { (other, one) } else { (one, other) };
     let sum = large + small;
@@ -38,7 +39,7 @@ impl ExactSum {
         }
     }
 
-    /// Returns numbers that have this sum.
+    /// Returns numbers that add up to exactly this sum.
     pub(crate) fn terms(&self) -> impl Iterator<Item = f64> {
         self.parts.iter().copied().chain([self.rest]).filter(|term| *term != 0.0)
     }
@@ -56,7 +57,8 @@ impl ExactSum {
         {
             (total, error) = two_sum(total, part);
         }
-        // If the error is half a unit, the next part decides which way it is rounded.
+        // If the error is half a unit in the last place, the next part decides the direction of
+        // rounding.
         let pulls_further = parts.next().is_some_and(|next| (next < 0.0) == (error < 0.0));
         let further = total + 2.0 * error;
         if pulls_further && further - total == 2.0 * error { further } else { total }

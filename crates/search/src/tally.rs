@@ -1,14 +1,15 @@
-//! The documents of one group, as a primary reduces them for `GROUPBY` without reading them (R195).
+//! Tallies: the partial aggregates that a primary computes for each group of a `GROUPBY`, without
+//! reading the documents (R195).
 //!
 //! An aggregation adds the private option `TALLY count key … count measure …` to its search. Each
-//! group is then one hit: that of its first document, with one value named `TALLY`.
+//! group is then returned as the hit of its first document, with one value named `TALLY`.
 //!
 //! ```text
 //! value:   for each key a sort value, documents, for each measure: numbers, min, max, [term of the sum]
 //! ```
 //!
-//! The bytes are those of [`wire`](crate::wire), and need format level 10. A document whose values
-//! the index does not have as `RETURN` gives them stays an ordinary hit.
+//! The encoding is that of [`wire`](crate::wire), and needs format level 10. A document stays an
+//! ordinary hit if the index does not have its values as `RETURN` would give them.
 
 use record_names::varint::{put_number, take_number};
 
@@ -19,19 +20,19 @@ use crate::schema::Schema;
 use crate::sum::ExactSum;
 use crate::wire::{put_list, take_list};
 
-/// The option, and the name of a group's value.
+/// The name of the option, and of a group's value.
 pub(crate) const TALLY: &str = "TALLY";
 
 /// The positions of the fields that `TALLY` names.
 #[derive(Debug)]
 pub(crate) struct TalliedFields {
-    /// Those whose values a group's documents share.
+    /// The fields that the documents are grouped by.
     pub(crate) keys: Vec<usize>,
-    /// Those whose numbers are summed up.
+    /// The fields whose numbers are aggregated.
     pub(crate) measures: Vec<usize>,
 }
 
-/// The numbers that some documents have in one field.
+/// The count, sum, minimum and maximum of some documents' numbers in one field.
 #[derive(Clone, Debug)]
 pub(crate) struct Measure {
     pub(crate) count: u64,
@@ -40,7 +41,7 @@ pub(crate) struct Measure {
     pub(crate) max: f64,
 }
 
-/// Some documents of one group.
+/// The partial aggregates of some documents of one group.
 #[derive(Debug)]
 pub(crate) struct Tally {
     pub(crate) document_count: u64,
@@ -48,7 +49,7 @@ pub(crate) struct Tally {
 }
 
 impl TalliedFields {
-    /// Parses the arguments behind the option's name.
+    /// Parses the arguments that follow the option's name.
     pub(crate) fn parse(args: &mut Arguments<'_>, schema: &Schema) -> Result<Self> {
         let position_of = |name: &&[u8]| {
             let unknown = || Error::Argument(format!("Unknown field `{}`", shown(name)));
@@ -77,7 +78,7 @@ impl Measure {
         self.max = self.max.max(number);
     }
 
-    /// Adds the measure at the front of `bytes`.
+    /// Decodes a measure from the front of `bytes`, and merges it into this one.
     fn add_from(&mut self, bytes: &mut &[u8]) -> Option<()> {
         let take_float = |bytes: &mut &[u8]| take_number(bytes).map(f64::from_bits);
         self.count = self.count.checked_add(take_number(bytes)?)?;
@@ -93,7 +94,7 @@ impl Tally {
         Self { document_count: 0, measures: vec![Measure::new(); measure_count] }
     }
 
-    /// Returns about how many bytes of memory it holds.
+    /// Returns about how many bytes of memory the tally holds.
     pub(crate) fn memory_len(&self) -> usize {
         size_of::<Self>() + size_of_val(&*self.measures)
     }
@@ -117,7 +118,7 @@ impl Tally {
         }
     }
 
-    /// Adds the tally at the front of `bytes`.
+    /// Decodes a tally from the front of `bytes`, and merges it into this one.
     pub(crate) fn add_from(&mut self, bytes: &mut &[u8]) -> Option<()> {
         self.document_count = self.document_count.checked_add(take_number(bytes)?)?;
         self.measures.iter_mut().try_for_each(|measure| measure.add_from(bytes))

@@ -1,7 +1,7 @@
-//! The numbers of vectors, and exact distances.
+//! The number formats of vectors, and exact distances between vectors.
 //!
-//! A search is limited by the speed of memory, so the compiler's own vector instructions suffice.
-//! The order of the additions is fixed, so all servers compute the same distance.
+//! Memory bandwidth limits a search, so the compiler's auto-vectorization suffices. The order of
+//! the additions is fixed, so all servers compute the same distance.
 
 use std::iter::Sum;
 use std::ops::{AddAssign, Mul, Range, Sub};
@@ -10,7 +10,7 @@ use half::{bf16, f16};
 
 use crate::schema::{Metric, VectorKind};
 
-/// The sums that are kept apart, so that the processor adds them at the same time.
+/// The number of independent partial sums, which the processor can add in parallel.
 const LANE_COUNT: usize = 32;
 
 /// The type of a vector's numbers.
@@ -26,16 +26,18 @@ pub enum NumberType {
     Float64,
 }
 
-/// Vectors, one behind the other. For the cosine they have the length 1.
+/// The numbers of one or more vectors, concatenated. For the cosine metric, the vectors are
+/// normalized to length 1.
 #[derive(Clone, Debug)]
 pub enum Floats {
-    /// Also those of 16 bits, because few processors compute with these.
+    /// Vectors of `FLOAT32`. The 16-bit types are stored this way too, because few processors
+    /// compute with them.
     Single(Vec<f32>),
-    /// Those of `FLOAT64`.
+    /// Vectors of `FLOAT64`.
     Double(Vec<f64>),
 }
 
-/// A number in which distances are computed.
+/// A float type in which distances are computed.
 trait Float:
     Copy + From<u8> + Into<f64> + AddAssign + Sub<Output = Self> + Mul<Output = Self> + Sum
 {
@@ -50,7 +52,7 @@ pub(crate) fn narrow(number: f64) -> f32 {
     number as f32
 }
 
-/// Returns the numbers of `LEN` bytes each, unless bytes are left over.
+/// Decodes numbers of `LEN` bytes each. Returns `None` if bytes are left over.
 fn decode<const LEN: usize, T: Into<f64>>(
     bytes: &[u8],
     number_in: impl Fn([u8; LEN]) -> T,
@@ -62,7 +64,7 @@ fn decode<const LEN: usize, T: Into<f64>>(
 impl NumberType {
     pub(crate) const ALL: [Self; 4] = [Self::Float16, Self::BFloat16, Self::Float32, Self::Float64];
 
-    /// Returns its name in `FT.CREATE`.
+    /// Returns the type's name in `FT.CREATE`.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -100,7 +102,7 @@ impl NumberType {
 }
 
 impl Floats {
-    /// Returns no vectors, with memory for `count` numbers.
+    /// Returns an empty buffer with capacity for `count` numbers.
     pub(crate) fn with_capacity(number_type: NumberType, count: usize) -> Self {
         match number_type {
             NumberType::Float64 => Self::Double(Vec::with_capacity(count)),
@@ -108,7 +110,7 @@ impl Floats {
         }
     }
 
-    /// Returns the vector in little-endian floats, unless it does not fit the field.
+    /// Decodes a vector of little-endian floats. Returns `None` if it does not fit the field.
     pub(crate) fn from_bytes(bytes: &[u8], kind: &VectorKind) -> Option<Self> {
         if bytes.len() != kind.dimension * kind.number_type.len() {
             return None;
@@ -122,7 +124,8 @@ impl Floats {
         Self::from_numbers(numbers?, kind)
     }
 
-    /// Returns a vector as the index has it, unless it does not fit the field.
+    /// Converts a vector to the form that the index stores. Returns `None` if it does not fit the
+    /// field.
     pub(crate) fn from_numbers(mut numbers: Vec<f64>, kind: &VectorKind) -> Option<Self> {
         let number_type = kind.number_type;
         numbers.iter_mut().for_each(|number| *number = number_type.round(*number));
@@ -141,7 +144,7 @@ impl Floats {
         })
     }
 
-    /// Returns how many numbers it has.
+    /// Returns the count of numbers.
     pub(crate) fn count(&self) -> usize {
         match self {
             Self::Single(numbers) => numbers.len(),
@@ -201,9 +204,9 @@ fn distance<T: Float>(one: &[T], other: &[T], metric: Metric) -> f64 {
     let distance = match metric {
         Metric::L2 => sum_of(one, other, |a, b| (a - b) * (a - b)).into(),
         Metric::InnerProduct => by_product(),
-        // Rounding can take the cosine beyond 1.
+        // Rounding can push the cosine above 1.
         Metric::Cosine => by_product().max(0.0),
     };
-    // Huge products of both signs overflow.
+    // Huge products of both signs overflow to opposite infinities, whose sum is NaN.
     if distance.is_nan() { f64::INFINITY } else { distance }
 }

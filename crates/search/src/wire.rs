@@ -1,7 +1,7 @@
-//! The bytes in which servers send each other counts, parts and summaries.
+//! The wire format in which servers send each other counts, parts and summaries.
 //!
-//! Numbers are [varints](record_names::varint), a float is the number of its bits, bytes follow their
-//! length, and a list follows its count.
+//! Numbers are [varints](record_names::varint), and a float is sent as the number of its bits. Byte
+//! strings are prefixed with their length, and lists with their count.
 //!
 //! ```text
 //! counts:  documents, words, [frequency]
@@ -9,11 +9,13 @@
 //! summary: documents, failures, [key, text], slots, unfinished slots, memory, is freed
 //! ```
 //!
-//! A sort value is 0 and a float, 1 and bytes, or 2 for none. A distance has 32 bits. If these do
-//! not hold it, its 64 bits follow in the list; only `FLOAT64` has such, which needs format level 10.
+//! A sort value is 0 and a float, 1 and bytes, or 2 for none. A distance is sent as 32 bits. If
+//! those cannot hold it exactly, its 64 bits follow in the same list. Only `FLOAT64` has such
+//! distances, and it needs format level 10.
 //!
-//! `nulls` is left out unless a value is JSON's `null`, which needs format level 10. It is a list of
-//! positions among the values of all hits. These values are empty.
+//! `nulls` is left out unless a value is JSON's `null`, which needs format level 10. It lists the
+//! positions of the null values among the values of all hits. Those values themselves are sent as
+//! empty.
 
 use record_names::varint::{put_bytes, put_number, take_bytes, take_number};
 
@@ -130,7 +132,7 @@ impl Part {
         }
     }
 
-    /// Takes a part, which is all of `bytes`.
+    /// Decodes a part, which must fill all of `bytes`.
     pub fn take(bytes: &mut &[u8]) -> Option<Self> {
         let mut part = Self {
             counts: Counts::take(bytes)?,

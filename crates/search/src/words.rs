@@ -1,20 +1,20 @@
 //! Splits a text into words as Redis does, because clients escape their values for that rule.
 //!
-//! Blanks and ASCII punctuation separate words, except the underscore. A backslash makes the next
-//! character a part of its word. Words are compared in small letters.
+//! Whitespace and ASCII punctuation, except the underscore, separate words. A backslash makes the
+//! next character a part of its word. Words are compared in lower case.
 //!
-//! Redis drops a line break, and so joins the words around it. Here a text has those words, and the
-//! [joined](split_joined) one too.
+//! Redis drops a line break, and so joins the words around it. Here a text has both the separate
+//! words and the [joined](split_joined) one.
 
 use std::borrow::Cow;
 
 use rust_stemmers::Stemmer;
 
-/// Longer words are no words of a language, and have no stem.
+/// The longest word that is stemmed. Longer ones are not words of any language.
 const STEMMED_LEN_MAX: usize = 64;
 
-/// Words or tags, one behind the other. An empty one separates the values of an array, so that no
-/// phrase spans two.
+/// A list of words or tags, stored in one buffer. An empty entry separates the values of an array,
+/// so that no phrase spans two values.
 #[derive(Debug, Default)]
 pub(crate) struct Words {
     bytes: Vec<u8>,
@@ -38,7 +38,7 @@ impl Words {
     }
 }
 
-/// Returns whether a byte belongs to a word without a backslash.
+/// Returns whether a byte can be part of a word without being escaped.
 pub(crate) fn is_in_word(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_' || !byte.is_ascii()
 }
@@ -68,8 +68,8 @@ pub(crate) fn stem_of<'w>(word: &'w [u8], stemmer: &Stemmer) -> Cow<'w, [u8]> {
     }
 }
 
-/// Returns whether at most `edit_count` insertions, deletions or replacements of a character make
-/// two words equal. The work grows with 3 to the power of that count.
+/// Returns whether two words are within `edit_count` insertions, deletions or replacements of a
+/// character (Levenshtein distance). The work grows with 3 to the power of that count.
 pub(crate) fn are_alike(one: &str, other: &str, edit_count: u8) -> bool {
     if one.len().abs_diff(other.len()) > char::MAX_LEN_UTF8 * usize::from(edit_count) {
         return false;
@@ -89,16 +89,17 @@ pub(crate) fn are_alike(one: &str, other: &str, edit_count: u8) -> bool {
         || are_alike(one, other_rest, left_count)
 }
 
-/// Returns a text in small letters. Of one that is not UTF-8, only the ASCII letters change.
+/// Returns a text in lower case. If the text is not UTF-8, only its ASCII letters change.
 pub(crate) fn lowercase(text: &[u8]) -> Vec<u8> {
     match str::from_utf8(text) {
-        // A small sigma has another form at the end of a word, which a prefix would miss.
+        // A lower-case sigma has another form at the end of a word, which a prefix search would
+        // miss.
         Ok(text) => text.to_lowercase().replace('ς', "σ").into_bytes(),
         Err(_) => text.to_ascii_lowercase(),
     }
 }
 
-/// Gives each word of a text to `visit`, in small letters.
+/// Calls `visit` with each word of a text, in lower case.
 pub(crate) fn split(text: &[u8], mut visit: impl FnMut(&[u8])) {
     let mut word = Vec::new();
     let mut bytes = text.iter().copied();
@@ -122,8 +123,8 @@ pub(crate) fn split(text: &[u8], mut visit: impl FnMut(&[u8])) {
     }
 }
 
-/// Gives `visit` each word that Redis makes of several, because only line breaks or other control
-/// characters stand between them.
+/// Calls `visit` with each word that Redis joins from several, because only line breaks or other
+/// control characters separate them.
 pub(crate) fn split_joined(text: &[u8], mut visit: impl FnMut(&[u8])) {
     let is_dropped = |byte: &u8| byte.is_ascii_control() && *byte != b'\t';
     if !text.iter().any(is_dropped) {

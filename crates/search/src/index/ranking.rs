@@ -181,7 +181,8 @@ impl<'a> Best<'a> {
 }
 
 impl Index {
-    /// Executes a search, but for what [needs the documents](Found::with_content) of its hits.
+    /// Executes a search, except for the work that [needs the documents](Found::with_content) of
+    /// its hits.
     pub(crate) fn find(&self, search: &Search<'_>) -> Result<Found> {
         let request = search.request;
         let counts = match search.scope {

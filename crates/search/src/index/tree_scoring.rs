@@ -1,4 +1,5 @@
-//! Redis's scorers that follow the tree of a query. Only the parts that a document meets count.
+//! Redis's scorers that follow the query's tree. Only the parts of the query that a document
+//! matches count for its score.
 //!
 //! | scorer | a word or tag | the sum of all is divided by |
 //! |---|---|---|
@@ -7,11 +8,13 @@
 //! | `BM25` | `idf × f / (f + k × (1 − b + b × mean length))` | the spread |
 //! | `DISMAX` | `f`; of a union only the highest counts | nothing |
 //!
-//! `f` is how often the document has the word, and 1 for a tag. If `n` of `N` documents have it,
-//! `idf` is `⌊log₂(1 + (N + 1) / n)⌋`. For a range, a circle or `*`, both are 1.
+//! `f` is how often the document has the word, and is 1 for a tag. If `n` of `N` documents have the
+//! word or tag, `idf` is `⌊log₂(1 + (N + 1) / n)⌋`. For a range, a circle or `*`, both `f` and
+//! `idf` are 1.
 //!
-//! The *spread* is the root of the sum of the squared distances between neighbouring parts of the
-//! query's top level. Without such distances it is one less than the number of these parts.
+//! The *spread* is the square root of the sum of the squared distances between neighbouring parts
+//! of the query's top level. If there are no such distances, it is the number of these parts minus
+//! one.
 
 use roaring::RoaringBitmap;
 
@@ -23,31 +26,32 @@ use crate::error::Result;
 use crate::part::Counts;
 use crate::query::{Fit, Node, Scorer};
 
-/// The constants of `BM25`. Redis has them in 32 bits.
+/// The constants of `BM25`. Redis stores them as 32-bit floats.
 const K: f32 = 1.2;
 const B: f64 = 0.5;
 
-/// What a part of the query adds to the score.
+/// The contribution of a part of the query to the score.
 enum Share {
     Nothing,
     /// A condition without words or tags.
     Plain,
-    /// A word or a tag, by its index among the scored ones.
+    /// A word or a tag, by its index among the query's scored words.
     Word(usize),
     Tag(usize),
     All(Vec<Share>),
-    /// The alternatives, each with the hits that meet it.
+    /// The alternatives of a union, each with the hits that match it.
     Any(Vec<(Share, RoaringBitmap)>),
     Optional(Box<(Share, RoaringBitmap)>),
     Weighted(Box<Share>, f64),
 }
 
-/// Turns a query into shares.
+/// Turns a query into a tree of score contributions.
 struct Planner<'a> {
     index: &'a Index,
     search: &'a Search<'a>,
     counts: &'a Counts,
-    /// The scored words so far. They come in the order in which the query lists them.
+    /// The number of scored words so far. They are visited in the order in which the query lists
+    /// them.
     word_count: usize,
     /// The memory of the sets of hits.
     len: usize,
@@ -64,7 +68,7 @@ pub(super) struct TreeScorer<'a> {
     /// The `idf` of each scored word.
     rarities: Vec<f64>,
     mean_length: f64,
-    /// Memory for one document's frequencies.
+    /// A reusable buffer for one document's frequencies.
     frequencies: Vec<f64>,
 }
 
@@ -74,7 +78,7 @@ impl Planner<'_> {
         self.word_count - 1
     }
 
-    /// Returns the share of a condition that all `hits` meet.
+    /// Returns the contribution of a condition that all `hits` match.
     fn share(&mut self, node: &Node, hits: &RoaringBitmap) -> Result<Share> {
         Ok(match node {
             Node::Not(_) | Node::Marked { .. } | Node::Near { .. } => Share::Nothing,
@@ -105,7 +109,8 @@ impl Planner<'_> {
         })
     }
 
-    /// Returns the share of a condition that only some of `hits` meet, and these.
+    /// Returns the contribution of a condition that only some of `hits` match, and the hits that
+    /// do.
     fn choice(&mut self, node: &Node, hits: &RoaringBitmap) -> Result<(Share, RoaringBitmap)> {
         let found = self.index.matching(node, hits, self.search)?;
         self.len += found.serialized_size();
@@ -115,7 +120,7 @@ impl Planner<'_> {
 }
 
 impl Share {
-    /// Returns about how many documents of all slots meet it.
+    /// Estimates how many documents of all slots match this part of the query.
     fn estimate(&self, counts: &Counts) -> u64 {
         match self {
             Self::Word(at) | Self::Tag(at) => counts.frequencies.get(*at).copied().unwrap_or(0),
@@ -129,7 +134,7 @@ impl Share {
         }
     }
 
-    /// Returns the shares directly below it that a document meets.
+    /// Returns the direct children that a document matches.
     fn parts(&self, id: DocumentId) -> impl Iterator<Item = &Self> {
         let (shares, choices): (&[Self], &[(Self, RoaringBitmap)]) = match self {
             Self::All(shares) => (shares, &[]),
@@ -142,7 +147,7 @@ impl Share {
         shares.iter().chain(met.map(|(share, _)| share))
     }
 
-    /// Returns the parts of the top level that a document meets.
+    /// Returns the parts of the query's top level that a document matches.
     fn top_parts(&self, id: DocumentId) -> Vec<&Self> {
         let parts = self.parts(id);
         match self {
@@ -221,7 +226,7 @@ impl<'a> TreeScorer<'a> {
             Share::Tag(at) => (1.0, value_at(&self.rarities, at)),
             Share::Weighted(_, weight) => return sums.fold(weight, |product, sum| product * sum),
             Share::Any(_) if scorer == Scorer::DisMax => return sums.fold(0.0, f64::max),
-            // Unlike this fold, `sum()` gives -0 for no parts.
+            // Use `fold`, because `sum()` gives -0 when there are no parts.
             _ => return sums.fold(0.0, |total, sum| total + sum),
         };
         match scorer {
@@ -238,7 +243,7 @@ impl<'a> TreeScorer<'a> {
         if parts.len() < 2 || self.search.request.query.neighbour_count.is_some() {
             return Ok(1);
         }
-        // Each word gets the rank of its part among those that have words.
+        // Give each word the rank of its part among the parts that have words.
         let mut ranks = vec![None::<usize>; self.frequencies.len()];
         let mut rank_count = 0;
         for part in &parts {
@@ -250,13 +255,13 @@ impl<'a> TreeScorer<'a> {
             rank_count += usize::from(!words.is_empty());
         }
 
-        // `gaps[rank]` is the least distance between that part and the next.
+        // `gaps[rank]` is the smallest distance between that part and the next.
         let mut last_positions = vec![None::<usize>; rank_count];
         let mut gaps = vec![None::<usize>; rank_count];
         walk(&self.tables, id, timer, 1, |found| {
             let Some(&Some(rank)) = ranks.get(found.word) else { return false };
             for other in [rank.checked_sub(1), Some(rank + 1)].into_iter().flatten() {
-                // Redis looks no further once two parts stand side by side.
+                // Redis stops looking once two parts are adjacent.
                 if let Some(&Some(last)) = last_positions.get(other)
                     && let Some(gap) = gaps.get_mut(rank.min(other))
                     && gap.is_none_or(|gap| gap > 1 && gap > found.position - last)

@@ -1,4 +1,4 @@
-//! The vectors of one field.
+//! Stores the vectors of one field, and computes their distances from a query's vector.
 
 use std::ops::Range;
 
@@ -9,7 +9,8 @@ use super::column::Column;
 use crate::schema::{Metric, VectorKind};
 use crate::vector::{Floats, NumberType};
 
-/// About the numbers of one block of the matrix. It grows by blocks, so it never copies much.
+/// The approximate count of numbers in one block of the matrix. The matrix grows by blocks, so it
+/// never copies much.
 const BLOCK_LEN: usize = 1 << 18;
 
 /// The vectors of one field, as the rows of a matrix.
@@ -18,7 +19,7 @@ pub(super) struct Vectors {
     metric: Metric,
     number_type: NumberType,
     dimension: usize,
-    /// The rows of one block.
+    /// The number of rows in one block.
     block_row_count: usize,
     blocks: Vec<Floats>,
     row_count: usize,
@@ -41,7 +42,7 @@ impl Vectors {
         }
     }
 
-    /// Returns the block of a row, and the row's numbers in it.
+    /// Returns the block of a row, and the range of the row's numbers in that block.
     #[inline]
     fn place_of(&self, row: usize) -> (usize, Range<usize>) {
         let start = row % self.block_row_count * self.dimension;
@@ -63,7 +64,7 @@ impl Vectors {
         row
     }
 
-    /// Adds a document's vectors, which come one behind the other.
+    /// Adds a document's vectors, which are concatenated in `numbers`.
     pub(super) fn insert(&mut self, id: DocumentId, numbers: &Floats) {
         let starts = (0..numbers.count()).step_by(self.dimension);
         let rows = starts.map(|start| self.add_row(numbers, start)).collect();

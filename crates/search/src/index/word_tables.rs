@@ -1,4 +1,5 @@
-//! Tells which words of a query each term of a text fits, for a walk over a document's terms.
+//! Maps each term of a text field to the query's words that it matches, so that a document's terms
+//! can be scanned for those words.
 
 use foldhash::HashMap;
 use smallvec::SmallVec;
@@ -10,34 +11,34 @@ use crate::error::{Error, Result};
 use crate::query::Word;
 use crate::schema::Kind;
 
-/// Most terms that the words of one query stand for. Each takes about 40 bytes.
+/// The most terms that the words of one query may expand to. Each takes about 40 bytes.
 const TERM_COUNT_MAX: usize = 1 << 20;
 
-/// So many words seem to stand between two values of an array, as in Redis.
+/// The gap between two values of an array counts as this many words, as in Redis.
 const GAP_WORD_COUNT: usize = 99;
 
-/// A text field with some words of a query.
+/// A text field's terms, mapped to the query's words that they match.
 pub(super) struct WordTable<'a> {
     pub(super) terms: &'a Terms,
     /// The field's weight.
     pub(super) weight: f64,
-    /// For each term, the indexes of the words that it fits, in ascending order.
+    /// For each term, the indexes of the words that it matches, in ascending order.
     pub(super) words: HashMap<TermId, SmallVec<usize, 1>>,
 }
 
-/// A place at which a document has a word of a query.
+/// An occurrence of a query's word in a document.
 #[derive(Clone, Copy)]
 pub(super) struct Occurrence {
     /// The index of the word.
     pub(super) word: usize,
-    /// The position among the words of all texts, which follow each other as in the schema.
+    /// The position among the words of all text fields, taken in the order of the schema.
     pub(super) position: usize,
     /// The weight of the field.
     pub(super) weight: f64,
 }
 
-/// Gives `is_last` each occurrence of a word in a document, in their order, until it returns
-/// `true`. Returns whether it did. A call counts as `work_count`.
+/// Calls `is_last` with each occurrence of a word in a document, in order, until it returns `true`.
+/// Returns whether it did. Each call is charged as `work_count` of work.
 pub(super) fn walk(
     tables: &[WordTable<'_>],
     id: DocumentId,

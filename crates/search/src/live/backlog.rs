@@ -1,27 +1,27 @@
-//! The work that an index has before it: records to read, and slots to list.
+//! An index's pending work: records to read, and slots to list.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::error::Error;
 use crate::index::Place;
 
-/// About the bytes of a place in a tree, without its name.
+/// The approximate bytes of a `Place` in a tree, without its name.
 const PLACE_LEN: usize = 80;
 
 /// Tells whether a slot's work is wanted now.
 pub(super) type HasSlot<'a> = &'a dyn Fn(u16) -> bool;
 
-/// What an index still has to take in.
+/// The records and slots that an index has yet to process.
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     /// The records to read.
     places: BTreeSet<Place>,
     places_len: usize,
-    /// The slots to list, each with the cursor at which that goes on.
+    /// The slots to list, each with the cursor at which its listing continues.
     pub(super) unlisted: BTreeMap<u16, u32>,
-    /// The same for the slots whose documents are read again only for added fields.
+    /// The slots whose documents are read again only for added fields, each with its cursor.
     pub(super) unextended: BTreeMap<u16, u32>,
-    /// The documents of those slots have values for at least so many fields.
+    /// The documents in `unextended` slots have values for at least this many fields.
     pub(super) complete_field_count: usize,
     /// Whether all documents have been read once.
     pub(super) was_built: bool,

@@ -1,6 +1,7 @@
-//! The changes that wait for a slow search to end, because it holds the index's lock (R176).
+//! Holds back changes while a slow search holds the index's lock (R176).
 //!
-//! They form a second, small index. Other searches hide their keys in the first, and search both.
+//! The deferred changes form a second, small index. Other searches hide the changed keys in the
+//! main index, and search both.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,26 +14,27 @@ use crate::index::{Found, Index, Place, Scope, Search, View};
 use crate::part::Summary;
 use crate::schema::Schema;
 
-/// Most changes that wait. Their index is built anew after each change, in some milliseconds.
+/// The most deferred changes. Their index is rebuilt after each change, which takes a few
+/// milliseconds.
 const COUNT_MAX: usize = 1024;
 
-/// Most memory of their documents, with the parsed forms.
+/// The memory limit of the deferred documents, including their parsed forms.
 const LEN_MAX: usize = 8 << 20;
 
 /// A record's new document, or `None` if it has none.
 pub(super) type Change<'a> = (&'a Place, Option<&'a Document>);
 
-/// The changes that the index lacks.
+/// The changes that the main index lacks.
 #[derive(Debug, Default)]
 pub(super) struct Deferred {
     documents: BTreeMap<Place, Option<Document>>,
-    /// Replaced documents still count.
+    /// The memory of the documents. Replaced documents still count.
     len: usize,
-    /// `None` until a search needs it after a change.
+    /// The index of the changes. It is `None` after each change, until a search needs it.
     supplement: Option<Arc<Supplement>>,
 }
 
-/// The index of the deferred changes at one moment.
+/// An index of a snapshot of the deferred changes.
 #[derive(Debug)]
 pub(super) struct Supplement {
     index: Index,
@@ -40,9 +42,10 @@ pub(super) struct Supplement {
 }
 
 impl Deferred {
-    /// Returns whether `main`, the deferred changes and these have names of only one form.
+    /// Returns whether the names in `main`, in the deferred changes and in `changes` all have the
+    /// same placement.
     fn have_one_form(&self, main: &Index, changes: &[Change<'_>]) -> bool {
-        // All deferred changes have the same form.
+        // One deferred change is enough, because all have the same placement.
         let places = self.documents.keys().take(1).chain(changes.iter().map(|(place, _)| *place));
         let forms =
             places.filter_map(|it| record_names::database_and_form(&it.name)).map(|it| it.1);
@@ -50,14 +53,16 @@ impl Deferred {
         [Form::Spread, Form::Pinned].into_iter().any(is_only)
     }
 
-    /// Keeps all of these changes of `main`, or none if they do not fit. Returns whether it has.
+    /// Defers all of these changes to `main`, or none if they do not fit. Returns whether it
+    /// deferred them.
     pub(super) fn try_add(&mut self, main: &Index, changes: &[Change<'_>]) -> bool {
         let len_of = |(place, document): &Change<'_>| {
             place.name.len() + document.map_or(0, |it| it.memory_len() + it.parsed_len())
         };
         let len = self.len + changes.iter().map(len_of).sum::<usize>();
         let fits = len <= LEN_MAX && self.documents.len() + changes.len() <= COUNT_MAX;
-        // Documents are hidden by key, which would also hide that key in the other form (R106).
+        // Documents are hidden by key, which would also hide that key in the other placement
+        // (R106).
         if !fits || !self.have_one_form(main, changes) {
             return false;
         }
@@ -104,14 +109,15 @@ impl Deferred {
 }
 
 impl Supplement {
-    /// Calls `look` with a view that lacks the changed keys.
+    /// Calls `look` with a view that hides the changed keys.
     fn hiding<T>(&self, view: &View<'_>, look: impl FnOnce(View<'_>) -> T) -> T {
         let has_key =
             |key: &[u8]| !self.keys.contains(key) && view.has_key.is_none_or(|it| it(key));
         look(View { has_key: Some(&has_key), ..*view })
     }
 
-    /// Searches `main` as if it had the changes. The result is a part, whatever the scope is.
+    /// Searches `main` as if it had the changes. The result is a partial answer, whatever the scope
+    /// is.
     pub(super) fn find(&self, main: &Index, search: &Search<'_>) -> Result<Found> {
         let find_in_both = |scope| -> Result<Found> {
             let search = Search { scope, ..*search };

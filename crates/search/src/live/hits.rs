@@ -1,10 +1,10 @@
 //! Searches a live index, and reads the content of the hits from their records.
 //!
-//! A record may have changed since it was matched. Its new value then replaces its entry, and the
-//! search runs again, so that each hit's content meets the query and the page is full. From the
-//! second run on the search holds the backlog's lock and keeps what it has read, so a document that
-//! is written all the time makes it run only once more. A slow search first runs once more
-//! without that lock, for which all other searches would wait.
+//! A record may have changed since it was matched. Its new value then replaces its entry in the
+//! index, and the search runs again, so that each hit's content matches the query and the page is
+//! full. From the second run on, the search holds the backlog's lock and keeps what it has read. So
+//! even a document that is written constantly causes only one more run. A slow search first retries
+//! once without that lock, because all other searches would wait for it.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ impl Loaded {
         self.documents.get(place)?.as_ref()
     }
 
-    /// Reads the hits that it lacks.
+    /// Reads the documents of the hits that are not loaded yet.
     fn complete(
         &mut self,
         found: &Found,
@@ -53,17 +53,17 @@ impl Loaded {
 }
 
 impl LiveIndex {
-    /// Executes a search. It sees what the index has [taken in](Self::catch_up).
+    /// Executes a search. It sees the changes that the index has [taken in](Self::catch_up).
     ///
     /// # Errors
-    /// The search has passed a limit, or a hit cannot be read.
+    /// The search has exceeded a limit, or a hit cannot be read.
     pub fn search(&self, search: &Search<'_>, source: &dyn Source) -> Result<Part> {
         let part = self.search_part(search, source)?;
         let is_whole = matches!(search.scope, Scope::Whole);
         Ok(if is_whole { Part::merge(vec![part], search.request) } else { part })
     }
 
-    /// Does the same, but may leave the page uncut.
+    /// Executes a search like `search`, but may leave the hits not yet cut to the page.
     fn search_part(&self, search: &Search<'_>, source: &dyn Source) -> Result<Part> {
         let mut loaded = Loaded::default();
         let mut backlog = None;
@@ -96,7 +96,7 @@ impl LiveIndex {
                     loaded = Loaded::default();
                 }
                 None => {
-                    // The index may get newer values than these before the lock is taken.
+                    // The index may get values newer than the loaded ones before the lock is taken.
                     backlog = Some(self.await_backlog());
                     loaded = Loaded::default();
                 }

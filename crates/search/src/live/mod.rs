@@ -6,11 +6,13 @@
 //! added fields ─▶ all slots are listed, but only searches of those fields wait for that
 //! ```
 //!
-//! A note says only where to look. So notes may come twice or in any order, and an entry is only
-//! ever replaced by what its record has now. Whoever holds the backlog's lock reads and replaces
-//! entries: the host's thread, or a search that needs its slots complete (R176).
+//! A note only says which record to read. So notes may come twice or in any order, and an entry is
+//! only ever replaced by its record's current value. The thread that holds the backlog's lock reads
+//! records and replaces entries. That is either the host's thread, or a search that needs its slots
+//! to be complete (R176).
 //!
-//! The locks are taken in the order backlog, index, notes. A write takes only the last.
+//! The locks are taken in the order backlog, index, notes. A write takes only the lock of the
+//! notes.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -48,27 +50,27 @@ use notes::Notes;
 use occupancy::Occupancy;
 use shared::SharedIndex;
 
-/// The records of one step, which takes about a millisecond.
+/// The most records that one step reads, which takes about a millisecond.
 const STEP_COUNT_MAX: usize = 128;
 
-/// A step for added fields makes up to so many listings to find a document. Each may have
+/// The most listings that a step for added fields makes to find a document. Each listing may return
 /// thousands of other keys.
 const EMPTY_LISTING_COUNT_MAX: usize = 16;
 
-/// A server's records of the index's database.
+/// The index's access to a server's records of its database.
 pub trait Source {
-    /// Returns some names of a slot's keys from a cursor on, and the next cursor unless they are
-    /// the last. The first cursor is 0. A slot that the server lacks has no keys.
+    /// Returns some stored names of a slot's keys, starting at a cursor, and the next cursor if
+    /// there are more. The first cursor is 0. A slot that the server lacks has no keys.
     fn list(&self, slot: u16, cursor: u32) -> (Vec<Vec<u8>>, Option<u32>);
 
-    /// Reads the documents at the first places, at least one. A key of another type has none. Of a
-    /// hash it reads these fields, or all.
+    /// Reads the documents of a prefix of `places`, at least one. A key of another type has no
+    /// document. For a hash, reads only `fields`, or all fields if that is `None`.
     ///
-    /// A key that has expired after [`forgotten_ms`](Self::forgotten_ms) is still read. A search
-    /// that began a moment earlier needs it, and a write that renews it may be pending (R76).
+    /// A key that expired after [`forgotten_ms`](Self::forgotten_ms) is still read. A search that
+    /// began slightly earlier needs the key, and a write that renews it may be pending (R76).
     fn read(&self, places: &[Place], fields: Option<&[&[u8]]>) -> Vec<Result<Option<Document>>>;
 
-    /// Returns the time by which the fields of hashes expire.
+    /// Returns the time against which the expiry of hash fields is checked.
     fn now_ms(&self) -> u64;
 
     /// Returns the time up to which expired keys are neither listed nor read.
@@ -88,35 +90,38 @@ pub trait Source {
         self.read(places, fields)
     }
 
-    /// Returns whether the search that reads it has run for so long that others should pass it.
+    /// Returns whether the search that uses this source has run for so long that others should not
+    /// wait for it.
     fn is_slow(&self) -> bool {
         false
     }
 
-    /// Returns whether a new index or new fields may grow now. Otherwise memory is being freed.
+    /// Returns whether there is memory for a new index or new fields to grow now. If not, memory is
+    /// being freed.
     fn has_room(&self) -> bool {
         true
     }
 
-    /// Calls `work` once, when it may use `len` bytes to index a document.
+    /// Calls `work` once, as soon as it may use `len` bytes to index a document.
     fn with_memory(&self, _len: usize, work: &mut dyn FnMut()) {
         work();
     }
 }
 
-/// Whether an index has taken in all that it was asked to.
+/// Whether an index has finished the requested work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
-    /// It has.
+    /// All of the work is done.
     Done,
-    /// More is left.
+    /// Some work is left.
     Unfinished,
 }
 
-/// An index that follows the records. Any thread may use it.
+/// An index that stays up to date with the records. Any thread may use it.
 #[derive(Debug)]
 pub struct LiveIndex {
-    /// Its prefixes never change, so a write reads them without a lock.
+    /// The schema at the index's creation. The prefixes never change, so a write reads them here
+    /// without a lock.
     first_schema: Arc<Schema>,
     database: u8,
     slot_count: u16,
@@ -125,9 +130,9 @@ pub struct LiveIndex {
     index: SharedIndex,
     occupancy: Mutex<Occupancy>,
     last_glance: Mutex<Summary>,
-    /// The searches that wait for the backlog's lock.
+    /// The number of searches that wait for the backlog's lock.
     waiting_count: AtomicUsize,
-    /// The memory of index and backlog after the last step.
+    /// The memory of the index and the backlog after the last step.
     memory_len: AtomicUsize,
 }
 
@@ -136,8 +141,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl LiveIndex {
-    /// Returns an index that has yet to list its slots. The host must [note](Self::note) all records
-    /// that are published from before the first step on.
+    /// Returns an index that has yet to list its slots. The host must [note](Self::note) all
+    /// published records, starting before the first step.
     #[must_use]
     pub fn new(schema: &Arc<Schema>, database: u8, slot_count: u16) -> Self {
         let mut backlog = Backlog::default();
@@ -156,8 +161,8 @@ impl LiveIndex {
         }
     }
 
-    /// Takes a schema that has further fields behind the present ones. All documents are then read
-    /// again, while searches go on.
+    /// Switches to a schema that appends fields to the current ones. All documents are then read
+    /// again, while searches continue.
     pub fn extend(&self, schema: &Arc<Schema>) {
         let backlog = &mut *self.await_backlog();
         if backlog.unextended.is_empty() {
@@ -184,22 +189,22 @@ impl LiveIndex {
         lock(&self.notes).unknown_slots.insert(slot);
     }
 
-    /// Returns about how many bytes of memory it holds.
+    /// Returns about how many bytes of memory the index holds.
     #[must_use]
     pub fn memory_len(&self) -> usize {
         self.memory_len.load(Ordering::Relaxed) + lock(&self.notes).memory_len()
     }
 
-    /// Returns the part of [that](Self::memory_len) which is not free for further documents. The
-    /// estimate needs regular calls.
+    /// Returns the memory in use: `memory_len` without the part that is free for more documents.
+    /// The estimate needs regular calls.
     #[must_use]
     pub fn used_len(&self) -> usize {
         let Some(count) = self.index.try_document_count() else { return self.memory_len() };
         lock(&self.occupancy).step(self.memory_len.load(Ordering::Relaxed), count)
     }
 
-    /// Returns whether a search waits for the next step to end. A lock does not take turns, so the
-    /// host's thread should pause.
+    /// Returns whether a search is waiting for a step to end. The lock is not fair, so the host's
+    /// thread should then pause.
     #[must_use]
     pub fn is_awaited(&self) -> bool {
         self.waiting_count.load(Ordering::Relaxed) > 0
@@ -212,8 +217,8 @@ impl LiveIndex {
         backlog
     }
 
-    /// Does a little of the work of all slots. Nothing is done while a slow search runs, or while
-    /// a new index waits for memory.
+    /// Does a small piece of the pending work, for any slots. Does nothing while a slow search
+    /// runs, or while a new index waits for memory.
     pub fn step(&self, source: &dyn Source) -> Progress {
         if self.index.has_slow_search() {
             return Progress::Done;
@@ -228,7 +233,7 @@ impl LiveIndex {
         if self.read_some(backlog, &|_| true, source) {
             return Progress::Unfinished;
         }
-        // Listing and notes take turns, so that neither keeps the other waiting.
+        // Listing and notes take turns, so that neither starves the other.
         let has_listed = self.list_some(backlog, &|_| true, source)
             || (!backlog.unextended.is_empty()
                 && source.has_room()
@@ -242,7 +247,7 @@ impl LiveIndex {
         if is_done { Progress::Done } else { Progress::Unfinished }
     }
 
-    /// Takes in all that was noted of a view's slots, until `is_late` returns `true`.
+    /// Processes all noted changes in a view's slots, or stops early when `is_late` returns `true`.
     ///
     /// # Errors
     /// A document of the view cannot be read.
@@ -285,8 +290,8 @@ impl LiveIndex {
         Ok(Progress::Done)
     }
 
-    /// Lists a view's documents that lack an added field which a request names, until `is_late`
-    /// returns `true`. After that the next [`catch_up`](Self::catch_up) completes these fields.
+    /// If a request names an added field, lists the view's documents that lack it, until `is_late`
+    /// returns `true`. The next [`catch_up`](Self::catch_up) then completes those fields.
     pub fn complete_fields(
         &self,
         request: &Request,
@@ -311,8 +316,8 @@ impl LiveIndex {
         Progress::Done
     }
 
-    /// Counts a view's documents, and those that are left out. It never waits: while a change has
-    /// the index's lock or waits for it, the counts are those of the last call.
+    /// Counts a view's documents, and those that are left out. Never blocks: while a change holds
+    /// or awaits the index's lock, returns the counts of the previous call.
     #[must_use]
     pub fn glance(&self, view: &View<'_>) -> Summary {
         if let Some(summary) = self.index.try_summary(view) {
@@ -329,17 +334,18 @@ impl LiveIndex {
         Summary { unfinished_count, memory_len, ..self.index.summary(view) }
     }
 
-    /// Moves the notes into the backlog, with the hashes that have lost a field.
+    /// Moves the notes into the backlog, and adds the hashes in which a field has expired.
     fn take_notes(&self, backlog: &mut Backlog, source: &dyn Source) {
         source.flush_notes();
         let mut notes = std::mem::take(&mut *lock(&self.notes));
-        // A clock that goes back revives keys and fields, and no record tells of that.
+        // A clock that goes back revives expired keys and fields, and no record announces that.
         if source.now_ms() < backlog.forgotten_ms {
             notes.unknown_slots.extend(0..self.slot_count);
             backlog.forgotten_ms = 0;
         }
         backlog.forgotten_ms = backlog.forgotten_ms.max(source.forgotten_ms());
-        // A listing of the unknown slots lacks the keys that are gone.
+        // Add the indexed documents of the unknown slots too, because a listing lacks the keys that
+        // are gone.
         let outdated = self.index.outdated(&notes.unknown_slots, source.now_ms());
         notes.places().chain(outdated).for_each(|place| backlog.add(place));
         if !notes.unknown_slots.is_empty() {
@@ -348,20 +354,22 @@ impl LiveIndex {
         }
     }
 
-    /// Lists some keys of a wanted slot. Returns `false` if all these slots are listed.
+    /// Lists some keys of a wanted slot. Returns `false` if all wanted slots are listed.
     fn list_some(&self, backlog: &mut Backlog, has_slot: HasSlot<'_>, source: &dyn Source) -> bool {
         let places = self.list_from(&mut backlog.unlisted, has_slot, source);
         places.map(|places| backlog.extend(places)).is_some()
     }
 
-    /// Does the same for the slots whose documents lack added fields.
+    /// Lists some keys of the wanted slots whose documents lack added fields. Returns `false` if
+    /// all of them are listed.
     fn list_unextended(
         &self,
         backlog: &mut Backlog,
         has_slot: HasSlot<'_>,
         source: &dyn Source,
     ) -> bool {
-        // `FT.ALTER` waits for this, and most slots of a small index are empty.
+        // Continue past empty listings, because `FT.ALTER` waits for this and most slots of a small
+        // index are empty.
         let mut has_listed = false;
         for _ in 0..EMPTY_LISTING_COUNT_MAX {
             let Some(places) = self.list_from(&mut backlog.unextended, has_slot, source) else {
@@ -376,7 +384,7 @@ impl LiveIndex {
         has_listed
     }
 
-    /// Advances the cursor of a wanted slot, if there is one, and returns the documents passed.
+    /// Advances the cursor of a wanted slot, if there is one, and returns the listed documents.
     fn list_from(
         &self,
         cursors: &mut BTreeMap<u16, u32>,
@@ -405,7 +413,7 @@ impl LiveIndex {
                 Ok(_) => backlog.unreadable.remove(place),
                 Err(error) => backlog.unreadable.insert(place.clone(), error.clone()),
             };
-            // A search that has caught up already must still find the old entry.
+            // Keep the old entry, which a search that has already caught up must still find.
             if matches!(read, Err(Error::Busy)) {
                 continue;
             }

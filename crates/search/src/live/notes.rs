@@ -1,5 +1,5 @@
-//! The names of the records that were published, until the index takes them in. A write pays only
-//! for its note.
+//! A buffer for the names of published records, until the index processes them. A write pays only
+//! for adding its note.
 
 use std::collections::BTreeSet;
 
@@ -7,10 +7,10 @@ use record_names::varint::{put_bytes, put_number, take_bytes, take_number};
 
 use crate::index::Place;
 
-/// Most bytes of the names. A slot whose name does not fit is indexed anew.
+/// The most bytes of buffered names. If a name does not fit, its whole slot is indexed again.
 pub(super) const LEN_MAX: usize = 16 << 20;
 
-/// What has changed.
+/// The changes that an index has not processed yet.
 #[derive(Debug, Default)]
 pub(super) struct Notes {
     /// A slot and a name for each record.

@@ -1,12 +1,13 @@
 //! Estimates how much of an index's memory its documents use.
 //!
-//! An index that shrinks keeps most of its memory for later documents. Eviction must see that its
-//! work has an effect, or it would empty the cache (R175).
+//! An index that shrinks keeps most of its memory for later documents. Eviction must see that
+//! removing documents has an effect, or it would empty the cache (R175).
 
-/// Growth by this part shows that the memory was used up, even if by fewer documents than before.
+/// Growth by one part in this many shows that the memory was fully used, even if by fewer documents
+/// than before.
 const GROWTH_PART: usize = 8;
 
-/// The last time that the memory of an index was all in use.
+/// An index's size and document count when its memory was last fully used.
 #[derive(Debug, Default)]
 pub(super) struct Occupancy {
     memory_len: usize,

@@ -1,8 +1,9 @@
-//! Shares an index between searches and changes, so that a slow search holds up neither (R176).
+//! Shares an index between searches and changes, so that a slow search blocks neither (R176).
 //!
-//! A change that waits for the index's lock makes all later searches wait too. So it waits only for
-//! quick searches, and is [deferred](super::deferred) while a slow one runs. A search that turns out
-//! to be slow while a change waits already gives way once, and begins again.
+//! A change that waits for the index's lock makes all later searches wait too. So a change waits
+//! only for quick searches, and is [deferred](super::deferred) while a slow one runs. If a search
+//! turns out to be slow while a change is already waiting, the search yields once, and starts
+//! again.
 
 use std::cell::{Cell, OnceCell};
 use std::collections::BTreeSet;
@@ -16,18 +17,20 @@ use crate::index::{Found, Index, Place, Search, View};
 use crate::part::Summary;
 use crate::schema::Schema;
 
-/// An index, and the changes that it lacks. The locks are taken in the order of the fields.
+/// An index, and its deferred changes. The locks are taken in the order of the fields.
 #[derive(Debug)]
 pub(super) struct SharedIndex {
-    /// A change holds it while it waits for the index. `slow_count` rises only under it.
+    /// A change holds this lock while it waits for the index. `slow_count` rises only under this
+    /// lock.
     gate: Mutex<()>,
     index: RwLock<Index>,
-    /// Its changes leave only under the index's write lock, so a search sees each exactly once.
+    /// The deferred changes. They are removed only under the index's write lock, so a search sees
+    /// each exactly once.
     deferred: Mutex<Deferred>,
     slow_count: AtomicUsize,
 }
 
-/// Counts a search among the slow ones until it is dropped.
+/// A guard that counts a search as slow until it is dropped.
 struct SlowSearch<'a>(&'a AtomicUsize);
 
 impl Drop for SlowSearch<'_> {
@@ -55,14 +58,14 @@ impl SharedIndex {
         Arc::clone(self.read().schema())
     }
 
-    /// Returns how many documents the index has, unless that needs a wait.
+    /// Returns how many documents the index has, or `None` if that would block.
     pub(super) fn try_document_count(&self) -> Option<u64> {
         let all = View { has_slot: &|_| true, has_key: None, now_ms: 0 };
         let summary = self.try_summary(&all)?;
         Some(summary.document_count + summary.failure_count)
     }
 
-    /// Describes the index without the deferred changes, unless that needs a wait.
+    /// Describes the index without the deferred changes, or returns `None` if that would block.
     pub(super) fn try_summary(&self, view: &View<'_>) -> Option<Summary> {
         Some(self.index.try_read().ok()?.summary(view))
     }
@@ -93,8 +96,8 @@ impl SharedIndex {
         supplement.map_or_else(|| index.summary(view), |it| it.summary(&index, view))
     }
 
-    /// Executes a search, but for the content of its hits. Even for the whole scope, the result may
-    /// be a part whose page is not cut yet.
+    /// Executes a search, without loading its hits' content. Even for the whole scope, the result
+    /// may be a part that is not yet cut to the page.
     pub(super) fn find(&self, search: &Search<'_>, source: &dyn Source) -> Result<Found> {
         let slow = OnceCell::new();
         let must_give_way = Cell::new(false);
@@ -131,7 +134,7 @@ impl SharedIndex {
     /// Replaces or removes entries. Returns the index's memory, unless the changes are deferred.
     /// Only one thread may call this at a time.
     pub(super) fn change(&self, changes: &[Change<'_>], source: &dyn Source) -> Option<usize> {
-        // Searches go on while the values are taken from the documents.
+        // Extract the documents' values before locking, so that searches continue meanwhile.
         let schema = &self.schema();
         let mut entries = Vec::with_capacity(changes.len());
         for (_, document) in changes {
@@ -158,13 +161,14 @@ impl SharedIndex {
         Some(index.memory_len())
     }
 
-    /// Adds the further fields of a schema. No [change](Self::change) may run meanwhile.
+    /// Adds a schema's new fields. No [change](Self::change) may run meanwhile.
     pub(super) fn extend(&self, schema: &Arc<Schema>) {
         let _gate = lock(&self.gate);
         self.write().extend(schema);
     }
 
-    /// Locks the index, and gives it the deferred changes. The caller holds the gate.
+    /// Locks the index for writing, and applies the deferred changes. The caller must hold the
+    /// gate.
     fn write(&self) -> RwLockWriteGuard<'_, Index> {
         let mut index = self.index.write().unwrap_or_else(PoisonError::into_inner);
         for (place, document) in lock(&self.deferred).take() {

@@ -1,4 +1,4 @@
-//! A query as a tree, whose fields are resolved and whose parameters are filled in.
+//! Parses a query into a tree, with its fields resolved and its parameters filled in.
 //!
 //! | file | what it parses |
 //! |---|---|
@@ -39,12 +39,12 @@ use crate::words::is_in_word;
 /// The values of `PARAMS` by their names.
 pub(crate) type Parameters<'a> = BTreeMap<&'a [u8], &'a [u8]>;
 
-/// The rules of precedence. `parser` has them all.
+/// The query dialect, which determines precedence. `parser` describes all the rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Dialect {
-    /// `|` binds more tightly than a blank, and plain words in a row are one operand.
+    /// `|` binds more tightly than a space, and consecutive plain words are one operand.
     One,
-    /// A blank binds more tightly than `|`.
+    /// A space binds more tightly than `|`.
     Two,
 }
 
@@ -52,19 +52,19 @@ pub(crate) enum Dialect {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Settings {
     pub(crate) dialect: Dialect,
-    /// Whether no word stands for its stem.
+    /// Whether stemming is off.
     pub(crate) is_verbatim: bool,
-    /// That of each intersection without attributes.
+    /// The closeness of each intersection that has no attributes.
     pub(crate) closeness: Closeness,
     pub(crate) scorer: Scorer,
 }
 
-/// Where the words of an intersection must stand. The default lets them stand anywhere.
+/// How close together the words of an intersection must be. The default sets no constraint.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Closeness {
-    /// Most other words between the first and the last.
+    /// The most other words between the first word and the last.
     pub slop: Option<usize>,
-    /// Whether they have the query's order.
+    /// Whether the words must be in the query's order.
     pub is_in_order: bool,
 }
 
@@ -73,28 +73,28 @@ pub struct Closeness {
 pub struct Query {
     /// The condition that each hit meets.
     pub filter: Node,
-    /// The fields of the schema up to the last one that the query names.
+    /// The number of the schema's fields up to the last one that the query names.
     pub(crate) named_field_count: usize,
-    /// The number of `KNN`: only so many of the nearest documents are hits.
+    /// The count of `KNN`: only this many of the nearest documents are hits.
     pub neighbour_count: Option<usize>,
     /// The distance that each hit comes with.
     pub distance: Option<Distance>,
     /// How hits are scored.
     pub scorer: Scorer,
-    /// The words or tags that count for the score: all that stand behind no negation.
+    /// The words or tags that count for the score: all that are not negated.
     pub scored: Vec<Word>,
-    /// The number of its words, tags and ranges.
+    /// The number of the query's words, tags and ranges.
     pub(crate) term_count: usize,
-    /// A part of it that servers of 0.1.16 cannot parse.
+    /// A feature in the query that servers of 0.1.16 cannot parse.
     pub(crate) novelty: Option<&'static str>,
 }
 
 /// A distance that can be returned and sorted by.
 #[derive(Debug)]
 pub struct Distance {
-    /// What `RETURN` and `SORTBY` call it.
+    /// The distance's name in `RETURN` and `SORTBY`.
     pub name: Vec<u8>,
-    /// From where it is measured.
+    /// The vector from which the distance is measured.
     pub origin: Origin,
 }
 
@@ -107,7 +107,7 @@ pub struct Origin {
     pub vector: Floats,
 }
 
-/// What an index can note of a document's field, besides its values.
+/// A property of a document's field that an index can track, besides its values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mark {
     /// The document lacks the field. JSON's `null` is not missing.
@@ -116,7 +116,7 @@ pub enum Mark {
     Empty,
 }
 
-/// The places within a distance.
+/// The points within a distance of a centre.
 #[derive(Clone, Copy, Debug)]
 pub struct Circle {
     /// From where the distance is measured.
@@ -128,19 +128,20 @@ pub struct Circle {
 /// A condition.
 #[derive(Debug)]
 pub enum Node {
-    /// Any document meets it.
+    /// Matches every document.
     All,
-    /// All of these hold. The cheaper ones come first, unless the order of words matters.
+    /// All of these conditions hold. The cheaper ones come first, unless the order of words
+    /// matters.
     And(Vec<Node>, Closeness),
-    /// One of these holds. No document meets an empty one.
+    /// At least one of these conditions holds. An empty list matches no document.
     Or(Vec<Node>),
-    /// This does not hold.
+    /// This condition does not hold.
     Not(Box<Node>),
-    /// Any document meets it, but these words count for the score.
+    /// Matches every document, but the inner condition's words count for the score.
     Optional(Box<Node>),
-    /// This holds, and its words count for the score by this factor.
+    /// This condition holds, and its words' scores are multiplied by this factor.
     Weighted(Box<Node>, f64),
-    /// A field has a tag that fits a pattern.
+    /// A field has a tag that matches a pattern.
     Tags {
         /// The position of the field.
         field: usize,
@@ -154,7 +155,7 @@ pub enum Node {
         /// The low and the high end.
         bounds: (Bound<f64>, Bound<f64>),
     },
-    /// A field has a place in a circle.
+    /// A field has a point inside a circle.
     Inside {
         /// The position of the field.
         field: usize,
@@ -163,16 +164,16 @@ pub enum Node {
     },
     /// A field is missing, or has an empty value.
     Marked {
-        /// The positions of the fields, of which one suffices.
+        /// The positions of the fields. A match in any of them suffices.
         fields: Vec<usize>,
-        /// Which of the two.
+        /// Whether the field must be missing or empty.
         mark: Mark,
     },
-    /// A text has a word.
+    /// A text contains a word.
     Word(Word),
-    /// A text has these words in a row.
+    /// A text contains these words consecutively.
     Phrase {
-        /// The positions of the fields that may have them.
+        /// The positions of the fields to search.
         fields: Arc<[usize]>,
         /// The words, without stop words.
         words: Vec<Vec<u8>>,
@@ -186,50 +187,51 @@ pub enum Node {
     },
 }
 
-/// A word in some texts.
+/// A word to search for in some text fields.
 #[derive(Clone, Debug)]
 pub struct Word {
-    /// The positions of the fields that may have it.
+    /// The positions of the fields to search.
     pub fields: Arc<[usize]>,
-    /// The words that count as it.
+    /// The terms that match the word.
     pub pattern: Pattern,
-    /// The factor of its share of the score.
+    /// The factor for the word's contribution to the score.
     pub weight: f64,
 }
 
-/// A set of tags or words.
+/// A pattern that matches tags or words.
 #[derive(Clone, Debug)]
 pub struct Pattern {
     /// The bytes to look for.
     pub text: Vec<u8>,
-    /// Where they stand.
+    /// How a tag or word must match the text.
     pub fit: Fit,
-    /// The stem of the text, if that and the words with that stem fit too.
+    /// The stem of the text, if the stem and all words with that stem match too.
     pub stem: Option<Vec<u8>>,
 }
 
-/// How a tag or a word fits the text of a pattern.
+/// How a tag or a word must match the text of a pattern.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fit {
-    /// It is the text.
+    /// The term equals the text.
     Whole,
-    /// The text is its stem, and differs from it.
+    /// The text is the term's stem, and differs from the term.
     Stem,
-    /// At most so many insertions, deletions or replacements of a character make it the text.
+    /// The term is within this many insertions, deletions or replacements of a character from the
+    /// text.
     Fuzzy(u8),
-    /// It begins with the text.
+    /// The term begins with the text.
     Prefix,
-    /// It ends with the text.
+    /// The term ends with the text.
     Suffix,
-    /// It contains the text.
+    /// The term contains the text.
     Infix,
 }
 
 impl Dialect {
     /// Returns the dialect of a search that names none.
     ///
-    /// Redis's default is dialect 1, which has no parameters. The clients that send some all the
-    /// same are made for Valkey, whose precedence is that of dialect 2.
+    /// Redis's default is dialect 1, which has no parameters. Clients that use parameters without
+    /// naming a dialect are made for Valkey, whose precedence is that of dialect 2.
     pub(crate) fn default_for(text: &[u8], parameters: &Parameters<'_>) -> Self {
         let behind_dollars = text.split(|byte| *byte == b'$').skip(1);
         let mut names = behind_dollars.filter_map(|it| it.split(|byte| !is_in_word(*byte)).next());
@@ -258,7 +260,7 @@ impl Closeness {
 }
 
 impl Mark {
-    /// Returns whether a field has the option with which the index notes this.
+    /// Returns whether a field has the option that makes the index track this mark.
     pub(crate) fn is_indexed_in(self, field: &Field) -> bool {
         match self {
             Self::Missing => field.indexes_missing,
@@ -268,7 +270,7 @@ impl Mark {
 }
 
 impl Circle {
-    /// Checks a longitude, a latitude, a radius and its unit.
+    /// Returns a circle, after validating its longitude, latitude, radius and unit.
     pub(crate) fn new([longitude, latitude, radius]: [f64; 3], unit: &[u8]) -> Result<Self> {
         let centre = Point { longitude, latitude };
         let problem = match grid::unit_m(unit) {
@@ -324,7 +326,8 @@ impl Node {
         }
     }
 
-    /// Returns a rank of the work for each candidate. An intersection begins with the lowest.
+    /// Returns a rank of the condition's cost per candidate. An intersection evaluates the lowest
+    /// rank first.
     fn cost(&self) -> u8 {
         let own = match self {
             Self::Range { .. } => 1,
@@ -355,7 +358,8 @@ impl Node {
         }
     }
 
-    /// Returns whether a document may have one of its words although the part with that word fails.
+    /// Returns whether a document may have one of this condition's words although the part with
+    /// that word does not match.
     fn has_optional_group(&self) -> bool {
         match self {
             Self::Not(_) => false,
@@ -364,7 +368,7 @@ impl Node {
         }
     }
 
-    /// Returns whether it has a word that does not suffice for a match.
+    /// Returns whether this condition has a word that is not enough for a match on its own.
     fn has_group(&self) -> bool {
         match self {
             Self::Not(_) => false,
@@ -374,7 +378,7 @@ impl Node {
         }
     }
 
-    /// Returns its words that stand behind no negation.
+    /// Returns this condition's words that are not negated.
     pub(crate) fn words(&self) -> Vec<Word> {
         let mut words = Vec::new();
         self.add_words(1.0, &mut words);

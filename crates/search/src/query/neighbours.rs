@@ -1,4 +1,4 @@
-//! Parses the two searches by distance.
+//! Parses the two kinds of vector search: nearest neighbours, and all vectors within a radius.
 //!
 //! ```text
 //! filter=>[KNN 10 @field $vector AS name]=>{$YIELD_DISTANCE_AS: name}
@@ -13,7 +13,7 @@ use crate::limits::HIT_COUNT_MAX;
 use crate::schema::{Kind, VectorKind};
 use crate::vector::Floats;
 
-/// The options of approximate searches. They change no exact answer.
+/// The options of approximate searches. They do not affect an exact answer.
 const TUNING: [&str; 4] = ["EF_RUNTIME", "EPSILON", "HYBRID_POLICY", "BATCH_SIZE"];
 
 fn check_tuning(option: &str) -> Result<()> {
@@ -24,7 +24,7 @@ fn check_tuning(option: &str) -> Result<()> {
 }
 
 impl Parser<'_> {
-    /// Parses what follows the `=>` behind a filter, and returns the number of neighbours.
+    /// Parses the `KNN` clause after a filter's `=>`, and returns the number of neighbours.
     pub(super) fn knn(&mut self) -> Result<usize> {
         self.scanner.expect("[")?;
         self.expect_keyword("KNN")?;

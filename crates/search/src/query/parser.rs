@@ -8,11 +8,11 @@
 //!             | "ismissing(@" name ")" ) [ attributes ]
 //! ```
 //!
-//! How far `-`, `~` and the name of a text field reach depends on the dialect:
+//! The scope of `-`, `~` and a text field's name depends on the dialect:
 //!
 //! | | dialect 1 | dialect 2 |
 //! |---|---|---|
-//! | `@f:` | over plain words in a row, and over each `\|` | one operand, and then numbers, parameters, words with `*` and fuzzy words |
+//! | `@f:` | over consecutive plain words, and over each `\|` | one operand, and then numbers, parameters, words with `*` and fuzzy words |
 //! | `-` | up to the next `-`, `~` or phrase | the same as `@f:` |
 //! | `~` | up to the next `~` | the same as `@f:` |
 //!
@@ -34,23 +34,24 @@ pub(super) struct Parser<'a> {
     pub(super) schema: &'a Schema,
     pub(super) settings: Settings,
     pub(super) distance: Option<Distance>,
-    /// A part of the query that servers of 0.1.16 cannot parse, or read in another way.
+    /// A feature in the query that servers of 0.1.16 cannot parse, or interpret differently.
     pub(super) novelty: Option<&'static str>,
-    /// The offset of the last word that begins an operand, where 0.1.16 continues a row of words.
+    /// The offset of the last word that begins an operand here, but that 0.1.16 would add to the
+    /// preceding run of words.
     pub(super) row_break: Option<usize>,
     named_field_count: usize,
     depth: usize,
-    /// The operands so far that stand at `depth`.
+    /// The number of operands so far at the current `depth`.
     operand_count: usize,
     term_count: usize,
     terms_len: usize,
 }
 
-/// The text fields in which words are looked for.
+/// The text fields in which words are searched.
 pub(super) struct Texts {
-    /// Their positions.
+    /// The positions of the fields.
     pub(super) fields: Arc<[usize]>,
-    /// Whether the query names them. Otherwise they are all.
+    /// Whether the query names the fields. Otherwise all text fields are searched.
     pub(super) are_named: bool,
 }
 
@@ -118,7 +119,7 @@ fn binds_tightly(token: Token<'_>) -> bool {
 }
 
 impl<'a> Parser<'a> {
-    /// Returns the error for what stands at the present position.
+    /// Returns the error for unexpected input at the current position.
     pub(super) fn unexpected(&self) -> Error {
         match self.scanner.rest() {
             [] => self.scanner.error("the query ends too early"),
@@ -139,7 +140,7 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// Parses all up to a closing parenthesis.
+    /// Parses an expression up to a closing parenthesis.
     fn expression(&mut self, texts: &Texts) -> Result<Option<Node>> {
         match self.settings.dialect {
             Dialect::One => self.all_of(texts, |_| true),
@@ -164,7 +165,7 @@ impl<'a> Parser<'a> {
         Ok(if nodes.len() < 2 { nodes.pop() } else { Some(Node::Or(nodes)) })
     }
 
-    /// Parses the parts of an intersection, as far as it reaches.
+    /// Parses the parts of an intersection, for as long as `reach` accepts the next token.
     fn all_of(&mut self, texts: &Texts, reach: Reach) -> Result<Option<Node>> {
         let mut nodes = Vec::new();
         loop {
@@ -227,7 +228,7 @@ impl<'a> Parser<'a> {
         self.with_attributes(node)
     }
 
-    /// Parses what a `-`, a `~` or a field's name applies to. `reach` is that of dialect 1.
+    /// Parses the operand of a `-`, a `~` or a field's name. `reach` applies only in dialect 1.
     fn governed(&mut self, texts: &Texts, reach: Reach) -> Result<Option<Node>> {
         let node = match self.settings.dialect {
             Dialect::One => self.all_of(texts, reach),
@@ -263,7 +264,7 @@ impl<'a> Parser<'a> {
         }))
     }
 
-    /// Parses `=>{$name: value; …}` if that follows. The names are in capital letters.
+    /// Parses `=>{$name: value; …}`, if it follows. Returns the names in upper case.
     pub(super) fn attributes(&mut self) -> Result<Vec<(String, &'a [u8])>> {
         let offset = self.scanner.offset;
         let mut attributes = Vec::new();
@@ -283,7 +284,7 @@ impl<'a> Parser<'a> {
         Ok(attributes)
     }
 
-    /// Parses the name behind an `@`, and returns the field with its position.
+    /// Parses the name after an `@`, and returns the field with its position.
     pub(super) fn field(&mut self) -> Result<(usize, &'a Field)> {
         let offset = self.scanner.offset;
         let name = self.scanner.word();
@@ -328,7 +329,7 @@ impl<'a> Parser<'a> {
         Ok(Some(if field.is_searchable { node } else { Node::NONE }))
     }
 
-    /// Takes the colon behind a field's name, and the bracket that its type needs.
+    /// Consumes the colon after a field's name, and the opening bracket that its type needs.
     fn open(&mut self, field: &Field, bracket: &str) -> Result<()> {
         self.scanner.expect(":")?;
         if !self.scanner.take(bracket) {

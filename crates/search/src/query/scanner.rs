@@ -1,4 +1,5 @@
-//! Reads the tokens, characters, names and parameters of a query, and knows the place of a mistake.
+//! The query parser's scanner. It reads tokens, characters, names and parameters, and tracks the
+//! offset for error messages.
 
 use super::tokens::{Token, escaped_len, word_len};
 use super::{Dialect, Parameters};
@@ -11,7 +12,7 @@ pub(super) struct Scanner<'a> {
     pub(super) offset: usize,
     parameters: &'a Parameters<'a>,
     dialect: Dialect,
-    /// Whether a `'` has only separated tokens. For servers of 0.1.16 it begins a phrase.
+    /// Whether a `'` was skipped as a mere separator. For servers of 0.1.16 it begins a phrase.
     pub(super) has_skipped_quote: bool,
 }
 
@@ -24,7 +25,7 @@ impl<'a> Scanner<'a> {
         self.text.get(self.offset..).unwrap_or_default()
     }
 
-    /// Returns the error for a mistake at the present position.
+    /// Returns the error for a mistake at the current position.
     pub(super) fn error(&self, problem: impl Into<String>) -> Error {
         Error::Query { offset: self.offset, problem: problem.into() }
     }
@@ -72,13 +73,13 @@ impl<'a> Scanner<'a> {
         self.take_len(self.rest().iter().take_while(|byte| is_taken(**byte)).count())
     }
 
-    /// Skips blanks, and returns the next byte.
+    /// Skips whitespace, and returns the next byte.
     pub(super) fn peek(&mut self) -> Option<u8> {
         self.take_while(|byte| byte.is_ascii_whitespace());
         self.rest().first().copied()
     }
 
-    /// Skips blanks, and takes a symbol if it is next.
+    /// Skips whitespace, and takes a symbol if it is next.
     pub(super) fn take(&mut self, symbol: &str) -> bool {
         self.peek();
         let is_next = self.rest().starts_with(symbol.as_bytes());
@@ -97,18 +98,18 @@ impl<'a> Scanner<'a> {
         self.take_len(escaped_len(self.rest(), is_taken))
     }
 
-    /// Takes a word, without its backslashes. It is empty if none stands here.
+    /// Takes a word, and removes its backslashes. The result is empty if there is no word here.
     pub(super) fn word(&mut self) -> Vec<u8> {
         unescape(self.take_len(word_len(self.rest())))
     }
 
-    /// Skips blanks, and takes a word in capital letters.
+    /// Skips whitespace, and takes a word, converted to upper case.
     pub(super) fn keyword(&mut self) -> String {
         self.peek();
         shown(&self.word()).to_ascii_uppercase()
     }
 
-    /// Takes the name behind a `$`, and returns the value of that parameter.
+    /// Takes the name after a `$`, and returns the value of that parameter.
     pub(super) fn parameter(&mut self) -> Result<&'a [u8]> {
         let name = self.take_while(is_in_word);
         self.value_of(name)
@@ -120,7 +121,7 @@ impl<'a> Scanner<'a> {
         value.ok_or_else(|| self.error(format!("No such parameter `{}`", shown(name))))
     }
 
-    /// Takes a parameter, or a number or name that is written out.
+    /// Takes a parameter, or a literal number or name.
     pub(super) fn value(&mut self) -> Result<&'a [u8]> {
         if self.take("$") {
             return self.parameter();

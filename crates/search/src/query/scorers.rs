@@ -19,7 +19,7 @@ pub enum Scorer {
     TfIdf,
     /// `TFIDF.DOCNORM`, relative to the document's length.
     TfIdfDocNorm,
-    /// `DISMAX`: the frequencies alone, and of a union only the highest.
+    /// `DISMAX`: only the frequencies count, and in a union only the highest.
     DisMax,
     /// `DOCSCORE`: the index's `SCORE`.
     DocScore,
@@ -43,7 +43,7 @@ impl Scorer {
         !matches!(self, Self::Bm25Std | Self::DocScore)
     }
 
-    /// Returns the words that count for the score. It may rewrite `filter` with the same meaning.
+    /// Returns the words that count for the score. May rewrite `filter` into an equivalent form.
     pub(super) fn scored_in(self, filter: &mut Node, schema: &Schema) -> Vec<Word> {
         match self {
             Self::Bm25Std => filter.words(),
@@ -59,7 +59,7 @@ impl Scorer {
 }
 
 impl Word {
-    /// Makes it stand only for itself, and returns the conditions for its stem.
+    /// Makes the word match only itself, and returns separate conditions for its stem.
     fn take_forms(&mut self) -> Vec<Node> {
         let Some(stem) = self.pattern.stem.take() else { return Vec::new() };
         let form = |fit| {
@@ -82,8 +82,8 @@ impl Node {
         }
     }
 
-    /// Makes a union of a list of tags, and of a word with a stem. Redis scores the word, the words
-    /// with its stem, and the stem itself apart.
+    /// Rewrites each list of tags, and each word with a stem, as a union. Redis gives separate
+    /// scores to the word, to the words with its stem, and to the stem itself.
     fn split_alternatives(&mut self) {
         match self {
             Self::And(nodes, _) | Self::Or(nodes) => {
@@ -91,7 +91,7 @@ impl Node {
             }
             Self::Weighted(node, _) => {
                 let Self::Word(word) = &mut **node else { return node.split_alternatives() };
-                // The weight of a single word does not hold for its other forms.
+                // The weight of a single word does not apply to its other forms.
                 let forms = word.take_forms();
                 self.unite_with(forms);
             }
@@ -108,8 +108,8 @@ impl Node {
         }
     }
 
-    /// Adds the words and tags behind no negation, from left to right. As in Redis, a word counts
-    /// in all `texts`, wherever it is looked for.
+    /// Adds the words and tags that are not negated, from left to right. As in Redis, a word is
+    /// counted in all `texts`, whichever fields it is searched in.
     fn add_leaves(&self, texts: &Arc<[usize]>, all: &mut Vec<Word>) {
         let in_texts = |pattern| Word { fields: Arc::clone(texts), pattern, weight: 1.0 };
         match self {

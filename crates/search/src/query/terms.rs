@@ -11,11 +11,12 @@ use crate::limits::{EDIT_COUNT_MAX, TERM_COUNT_MAX};
 use crate::schema::{Field, Kind};
 use crate::words::{self, lowercase, unescape};
 
-/// What errors call the patterns that Redis has, and Ringcask lacks.
+/// The name in error messages for Redis's wildcard patterns, which Ringcask lacks.
 pub(super) const WILDCARDS: &str = "wildcard matching with w'…'";
 
 impl<'a> Parser<'a> {
-    /// Refuses what Redis would take for an operator here, and what would otherwise pass as a word.
+    /// Refuses input that Redis would treat as an operator here, and that would otherwise be parsed
+    /// as a word.
     fn check_supported(&self) -> Result<()> {
         if let [b'w', b'\'' | b'"', ..] = self.scanner.rest()
             && self.settings.dialect == Dialect::Two
@@ -25,7 +26,7 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// Parses a term or a star. In dialect 1 plain words in a row are one operand.
+    /// Parses a term or a star. In dialect 1, consecutive plain words are one operand.
     pub(super) fn terms(&mut self, texts: &Texts) -> Result<Option<Node>> {
         let is_phrase = self.scanner.peek_token().plain_form() == Some(Form::Quoted);
         let node = self.first_terms(texts)?;
@@ -78,7 +79,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Takes plain words in a row. As in Redis, only the first two may be numbers.
+    /// Takes consecutive plain words. As in Redis, only the first two may be numbers.
     fn row(&mut self) -> Result<Vec<Term<'a>>> {
         let mut terms = Vec::new();
         while let next @ Token::Term(term) = self.scanner.peek_token()
@@ -93,7 +94,7 @@ impl<'a> Parser<'a> {
         Ok(terms)
     }
 
-    /// Returns the bytes that a term stands for. A parameter's backslashes count too.
+    /// Returns the unescaped bytes of a term. Backslashes are escapes in a parameter's value too.
     pub(super) fn text_of(&mut self, term: Term<'_>) -> Result<Vec<u8>> {
         if term.form != Form::Parameter {
             return Ok(unescape(term.text));
@@ -128,8 +129,8 @@ impl<'a> Parser<'a> {
         self.word(Pattern { text, fit: Fit::Whole, stem }, texts).map(Some)
     }
 
-    /// Returns whether a word also stands for its stem. As in Redis, it does so in all these fields
-    /// unless each is named and has `NOSTEM`.
+    /// Returns whether words are stemmed. As in Redis, they are stemmed in all of `texts`, unless
+    /// every field is named and has `NOSTEM`.
     fn has_stems(&self, texts: &Texts) -> bool {
         let is_stemmed = |field: &Field| matches!(field.kind, Kind::Text { is_stemmed: true, .. });
         let mut fields = texts.fields.iter().filter_map(|it| self.schema.fields.get(*it));
@@ -144,7 +145,8 @@ impl<'a> Parser<'a> {
         Ok(Node::Word(Word { fields: Arc::clone(&texts.fields), pattern, weight: 1.0 }))
     }
 
-    /// Returns the condition `""`. As in Redis, only named fields must have `INDEXEMPTY`.
+    /// Returns the condition for `""`. As in Redis, `INDEXEMPTY` is required only if the fields are
+    /// named.
     fn empty_text(&mut self, texts: &Texts) -> Result<Node> {
         if texts.are_named {
             self.check_indexes_empty(&texts.fields)?;
@@ -162,7 +164,7 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// Parses a word between one to three `%` on each side.
+    /// Parses a word with one to three `%` on each side.
     fn fuzzy_word(&mut self, texts: &Texts) -> Result<Node> {
         self.novelty = Some("fuzzy matching with %");
         let mut edit_count = 0;
@@ -180,7 +182,7 @@ impl<'a> Parser<'a> {
         self.word(Pattern { text, fit: Fit::Fuzzy(edit_count), stem: None }, texts)
     }
 
-    /// Parses what stood in quotes.
+    /// Parses the text of a quoted phrase.
     fn phrase(&mut self, text: &[u8], texts: &Texts) -> Result<Option<Node>> {
         if text.is_empty() {
             return self.empty_text(texts).map(Some);

@@ -1,10 +1,10 @@
-//! Divides a query into tokens. As in Redis, the longest token wins, so `covid-19` is a word and a
-//! negative number. Bytes that begin no token only separate others.
+//! Splits a query into tokens. As in Redis, the longest match wins, so `covid-19` is a word and a
+//! negative number. Bytes that begin no token act as separators.
 
 use super::{Dialect, Fit};
 use crate::words::{is_escapable, is_in_word};
 
-/// The bytes that are tokens by themselves. A quote is one if it is not closed.
+/// The bytes that are tokens on their own. A quote is such a token only if it is not closed.
 const SIGNS: &[u8] = b"\"|(){}[]:-~*%";
 
 /// A piece of a query.
@@ -20,11 +20,11 @@ pub(super) enum Token<'a> {
     End,
 }
 
-/// Something to look for, with the stars around it.
+/// A search term, with any stars around it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Term<'a> {
     pub(super) form: Form,
-    /// Its text with backslashes, but without quotes, stars and `$`.
+    /// The term's text, with backslashes but without quotes, stars and `$`.
     pub(super) text: &'a [u8],
     pub(super) fit: Fit,
 }
@@ -39,7 +39,7 @@ pub(super) enum Form {
 }
 
 impl Fit {
-    /// Returns how a text fits, by the stars before and behind it.
+    /// Returns the kind of match that the stars before and after a text ask for.
     pub(super) fn by_stars(has_star_before: bool, has_star_behind: bool) -> Self {
         match (has_star_before, has_star_behind) {
             (false, false) => Self::Whole,
@@ -51,7 +51,7 @@ impl Fit {
 }
 
 impl<'a> Token<'a> {
-    /// Returns the token with which `text` begins, and its length. A separator begins none.
+    /// Returns the token at the start of `text`, and its length. Returns `None` at a separator.
     pub(super) fn at(text: &'a [u8], dialect: Dialect) -> Option<(Self, usize)> {
         if let Some((name, len)) = missing_name(text) {
             return Some((Self::IsMissing(name), len));
@@ -101,7 +101,7 @@ impl<'a> Term<'a> {
     }
 }
 
-/// Returns the name in the `ismissing(@name)` with which `text` begins, and the length of all that.
+/// If `text` begins with `ismissing(@name)`, returns the name and the length of the whole token.
 fn missing_name(text: &[u8]) -> Option<(&[u8], usize)> {
     const KEYWORD: &[u8] = b"ismissing";
     let (keyword, rest) = text.split_at_checked(KEYWORD.len())?;
@@ -114,7 +114,7 @@ fn missing_name(text: &[u8]) -> Option<(&[u8], usize)> {
     Some((name, text.len() - rest.len()))
 }
 
-/// Returns the length of the beginning in which each byte is wanted, or follows a backslash.
+/// Returns the length of the longest prefix in which each byte is wanted or follows a backslash.
 pub(super) fn escaped_len(text: &[u8], is_wanted: impl Fn(u8) -> bool) -> usize {
     let mut len = 0;
     loop {

@@ -11,12 +11,12 @@ use crate::error::{Error, Result, shown};
 use crate::schema::Field;
 use crate::words::unescape;
 
-/// Returns whether the byte behind `text` is escaped.
+/// Returns whether the byte after `text` is escaped.
 fn escapes_next(text: &[u8]) -> bool {
     text.iter().rev().take_while(|byte| **byte == b'\\').count() % 2 == 1
 }
 
-/// Removes the blanks at the end of a tag that are not escaped.
+/// Removes unescaped whitespace from the end of a tag.
 fn trim_end(mut tag: &[u8]) -> &[u8] {
     while let [rest @ .., last] = tag
         && last.is_ascii_whitespace()
@@ -35,7 +35,8 @@ fn without_backslashes(text: &[u8]) -> Vec<u8> {
 }
 
 impl Parser<'_> {
-    /// Parses tags up to the closing brace. `normalize` gives a tag the form that the index has.
+    /// Parses tags up to the closing brace. `normalize` converts a tag to the form that the index
+    /// stores.
     pub(super) fn tags(&mut self, field: usize, normalize: fn(&[u8]) -> Vec<u8>) -> Result<Node> {
         let mut patterns = Vec::new();
         let mut has_empty = false;
@@ -68,7 +69,7 @@ impl Parser<'_> {
         Ok(Node::Or(vec![tags, Node::Marked { fields: vec![field], mark: Mark::Empty }]))
     }
 
-    /// Parses one tag. Unless it is a parameter or in quotes, it is all up to the next `|` or `}`.
+    /// Parses one tag. Unless it is a parameter or quoted, it extends to the next `|` or `}`.
     fn tag(&mut self) -> Result<(Vec<u8>, Fit)> {
         self.scanner.peek();
         let rest = self.scanner.rest();
