@@ -1,7 +1,7 @@
-//! Builds a [`Value`] from what `serde_json` reads.
+//! Parses JSON text into a [`Value`], using `serde_json` as the reader.
 //!
-//! Of two members with one name the later value stays, at the earlier place. An integer beyond 64
-//! bits becomes a double.
+//! If two members have the same name, the later value is kept, at the earlier member's position. An
+//! integer beyond 64 bits becomes a double.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -17,10 +17,10 @@ impl<'t> Value<'t> {
     /// Parses a JSON text.
     ///
     /// # Errors
-    /// The text is no JSON or is nested too deeply, or the meter has stopped the work.
+    /// The text is not valid JSON or is nested too deeply, or the meter has stopped the work.
     pub fn parse(text: &'t [u8], meter: &mut dyn Meter) -> Result<Self, Error> {
         meter.spend(Cost::steps(text.len() / STEP_LEN))?;
-        // One check of the whole text is quicker than one for each string.
+        // One UTF-8 check of the whole text is quicker than one for each string.
         match str::from_utf8(text) {
             Ok(text) => build(serde_json::Deserializer::from_str(text), meter),
             Err(_) => build(serde_json::Deserializer::from_slice(text), meter),
@@ -28,8 +28,8 @@ impl<'t> Value<'t> {
     }
 }
 
-/// Returns at least the memory that [`Value::parse`] counts for a valid text, and seldom much more.
-/// It allocates nothing, so a caller can claim the memory first.
+/// Returns an upper bound, usually a close one, on the memory that [`Value::parse`] counts for a
+/// valid text. It allocates nothing, so a caller can claim the memory before parsing.
 #[must_use]
 pub fn parsed_len(text: &[u8]) -> usize {
     let mut len = 0;
@@ -46,7 +46,8 @@ pub fn parsed_len(text: &[u8]) -> usize {
     len
 }
 
-/// Skips the rest of a string, and returns the bytes of its copy. Only escapes need a copy.
+/// Skips the rest of a string, and returns the length of the copy that parsing will make. Only a
+/// string with escapes is copied.
 fn skip_string(bytes: &mut std::slice::Iter<'_, u8>) -> usize {
     let rest_len = bytes.len();
     let mut has_escape = false;
@@ -61,7 +62,7 @@ fn build<'t>(
     mut reader: serde_json::Deserializer<impl serde_json::de::Read<'t>>,
     meter: &mut dyn Meter,
 ) -> Result<Value<'t>, Error> {
-    // Its own limit is one level lower than ours.
+    // `serde_json`'s own depth limit is one level lower than ours.
     reader.disable_recursion_limit();
     let mut builder = Builder { meter, depth: 0, stop: None };
     let built = builder.deserialize(&mut reader).and_then(|value| reader.end().map(|()| value));
@@ -70,14 +71,14 @@ fn build<'t>(
 
 struct Builder<'m> {
     meter: &'m mut dyn Meter,
-    /// The open arrays and objects.
+    /// The number of open arrays and objects.
     depth: usize,
     /// The meter's error, which `serde`'s errors cannot carry.
     stop: Option<Error>,
 }
 
 impl Builder<'_> {
-    /// Counts one step that allocates so many bytes.
+    /// Counts one step that allocates `memory_len` bytes.
     fn allocate<E: de::Error>(&mut self, memory_len: usize) -> Result<(), E> {
         self.meter.spend(Cost { step_count: 1, memory_len }).map_err(|error| {
             self.stop = Some(error);

@@ -1,8 +1,8 @@
-//! Parses only the parts of a stored document that some paths reach.
+//! Lazy parsing: parses only the parts of a stored document that some paths reach.
 //!
-//! A stored text is valid and compact, so the end of a value is found by counting brackets and
-//! quotes. That is many times as quick as parsing. A value that no path enters stays
-//! [`Value::Unparsed`], and is copied as it is when the document is written again.
+//! A stored text is valid and compact, so the end of a value can be found by counting brackets and
+//! quotes. That is many times faster than parsing. A value that no path enters stays
+//! [`Value::Unparsed`], and is copied verbatim when the document is written again.
 //!
 //! ```text
 //! {"a":{"b":1,"c":[2]},"d":[3]}    with the path $.a.b    { a: { b: 1, c: `[2]` }, d: `[3]` }
@@ -13,10 +13,11 @@ use crate::error::Error;
 use crate::path::Path;
 use crate::value::{CONTAINER_LEN, ELEMENT_LEN, MEMBER_LEN, Members, Value};
 
-/// For more paths the whole text is parsed, because each path may walk what is parsed already.
+/// With more paths than this the whole text is parsed, because each path may walk over what is
+/// already parsed.
 const PATH_COUNT_MAX: usize = 8;
 
-/// The scanner takes so many bytes at once where it can.
+/// The scanner processes this many bytes at once where it can.
 const WORD_LEN: usize = size_of::<u64>();
 
 /// A word with 1 in each byte.
@@ -30,9 +31,10 @@ const CURLY_BITS: u64 = ONES * 0x20;
 pub enum Detail {
     /// The caller only writes, replaces, merges or removes a match.
     Text,
-    /// It needs a match's type, and a scalar or the places and names of the children.
+    /// The caller needs a match's type, and either its scalar value or its children's positions and
+    /// names.
     Children,
-    /// It needs everything inside a match.
+    /// The caller needs everything inside a match.
     Whole,
 }
 
@@ -41,7 +43,7 @@ impl<'t> Value<'t> {
     /// [`TextWriter`](crate::TextWriter) has written with the default layout.
     ///
     /// # Errors
-    /// A part that is parsed is no JSON, or the meter has stopped the work.
+    /// A part that is parsed is not valid JSON, or the meter has stopped the work.
     pub fn parse_for(
         text: &'t [u8],
         paths: &[&Path],
@@ -58,7 +60,7 @@ impl<'t> Value<'t> {
         Ok(root)
     }
 
-    /// Parses whatever the value still lacks for this detail.
+    /// Parses the value to the given detail, where it is not parsed that far yet.
     pub(crate) fn parse_to(&mut self, detail: Detail, meter: &mut dyn Meter) -> Result<(), Error> {
         match (detail, &*self) {
             (Detail::Children, &Self::Unparsed(text)) => *self = parse_one_level(text, meter)?,
@@ -93,7 +95,7 @@ fn parse_one_level<'t>(text: &'t [u8], meter: &mut dyn Meter) -> Result<Value<'t
     while let Some((name, value)) = items.next().zip(items.next()) {
         meter.spend(Cost { step_count: 1, memory_len: ELEMENT_LEN + MEMBER_LEN })?;
         let Value::String(name) = Value::parse(name, meter)? else {
-            // The text is no JSON, and the parser says why.
+            // The text is not valid JSON. Let the full parser produce the error.
             return Value::parse(text, meter);
         };
         members.insert(name, Value::Unparsed(value));
@@ -101,7 +103,7 @@ fn parse_one_level<'t>(text: &'t [u8], meter: &mut dyn Meter) -> Result<Value<'t
     Ok(Value::Object(members))
 }
 
-/// Returns the texts between the commas and colons of one array or object, without its brackets.
+/// Splits the inside of an array or object at its top-level commas and colons.
 fn items_in(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         if rest.is_empty() {
@@ -113,10 +115,10 @@ fn items_in(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// What a scan knows of the text that it has passed.
+/// The state of a scan through JSON text.
 #[derive(Default)]
 struct Scanner {
-    /// The open arrays and objects.
+    /// The number of open arrays and objects.
     depth: u64,
     is_in_string: bool,
     /// Whether the last byte began an escape.
@@ -144,7 +146,7 @@ impl Scanner {
         text.len()
     }
 
-    /// Passes a byte, unless it ends the item.
+    /// Advances over a byte. Returns `false` if the byte ends the item.
     #[inline(always)]
     fn try_pass_byte(&mut self, byte: u8) -> bool {
         match byte {
@@ -160,8 +162,9 @@ impl Scanner {
         true
     }
 
-    /// Passes eight bytes, unless they have an escape or the item may end among them. As in
-    /// simdjson, the parity of the quotes so far tells which bytes are in strings.
+    /// Advances over eight bytes at once. Returns `false`, without advancing, if they contain an
+    /// escape or the item may end among them. As in simdjson, the parity of the quotes so far tells
+    /// which bytes are in strings.
     #[inline(always)]
     fn try_pass_word(&mut self, word: u64) -> bool {
         if self.is_escaped || marks(word, b'\\') != 0 {
@@ -190,7 +193,8 @@ fn marks(word: u64, wanted: u8) -> u64 {
     (!nonzero >> 7) & ONES
 }
 
-/// Returns a word with the sum of each byte and all earlier ones. No sum may pass 255.
+/// Returns the prefix sums of a word's bytes: each byte plus all earlier ones. No sum may
+/// exceed 255.
 #[inline(always)]
 fn running_sums(word: u64) -> u64 {
     word.wrapping_mul(ONES)

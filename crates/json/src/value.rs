@@ -9,16 +9,17 @@ use serde_json::Number;
 use crate::cost::{Cost, Meter, STEP_LEN};
 use crate::error::Error;
 
-/// Most arrays and objects around each other, as in Redis. It bounds every recursion over values.
+/// The deepest nesting of arrays and objects, as in Redis. It bounds every recursion over values.
 pub const DEPTH_MAX: usize = 128;
 
-/// About the memory of an element in an array, which may have twice the capacity that it needs.
+/// The approximate memory of an array's element. An array may have twice the capacity that it
+/// needs.
 pub(crate) const ELEMENT_LEN: usize = 2 * size_of::<Value<'_>>();
 
-/// About the further memory of a member in an object: its name, its hash and its index.
+/// The approximate extra memory of an object's member: its name, its hash and its index.
 pub(crate) const MEMBER_LEN: usize = 80;
 
-/// About the further memory of an array or an object, whose first allocation has four elements.
+/// The approximate extra memory of an array or an object, whose first allocation has four elements.
 pub(crate) const CONTAINER_LEN: usize = 128;
 
 /// The members of an object, in the order in which they were added.
@@ -26,7 +27,7 @@ pub type Members<'t> = IndexMap<Cow<'t, str>, Value<'t>, RandomState>;
 
 /// A JSON value. Strings without escapes are borrowed from the parsed text.
 ///
-/// Two objects are equal in any order of their members. An integer equals no fraction.
+/// The order of members does not affect the equality of objects. An integer never equals a double.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Value<'t> {
     /// `null`.
@@ -42,13 +43,14 @@ pub enum Value<'t> {
     Array(Vec<Value<'t>>),
     /// An object.
     Object(Box<Members<'t>>),
-    /// The compact text of a value that [`parse_for`](Self::parse_for) has left out. It can be
-    /// written, copied, merged into, replaced and removed. To all else it looks like a scalar.
+    /// The compact text of a value that [`parse_for`](Self::parse_for) has skipped. The value can
+    /// be written, copied, merged into, replaced and removed. To all other operations it looks like
+    /// a scalar.
     Unparsed(&'t [u8]),
 }
 
 impl<'t> Value<'t> {
-    /// Returns the name that Redis gives its type.
+    /// Returns Redis's name for the value's type.
     ///
     /// # Panics
     /// If the value is unparsed.
@@ -106,7 +108,7 @@ impl<'t> Value<'t> {
         }
     }
 
-    /// Returns how many arrays and objects lie around each other in it, itself included.
+    /// Returns the nesting depth of arrays and objects, including the value itself.
     #[must_use]
     pub fn depth(&self) -> usize {
         match self {
@@ -164,7 +166,7 @@ impl<'t> Value<'t> {
         })
     }
 
-    /// Returns the steps of a walk over the whole value. No comparison with it takes more.
+    /// Returns the steps of a walk over the whole value. No comparison with the value takes more.
     #[must_use]
     pub fn step_count(&self) -> usize {
         let names = self.as_object().into_iter().flat_map(Members::keys);

@@ -6,14 +6,14 @@ use crate::cost::{Cost, Meter};
 use crate::error::Error;
 use crate::value::{DEPTH_MAX, Value};
 
-/// What stands between the parts of a text. By default that is nothing, and the text is compact.
+/// The whitespace between the parts of a text. The default is none, which gives compact text.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Layout<'l> {
     /// Begins a line, once for each level.
     pub indent: &'l [u8],
     /// Ends a line.
     pub newline: &'l [u8],
-    /// Follows the colon behind a member's name.
+    /// Follows the colon after a member's name.
     pub space: &'l [u8],
 }
 
@@ -24,12 +24,13 @@ pub struct TextWriter<'w> {
     layout: Layout<'w>,
     /// The length of `out` before this text.
     start: usize,
-    /// The length of `out` that the meter knows of.
+    /// The length of `out` that has been charged to the meter.
     counted_len: usize,
     len_max: usize,
-    /// The open arrays and objects.
+    /// The number of open arrays and objects.
     depth: usize,
-    /// How many of those the caller has opened. They do not count as nesting.
+    /// The number of open arrays and objects that the caller has opened. They do not count as
+    /// nesting.
     outer_depth: usize,
 }
 
@@ -65,7 +66,7 @@ impl<'w> TextWriter<'w> {
         }
     }
 
-    /// Writes an array of values that lie elsewhere, such as the matches of a path.
+    /// Writes an array of borrowed values, such as the matches of a path.
     ///
     /// # Errors
     /// As [`value`](Self::value).

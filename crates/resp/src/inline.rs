@@ -2,8 +2,9 @@
 
 /// Splits a line into words as Redis does.
 ///
-/// `"…"` knows the escapes `\n \r \t \b \a \xHH`, and `\` before any other byte means that byte. In `'…'` only `\'` is one.
-/// A closing quote must be followed by a space or the line's end. Returns `None` if the quotes are not balanced.
+/// Double quotes allow the escapes `\n \r \t \b \a \xHH`, and `\` before any other byte means that
+/// byte. In single quotes the only escape is `\'`. A closing quote must be followed by a space or
+/// the end of the line. Returns `None` if the quotes are not balanced.
 #[must_use]
 pub fn split_words(line: &[u8]) -> Option<Vec<Vec<u8>>> {
     let mut words = Vec::new();
@@ -44,7 +45,7 @@ fn take_word(line: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     }
 }
 
-/// Appends what stands before the closing quote, and returns what follows it.
+/// Appends the unescaped text before the closing quote to `word`, and returns the rest of the line.
 fn take_quoted<'a>(quote: u8, line: &'a [u8], word: &mut Vec<u8>) -> Option<&'a [u8]> {
     let mut rest = line;
     loop {
@@ -85,7 +86,7 @@ fn hex_digit(digit: u8) -> u8 {
     }
 }
 
-/// The spaces of C's `isspace`.
+/// Returns whether a byte is whitespace, as C's `isspace` does.
 fn is_space(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t'..=b'\r')
 }

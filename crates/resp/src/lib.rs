@@ -1,4 +1,4 @@
-//! Redis's protocol (RESP), without I/O: requests and replies as bytes, and back.
+//! Encodes and decodes the requests and replies of Redis's protocol (RESP), without I/O.
 //!
 //! ```text
 //! request   *2 CRLF  $3 CRLF GET CRLF  $1 CRLF k CRLF      an array of bulk strings
@@ -10,10 +10,10 @@
 //!
 //! | module | what it does |
 //! |---|---|
-//! | [`RequestReader`] | a server's half: finds the requests in what has arrived |
-//! | [`Writer`] | a server's half: writes replies in RESP2 or RESP3 |
-//! | [`write_request`] | a client's half: writes requests |
-//! | [`read_reply`] | a client's half: parses replies |
+//! | [`RequestReader`] | for servers: finds the requests in the received bytes |
+//! | [`Writer`] | for servers: writes replies in RESP2 or RESP3 |
+//! | [`write_request`] | for clients: writes requests |
+//! | [`read_reply`] | for clients: parses replies |
 //!
 //! Every length is checked against a limit before anything is allocated for it. Memory grows with received bytes, never
 //! with an announced length.

@@ -1,9 +1,10 @@
 //! Numbers as decimal digits, as Redis reads and writes them.
 
-/// Longest decimal number of 64 bits, with its sign.
+/// The length of the longest 64-bit decimal number, including its sign.
 const LEN_MAX: usize = 20;
 
-/// Parses a number of 64 bits: digits with an optional minus sign, and nothing else. `+1`, `01`, `-0` and ` 1` are none.
+/// Parses a 64-bit integer: digits with an optional minus sign, and nothing else. `+1`, `01`, `-0`
+/// and ` 1` are rejected.
 #[must_use]
 pub fn parse_integer(text: &[u8]) -> Option<i64> {
     let digits = text.strip_prefix(b"-").unwrap_or(text);
@@ -17,7 +18,7 @@ pub fn parse_integer(text: &[u8]) -> Option<i64> {
     if !is_number {
         return None;
     }
-    // The sum is negative, because the lowest number has no positive counterpart.
+    // Accumulate the negated value, because the lowest number has no positive counterpart.
     let negated = digits.iter().try_fold(0_i64, |sum, digit| {
         sum.checked_mul(10)?.checked_sub(char::from(*digit).to_digit(10)?.into())
     })?;

@@ -7,14 +7,15 @@ use crate::number::parse_integer;
 /// Longest line that announces a length or contains an integer.
 const HEAD_LEN_MAX: usize = 32;
 
-/// Longest string, and most items, that a reply may announce: twice what Redis allows.
+/// The longest string, and the most items, that a reply may announce. It is twice what Redis
+/// allows.
 const COUNT_MAX: usize = 1 << 30;
 
-/// How deeply arrays may contain each other. `JSON.RESP` has the 128 levels of a document, and a
+/// The deepest nesting of arrays. `JSON.RESP` returns the 128 levels of a document, and a
 /// transaction and forwarding add a few.
 const DEPTH_MAX: usize = 160;
 
-/// A reply. Its texts refer to the received bytes.
+/// A reply. Its strings borrow from the received bytes.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Reply<'a> {
     /// A simple string.
@@ -25,7 +26,7 @@ pub enum Reply<'a> {
     Integer(i64),
     /// A bulk or verbatim string.
     Bulk(&'a [u8]),
-    /// No value, or no array.
+    /// A null value or a null array.
     Null,
     /// An array or a set.
     Array(Vec<Reply<'a>>),
@@ -37,7 +38,7 @@ pub enum Reply<'a> {
     Boolean(bool),
 }
 
-/// The bytes are no reply.
+/// The bytes are not a valid reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Invalid;
 
@@ -49,10 +50,11 @@ impl fmt::Display for Invalid {
 
 impl std::error::Error for Invalid {}
 
-/// Parses the reply at the beginning of `input`. Returns it with its length, or `None` if it is not complete.
+/// Parses the reply at the beginning of `input`. Returns the reply and its length, or `None` if it
+/// is not complete.
 ///
 /// # Errors
-/// [`Invalid`] if no reply begins like this.
+/// [`Invalid`] if the bytes cannot be the beginning of a reply.
 pub fn read_reply(input: &[u8]) -> Result<Option<(Reply<'_>, usize)>, Invalid> {
     read(input, 0)
 }

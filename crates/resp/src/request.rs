@@ -1,4 +1,4 @@
-//! Finds whole requests in the bytes that have arrived.
+//! Parses requests, for servers. A request may arrive in any number of pieces.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -10,10 +10,11 @@ use crate::number::parse_integer;
 /// Longest line that announces a length, and longest inline command. The same as Redis's.
 const LINE_LEN_MAX: usize = 64 * 1024;
 
-/// Numbers below this are read digit by digit. Longer ones need more checks.
+/// The fast path reads a length digit by digit while it is below this. Larger numbers need more
+/// checks.
 const SHORT_NUMBER_MAX: usize = 1_000_000;
 
-/// Between two requests a reader keeps the memory for so many arguments.
+/// Between two requests, a reader keeps the capacity for this many arguments.
 const KEPT_COUNT_MAX: usize = 1024;
 
 /// CR LF.
@@ -22,10 +23,10 @@ const LINE_END_LEN: usize = 2;
 /// An argument of a request. Only inline commands with quotes need copies.
 pub type Arg<'a> = Cow<'a, [u8]>;
 
-/// What a server accepts.
+/// The limits on the requests that a server accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Most arguments of a request.
+    /// The most arguments in a request.
     pub arg_count_max: usize,
     /// Longest argument in bytes.
     pub arg_len_max: usize,
@@ -34,22 +35,23 @@ pub struct Limits {
 /// Longest argument that Redis allows.
 const ARG_LEN_CEILING: usize = 512 << 20;
 
-/// Why bytes are no request. After it nothing more can be read from a connection.
+/// Why the received bytes are not a valid request. Nothing more can be read from the connection
+/// afterwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProtocolError {
     /// An inline command is longer than 64 KiB.
     InlineTooLong,
     /// The quotes of an inline command are not balanced.
     UnbalancedQuotes,
-    /// The number of arguments does not end.
+    /// The line with the number of arguments does not end within the limit.
     CountTooLong,
-    /// The number of arguments is no number, or too high.
+    /// The number of arguments is not a number, or is too high.
     InvalidCount,
-    /// The length of an argument does not end.
+    /// The line with an argument's length does not end within the limit.
     LengthTooLong,
     /// An argument begins with this byte instead of `$`.
     ExpectedBulk(u8),
-    /// The length of an argument is no number, or more than Redis allows.
+    /// An argument's length is not a number, or is more than Redis allows.
     InvalidLength,
     /// An argument is longer than this.
     ArgumentTooLong(usize),
@@ -76,20 +78,21 @@ impl fmt::Display for ProtocolError {
 
 impl std::error::Error for ProtocolError {}
 
-/// Reads the requests of one connection. It remembers how far it came in an incomplete one, so that each byte is looked at
-/// once, in whatever pieces it arrives.
+/// Reads the requests of one connection. The reader remembers its progress in an incomplete
+/// request, so that each byte is examined once, however the request is split.
 #[derive(Debug)]
 pub struct RequestReader {
     limits: Limits,
-    /// Where the arguments are that have been found, counted from the request's beginning.
+    /// The byte ranges of the arguments found so far, relative to the start of the request.
     found: Vec<Range<usize>>,
-    /// Arguments that are still to come; `None` before the count is known.
+    /// The number of arguments still to come, or `None` before the count is known.
     left_count: Option<usize>,
-    /// How many bytes have been dealt with.
+    /// The number of bytes of the request that have been processed.
     offset: usize,
     /// The longest payload of `RESTORE`, if that may be longer than other arguments.
     payload_len_max: usize,
-    /// The length of such a payload in the unfinished request.
+    /// The length of the unfinished request's `RESTORE` payload, if it is longer than other
+    /// arguments may be.
     payload_len: usize,
 }
 
@@ -107,7 +110,7 @@ impl RequestReader {
         }
     }
 
-    /// Takes payloads of `RESTORE` of up to so many bytes. They hold a whole collection.
+    /// Allows `RESTORE` payloads of up to `len_max` bytes. A payload holds a whole collection.
     pub fn allow_payloads(&mut self, len_max: usize) {
         self.payload_len_max = len_max;
     }
@@ -144,8 +147,9 @@ impl RequestReader {
         Ok(())
     }
 
-    /// Reads the request at the beginning of `input`, and puts its arguments into `args`. Returns its length, or `None` if it is
-    /// not complete. Then call it again with the same bytes and more.
+    /// Reads the request at the beginning of `input`, and puts its arguments into `args`. Returns
+    /// the request's length, or `None` if it is not complete. In that case, call again with the
+    /// same bytes followed by more.
     ///
     /// An empty line and an empty array are requests without arguments, to be ignored.
     ///
@@ -179,7 +183,8 @@ impl RequestReader {
         Ok(Some(std::mem::take(&mut self.offset)))
     }
 
-    /// Reads an array that has arrived whole and is right, as nearly all are. Returns `None` for any other.
+    /// The fast path for an array that is complete and valid, as nearly all are. Returns `None` for
+    /// any other.
     fn read_whole<'a>(&self, input: &'a [u8], args: &mut Vec<Arg<'a>>) -> Option<usize> {
         let (count, mut rest) = read_short_number(input, b'*')?;
         if count > self.limits.arg_count_max {
@@ -197,7 +202,7 @@ impl RequestReader {
         Some(input.len() - rest.len())
     }
 
-    /// Returns whether the whole array has arrived.
+    /// Continues to read an array, and returns whether all of it has arrived.
     fn read_array(&mut self, input: &[u8]) -> Result<bool, ProtocolError> {
         let mut left_count = match self.left_count {
             Some(left_count) => left_count,
@@ -258,8 +263,8 @@ fn read_short_number(input: &[u8], kind: u8) -> Option<(usize, &[u8])> {
     }
 }
 
-/// Returns the line that begins at `offset`, without its end, and its length with it. Returns `too_long` if it has no end within
-/// the limit.
+/// Returns the line that begins at `offset` without its CR LF, and its length including the CR LF.
+/// Fails with `too_long` if the line does not end within the limit.
 fn read_line(
     input: &[u8],
     offset: usize,

@@ -25,7 +25,7 @@ impl<'a> Writer<'a> {
         Self { out, protocol }
     }
 
-    /// Returns the length of all that `out` holds.
+    /// Returns the total length of `out`.
     #[must_use]
     pub fn written_len(&self) -> usize {
         self.out.len()
@@ -37,12 +37,13 @@ impl<'a> Writer<'a> {
         self.protocol
     }
 
-    /// Appends a simple string such as `OK`. Line ends in it become spaces.
+    /// Appends a simple string such as `OK`. Line breaks in the text become spaces.
     pub fn simple(&mut self, text: &str) {
         self.line(b'+', text.as_bytes());
     }
 
-    /// Appends an error. It begins with a word in capitals, such as `ERR`. Line ends in it become spaces.
+    /// Appends an error. The text begins with an upper-case word, such as `ERR`. Line breaks in it
+    /// become spaces.
     pub fn error(&mut self, text: impl AsRef<[u8]>) {
         self.line(b'-', text.as_ref());
     }
@@ -61,7 +62,8 @@ impl<'a> Writer<'a> {
     pub fn bulk(&mut self, bytes: impl AsRef<[u8]>) {
         let bytes = bytes.as_ref();
         self.head(b'$', bytes.len());
-        // Otherwise the line's end may double the buffer that the bytes have just filled.
+        // Reserve space for the CR LF too. Otherwise appending it may double a buffer that the
+        // bytes have just filled.
         self.out.reserve(bytes.len() + 2);
         self.out.extend_from_slice(bytes);
         self.end();
@@ -90,7 +92,7 @@ impl<'a> Writer<'a> {
         self.out.extend_from_slice(b"\r\n");
     }
 
-    /// Appends a number of any length. In RESP2 it is a bulk string. Line ends become spaces.
+    /// Appends a number of any length. In RESP2 it is a bulk string. Line breaks become spaces.
     pub fn big_number(&mut self, digits: &[u8]) {
         let safe = |byte: &u8| if matches!(byte, b'\r' | b'\n') { b' ' } else { *byte };
         let digits: Vec<u8> = digits.iter().map(safe).collect();
@@ -100,7 +102,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Returns all that has been written to its buffer.
+    /// Returns the buffer, with everything written so far.
     pub fn buffer(&mut self) -> &mut Vec<u8> {
         self.out
     }
@@ -115,7 +117,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Appends a float that is written already. In RESP2 it is a bulk string.
+    /// Appends a float that is already formatted. In RESP2 it is a bulk string.
     pub fn double(&mut self, number: &str) {
         match self.protocol {
             Protocol::Resp2 => self.bulk(number),
@@ -123,7 +125,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Appends that there is no value.
+    /// Appends a null value.
     pub fn null(&mut self) {
         self.out.extend_from_slice(match self.protocol {
             Protocol::Resp2 => b"$-1\r\n",
@@ -131,7 +133,7 @@ impl<'a> Writer<'a> {
         });
     }
 
-    /// Appends that there is no array.
+    /// Appends a null array.
     pub fn null_array(&mut self) {
         self.out.extend_from_slice(match self.protocol {
             Protocol::Resp2 => b"*-1\r\n",
@@ -157,12 +159,12 @@ impl<'a> Writer<'a> {
         self.head(if self.protocol == Protocol::Resp2 { b'*' } else { b'~' }, count);
     }
 
-    /// Begins a message that answers no request. Its items follow. In RESP2 it is an array.
+    /// Begins a push message, which answers no request. Its items follow. In RESP2 it is an array.
     pub fn push(&mut self, count: usize) {
         self.head(if self.protocol == Protocol::Resp2 { b'*' } else { b'>' }, count);
     }
 
-    /// Appends bytes that are a reply already.
+    /// Appends a reply that is already encoded.
     pub fn raw(&mut self, reply: &[u8]) {
         self.out.extend_from_slice(reply);
     }

@@ -1,7 +1,8 @@
-//! Decides whether a value passes a filter.
+//! Evaluates a JSONPath filter, such as `?(@.id == 1)`, for one value.
 //!
-//! As in Redis 8, a query in a comparison stands for all its matches. `==`, `<` and `=~` hold if any
-//! pair of values fits, and `!=` holds if no pair is equal. Values of different types are not equal.
+//! As in Redis 8, a query in a comparison stands for all its matches. `==`, `<` and `=~` hold if
+//! they hold for any pair of values, and `!=` holds if no pair is equal. Values of different types
+//! are not equal.
 
 use std::cmp::Ordering;
 
@@ -13,7 +14,7 @@ use crate::cost::{Cost, Meter};
 use crate::error::Error;
 use crate::value::Value;
 
-/// The test of one value.
+/// The context in which a filter is evaluated for one value.
 pub(super) struct Test<'v, 'm> {
     /// What `$` stands for.
     pub(super) root: &'v Value<'v>,
@@ -49,7 +50,7 @@ impl<'v> Test<'v, '_> {
         }
     }
 
-    /// Returns whether one of the filters has this outcome, and tests none behind that one.
+    /// Returns whether any of the filters has this outcome. Stops at the first that does.
     fn has_outcome(&mut self, filters: &'v [Filter], outcome: bool) -> Result<bool, Error> {
         for filter in filters {
             if self.passes(filter)? == outcome {
@@ -94,7 +95,7 @@ impl<'v> Test<'v, '_> {
         Ok(comparison.holds(left, right))
     }
 
-    /// Returns whether a pattern is in any of the values that are strings.
+    /// Returns whether a pattern matches any of the values that are strings.
     fn has_pattern(&mut self, values: &[&Value<'_>], pattern: &Pattern) -> Result<bool, Error> {
         self.meter.spend(Cost::steps(values.len()))?;
         for text in values.iter().filter_map(|value| value.as_str()) {
@@ -160,7 +161,7 @@ fn order(left: &Value<'_>, right: &Value<'_>) -> Option<Ordering> {
     }
 }
 
-/// Unlike `==`, this takes 1 for equal to 1.0.
+/// Returns whether two values are equal. Unlike `Value`'s `==`, this treats 1 and 1.0 as equal.
 fn are_equal(left: &Value<'_>, right: &Value<'_>) -> bool {
     match (left, right) {
         (Value::Array(left), Value::Array(right)) => {

@@ -1,19 +1,19 @@
-//! Paths into documents: JSONPath (RFC 9535) in Redis's dialect, and Redis's older paths.
+//! Paths into documents: JSONPath (RFC 9535) in Redis's dialect, and Redis's legacy paths.
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `syntax` | the parts of a path |
-//! | `parse` | makes them from text |
+//! | `syntax` | the syntax tree of a path |
+//! | `parse` | builds the tree from text |
 //! | `select` | finds the values that a path matches |
 //! | `filter`, `pattern` | decide whether a value passes a filter; the operator `=~` |
 //!
-//! The dialect departs from the RFC as Redis does: a name behind a dot may have signs such as `-`
-//! and `:`, a dot may stand before a bracket, `=~` searches for a regular expression, and two
-//! missing values are not equal. A comparison holds if any match of its query fits, and a `~` at the
-//! end asks for the [names](Tilde) of members. It has no functions.
+//! The dialect departs from the RFC as Redis does: a name after a dot may contain characters such
+//! as `-` and `:`, a dot may precede a bracket, `=~` searches for a regular expression, and two
+//! missing values are not equal. A comparison holds if it holds for any match of its query, and a
+//! `~` at the end asks for the [names](Tilde) of members. The dialect has no functions.
 //!
-//! An older path is one that does not begin with `$`, such as `.`, `.a.b` or `a[0]`. It selects the
-//! same values as with `$` before it. Only the commands' replies differ.
+//! A legacy path is one that does not begin with `$`, such as `.`, `.a.b` or `a[0]`. It selects the
+//! same values as it would with a leading `$`. Only the commands' replies differ.
 //!
 //! **Owns** no state.
 //!
@@ -34,13 +34,14 @@ use crate::error::Error;
 use crate::unparsed::Detail;
 use crate::value::{ELEMENT_LEN, Members, Value};
 
-/// Most bytes of a path. A union of a thousand names fits.
+/// The maximum length of a path. A union of a thousand names fits.
 pub const PATH_LEN_MAX: usize = 64 << 10;
 
-/// Most filters, parentheses and negations around each other. It bounds the recursion.
+/// The deepest nesting of filters, parentheses and negations. It bounds the recursion.
 pub const FILTER_DEPTH_MAX: usize = 32;
 
-/// Each level that is parsed on its own scans its text again. Below so many, all is parsed at once.
+/// The depth down to which a document is parsed one level at a time. Each such level scans its text
+/// again, so everything deeper is parsed at once.
 const SCANNED_DEPTH_MAX: usize = 8;
 
 /// A parsed path.
@@ -48,22 +49,23 @@ const SCANNED_DEPTH_MAX: usize = 8;
 pub struct Path {
     segments: Vec<Segment>,
     is_legacy: bool,
-    /// Whether it ends in the operator `~`.
+    /// Whether the path ends in the operator `~`.
     has_names: bool,
 }
 
 /// What a `~` at the end of a name means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tilde {
-    /// The operator that [reads](Path::read) the names of members. It must end a path with `$`.
+    /// The operator that [reads](Path::read) the names of members. It is allowed only at the end of
+    /// a path that begins with `$`.
     Operator,
-    /// A mistake, because the caller needs values that are in the document.
+    /// An error, because the caller needs values that are in the document.
     Refused,
     /// A part of the name, as in the stored definitions of indexes.
     Letter,
 }
 
-/// The one place that a path names, whether a value is there or not.
+/// The single place that a path names, whether or not a value exists there.
 #[derive(Clone, Debug)]
 pub enum Target<'p> {
     /// The whole document.
@@ -80,25 +82,25 @@ pub enum Target<'p> {
 }
 
 impl Path {
-    /// Parses a path of either kind, without the operator `~`.
+    /// Parses a JSONPath or a legacy path, without the operator `~`.
     ///
     /// # Errors
-    /// The text is no path or passes a limit, or the meter has stopped the work.
+    /// The text is not a valid path or exceeds a limit, or the meter has stopped the work.
     pub fn parse(text: &[u8], meter: &mut dyn Meter) -> Result<Self, Error> {
         Self::parse_with(text, Tilde::Refused, meter)
     }
 
-    /// Parses a path of either kind, in which `~` has the given meaning.
+    /// Parses a JSONPath or a legacy path, in which `~` has the given meaning.
     ///
     /// # Errors
-    /// The text is no path or passes a limit, or the meter has stopped the work.
+    /// The text is not a valid path or exceeds a limit, or the meter has stopped the work.
     pub fn parse_with(text: &[u8], tilde: Tilde, meter: &mut dyn Meter) -> Result<Self, Error> {
         if text.len() > PATH_LEN_MAX {
             return Err(Error::PathTooLong);
         }
         let text = str::from_utf8(text)
             .map_err(|error| Error::Path { offset: error.valid_up_to(), expected: "UTF-8" })?;
-        // An older path may begin with a name such as `$ref`.
+        // A legacy path may begin with a name such as `$ref`.
         let is_json_path = |text: &str| matches!(text.as_bytes(), [b'$'] | [b'$', b'.' | b'[', ..]);
         let before_operator =
             text.strip_suffix('~').filter(|rest| tilde == Tilde::Operator && is_json_path(rest));
@@ -112,25 +114,26 @@ impl Path {
         Ok(Self { segments, is_legacy, has_names: before_operator.is_some() })
     }
 
-    /// Returns whether it is an older path, for which commands reply with one value.
+    /// Returns whether this is a legacy path, for which commands reply with one value.
     #[must_use]
     pub fn is_legacy(&self) -> bool {
         self.is_legacy
     }
 
-    /// Returns whether it names the whole document.
+    /// Returns whether the path names the whole document.
     #[must_use]
     pub fn is_root(&self) -> bool {
         self.segments.is_empty() && !self.has_names
     }
 
-    /// Returns whether it matches at most one value.
+    /// Returns whether the path matches at most one value.
     #[must_use]
     pub fn is_singular(&self) -> bool {
         self.segments.iter().all(Segment::is_singular)
     }
 
-    /// Parses the unparsed values that the path looks at, and its matches to some detail.
+    /// Parses the unparsed values that the path passes through, and its matches to the given
+    /// detail.
     pub(crate) fn parse_along(
         &self,
         root: &mut Value<'_>,
@@ -153,7 +156,7 @@ impl Path {
         value.parse_to(if self.has_names { detail.max(Detail::Children) } else { detail }, meter)
     }
 
-    /// Returns the place that it names, unless it can match several values.
+    /// Returns the place that the path names, or `None` if it can match several values.
     #[must_use]
     pub fn target(&self) -> Option<Target<'_>> {
         if !self.is_singular() {
@@ -164,7 +167,7 @@ impl Path {
         Some(Target::Member { parent: Self { segments: parent.to_vec(), ..*self }, name })
     }
 
-    /// Returns the values that it matches, in the order of RFC 9535.
+    /// Returns the values that the path matches, in the order of RFC 9535.
     ///
     /// # Errors
     /// The meter has stopped the work.
@@ -176,7 +179,8 @@ impl Path {
         Ok(select::matches(&self.segments, root, root, meter)?.values().collect())
     }
 
-    /// Returns what a client reads at it: its matches, or with `~` the names of their members.
+    /// Returns what a client reads at the path: its matches, or with `~` the names of their
+    /// members.
     ///
     /// # Errors
     /// The meter has stopped the work.
@@ -200,7 +204,7 @@ impl Path {
         Ok(read)
     }
 
-    /// Returns the locations of the values that it matches.
+    /// Returns the locations of the values that the path matches.
     ///
     /// # Errors
     /// The meter has stopped the work.

@@ -21,13 +21,14 @@ use crate::cost::{Cost, Meter};
 use crate::error::Error;
 use crate::value::Value;
 
-/// The signs that end a name behind a dot, as white space does.
+/// The characters, besides whitespace, that end a name after a dot.
 const NAME_ENDS: &str = ".[]()*,'\"=!<>&|?\\";
 
-/// About the memory that one byte of a path becomes: `.a` is a segment, a selector and a name.
+/// The approximate memory of a parsed path, per byte of its text: `.a` becomes a segment, a
+/// selector and a name.
 const PARSED_LEN: usize = 48;
 
-/// The longer signs come first.
+/// The comparison operators. The longer ones come first, so that they match before their prefixes.
 const COMPARISONS: [(&str, Comparison); 6] = [
     ("==", Comparison::Equal),
     ("!=", Comparison::NotEqual),
@@ -48,7 +49,7 @@ pub(super) fn json_path(
     parser.finish(Vec::new())
 }
 
-/// Parses an older path, whose first dot is optional.
+/// Parses a legacy path, whose first dot is optional.
 pub(super) fn legacy_path(
     text: &str,
     tilde: Tilde,
@@ -68,7 +69,7 @@ pub(super) fn legacy_path(
 struct Parser<'p> {
     text_len: usize,
     rest: &'p str,
-    /// The open filters, parentheses and negations.
+    /// The number of open filters, parentheses and negations.
     depth: usize,
     tilde: Tilde,
     meter: &'p mut dyn Meter,
@@ -90,7 +91,7 @@ impl<'p> Parser<'p> {
         taken
     }
 
-    /// Returns the length of the beginning in which each character is wanted.
+    /// Returns the length of the longest prefix in which each character is wanted.
     fn len_while(&self, is_wanted: impl Fn(char) -> bool) -> usize {
         self.rest.len() - self.rest.trim_start_matches(is_wanted).len()
     }
@@ -99,7 +100,7 @@ impl<'p> Parser<'p> {
         self.rest = self.rest.trim_ascii_start();
     }
 
-    /// Takes a sign if it comes next, after any white space.
+    /// Consumes `sign` if it comes next, after any whitespace.
     fn take(&mut self, sign: &str) -> bool {
         self.skip_space();
         let is_next = self.rest.starts_with(sign);
@@ -148,7 +149,7 @@ impl<'p> Parser<'p> {
         Ok(selectors)
     }
 
-    /// Parses one or more items with a sign between them.
+    /// Parses one or more items, separated by `sign`.
     fn list<T>(
         &mut self,
         sign: &str,
@@ -191,7 +192,8 @@ impl<'p> Parser<'p> {
         self.advance(len).parse().map(Some).or(Err(error))
     }
 
-    /// Parses a string in either kind of quotes, if one comes next. It has JSON's escapes, and `\'`.
+    /// Parses a string in single or double quotes, if one comes next. It may use JSON's escapes,
+    /// and `\'`.
     fn string(&mut self) -> Result<Option<String>, Error> {
         self.skip_space();
         let mut chars = self.rest.chars();

@@ -1,28 +1,30 @@
 //! The regular expressions of `=~`, in the syntax of the crate `regex`, as in Redis.
 //!
-//! Neither compiling nor a search can be interrupted, so their worst cases are counted before they
-//! begin. That of a search is the length of the text times the states of the automaton.
+//! Neither compiling nor searching can be interrupted, so their worst-case costs are charged in
+//! advance. The worst case of a search is the length of the text times the number of the
+//! automaton's states.
 
 use regex_automata::nfa::thompson::{self, WhichCaptures, pikevm::PikeVM};
 
 use crate::cost::{Cost, Meter};
 use crate::error::Error;
 
-/// Most bytes of an automaton. `\w{20}` fits.
+/// The size limit of an automaton, in bytes. `\w{20}` fits.
 const AUTOMATON_LEN_MAX: usize = 1 << 20;
 
 /// The steps and the memory that one byte of a pattern may take to compile.
 const COMPILE_STEP_COUNT: usize = 256;
 const COMPILE_LEN: usize = 256;
 
-/// The memory of an escape such as `\w`. All of them are expanded before the automaton's limit is
-/// checked.
+/// The memory of an escape such as `\w`. All escapes are expanded before the automaton's size limit
+/// is checked.
 const ESCAPE_LEN: usize = 8 << 10;
 
 /// The steps that a class may take if case is ignored, because each of its characters is folded.
 const FOLD_STEP_COUNT: usize = 250_000;
 
-/// So many states cost one step for each byte of text. Most are not active at the same time.
+/// This many states cost one step for each byte of text. Most states are not active at the same
+/// time.
 const STATES_PER_STEP: usize = 16;
 
 /// A compiled regular expression.

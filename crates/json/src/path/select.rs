@@ -1,7 +1,7 @@
 //! Finds the values that a path matches, segment by segment.
 //!
-//! Each visited value is noted with its parent, so its location can be told afterwards. Only filters
-//! recurse, so the stack does not grow with a document's depth.
+//! Each visited value is recorded with its parent, so its location can be reconstructed afterwards.
+//! Only filters recurse, so the stack does not grow with a document's depth.
 
 use std::ops::Range;
 
@@ -16,9 +16,9 @@ use crate::value::Value;
 #[derive(Clone, Copy)]
 struct Visit<'v, 't> {
     value: &'v Value<'t>,
-    /// The index of its parent's visit. The first visit has no parent.
+    /// The index of the parent's visit. The first visit has no parent.
     parent_index: usize,
-    /// Its index among the parent's children.
+    /// The value's index among its parent's children.
     child_index: usize,
 }
 
@@ -43,7 +43,7 @@ pub(super) fn matches<'v, 't>(
     let mut matches = Matches { visits: vec![first], matched: vec![0] };
     for segment in segments {
         meter.spend(Cost::steps(1))?;
-        // The last of these comes next. Children go before their parent's later siblings.
+        // `pending` is a stack, so a value's children are visited before its later siblings.
         let mut pending = std::mem::take(&mut matches.matched);
         pending.reverse();
         while let Some(parent_index) = pending.pop() {
@@ -84,7 +84,8 @@ impl<'v, 't> Matches<'v, 't> {
         self.visits.get(index).copied().unwrap_or_else(|| unreachable!("no visit is removed"))
     }
 
-    /// Visits the children of a value that have children, and returns the indexes of these visits.
+    /// Visits those children of a value that have children themselves, and returns the indexes of
+    /// the new visits.
     fn visit_containers(
         &mut self,
         parent_index: usize,
@@ -141,7 +142,8 @@ impl<'v, 't> Matches<'v, 't> {
 }
 
 impl Selector {
-    /// Returns the index of the child that a name or an index chooses. It may lie outside an array.
+    /// Returns the index of the child that a name or index selector chooses. The index may lie
+    /// outside the array.
     fn child_index(
         &self,
         parent: &Value<'_>,
@@ -173,17 +175,18 @@ impl Segment {
     }
 }
 
-/// Returns an index as counted from the start of an array. It may lie outside.
+/// Converts a possibly negative index to one counted from the array's start. The result may lie
+/// outside the array.
 fn from_start(index: i64, count: usize) -> i128 {
     i128::from(index) + if index < 0 { count as i128 } else { 0 }
 }
 
 impl Slice {
-    /// Returns the indexes that it selects among `count` elements (RFC 9535, 2.3.4.2.2).
+    /// Returns the indexes that the slice selects among `count` elements (RFC 9535, 2.3.4.2.2).
     fn indexes(self, count: usize) -> impl Iterator<Item = usize> {
         let step = i128::from(self.step);
         let end = count as i128;
-        // The first index that a slice can have, and the one behind its last.
+        // The default bounds: the first index that a slice can have, and the one past its last.
         let (first, stop) = if step < 0 { (end - 1, -1) } else { (0, end) };
         let bound = |index| from_start(index, count).clamp(first.min(stop), first.max(stop));
         let start = self.start.map_or(first, bound);

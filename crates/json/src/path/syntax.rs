@@ -1,4 +1,4 @@
-//! The parts of a path, by the names that RFC 9535 gives them.
+//! The syntax tree of a path, with the names that RFC 9535 uses.
 
 use super::pattern::Pattern;
 use crate::value::Value;
@@ -12,12 +12,12 @@ pub(super) struct Segment {
 }
 
 impl Segment {
-    /// Returns whether it selects at most one child of a value.
+    /// Returns whether the segment selects at most one child of a value.
     pub(super) fn is_singular(&self) -> bool {
         !self.is_descendant && matches!(*self.selectors, [Selector::Name(_) | Selector::Index(_)])
     }
 
-    /// Returns whether a filter in it has a query that begins with `$`.
+    /// Returns whether a filter in the segment has a query that begins with `$`.
     pub(super) fn uses_root(&self) -> bool {
         self.selectors.iter().any(|it| matches!(it, Selector::Filter(filter) if filter.uses_root()))
     }
@@ -51,9 +51,9 @@ pub(super) enum Filter {
     /// The query matches something.
     Exists(Query),
     Compare(Operand, Comparison, Operand),
-    /// `=~` with a pattern that the path has.
+    /// `=~` with a pattern that is written in the path.
     Matches(Operand, Pattern),
-    /// `=~` with a pattern that the document has.
+    /// `=~` with a pattern that is read from the document.
     MatchesQuery(Operand, Query),
 }
 
@@ -88,7 +88,7 @@ pub(super) enum Operand {
 }
 
 impl Operand {
-    /// Returns whether it stands for at most one value.
+    /// Returns whether the operand stands for at most one value.
     pub(super) fn is_singular(&self) -> bool {
         match self {
             Self::Literal(_) => true,
@@ -104,7 +104,7 @@ impl Operand {
 /// A path inside a filter.
 #[derive(Clone, Debug)]
 pub(super) struct Query {
-    /// Whether it begins with `$`. Otherwise it begins with `@`, the child that is tested.
+    /// Whether the query begins with `$`. Otherwise it begins with `@`, the child that is tested.
     pub(super) is_from_root: bool,
     pub(super) segments: Vec<Segment>,
 }
