@@ -1,4 +1,4 @@
-//! Texts, paths and edits, through the crate's public functions.
+//! Tests parsing, paths and edits, through the crate's public functions.
 
 use std::borrow::Cow;
 

@@ -23,7 +23,7 @@ const SEGMENTS: [&str; 14] = [
     "[?(@==$.b||@[?($.a)])]",
 ];
 
-/// Draws a value whose strings have all signs that a scan must tell apart.
+/// Draws a value whose strings contain all characters that the scanner must distinguish.
 fn draw_value(random: &mut Rng, depth: usize) -> Value<'static> {
     let count = random.usize(..5);
     match random.u8(..if depth == 0 { 3 } else { 9 }) {
@@ -49,7 +49,7 @@ fn text_of(value: &Value<'_>, layout: Layout<'_>) -> String {
     String::from_utf8(text).unwrap()
 }
 
-/// Returns all that a caller which has asked for this detail can learn or do at a path.
+/// Returns the results of everything that a caller with this detail can read or do at a path.
 fn outcomes(root: &Value<'_>, path: &Path, detail: Detail) -> Vec<String> {
     let cost = &mut Cost::default();
     let mut all = Vec::new();

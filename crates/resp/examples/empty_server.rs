@@ -1,4 +1,5 @@
-//! A server with a thread for each connection that does no work: it answers each request with the same value, without parsing it.
+//! A baseline server that has a thread for each connection and does no work. It answers each
+//! request with the same value, without parsing the request.
 //!
 //! Measure it beside Redis with `redis-benchmark`. That shows how much of the difference between Ringcask and Redis
 //! comes from the threads and the client.

@@ -1,4 +1,5 @@
-//! The limits of aggregations, and what they ask a search for. `tests/documents/answers` has results.
+//! Tests the limits of aggregations, and the searches that they request. `tests/documents/answers`
+//! tests their results.
 
 use std::cell::Cell;
 
@@ -15,7 +16,8 @@ fn bytes_of(words: &str) -> Vec<&[u8]> {
     words.split(' ').map(str::as_bytes).collect()
 }
 
-/// Runs an aggregation on one hit of `total`, whose first column has this text.
+/// Runs an aggregation on an answer with one hit and this `total`. The hit's first column has this
+/// text.
 fn run(words: &str, text: &str, total: u64, resources: Resources<'_>) -> Result<Table> {
     let hit = Hit {
         key: b"k".into(),

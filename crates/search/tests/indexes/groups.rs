@@ -1,4 +1,5 @@
-//! A `GROUPBY` that the primaries begin has the rows of one that reads each document (R195).
+//! Tests that a `GROUPBY` which is pushed down to the primaries gives the same rows as one that
+//! reads each document (R195).
 
 use fastrand::Rng;
 use search::aggregate::{Aggregation, Resources, Value};
@@ -58,7 +59,7 @@ fn records(is_json: bool, rng: &mut Rng) -> Records {
     records
 }
 
-/// Returns the rows of an aggregation whose slots lie at `part_count` primaries.
+/// Returns the rows of an aggregation whose slots are divided among `part_count` primaries.
 fn rows(aggregation: &Aggregation<'_>, records: &Records, part_count: u16) -> Vec<Vec<Value>> {
     let args = aggregation.searches().next().unwrap();
     let request = &Request::parse(&args, &records.schema).unwrap();

@@ -1,4 +1,4 @@
-//! Short definitions and queries that ask for much memory or time.
+//! Tests short definitions and queries that demand much memory or time.
 
 use std::cell::Cell;
 
@@ -8,7 +8,7 @@ use search::{Body, Error, Schema, Search};
 use crate::model::words_of;
 use crate::records::{Records, slices};
 
-/// Returns whether an index with this definition takes the document.
+/// Returns whether an index with this definition accepts the document.
 fn is_indexed(definition: &str, body: Body) -> bool {
     let records = Records::new(&words_of(definition));
     records.put("doc", body, None);
@@ -94,7 +94,7 @@ fn the_paths_of_a_definition_or_a_request_share_one_limit_of_memory() {
 fn the_time_is_checked_within_one_long_document() {
     let words = "x ".repeat(200);
     for (query, options) in [(words.clone(), "NOCONTENT"), (format!("\"{words}y\""), "LIMIT 0 0")] {
-        // The clock advances with each look at it.
+        // The clock advances each time it is read.
         let search_in = |word_count: usize, look_count_max: usize| {
             let records = Records::new(&words_of("SCHEMA t TEXT"));
             records.put("doc", hash_with(&format!("{}y", "x ".repeat(word_count))), None);

@@ -1,4 +1,4 @@
-//! An index that follows changing records gives the model's answers.
+//! Tests that an index which follows changing records gives the same answers as the model.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -31,7 +31,7 @@ fn rows_of(part: &Part) -> Vec<Row> {
 impl World {
     fn new(seed: u64) -> Self {
         let is_json = seed.is_multiple_of(2);
-        // Only many documents make bitmaps of the terms' lists.
+        // Posting lists become bitmaps only with many documents.
         let key_count = if seed.is_multiple_of(7) { 400 } else { 40 };
         let records = Records::new(&model::schema(is_json));
         let rng = Rng::with_seed(seed);
@@ -85,7 +85,7 @@ impl World {
         seen.map(|(key, (item, _))| (key.clone(), item.clone())).collect()
     }
 
-    /// Searches three servers and an overlay, through the bytes of their answers.
+    /// Searches three servers and an overlay. The servers' answers pass through the wire format.
     fn search_in_parts(&self, search: Search<'_>, overlay: &Overlay) -> Part {
         let parts_with = |counts: Option<&Counts>| {
             let search = Search { scope: Scope::Partial(counts), ..search };
@@ -260,7 +260,7 @@ fn a_key_that_a_clock_has_expired_too_early_is_found_again_when_that_goes_back()
     }
 }
 
-/// The records, for a search that is slow from its beginning.
+/// A source of the records for which a search counts as slow from the start.
 struct Slow<'a>(&'a Records);
 
 impl Source for Slow<'_> {
@@ -289,8 +289,8 @@ impl Source for Slow<'_> {
     }
 }
 
-/// Calls `meanwhile` in the middle of a slow search, on its thread. So whatever waits for that
-/// search never ends. The index needs some hundred documents.
+/// Calls `meanwhile` in the middle of a slow search, on the search's thread. So anything that waits
+/// for the search hangs. The index needs a few hundred documents.
 fn during_slow_search(records: &Records, meanwhile: impl FnOnce()) {
     let meanwhile = Cell::new(Some(meanwhile));
     let is_late = &|| {

@@ -1,4 +1,4 @@
-//! Indexes against a model, and the replies to single definitions and queries.
+//! Tests indexes against a model, and the replies to individual definitions and queries.
 
 #![allow(clippy::indexing_slicing, clippy::unwrap_used, reason = "these are tests")]
 

@@ -1,5 +1,5 @@
-//! The model of a search: random documents and queries, and the answer that a look at each document
-//! gives. It shares no code with the index. The tests of real processes use it too.
+//! The model of a search: random documents and queries, and the answers that a scan of every
+//! document gives. It shares no code with the index. The tests of real processes use it too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +26,8 @@ pub(crate) fn words_of(text: &str) -> Words {
     text.split_whitespace().map(Vec::from).collect()
 }
 
-/// Returns the arguments of `FT.CREATE` behind the name, for the keys that begin with `doc:`.
+/// Returns the arguments of `FT.CREATE` after the index's name, for the keys that begin with
+/// `doc:`.
 pub(crate) fn schema(is_json: bool) -> Words {
     let (on, root, each) = if is_json { ("JSON", "$.", "[*]") } else { ("HASH", "", "") };
     words_of(&format!(
@@ -45,7 +46,7 @@ pub(crate) struct Item {
     title: Vec<&'static str>,
     body: Vec<&'static str>,
     point: Option<[i8; 3]>,
-    /// Its number is a word, so no index has it.
+    /// Whether the document has a word in its numeric field, so that no index includes it.
     pub(crate) is_misfit: bool,
 }
 
@@ -102,7 +103,7 @@ impl Item {
         format!(r#"{{"tags":{tags:?},"number":{number},{texts}{point}}}"#).into_bytes()
     }
 
-    /// Returns the value of a tag field that is only sorted by.
+    /// Returns the value of a tag field that is used only for sorting.
     fn label(&self) -> String {
         self.tags.join(",").replace("red", "Red")
     }
@@ -123,7 +124,7 @@ impl Item {
     }
 }
 
-/// A word of a query. `is_title` says in which text it is looked for; `None` means both.
+/// A word of a query. `is_title` says which text is searched, and `None` means both.
 #[derive(Clone, Copy, Debug)]
 struct Word {
     text: &'static str,
@@ -133,14 +134,15 @@ struct Word {
 }
 
 impl Word {
-    /// Returns how often a document has it, with the weights.
+    /// Returns how often a document has the word, weighted by field.
     fn frequency(self, item: &Item) -> f64 {
         let stem_of = |word: &str| WORDS.iter().find(|(known, _)| *known == word).map(|it| it.1);
         let count_in = |is_title: bool| {
             let fits = |word: &&str| match self {
                 Self { is_prefix: true, .. } => word.starts_with(self.text),
                 Self { is_exact: false, .. } if is_title => stem_of(word) == stem_of(self.text),
-                // A word without a field stands for its stem also in the body, which has `NOSTEM`.
+                // A word without a field also matches its stem in the body, although the body has
+                // `NOSTEM`.
                 Self { is_exact: false, is_title: None, .. } => {
                     *word == self.text || Some(*word) == stem_of(self.text)
                 }
@@ -274,7 +276,7 @@ impl Question {
         }
     }
 
-    /// Returns the arguments of `FT.SEARCH` behind the name.
+    /// Returns the arguments of `FT.SEARCH` after the index's name.
     pub(crate) fn args(&self) -> Words {
         let mut text = self.condition.text();
         if let Some(count) = self.neighbour_count {
@@ -342,7 +344,8 @@ impl Question {
         let context = || format!("{self:?}\nfound {total}: {page:?}\nexpected {expected:?}");
         assert_eq!((total, page.len()), (hits.len() as u64, expected.len()), "{}", context());
         assert_eq!(BTreeSet::from_iter(page.iter().map(|row| &row.0)).len(), page.len());
-        // Sums of the same terms in another order differ in their last bits, and so do their ties.
+        // Sums of the same terms in another order differ in their last bits, so ties may be ordered
+        // differently.
         let has_exact_ties = self.order.is_some()
             || self.neighbour_count.is_some()
             || self.condition.scored_words().len() < 2;

@@ -1,5 +1,5 @@
-//! Missing and empty values, places, scorers, types of numbers, and the order of long texts.
-//! `tests/documents/answers` compares them with Redis.
+//! Tests missing and empty values, geographic points, scorers, number types, and the order of long
+//! texts. `tests/documents/answers` compares them with Redis.
 
 use search::grid::Point;
 use search::{Body, Counts, Error, Part, Request, Schema, Scope, Search, View};
@@ -64,7 +64,7 @@ fn a_document_stops_being_missing_or_empty_when_it_is_written() {
 fn a_circle_has_exactly_the_places_within_its_radius_also_at_the_edges_of_the_map() {
     let mut rng = fastrand::Rng::with_seed(124);
     let mut point = || {
-        // Places gather near the poles and the date line.
+        // Cluster the points near the poles and the date line.
         let mut degrees = |max: f64| max * (1.0 - rng.f64().powi(3)).copysign(rng.f64() - 0.5);
         Point { longitude: degrees(180.0), latitude: degrees(85.0) }
     };

@@ -1,4 +1,4 @@
-//! What single definitions and queries mean, and how wrong ones are refused.
+//! Tests what individual definitions and queries mean, and how invalid ones are refused.
 
 use search::limits::{DEPTH_MAX, QUERY_LEN_MAX, TERM_COUNT_MAX};
 use search::{Body, Part, Schema};

@@ -11,7 +11,7 @@ use search::{
 
 pub(crate) const SLOT_COUNT: u16 = 8;
 
-/// The names of one step of a listing, and the documents of one read.
+/// The number of names in one step of a listing, and of documents in one read.
 const PAGE_COUNT: usize = 5;
 
 pub(crate) fn place_of(key: &str) -> Place {

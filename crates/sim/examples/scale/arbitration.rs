@@ -1,4 +1,4 @@
-//! The tables of the coordinator and the ring.
+//! Prints the tables for the coordinator and the ring.
 
 use std::time::Duration;
 
@@ -8,23 +8,23 @@ use cluster::lines::write_to_ecs;
 use crate::host::Host;
 use crate::{Args, arbiter, say};
 
-/// Keys whose slots' loads are balanced.
+/// The number of keys in the slots whose loads are balanced.
 const KEY_COUNT: u64 = 10_000_000;
 
-/// Joins and leaves in a row of the table.
+/// The number of joins and leaves for each row of the table.
 const STEP_COUNT: usize = 200;
 
-/// Bytes that each server holds before one is lost: all its copies.
+/// The bytes of all copies that each server holds before one is lost.
 const HELD_LEN: u64 = 24 << 30;
 
-/// For how long a server is listened to.
+/// How long a server's messages to the coordinator are counted.
 const SIGNS_TIME: Duration = Duration::from_secs(1000);
 
 pub fn told(args: &Args) {
     say("| servers | told are 3 and the asker | told are all |");
     say("|---|---|---|");
     for count in args.counts() {
-        // Telling all takes minutes for many servers: most of it to bring them there.
+        // Telling all servers takes minutes in a large cluster, mostly to set the cluster up.
         let all = (count <= 100).then(|| arbiter::told(count, None).to_string());
         let (few, all) = (arbiter::told(count, Some(3)), all.unwrap_or_else(|| count.to_string()));
         say(&format!("| {count} | {few} | {all} |"));

@@ -13,9 +13,9 @@
 //! … -- all                                                          all of it: about an hour on two processors
 //! ```
 //!
-//! The machines are the real ones, and so are the lines that are counted; network, clocks and pauses are made up from
-//! seeds, so every figure but the time it took comes out the same again. The world itself is the test `gossip`; its files are
-//! read here a second time, since a test cannot be a library.
+//! The state machines and the counted lines are the real ones. The network, clocks and pauses are
+//! simulated from seeds, so every result except the running time is reproducible. The simulated
+//! world is `sim::swim`.
 
 #![allow(
     clippy::unwrap_used,
@@ -40,7 +40,7 @@ use sim::one_server::host;
 use sim::pool;
 use sim::swim::{arbiter, measure};
 
-/// Servers in each row of a table.
+/// The number of servers in each row of a table.
 pub const COUNTS: [usize; 6] = [3, 10, 30, 100, 300, 1000];
 
 /// Gossip, coordinator and ring at scale, in virtual time.
@@ -93,12 +93,12 @@ pub enum Table {
 }
 
 impl Args {
-    /// Returns the rows' numbers of servers.
+    /// Returns the number of servers for each row.
     pub fn counts(&self) -> Vec<usize> {
         COUNTS.into_iter().filter(|count| *count <= self.servers_max).collect()
     }
 
-    /// Returns `full`, or a tenth of it for a quick look.
+    /// Returns `full`, or a tenth of it with `--quick`.
     pub fn share(&self, full: usize) -> usize {
         if self.quick { (full / 10).max(1) } else { full }
     }
@@ -124,12 +124,12 @@ impl Args {
     }
 }
 
-/// Writes a line. A reader that went away is no reason to stop counting.
+/// Prints a line. Errors are ignored, so that a closed pipe does not stop the run.
 pub fn say(line: &str) {
     drop(writeln!(io::stdout(), "{line}"));
 }
 
-/// Works a table out, and prints it.
+/// Computes a table, and prints it.
 type Run = fn(&Args);
 
 fn main() {

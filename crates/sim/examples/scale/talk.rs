@@ -1,14 +1,14 @@
-//! The tables of the gossip.
+//! Prints the tables for gossip.
 
 use std::time::Duration;
 
 use crate::measure::{self, Pauses, Slow};
 use crate::{Args, say};
 
-/// Changes of the map in a row of the table.
+/// The number of map changes for each row of the table.
 const SPREAD_TRIAL_COUNT: usize = 1000;
 
-/// Seeds of the slow server, an hour each.
+/// The number of seeds with a slow server. Each simulates an hour.
 const SLOW_SEED_COUNT: usize = 200;
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -64,7 +64,7 @@ pub fn wrong(args: &Args) {
         .flat_map(|count| mixes.map(|(lost, pauses)| (count, lost, pauses)))
         .collect();
     let rows = args.each(&jobs, |(count, lost, pauses)| {
-        // About as many server-hours in each row.
+        // Simulate about the same number of server-hours in each row.
         let seconds = args.share((100 * 3600 / count).clamp(360, 10 * 3600)) as u64;
         let time = Duration::from_secs(seconds);
         let found = measure::wrong(*count, time, *lost, *pauses, args.seed);

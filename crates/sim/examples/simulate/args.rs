@@ -1,4 +1,4 @@
-//! What can be asked on the command line.
+//! The simulator's command-line arguments.
 
 use std::path::PathBuf;
 use std::thread;
@@ -163,7 +163,7 @@ pub enum Storage {
 }
 
 impl Storage {
-    /// Returns the word of the command line.
+    /// Returns the storage's name on the command line.
     pub fn word(self) -> &'static str {
         match self {
             Self::Model => "model",

@@ -1,4 +1,5 @@
-//! How long a slot is out after a crash, and whether a pause changes members: figures without random faults.
+//! Measures, without random faults, how long a slot is unavailable after a crash, and whether a
+//! pause changes its members.
 
 use crate::measure::{Strike, measure};
 use crate::{Outcome, pool, say};

@@ -11,12 +11,13 @@
 //! … -- check FILE                                                            the checks, on a history from anywhere
 //! ```
 //!
-//! It ends with 0 if nothing went against a promise, 1 if something did, 2 if it could not do what it was asked.
+//! The exit code is 0 if no promise was broken, 1 if one was, and 2 if the command could not be
+//! executed.
 //!
-//! A plain seed draws from most modes, and a flag gives its mode to every seed. Seeds also draw
-//! little bandwidth, slow disks, heavy load, full memory, zones, pipelines, and a raise of the
+//! Without flags a seed draws from most modes, and a flag gives its mode to every seed. Seeds also
+//! draw low bandwidth, slow disks, heavy load, full memory, zones, pipelines, and a raise of the
 //! format level. Every seventh seed compares copies every few seconds, as after a scrub. In no mode
-//! may a copy be called different or ahead without a fault that explains it.
+//! may a copy be marked as different or ahead without a fault that explains it.
 //!
 //! A new flag needs a row in `tests.rs`, which runs new seeds in every mode.
 
@@ -49,13 +50,13 @@ use clap::Parser;
 use args::{Args, Command};
 use sim::{check, check::history, measure, plan, pool, report, run};
 
-/// How it ended; an error could not do what was asked.
+/// Whether all promises held. An error means that the command could not be executed.
 pub type Outcome = Result<bool, String>;
 
 fn main() -> ExitCode {
     let args = Args::parse();
     if !args.is_traced {
-        // A machine that panics is a violation, and is told as one.
+        // Silence panics. A panic in a state machine is reported as a violation.
         std::panic::set_hook(Box::new(|_| {}));
     }
     let outcome = match &args.command {
@@ -74,7 +75,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Writes a line. A reader that went away is no reason to stop counting.
+/// Prints a line. Errors are ignored, so that a closed pipe does not stop the run.
 pub fn say(line: &str) {
     drop(writeln!(io::stdout(), "{line}"));
 }

@@ -1,7 +1,7 @@
 //! Plants each defect in turn, and counts the seeds until one fails: the proof that the simulator can find it.
 //!
-//! Each defect is tried on one thread, from the first seed on, so what is printed does not depend on the threads. The
-//! seed that found it must pass without it, else it proves nothing.
+//! Each defect is tried on one thread, starting with the first seed, so the output does not depend
+//! on the threads. The seed that finds a defect must pass without it, or else it proves nothing.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::args::Args;
 use crate::seeds::{bar, kind_of, plan, timed};
 use crate::{Outcome, pool, run, say};
 
-/// What became of a planted defect.
+/// The result of the search for a planted defect.
 struct Found {
     name: &'static str,
     rule: &'static str,
@@ -26,7 +26,7 @@ struct Found {
 }
 
 enum End {
-    /// The seed, and what went against a promise.
+    /// The seed that found the defect, and the violation.
     Caught(u64, String),
     /// The seed fails without the defect too.
     Void(u64, String),

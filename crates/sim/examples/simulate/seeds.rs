@@ -1,4 +1,4 @@
-//! Lives through seeds, tells of each that fails, and sums up.
+//! Runs seeds, reports each that fails, and prints a summary.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,7 +17,7 @@ use crate::plan::{Plan, Under};
 use crate::report::Report;
 use crate::{Outcome, pool, run, say};
 
-/// Lines of a failing run's story that are shown; `--trace` shows all.
+/// The number of lines shown from a failing run's trace. `--trace` shows all.
 const TOLD_COUNT_MAX: usize = 40;
 
 /// Runs what the arguments ask for.
@@ -49,25 +49,25 @@ pub fn run(args: &Args) -> Outcome {
     }
 }
 
-/// Returns the present moment: how long runs really take is a figure of the simulator.
+/// Returns the real time. The simulator reports how long its runs really take.
 pub fn now() -> Instant {
     Instant::now()
 }
 
-/// Does something, and returns how long it took.
+/// Runs `work`, and returns its result and how long it took.
 pub fn timed<T>(work: impl FnOnce() -> T) -> (T, Duration) {
     let begun_at = now();
     let done = work();
     (done, begun_at.elapsed())
 }
 
-/// Returns the plan of a seed, as it is asked for.
+/// Returns the plan of a seed for the modes on the command line.
 pub fn plan(seed: u64, args: &Args) -> Plan {
     let plan = plan_of_mode(seed, args);
     let plan = if args.has_relaxed && !plan.has_relaxed { plan.relaxed() } else { plan };
     let plan =
         if args.has_recorder && plan.recorder.is_none() { plan.with_recorder() } else { plan };
-    // No comparison may raise a false alarm. The tests of planted defects have none.
+    // No comparison may raise a false alarm. Searches for planted defects get no extra comparisons.
     let compares = args.mutant.is_none() && args.command.is_none() && seed % 7 == 6;
     Plan { has_comparisons: plan.has_comparisons || compares, ..plan }
 }
@@ -100,8 +100,8 @@ fn plan_of_mode(seed: u64, args: &Args) -> Plan {
         Storage::Model => Under::Model,
         Storage::Bitcask => Under::Engine,
     };
-    // Other defects are planted without transactions, zones and restarts, so that their seeds
-    // outlast changes of those.
+    // Other defects are planted without transactions, zones and restarts, so that their seeds stay
+    // valid when those features change.
     let is_planting = args.mutant.is_some() || args.command.is_some();
     let plan = match (args.is_elastic, args.has_group) {
         (true, _) => Plan::elastic(seed),
@@ -135,7 +135,7 @@ fn plan_of_mode(seed: u64, args: &Args) -> Plan {
     Plan { storage, has_pairs: args.has_pairs && !plan.strain.is_load_alone, ..plan }
 }
 
-/// Returns the name as the crate knows it.
+/// Looks up a planted defect by name, and returns the name as a static string.
 fn known_mutant(name: &str) -> Result<&'static str, String> {
     let known = [
         MUTANTS,
@@ -192,7 +192,7 @@ fn live(seed: u64, args: &Args, mutant: Option<&'static str>) -> Report {
     run::run_told(&Plan { is_traced, ..plan(seed, args) })
 }
 
-/// Returns a bar that shows itself on a terminal only.
+/// Returns a progress bar that is shown only on a terminal.
 pub fn bar(count: u64) -> ProgressBar {
     let style = "{elapsed_precise} {wide_bar} {pos}/{len} {per_sec} {msg}";
     let bar = ProgressBar::new(count);
@@ -202,7 +202,7 @@ pub fn bar(count: u64) -> ProgressBar {
     }
 }
 
-/// Tells a run that failed, or that shall be told.
+/// Prints the trace and faults of a run that failed, or of any run with `--trace`.
 fn tell(seed: u64, report: &Report, args: &Args) {
     let skipped = match (&report.violation, args.is_traced) {
         (None, false) => return,
@@ -245,16 +245,17 @@ fn tell(seed: u64, report: &Report, args: &Args) {
     ));
 }
 
-/// What all runs came to.
+/// The totals of all runs.
 #[derive(Default)]
 struct Sum {
     runs: u64,
     violations: u64,
     all: Report,
-    /// Real and virtual time of the runs that passed; one that failed is lived through twice.
+    /// Real and virtual time of the runs that passed. Failed runs are left out, because they run
+    /// twice.
     real: Duration,
     lived: u64,
-    /// Violations by their words without their numbers, each with the seeds.
+    /// The failing seeds, grouped by the violation's message without its numbers.
     kinds: BTreeMap<String, Vec<u64>>,
     error: Option<String>,
 }
@@ -325,7 +326,8 @@ impl Sum {
     }
 }
 
-/// Returns the first words of a violation, without those that have numbers and so differ from seed to seed.
+/// Returns the start of a violation's message, with a placeholder for each word that has digits and
+/// so differs from seed to seed.
 pub fn kind_of(what: &str) -> String {
     /// Enough to tell kinds apart.
     const LEN_MAX: usize = 90;

@@ -33,7 +33,7 @@ const MODES: [(&str, u64); 24] = [
     ("--relaxed --history", 200),
 ];
 
-/// The short test runs one in so many of those seeds, which fits the time of `.ci/run`.
+/// The short test runs one in this many of the new seeds, which fits the time of `.ci/run`.
 const SHORT_DIVISOR: u64 = 5;
 
 /// Runs every mode with its number of seeds divided by `divisor`.

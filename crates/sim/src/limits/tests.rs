@@ -1,4 +1,4 @@
-//! The limit of data keeps its promises, unless a defect is planted.
+//! Tests that the data limit keeps its promises, unless a defect is planted.
 
 use cluster::Planted;
 
@@ -32,7 +32,7 @@ fn no_key_goes_without_need_and_the_limit_holds_r93() {
     );
 }
 
-/// `RINGCASK_SEEDS` says how many.
+/// `RINGCASK_SEEDS` sets how many seeds are tried.
 #[test]
 #[ignore = "heavy: seeds that nobody has tried"]
 fn the_limit_of_data_holds_with_new_seeds() {

@@ -13,7 +13,7 @@ use crate::plan::Plan;
 use crate::queue::MS;
 use crate::workloads::transactions::drills::{Drill, PIECE_LEN};
 
-/// Defects that few seeds find, each with one from `simulate --standalone mutants`.
+/// Defects that few seeds find, each with a seed from `simulate --standalone mutants`.
 const RARE: &[(&str, u64)] = &[("an unreadable reply taken for none", 328)];
 
 /// The defect that needs a crash between a commit and its resolutions.
@@ -22,7 +22,7 @@ const FOUND_BY_DRILL: &str = "a vote settled by its first part";
 /// The defect that needs a disk which fills up between two updates of one turn.
 const FOUND_BY_HAND: &str = "an update built on a lost write";
 
-/// Asserts that a defect fails a seed which passes without it.
+/// Asserts that some seed fails with the defect and passes without it.
 fn assert_found(name: &'static str) {
     let first = RARE.iter().find(|(rare, _)| *rare == name).map_or(1, |(_, seed)| *seed);
     let fails = |seed: &u64| run(&Plan::standalone(*seed)).violation.is_some();
@@ -86,8 +86,8 @@ fn every_planted_defect_of_a_standalone_server_is_found() {
     }
 }
 
-/// Runs a drill of large changes up to a crash in the last of so many operations of the disk.
-/// `free_len` is what the disk has left after the first command.
+/// Runs a drill of large changes, and crashes in the last of `op_count` disk operations. `free_len`
+/// is the disk's free space after the first command.
 fn drill(op_count: u64, mode: CrashMode, free_len: Option<u64>) -> Arc<World> {
     let world = World::new(&Plan { drill: Some(Drill::of_large_changes()), ..Plan::standalone(3) });
     let serve = move |process: &Process| {
@@ -108,7 +108,7 @@ fn drill(op_count: u64, mode: CrashMode, free_len: Option<u64>) -> Arc<World> {
     world
 }
 
-/// Crashes the drill in each operation of the disk. Returns how many there are.
+/// Crashes the drill in each disk operation in turn. Returns the number of operations.
 fn crash_everywhere(mode: CrashMode) -> Result<u64, String> {
     for op_count in 1..200 {
         let world = drill(op_count, mode, None);
@@ -132,7 +132,7 @@ fn a_power_cut_at_any_write_of_a_large_change_leaves_all_of_it_or_nothing_r69() 
     assert!(crash_everywhere(CrashMode::Any).unwrap() > 30);
 }
 
-/// Returns the most bytes that one step has written. Of votes and commits only the values count.
+/// Returns the most bytes that one step has written. For votes and commits, only the values count.
 fn largest_step_len(world: &World) -> usize {
     let len_of = |Record { key, value, .. }: Record| {
         if record_names::is_page(&key) || record_names::key_in(&key).is_some() {

@@ -1,5 +1,5 @@
-//! Applications are added, closed, swapped, restored and removed under all faults, and keep what
-//! their users are promised (R121, R126, R156 to R160, R162).
+//! Tests that applications keep their guarantees while they are added, closed, swapped, restored
+//! and removed under all faults (R121, R126, R156 to R160, R162).
 
 use cluster::{APPLICATION_MUTANTS, Planted};
 use sim::plan::Plan;
@@ -20,13 +20,14 @@ const FOUND: &[(&str, u64, &[&str])] = &[
     ("a server behind the fence admitted", 54, STRAY_REQUEST),
 ];
 
-/// The defect that `tests/machine` of the crate `cluster` finds, because seeds do so too rarely.
+/// The defect that `tests/machine` of the crate `cluster` finds, because seeds find it too rarely.
 const FOUND_BY_HAND: &str = "a learner that has not read the settings again";
 
 /// The rules that a request can break after its application has been removed or closed.
 const STRAY_REQUEST: &[&str] = &["R126", "R157", "R158", "R159"];
 
-/// How many seeds are tried from the listed one on. A change of the cluster shifts what a seed does.
+/// How many seeds are tried, starting with the listed one. A change to the cluster's code changes
+/// what a seed does.
 const SEED_COUNT: u64 = 300;
 
 #[test]

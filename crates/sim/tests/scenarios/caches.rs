@@ -1,4 +1,5 @@
-//! Eviction takes no protected key (R93), and no connected client keeps a stale value (R95).
+//! Tests that eviction removes no protected key (R93), and that no connected client keeps a stale
+//! value (R95).
 
 use cluster::{CACHE_MUTANTS, Planted};
 use sim::plan::Plan;

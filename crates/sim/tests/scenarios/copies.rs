@@ -1,5 +1,5 @@
-//! Clusters that form while clients write already, take writes only with two complete
-//! copies, and keep their copies when servers get signals.
+//! Tests of the number of copies: clusters form while clients are already writing, accept writes
+//! only with two complete copies, and keep their copies when servers get signals.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use sim::run;
 
 use crate::promises::assert_whole;
 
-/// Seeds that are lived through.
+/// The number of seeds to run.
 const SEED_COUNT: u64 = 10;
 
-/// Three servers that come and go, and begin together or not.
+/// Returns a plan with three servers that come and go, and that may or may not start together.
 fn plan(seed: u64) -> Plan {
     let plan = Plan::new(seed);
     let gather_max = Duration::from_millis([0, 20, 1_000][(seed % 3) as usize]);
@@ -38,7 +38,8 @@ fn no_write_is_acknowledged_on_fewer_copies_than_it_must_be_on() {
     assert!(!violations.is_empty(), "the planted defect is not found");
 }
 
-/// Three to five servers with default settings. They fail, and are told to leave in quick succession.
+/// Returns a plan with three to five servers and default settings. The servers fail, and are told
+/// to leave in quick succession.
 fn shrinking(seed: u64) -> Plan {
     let plan = Plan::new(seed);
     let settings = Settings { replica_count: 3, ..plan.settings };

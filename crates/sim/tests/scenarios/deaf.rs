@@ -1,41 +1,46 @@
-//! A server that hears no other one, though the coordinator hears it: it accuses everybody, and is not believed (R15).
+//! Tests a server that receives nothing from its peers, but still reaches the coordinator. It
+//! accuses all peers, and the coordinator must not believe it (R15).
 //!
-//! Without a third view it takes every slot that it is a member of for itself alone: the first accusation wins, and the one who
-//! hears nobody has no reason to wait.
+//! Without a third party's view, such a server would become the only member of all its slots: the
+//! first accusation wins, and a server that hears nobody has no reason to wait.
 
 use cluster::Planted;
 use sim::plan::Plan;
 use sim::queue::{Nanos, SECOND};
 use sim::world::World;
 
-/// When the cluster has formed.
+/// When the partition begins. By then the cluster has formed.
 const DEAF_FROM: Nanos = 5 * SECOND;
-/// When nobody may wait for it any more: before it would count as stalled.
+/// The time after which no slot may still wait for the isolated server. It is before that server
+/// would count as stalled.
 const REMOVED_AFTER: Nanos = 2 * SECOND;
-/// How long it goes on.
+/// How long the partition lasts.
 const DEAF_FOR: Nanos = 10 * SECOND;
-/// Seeds that are lived through.
+/// The number of seeds to run.
 const SEED_COUNT: u64 = 10;
 
-/// What a server can do no more; the coordinator hears it, and it hears the coordinator.
+/// How a server is isolated from its peers. It can always talk to the coordinator in both
+/// directions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Ill {
-    /// It hears no other server.
+    /// The server hears no other server.
     Deaf,
-    /// No other server hears it.
+    /// No other server hears the server.
     Mute,
-    /// Both.
+    /// The server is cut off in both directions.
     CutOff,
 }
 
-/// What became of the slots of a server that was ill for a while.
+/// What happened to the slots of a server that was isolated for a while.
 #[derive(Clone, Copy, Debug, Default)]
 struct Found {
-    /// Memberships of the others in slots that are meant for the ill one too.
+    /// The other servers' ideal memberships in slots whose ideal members include the isolated
+    /// server.
     all: usize,
-    /// Those that they lost.
+    /// How many of those memberships were lost.
     lost: usize,
-    /// Slots of others in which the ill one is a member still: they wait for it.
+    /// The slots of other primaries in which the isolated server is still a member, so that they
+    /// wait for it.
     held: usize,
 }
 
@@ -72,7 +77,7 @@ fn live_with(seed: u64, ill: Ill) -> Found {
 }
 
 impl Found {
-    /// Returns what became of all seeds.
+    /// Returns the sum over all seeds.
     fn of_all_seeds(ill: Ill) -> Self {
         (1..=SEED_COUNT).map(|seed| live_with(seed, ill)).fold(Self::default(), |sum, found| Self {
             all: sum.all + found.all,
@@ -81,7 +86,8 @@ impl Found {
         })
     }
 
-    /// Returns whether the others kept nearly all that is theirs, and wait for nobody.
+    /// Returns whether the other servers kept nearly all their memberships, and no slot waits for
+    /// the isolated server.
     fn is_well(self) -> bool {
         self.lost * 20 <= self.all && self.held == 0
     }

@@ -1,4 +1,4 @@
-//! Given list commands meet a crash at each step (R63), or full disks (R65).
+//! Runs fixed list commands with a crash at each step (R63), or with full disks (R65).
 
 use std::collections::VecDeque;
 
@@ -22,7 +22,7 @@ fn a_crash_at_any_step_of_a_staged_change_leaves_the_old_or_the_new_list_r63() {
     }
 }
 
-/// Returns whether full disks refuse a producer, take all that a worker does, and are sent
+/// Returns whether full disks refuse a producer, accept all of a worker's commands, and are sent
 /// nothing that they cannot store.
 fn is_worked_off(full_count: usize) -> bool {
     let mut commands = VecDeque::from([

@@ -1,5 +1,5 @@
-//! Clusters with a replicated ECS keep their promises, and each of its planted defects is found. The table
-//! is what `simulate mutants --ecs` prints.
+//! Tests that clusters with a replicated ECS keep their promises, and that each planted defect of
+//! the ECS is found. The table is what `simulate mutants --ecs` prints.
 
 use cluster::{GROUP_MUTANTS, Planted};
 use sim::plan::Plan;
@@ -22,10 +22,11 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("the old leader kept after a promise", 39),
 ];
 
-/// How many seeds are tried from the listed one on. Any change of the protocol shifts what a seed does.
+/// How many seeds are tried, starting with the listed one. Any change to the protocol changes what
+/// a seed does.
 const SEED_COUNT: u64 = 100;
 
-/// Those that the tests of `consensus` find.
+/// The defects that the tests of `consensus` find.
 const FOUND_BY_HAND: &[&str] = &[
     "the coordinator's memory not replicated",
     "connections outlive a leadership",

@@ -16,7 +16,8 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("a snapshot that lets a value expire", 30),
 ];
 
-/// How many seeds are tried from the listed one on. Any change of the protocol shifts what a seed does.
+/// How many seeds are tried, starting with the listed one. Any change to the protocol changes what
+/// a seed does.
 const SEED_COUNT: u64 = 100;
 
 fn standalone(seed: u64) -> Plan {

@@ -1,4 +1,4 @@
-//! Pinned databases under all faults: their requests (R105), and changes of form (R106).
+//! Tests pinned databases under all faults: their requests (R105), and changes of placement (R106).
 
 use cluster::{FORM_MUTANTS, Planted};
 use sim::plan::Plan;

@@ -29,8 +29,8 @@ fn each_moment_has_what_was_committed_at_its_instant_r128() {
     );
 }
 
-/// The planted defects that seeds of `--history` find, each with such a seed, the storage
-/// that it needs, and the rule that the violation names.
+/// The planted defects that `--history` finds, each with a seed that finds it, the storage that it
+/// needs, and the rule that the violation names.
 const SEEDS: [(&str, u64, Under, &str); 18] = [
     ("a release before all have answered", 28, Under::Model, "R130"),
     ("a slot that counts after its pause", 84, Under::Model, "R130"),
@@ -84,7 +84,7 @@ fn every_planted_defect_of_histories_is_found() {
     }
 }
 
-/// Has the last server join or leave, whenever the cluster is at rest.
+/// Makes the last server join or leave whenever no slot is moving.
 fn keep_moving(world: &mut World) {
     let node = world.servers.len() - 1;
     let host = &mut world.servers[node];
@@ -100,7 +100,7 @@ fn keep_moving(world: &mut World) {
     }
 }
 
-/// The recorder has its shipped settings. Syncs take 9 ms, so that hand-overs last.
+/// The recorder has its production settings. Syncs take 9 ms, so that hand-overs take a while.
 #[test]
 fn the_newest_moment_is_at_most_20_seconds_old_through_a_rebalance_that_never_ends_r128() {
     let calm = Plan::calm(3);
@@ -121,8 +121,9 @@ fn the_newest_moment_is_at_most_20_seconds_old_through_a_rebalance_that_never_en
     assert!(world.changes > 10_000 && world.tally.chain_ends == 0, "{:?}", world.tally);
 }
 
-/// The second server restarts from an old image while the ECS sees the first. That one fails before
-/// they have met, so the image serves their slots. Returns the first violation.
+/// Restarts the second server from an old image while the ECS still sees the first. The first
+/// server fails before the two have met, so the image serves their slots. Returns the first
+/// violation.
 fn serve_from_image_after_witness_fails(seed: u64) -> Option<String> {
     let calm = Plan::calm(seed);
     let rejoin_grace = Duration::from_millis(1_500);

@@ -1,5 +1,5 @@
-//! An old image, a cut file or a forged copy wins nowhere unnoticed, unless a defect is planted
-//! (R99 to R103).
+//! Tests that an old image, a cut file or a forged copy never wins unnoticed, unless a defect is
+//! planted (R99 to R103).
 
 mod tails;
 
@@ -19,14 +19,15 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("a folder aside without the files", 10),
 ];
 
-/// How many seeds are tried from the listed one on. Any change of the protocol shifts what a seed does.
+/// How many seeds are tried, starting with the listed one. Any change to the protocol changes what
+/// a seed does.
 const SEED_COUNT: u64 = 100;
 
 #[test]
 fn old_images_and_cut_files_lose_nothing_or_raise_an_alarm_r101() {
     let mut sum = Report::default();
     let rare = [
-        // An image from the middle of a catch-up restarts before it has met anybody.
+        // An image from the middle of a catch-up restarts before it has met any peer.
         57,
         // An unfinished primary gives way, and has the last write as a pending record.
         161,
@@ -52,7 +53,7 @@ fn old_images_and_cut_files_lose_nothing_or_raise_an_alarm_r101() {
         4_433_703_395_810_435_133,
         // A former learner has a record that the cut files of all members lack.
         4_108_939_818_949_268_638,
-        // A copy is restored after it has said that it is ahead.
+        // A copy is restored after it has reported that it is ahead.
         4_108_939_818_949_275_230,
         // An unverified old image meets the good copy, restarts, and then meets another old image.
         3_423_364_450_527_071_365,
@@ -60,7 +61,7 @@ fn old_images_and_cut_files_lose_nothing_or_raise_an_alarm_r101() {
         3_423_364_450_527_073_427,
         // The best copy has its last writes only as pending records, and is named as a learner.
         32_697_220_333_021_645,
-        // An unverified old image has a leftover below the commit point that it is told.
+        // An unverified old image has a leftover below the commit point that it receives.
         3_912_066_340_028_425_829,
     ];
     for seed in (1..=40).chain(rare) {

@@ -12,10 +12,11 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("a locked listing passes pending records", 1),
 ];
 
-/// The tests of one state machine, which find the others.
+/// The tests of a single state machine, which find the other defects.
 const BY_HAND: &str = include_str!("../../../cluster/tests/machine/commits/listings.rs");
 
-/// How many seeds are tried from the listed one on. Any change of the protocol shifts what a seed does.
+/// How many seeds are tried, starting with the listed one. Any change to the protocol changes what
+/// a seed does.
 const SEED_COUNT: u64 = 100;
 
 #[test]

@@ -5,8 +5,8 @@
 //!
 //! * **`cluster`:** the seeds in `sim/tests/scenarios/planted.rs`, which `simulate mutants`
 //!   searches for.
-//! * **Signals that leave, and the need for two copies:** `sim/tests/scenarios/copies.rs`, which
-//!   tries seeds until each is found; unseen servers and leaves that are taken back are in
+//! * **Leaves by signal, and the need for two copies:** `sim/tests/scenarios/copies.rs`, which
+//!   tries seeds until each is found; unseen servers and cancelled leaves are in
 //!   `cluster/tests/coordinator/copies.rs`.
 //! * **The ECS's nodes:** the seeds in `sim/tests/scenarios/ecs_group.rs`.
 //! * **Founding, and lost folders:** `crates/consensus/tests/group/founding.rs`, and tests of one
@@ -19,44 +19,45 @@
 //!   `simulate --images mutants` searches for.
 //! * **The scrub:** `bitcask/tests/engine/mutants.rs`, and the unit tests of
 //!   `node/src/scrub/schedule.rs`.
-//! * **Moves from a Redis:** `tests/operations/moving/mutants.rs`, which plants them in `kvclient`
-//!   by the variable `RINGCASK_MUTANT`.
+//! * **Migrations from Redis:** `tests/operations/moving/mutants.rs`, which plants them in
+//!   `kvclient` by the variable `RINGCASK_MUTANT`.
 //! * **Transactions and lists:** the seeds in `sim/tests/scenarios/transactions.rs`.
 //! * **Open batches:** `cluster/tests/machine/commits/open_batches.rs`; `simulate --crowds --lists
 //!   mutants` searches whole clusters for them.
 //! * **Listings:** the seeds in `sim/tests/scenarios/listings.rs`, and
 //!   `cluster/tests/machine/commits/listings.rs`.
-//! * **Pinned databases:** the seeds in `sim/tests/scenarios/forms.rs`; no transaction meets a
-//!   change of form there, so also `cluster/tests/machine/votes.rs`; two that few seeds meet are in
-//!   `sweeps.rs` and `large_transactions.rs` beside it, and one in `cluster/tests/coordinator/forms.rs`.
+//! * **Pinned databases:** the seeds in `sim/tests/scenarios/forms.rs`. No transaction meets a
+//!   change of placement there, so also `cluster/tests/machine/votes.rs`. Two defects that few
+//!   seeds find are in `sweeps.rs` and `large_transactions.rs` beside it, and one is in
+//!   `cluster/tests/coordinator/forms.rs`.
 //! * **Preferred primaries:** `sim/tests/scenarios/preferred_primaries.rs`, without faults.
-//! * **Relaxed databases:** the seeds in `sim/tests/scenarios/relaxed.rs`; two that few seeds meet,
-//!   and the limits of R143, are in `cluster/tests/machine/commits/early_replies.rs`.
+//! * **Relaxed databases:** the seeds in `sim/tests/scenarios/relaxed.rs`; two defects that few
+//!   seeds find, and the limits of R143, are in `cluster/tests/machine/commits/early_replies.rs`.
 //! * **Applications:** the seeds in `sim/tests/scenarios/applications.rs`, which
 //!   `simulate --applications mutants` searches for.
-//! * **Moments and histories:** the seeds in `sim/tests/scenarios/history.rs`, which
+//! * **Restore points and histories:** the seeds in `sim/tests/scenarios/history.rs`, which
 //!   `simulate --history mutants` searches for. No seed has a forced recovery, so `ruin.rs` beside
-//!   it finds those of a loss. Leases, waiting moves, unverified copies and a standalone server's
-//!   restart are in `cluster/tests/machine/commits/moments.rs`.
+//!   it finds the defects that need a data loss. Leases, waiting moves, unverified copies and a
+//!   standalone server's restart are in `cluster/tests/machine/commits/moments.rs`.
 //! * **Blocking, messages and restores:** `sim/src/workloads/queues/tests.rs`.
-//! * **The limit of data:** `sim/src/limits/tests.rs`.
+//! * **The data limit:** `sim/src/limits/tests.rs`.
 //! * **A standalone server:** `sim/src/standalone/tests.rs`, which tries seeds until each is found.
-//! * **Rules that whole clusters rarely meet:** tests of one state machine, in
+//! * **Rules that whole clusters rarely exercise:** tests of one state machine, in
 //!   `crates/cluster/tests/machine`.
 //!
 //! A few defects are in the simulator's own hosts, such as a socket that skips a slow subscriber,
-//! and `tests/` checks the real hosts. Some breaches are not planted:
+//! and `tests/` checks the real hosts. Some violations of the rules are not planted:
 //!
 //! * **Epoch unchecked in lease renewals:** they carry a map version instead, which has defects of
 //!   its own.
-//! * **Epoch unchecked in chunks and commit points:** what they contain is committed and stays
+//! * **Epoch unchecked in chunks and commit points:** their content is committed, and so stays
 //!   true.
-//! * **A replica reads before its new primary has reconciled:** nobody else can have committed
+//! * **A replica reads before its new primary has reconciled:** no other server can have committed
 //!   anything until then.
-//! * **A restore by pages:** no client can write a page, and that has a defect of its own.
+//! * **A restore by pages:** no client can write a page, and that rule has a defect of its own.
 //! * **A blocked client pops after the closing of its application:** the simulated blocked clients
-//!   have no application. In `--applications` a request that waits stands for a pop, and a
-//!   confirmation before its end has a defect of its own.
+//!   have no application. In `--applications` a waiting request stands for a pop, and a
+//!   confirmation before that request's end has a defect of its own.
 //! * **A copy continued under another primary:** only one seed in thousands finds it, so a test of
 //!   one state machine covers it.
 //! * **Lease renewals while no map can be stored or no connection is accepted:** only one seed in

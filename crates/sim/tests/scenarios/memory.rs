@@ -1,4 +1,4 @@
-//! Clusters on the shipped engine are filled to their limit of memory (R78, R79).
+//! Fills clusters that run on the production engine up to their memory limit (R78, R79).
 
 use std::collections::BTreeMap;
 use std::panic::catch_unwind;
@@ -16,11 +16,11 @@ use sim::queue::{MS, SECOND};
 use sim::workloads::client::slot_of;
 use sim::world::World;
 
-/// Room for some hundred keys.
+/// A limit that allows a few hundred keys.
 const LIMIT_LEN: u64 = 400_000;
 const KEY_LEN: usize = 500;
 
-/// What the allocator usually adds to the keys, in hundredths.
+/// The allocator's usual overhead on the keys, in percent.
 const USUAL_WASTE: u64 = 20;
 
 /// A request that counts as a drain, and yet adds its key.
@@ -52,7 +52,7 @@ fn drain() -> Ask {
     Ask::Update { update: Update(Arc::new(AddingDrain)), request: None }
 }
 
-/// A cluster, and the number of keys that it has taken.
+/// A cluster, and the number of keys that it has accepted.
 struct Site {
     world: World,
     key_count: usize,
@@ -87,7 +87,7 @@ impl Site {
         }
     }
 
-    /// Sends a request to its key's primary, and returns whether that has refused it.
+    /// Sends a request to its key's primary, and returns whether the primary refused it.
     fn is_refused(&mut self, number: usize, ask: fn() -> Ask) -> bool {
         let world = &mut self.world;
         let slot = slot_of(&key(number), world.plan.slots);
@@ -103,7 +103,7 @@ impl Site {
         matches!(reply, Some(Reply::Refused(Refusal::Full | Refusal::Occupied)))
     }
 
-    /// Adds keys until one is refused, and returns how many.
+    /// Adds keys until one is refused, and returns how many were added.
     fn fill(&mut self, ask: fn() -> Ask) -> usize {
         let old_count = self.key_count;
         while !self.is_refused(self.key_count, ask) {
@@ -132,7 +132,7 @@ fn fill_drain_and_empty() {
     assert!(key_count > 300, "{key_count}");
     assert!(site.fill(drain) > 0);
     site.delete_all();
-    // An age of tombstones has 60 s.
+    // This is far less than one age of tombstones, which lasts 60 s.
     site.live_for(15 * SECOND);
     assert!(site.fill(put) > 0, "writes resume");
     assert_eq!(site.world.ecs.map.version(), version, "nobody is removed");
@@ -150,7 +150,8 @@ fn end_each_slot_with_a_delete() {
     }
     site.live_for(20 * SECOND);
     for (slot, number) in by_slot {
-        // Below the floor a tombstone waits only for a merge, which a few are not worth.
+        // A tombstone below the floor only waits for a merge, and a few tombstones do not justify
+        // one.
         let disk = &site.world.servers[0].disk;
         let lsn = disk.newest(slot, &key(number)).map(|entry| entry.lsn);
         assert!(lsn < Some(disk.tombstone_floor(slot)), "the floor stays at {lsn:?}");
@@ -164,7 +165,7 @@ fn regain_copies() {
     site.world.crash(0, Crash::Kill, Some(4 * SECOND));
     site.live_for(3 * SECOND);
     assert_eq!(site.copy_count(0), 0);
-    // These must be copied, although the server is full.
+    // Write some keys that the restarted server must copy although it is full.
     for host in &mut site.world.servers[1..] {
         host.memory = None;
     }

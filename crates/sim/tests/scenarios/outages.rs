@@ -1,4 +1,5 @@
-//! Clients that wait for a job lose none in an outage, and no pop is executed twice (R57).
+//! Tests that clients blocked on a queue lose no job in an outage, and that no pop is executed
+//! twice (R57).
 
 use cluster::{Planted, Reply};
 use sim::queue::{Nanos, SECOND};
@@ -8,7 +9,7 @@ use sim::world::World;
 /// Two seeds for each kind of outage.
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=10;
 
-/// What has become of the pops that took over half a minute.
+/// The outcomes of the pops that took over half a minute.
 #[derive(Debug, Default)]
 struct LongPops {
     served_count: usize,
@@ -52,10 +53,11 @@ fn no_pop_is_executed_twice_in_a_longer_outage_r24() {
     assert!(complaint.contains("R24"), "{complaint}");
 }
 
-/// The worker's own server is the replica that stands still. The reply to its only try waits there.
+/// The worker's own server is the paused replica. The reply to the worker's only try waits there.
 #[test]
 fn a_worker_gets_its_job_after_its_own_server_has_stood_still_for_two_minutes_r57() {
-    // Every fifth seed freezes a replica, and in one of fifty of them it has such a worker.
+    // Every fifth seed pauses a replica, and in one in fifty of those the replica has such a
+    // worker.
     let has_served = |seed| run([seed], 122 * SECOND).unwrap().served_count >= 1;
     assert!((237..1500).step_by(5).any(has_served));
 }
@@ -70,7 +72,7 @@ fn workers_keep_their_jobs_in_outages_with_new_seeds() {
     let first = rng.u64(1 << 32..1 << 62);
     let count = number_in("RINGCASK_SEEDS").unwrap_or(20);
     println!("90 s: {:?}", run(first..first + count, SHORT).unwrap());
-    // These end shortly before or after the pops are given up, or long after.
+    // These outages end shortly before or after the pops are given up, or long after.
     for seed in first..first + count / 2 {
         let time = if rng.bool() { rng.u64(100..130) * SECOND } else { LONG };
         run([seed], time).unwrap_or_else(|complaint| panic!("{time} ns: {complaint}"));

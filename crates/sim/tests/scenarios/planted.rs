@@ -1,8 +1,9 @@
-//! Every planted defect is found by a seed that passes without it: proof that the simulator can fail. One that seeds find too
-//! rarely is found by hand, in `tests/machine`.
+//! Tests that every planted defect is found by a seed that passes without the defect, which proves
+//! that the simulator can fail. Defects that seeds find too rarely have scripted tests in
+//! `tests/machine`.
 //!
-//! The table is what `simulate mutants` prints. A change of what the simulator draws makes other seeds find them; then that
-//! command gives the new table.
+//! The table is what `simulate mutants` prints. If the simulator's random draws change, other seeds
+//! find the defects, and that command gives the new table.
 
 use cluster::{MUTANTS, Planted};
 use sim::plan::Plan;
@@ -74,7 +75,7 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("a pipeline called repeatable after a write", 24),
 ];
 
-/// Those that `tests/machine` finds, or other tests here.
+/// The defects that `tests/machine` or other tests here find.
 const FOUND_BY_HAND: &[&str] = &[
     "a stop without a hand-over",
     "a stop that waits for the ECS",
@@ -142,7 +143,8 @@ const FOUND_BY_HAND: &[&str] = &[
     "a write executed behind a failed one",
 ];
 
-/// How many seeds are tried from the listed one on. Any change of the protocol shifts what a seed does.
+/// How many seeds are tried, starting with the listed one. Any change to the protocol changes what
+/// a seed does.
 const SEED_COUNT: u64 = 100;
 
 /// Returns what is wrong with a planted defect's line of the table.

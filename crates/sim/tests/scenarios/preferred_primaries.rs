@@ -1,4 +1,5 @@
-//! The primary of a pinned slot follows its writes, and does not follow them for ever (R196).
+//! Tests that the primary of a pinned slot follows its writes, but does not move back and forth for
+//! ever (R196).
 
 use cluster::{Planted, ServerId, Slot};
 use sim::plan::Plan;
@@ -10,10 +11,10 @@ use sim::world::World;
 
 const PINNED_DATABASE: u8 = 1;
 
-/// A cluster of five servers without faults, whose writes a test counts.
+/// A cluster of five servers without faults, whose write counts a test sets.
 struct Site {
     world: World,
-    /// The pinned slot's first members, the primary first, and then the other servers.
+    /// The pinned slot's initial members, with the primary first, followed by the other servers.
     nodes: Vec<usize>,
 }
 
@@ -37,14 +38,14 @@ impl Site {
         map.slot(map.pinned_slot(PINNED_DATABASE))
     }
 
-    /// Returns the primary's place in `nodes`.
+    /// Returns the primary's index in `nodes`.
     fn primary(&self) -> usize {
         let is_primary =
             |node: &usize| Some(self.world.servers[*node].id) == self.slot().primary_id();
         self.nodes.iter().position(is_primary).unwrap()
     }
 
-    /// Lets each of `nodes` have its percentage of the writes. Returns how often the primary changed.
+    /// Gives each of `nodes` its percentage of the writes. Returns how often the primary changed.
     fn write(&mut self, percents: &[u32], time: Nanos) -> usize {
         let mut change_count = 0;
         for _ in 0..time / COUNT_EVERY {

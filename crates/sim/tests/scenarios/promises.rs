@@ -1,4 +1,5 @@
-//! Whole clusters keep their promises in virtual time, with everything going wrong that can. `world.rs` tells how.
+//! Tests that whole clusters keep their promises in virtual time, under all kinds of faults.
+//! `world.rs` explains how.
 
 use std::time::Duration;
 
@@ -8,16 +9,16 @@ use sim::queue::SECOND;
 use sim::report::Report;
 use sim::run;
 
-/// Seeds that the ordinary test run lives through.
+/// The number of seeds in the ordinary test.
 const SEED_COUNT: u64 = 50;
-/// Seeds that it lives through with a coordinator that grows and shrinks the ring by itself.
+/// The number of seeds with a coordinator that grows and shrinks the ring automatically.
 const ELASTIC_SEED_COUNT: u64 = 30;
-/// Seeds that it lives through with pairs of keys that change together.
+/// The number of seeds with pairs of keys that change together.
 const PAIR_SEED_COUNT: u64 = 30;
-/// Seeds that it lives through with the engine under the servers.
+/// The number of seeds on the real storage engine.
 const ENGINE_SEED_COUNT: u64 = 5;
 
-/// Fails with the seed, its faults and the end of its story.
+/// Panics if the run had a violation, and shows the seed, its faults and the end of its trace.
 pub(crate) fn assert_whole(report: &Report) {
     let Some(violation) = &report.violation else { return };
     panic!(
@@ -77,7 +78,8 @@ fn clusters_on_the_engine_itself_keep_their_promises() {
     }
 }
 
-/// Servers are lost, others leave, and nobody is taken off in time: fewer than half of the ring are left.
+/// Servers are lost, others leave, and none is taken off the ring in time, so fewer than half of
+/// the ring's servers remain.
 #[test]
 fn servers_that_never_come_back_are_taken_off_by_the_operator_where_the_cluster_waits_for_that() {
     let mut taken_off_count = 0;

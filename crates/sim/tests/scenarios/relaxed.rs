@@ -1,13 +1,13 @@
-//! A relaxed database loses a write only with the power of its members, and the synced database
-//! beside it loses none (R137 to R146).
+//! Tests that a relaxed database loses a write only if its members lose power, and that the synced
+//! database beside it loses none (R137 to R146).
 
 use cluster::{Planted, RELAXED_MUTANTS};
 use sim::plan::Plan;
 use sim::report::Report;
 use sim::run::{run, run_told};
 
-/// Each defect that whole clusters find, with its seed from `simulate --relaxed mutants`, and the
-/// words of the complaint.
+/// Each defect that whole clusters find, with its seed from `simulate --relaxed mutants`, and a
+/// part of the violation's message.
 const FOUND: &[(&str, u64, &str)] = &[
     ("a relaxed change of another database", 1, "beyond one relaxed database"),
     ("a staged record reported as written", 1, "has written it"),
@@ -31,7 +31,8 @@ const FOUND_BY_HAND: &[&str] = &[
     "a moment before the reply points",
 ];
 
-/// Returns whether one of the seeds from `first` on finds a defect, with these words.
+/// Returns whether one of the seeds from `first` on finds a defect, with a violation that contains
+/// `words`.
 fn is_found(name: &'static str, first: u64, words: &str) -> bool {
     let _planted = Planted::new(name);
     let mut violations =
@@ -82,7 +83,7 @@ fn a_moment_has_every_write_that_was_answered_before_it_r146() {
     assert!(violations.any(|violation| violation.what.starts_with("R146")));
 }
 
-/// The ring has so few slots that a server has got none.
+/// The ring has so few slots that one server has none.
 #[test]
 fn a_server_without_a_token_does_not_count_as_remaining_r149() {
     let report = run_told(&Plan::with_relaxed(322));

@@ -1,6 +1,7 @@
-//! A large collection is swept (R54) or drained (R65) on a full disk, while merges come late.
+//! Tests that a large collection can be swept (R54) or drained (R65) on a full disk, even when
+//! merges come late.
 //!
-//! The engine and the sweep's pauses are the shipped ones. The disk and the time are simulated.
+//! The engine and the sweep's pauses are the production ones. The disk and the time are simulated.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use bitcask::{Config, Error, Lsn, Share, SimDisk, SlotId, Store, SyncPolicy, Wri
 use cluster::Planted;
 use record_names::PagesId;
 
-/// Their tombstones are larger than the reserve.
+/// So many pages that their tombstones are larger than the reserve.
 const PAGE_COUNT: u64 = 200_000;
 const RESERVE_LEN: u64 = 8 << 20;
 const MERGE_EVERY: Duration = Duration::from_secs(60);
@@ -37,10 +38,10 @@ fn sweep_on_a_full_disk() -> Result<(u64, u64), Error> {
     let pages: Vec<_> = (1..=PAGE_COUNT).map(|number| PagesId(1).page(number)).collect();
     for (number, batch) in pages.chunks(200).enumerate() {
         write(batch, Some(&[0; 64]))?;
-        // Each file has records that stay, so each merge needs room.
+        // Give each file records that stay, so that each merge needs free space.
         write(&[number.to_string().into_bytes()], Some(&[0; 2000]))?;
     }
-    // The hint files belong to what fills the disk.
+    // Write the hint files now, so that they count towards the full disk.
     store.maintain()?;
     let disk_len = || disk.names().iter().map(|it| disk.contents(it).unwrap().len() as u64).sum();
     let (full_len, mut since_merge) = (disk_len(), Duration::ZERO);
@@ -112,7 +113,8 @@ impl Backlog {
         self.store.commit(self.store.append_prepared(prepared)?)
     }
 
-    /// Writes a page as a drain, and returns whether it fitted. Merges run only when it must wait.
+    /// Writes a page as a drain, and returns whether it fitted. Merges run only when the write
+    /// would have to wait.
     fn drain(&mut self, key: &str) -> bool {
         let fits = || self.store.left_of(Share::Drains) > Self::PAGE.len() as u64;
         let has_fitted = fits() || self.store.maintain().is_ok() && fits();
@@ -120,7 +122,8 @@ impl Backlog {
     }
 }
 
-/// Returns whether the whole queue is popped, which writes twice the reserve, and puts are taken again.
+/// Returns whether the whole queue can be popped, which writes twice the reserve, and puts are then
+/// accepted again.
 fn is_backlog_worked_off() -> bool {
     let mut backlog = Backlog::new();
     let is_popped = (0..backlog.page_count).all(|number| {
@@ -139,7 +142,8 @@ fn merges_win_back_what_drains_write_and_free_r65() {
     }
 }
 
-/// Returns whether deletes still free the disk after drains that only add have taken all they can.
+/// Returns whether deletes still free the disk after drains that only add data have used all the
+/// space they can.
 fn do_deletes_help_after_drains() -> bool {
     let mut backlog = Backlog::new();
     while backlog.drain(&format!("result {}", backlog.lsn)) {}

@@ -1,4 +1,4 @@
-//! Restarts harm no other server and no client (R58).
+//! Tests that restarts harm no other server and no client (R58).
 
 use cluster::Planted;
 use sim::plan::Plan;

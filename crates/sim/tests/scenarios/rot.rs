@@ -1,5 +1,5 @@
-//! A record with one readable copy stays readable, and in the end all copies are whole, unless a defect
-//! is planted (R80, R81).
+//! Tests that a record with one readable copy stays readable, and that all copies are repaired in
+//! the end, unless a defect is planted (R80, R81).
 
 use cluster::{Planted, REPAIR_MUTANTS};
 use sim::plan::Plan;
@@ -9,7 +9,8 @@ use sim::run;
 const FOUND_BY: &[(&str, u64)] =
     &[("unnamed damage ignored", 4), ("an unverified replica reads", 141)];
 
-/// How many seeds are tried from the listed one on. Any change of the protocol shifts what a seed does.
+/// How many seeds are tried, starting with the listed one. Any change to the protocol changes what
+/// a seed does.
 const SEED_COUNT: u64 = 100;
 
 #[test]
@@ -20,8 +21,8 @@ fn bits_that_flip_in_several_copies_lose_no_record_r80() {
         assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
         excused_count += u64::from(report.excused > 0);
     }
-    // Most of these have a slot whose only member starts with unnamed damage, and waits for an operator.
-    // A third of all seeds do, so the limit is three standard deviations above the mean.
+    // Most excused seeds have a slot whose only member starts with unnamed damage, and waits for an
+    // operator. A third of all seeds do, so the limit is three standard deviations above the mean.
     assert!(excused_count <= 22, "{excused_count} seeds have an excused slot");
 }
 
@@ -55,7 +56,8 @@ fn a_comparison_ends_an_uncommitted_value_whose_tombstone_is_lost_r81() {
 
 #[test]
 fn a_deleted_value_comes_back_only_with_its_key_in_the_log_r81() {
-    // About one seed in two hundred ends so. A value that comes back unnamed is a violation.
+    // About one seed in two hundred ends this way. A value that comes back without being logged is
+    // a violation.
     let has_revival = |seed: u64| {
         let report = run::run(&Plan::with_rot(seed));
         assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);

@@ -1,8 +1,9 @@
-//! Servers are lost with their disks while data moves, all members of some slots among them; the operator recovers those slots from
-//! what other disks have.
+//! Tests recovery from disk loss. Servers are lost with their disks while data moves, including all
+//! members of some slots. The operator then recovers those slots from what other disks have.
 //!
-//! What must be there afterwards is what the copies say: the one with the latest commit point is right up to there, and above it
-//! every record that anybody has counts. From then on this is the truth that all the usual checks go by.
+//! The surviving copies define what must exist afterwards. The copy with the latest commit point is
+//! right up to that point, and above it every record that any copy has counts. This then becomes
+//! the ground truth for all the usual checks.
 
 use std::collections::BTreeSet;
 
@@ -17,11 +18,11 @@ use sim::world::World;
 
 /// When the cluster has formed.
 const FORMED_AT: Nanos = 4 * SECOND;
-/// How long the operator takes to see what has happened.
+/// How long the operator takes to notice the loss.
 const SEEN_AFTER: Nanos = 6 * SECOND;
-/// How long the cluster may take to be whole again.
+/// How long the cluster may take to recover fully.
 const WHOLE_AFTER: Nanos = 240 * SECOND;
-/// Seeds that are lived through.
+/// The number of seeds to run.
 const SEED_COUNT: u64 = 12;
 
 /// Loses a server with its disk.
@@ -30,7 +31,8 @@ fn ruin(world: &mut World, node: usize) {
     world.servers[node].state = State::Lost;
 }
 
-/// Returns what an operator and the servers that are there would say.
+/// Returns the lost servers and the surviving copies, as an operator and the remaining servers
+/// would report them.
 fn remains(world: &World) -> SurvivingCopies {
     let mut remains = SurvivingCopies::default();
     for host in &world.servers {
@@ -43,7 +45,7 @@ fn remains(world: &World) -> SurvivingCopies {
     remains
 }
 
-/// Goes from now on by what is left of a slot.
+/// Resets a slot's ground truth to what survives of it.
 fn take_for_truth(world: &mut World, slot: SlotId) {
     let hosts = world.servers.iter().filter(|host| host.machine.is_some());
     let (mut upto, mut left, mut requests) = (Lsn(0), Vec::new(), BTreeSet::new());
@@ -57,7 +59,8 @@ fn take_for_truth(world: &mut World, slot: SlotId) {
     world.begin_truth_anew(slot, upto, left, requests);
 }
 
-/// Has the operator recover what nobody serves. Returns how many slots that were, and how many of them had copies.
+/// Makes the operator recover the slots that no server serves. Returns the number of those slots,
+/// and how many of them had copies.
 fn recover(world: &mut World) -> (usize, usize) {
     let remains = remains(world);
     let now = world.ecs.local(world.now);
@@ -78,18 +81,19 @@ fn recover(world: &mut World) -> (usize, usize) {
     (shown.slots, shown.partial.iter().map(|(from, to)| usize::from(to - from) + 1).sum())
 }
 
-/// How copies come to be that are no member's.
+/// How a scenario produces copies that belong to no member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Way {
-    /// A server joins, and has got some of its slots.
+    /// A server joins, and has copied some of its slots.
     Joining,
-    /// A server was away, others have got some of what it had, and it comes back.
+    /// A server was away, others have copied some of its slots, and it comes back.
     Returning,
-    /// The power fails everywhere, and every server lacks some of the last writes. Nobody is lost.
+    /// The power fails everywhere, and every server lacks some of the last writes. No server is
+    /// lost.
     Dark,
 }
 
-/// Lives until copies are being made, and a little longer.
+/// Runs until slots are being copied, and then a little longer.
 fn live_until_moving(world: &mut World, rng: &mut fastrand::Rng) {
     let is_moving = |world: &World| world.ecs.map.slots().any(|(_, slot)| slot.learner.is_some());
     let until = world.now + SEEN_AFTER;
@@ -99,7 +103,7 @@ fn live_until_moving(world: &mut World, rng: &mut fastrand::Rng) {
     world.live_until(world.now + rng.u64(0..250) * MS);
 }
 
-/// Loses all members of a slot, one that is being copied if there is any.
+/// Destroys all members of a slot, preferably one that is being copied.
 fn ruin_slot(world: &mut World, rng: &mut fastrand::Rng) {
     let slots: Vec<_> = world.ecs.map.slots().collect();
     let moving: Vec<_> = slots.iter().filter(|(_, slot)| slot.learner.is_some()).collect();
@@ -109,7 +113,8 @@ fn ruin_slot(world: &mut World, rng: &mut fastrand::Rng) {
         if members.contains(&world.servers[node].id) {
             ruin(world, node);
         } else if rng.u8(0..4) == 0 {
-            // What it has published above its commit point is pending in the next life.
+            // The records that the server has published above its commit point are pending after
+            // the restart.
             world.crash(node, Crash::Kill, Some(100 * MS));
         }
     }
@@ -137,13 +142,13 @@ fn go(world: &mut World, way: Way, rng: &mut fastrand::Rng) {
     }
 }
 
-/// Lives through a seed. Returns how many slots were recovered, and how many of them from copies.
+/// Runs a seed. Returns how many slots were recovered, and how many of them from copies.
 ///
 /// # Errors
 /// The first violation.
 fn live(seed: u64, way: Way, recorder: Option<RecorderPlan>) -> Result<(usize, usize), String> {
     let policy = match way {
-        // The loss must reach back beyond the recorder's last moment.
+        // The loss must reach back beyond the recorder's last restore point.
         Way::Dark if recorder.is_some() => Policy::Never,
         Way::Dark => Policy::Interval,
         Way::Joining | Way::Returning => Policy::Always,

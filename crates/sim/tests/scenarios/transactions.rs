@@ -14,10 +14,11 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("a repetition with another home", 1),
 ];
 
-/// How many seeds are tried from the listed one on. Any change of the protocol shifts what a seed does.
+/// How many seeds are tried, starting with the listed one. Any change to the protocol changes what
+/// a seed does.
 const SEED_COUNT: u64 = 50;
 
-/// The tests of single state machines, which find all the others.
+/// The tests of single state machines, which find all other defects.
 const BY_HAND: [&str; 5] = [
     include_str!("../../../cluster/tests/machine/large_transactions.rs"),
     include_str!("../../../cluster/tests/machine/routing.rs"),
@@ -64,7 +65,7 @@ const FOUND_BY_LISTS: &[(&str, &str, u64)] = &[
 const FOUND_BY_STRINGS: &[(&str, u64)] =
     &[("a string's page without an anchor", 0), ("a repeated GETEX reads the present string", 0)];
 
-/// Asserts that a defect fails a seed from `first` on, which passes without it.
+/// Asserts that some seed from `first` on fails with the defect and passes without it.
 fn assert_found(name: &'static str, first: u64, plan: fn(u64) -> Plan) {
     let fails = |seed: &u64| run::run(&plan(*seed)).violation.is_some();
     let planted = Planted::new(name);

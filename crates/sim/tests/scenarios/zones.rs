@@ -8,7 +8,7 @@ use sim::plan::Plan;
 use sim::queue::SECOND;
 use sim::world::World;
 
-/// Returns nine servers in three zones that have settled.
+/// Returns a settled cluster of nine servers in three zones.
 fn formed(seed: u64) -> World {
     let zones = Some(ZonePlan { zones: (0..9).map(|node| node / 3).collect(), nomad: None });
     let mut world = World::new(&Plan { servers: 9, zones, ..Plan::calm(seed) });

@@ -4,7 +4,7 @@ use cluster::Planted;
 
 use super::run;
 
-/// Each defect, with the first seed that finds it, and words of the promise that it breaks.
+/// Each defect, with the first seed that finds it, and a part of the violation's message.
 const FOUND: &[(&str, u64, &str)] = &[
     ("a string that begins like a head", 1, "taken for a head"),
     ("a client writes a page", 1, "has damaged"),
@@ -28,7 +28,8 @@ const FOUND: &[(&str, u64, &str)] = &[
     ("a stream's end taken anew by each try", 1, "sleeps beside"),
 ];
 
-/// How many seeds are tried from the listed one on. A change of the clients shifts what a seed does.
+/// How many seeds are tried, starting with the listed one. A change to the clients changes what a
+/// seed does.
 const SEED_COUNT: u64 = 300;
 
 #[test]

@@ -1,5 +1,5 @@
-//! A server that starts alone lacks only the last writes, whose commit point no other disk has
-//! (R180, R181).
+//! Tests a server that starts on its own and lacks only the last writes, whose commit point no
+//! other disk has (R180, R181).
 
 use std::time::Duration;
 
@@ -11,12 +11,12 @@ use sim::plan::{Plan, Under};
 use sim::queue::{MS, SECOND};
 use sim::world::World;
 
-/// What has become of the write.
+/// What happened to the write that the image lacks.
 #[derive(Debug, PartialEq, Eq)]
 enum Outcome {
-    /// A copy that has it has taken the slot over.
+    /// A copy that has the write has taken over the slot.
     Kept,
-    /// Only folders aside have it.
+    /// Only set-aside folders have the write.
     Aside,
     Violation(String),
 }
@@ -30,8 +30,8 @@ fn missed_write(world: &World, image: &SimStorage) -> Option<(SlotId, Record)> {
     })
 }
 
-/// Takes an image of the first server, and kills all three after the next write. The image starts
-/// at once, and the others when it serves alone.
+/// Takes an image of the first server, and kills all three servers after the next write. The first
+/// server restarts from the image at once, and the others restart after it serves on its own.
 fn restore_without_last_write(seed: u64, min_copies: Option<usize>) -> Outcome {
     let calm = Plan::calm(seed);
     let rejoin_grace = Duration::from_millis(1_500);
@@ -60,7 +60,7 @@ fn restore_without_last_write(seed: u64, min_copies: Option<usize>) -> Outcome {
     world.live_until(world.now + 3_900 * MS);
     assert!(world.forks.is_forked(slot), "seed {seed}: the image serves alone");
 
-    // Clients go on writing, so only the moment of the takeover shows what has become of the write.
+    // Clients keep writing, so the write's fate is visible only at the instant of the takeover.
     let mut is_kept = false;
     let end = world.now + 4 * SECOND;
     while world.now < end {
@@ -99,8 +99,9 @@ fn the_last_write_that_an_image_lacks_is_set_aside_if_the_image_takes_writes_r18
     assert!(outcomes(Some(1)).iter().any(is_found));
 }
 
-/// Cuts the first server off, and kills all three before it is removed. So the others have writes
-/// that were never acknowledged. They return one after the other, when the first serves alone.
+/// Cuts the first server off, and kills all three before it is removed, so the others have writes
+/// that were never acknowledged. They return one after the other, while the first serves on its
+/// own.
 fn crash_with_unknown_writes(seed: u64) -> World {
     let calm = Plan::calm(seed);
     let rejoin_grace = Duration::from_millis(1_500);
