@@ -15,10 +15,12 @@ use crate::request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
 use crate::request::outcomes::Outcomes;
 use crate::wall_clock;
 
-/// Most keys of one update, so that it holds the lock for a fraction of a millisecond.
+/// The maximum number of keys in one update, chosen so that the update holds the lock for a
+/// fraction of a millisecond.
 const UPDATE_COUNT_MAX: usize = 256;
 
-/// Most keys of one slot that are evicted at a time. Its other writes wait behind them.
+/// The maximum number of keys that one wave evicts from a slot. The slot's other writes wait behind
+/// the wave.
 const WAVE_COUNT_MAX: usize = 8 * UPDATE_COUNT_MAX;
 
 /// How long a wave waits for its updates. A round may evict for only one second (R93), so an update
@@ -55,7 +57,8 @@ impl Node {
     /// Evicts one wave: some keys of each slot. Returns whether anything was written.
     fn evict_at_once(self: &Arc<Self>, by_slot: &[&[Candidate]], until_ms: u64) -> bool {
         let classes = self.classes_to_announce();
-        // A tombstone is final, so a clock that has jumped forward must not call a value expired.
+        // A tombstone is final, so use the clock of merges: a sudden jump forward must not make a
+        // value look expired.
         let now_ms = wall_clock::merge_ms();
         // An update reports only how many keys it has evicted, so each takes the keys of a single
         // database.
@@ -73,7 +76,7 @@ impl Node {
                 updates.push((slot, Eviction { victims, now_ms, until_ms, classes }));
             }
         }
-        // All are submitted before any is awaited, so that they share their syncs.
+        // Submit all updates before waiting for any, so that they share their syncs.
         let batches: Vec<_> =
             updates.chunks(BATCH_COUNT_MAX).map(|it| self.submit_all(it)).collect();
         // Wait for the outcomes, and count the evictions by database.
@@ -120,7 +123,7 @@ impl Node {
         std::mem::take(&mut self.untaken_evictions())
     }
 
-    /// Records whether any database has a limit of data. Expired values are then deleted four times
+    /// Records whether any database has a data limit. If so, expired values are deleted four times
     /// a second, because they would count against the limit (R93).
     pub fn note_limit_of_data(&self, has_limit: bool) {
         self.cache.has_limit.store(has_limit, Relaxed);
@@ -135,7 +138,8 @@ impl Node {
         self.with_core(|core| core.note_evictable(can_evict));
     }
 
-    /// Records whether any server needs the memory of deleted keys soon.
+    /// Records whether any server is short of memory, and so needs the memory of deleted keys to be
+    /// freed soon.
     pub fn note_memory_short(&self, is_short: bool) {
         self.with_core(|core| core.note_memory_short(is_short));
     }

@@ -1,5 +1,6 @@
-//! Keeps writes from outrunning eviction. Each round of eviction decides which databases' writes
-//! are refused, slowed or stopped, and requests read that here without a lock (R93).
+//! Admission control, which keeps writes from outrunning eviction. Each round of eviction decides
+//! which databases' writes are refused, slowed or stopped. Requests read that decision here without
+//! a lock (R93).
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -23,8 +24,8 @@ const CHECK_EVERY: Duration = Duration::from_millis(10);
 /// to a data file.
 const GROWTH_LEN_PER_NS: u64 = 2;
 
-/// The last round's [`Admissions`], which say whose writes are refused or must wait, as atomics
-/// that all threads read.
+/// The last round's [`Admissions`], stored as atomics that all threads read. They say which
+/// databases' writes are refused or must wait.
 #[derive(Debug, Default)]
 pub(super) struct Gate {
     refused: AtomicU64,
@@ -32,13 +33,13 @@ pub(super) struct Gate {
     stopped: AtomicU64,
     /// The databases whose writes may have to wait, including the slowed and the stopped ones.
     watched: AtomicU64,
-    /// The memory of keys beyond which writes to watched databases wait.
+    /// Writes to watched databases wait while the keys take more memory than this.
     crowded_memory_len: AtomicU64,
     /// The keys cannot reach `crowded_memory_len` before this [`Time`].
     uncrowded_until: AtomicU64,
     /// The bytes that writes to the watched databases may take in this round.
     credit_len: AtomicU64,
-    /// The bytes that they have taken.
+    /// The bytes that writes to the watched databases have taken in this round.
     spent_len: AtomicU64,
     round_count: AtomicU64,
 }

@@ -1,8 +1,8 @@
 //! Finds a key that gets more than half of a server's requests.
 //!
-//! One request in 64, at random, goes into a summary of Misra and Gries (*Finding repeated
-//! elements*, 1982). Its counts are never too high, so a reported key has had at least the reported
-//! share of the samples. A summary covers five seconds.
+//! One request in 64, chosen at random, is added to a Misra-Gries summary (*Finding repeated
+//! elements*, 1982). The summary's counts are never too high, so a reported key has had at least
+//! the reported fraction of the samples. A summary covers five seconds.
 
 use std::cell::Cell;
 use std::sync::{Mutex, PoisonError};
@@ -16,17 +16,19 @@ use crate::node::Node;
 /// On average, one in this many requests is sampled.
 const SAMPLED_PART: u8 = 64;
 
-/// The keys that a summary holds. A count is too low by at most one part in this many of the other
-/// keys' requests.
+/// The maximum number of keys in a summary. A key's count is too low by at most the other keys'
+/// requests divided by this number.
 const KEY_COUNT_MAX: usize = 16;
 
 const PERIOD: Duration = Duration::from_secs(5);
 
-/// With fewer samples, about 400 requests a second, no key is reported.
+/// No key is reported from fewer samples than this, which corresponds to about 400 requests a
+/// second.
 const SAMPLE_COUNT_MIN: u64 = 32;
 
 thread_local! {
-    /// The requests that this thread lets pass before it samples one; `None` before its first.
+    /// How many requests this thread skips before its next sample. `None` before the thread's first
+    /// request.
     static SKIPPED_COUNT: Cell<Option<u8>> = const { Cell::new(None) };
 }
 
@@ -70,7 +72,7 @@ impl Summary {
     }
 }
 
-/// The present summary, and the one before.
+/// The current summary and the previous summary.
 #[derive(Debug, Default)]
 pub(super) struct HotKeys(Mutex<[Summary; 2]>);
 
@@ -90,7 +92,7 @@ impl HotKeys {
 }
 
 impl Node {
-    /// Notes a request whose first key has this name.
+    /// Counts a request for hot-key sampling. `name` is the stored name of the request's first key.
     #[inline]
     pub fn note_request(&self, name: &[u8]) {
         match SKIPPED_COUNT.get() {
@@ -109,7 +111,8 @@ impl Node {
         }
     }
 
-    /// Returns the key that has lately had most of this server's requests, if one has.
+    /// Returns the key that has recently received most of this server's requests, if there is such
+    /// a key.
     pub fn hot_key(&self) -> Option<HotKey> {
         self.cache.hot_keys.hot_key(clock::now())
     }

@@ -1,4 +1,5 @@
-//! What a server does for a cluster that is used as a cache. The crate `eviction` decides.
+//! The server's support for using the cluster as a cache. The crate `eviction` makes the decisions,
+//! and this module executes them.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -31,11 +32,12 @@ pub(crate) struct Cache {
     evicted_count: AtomicU64,
     /// The evictions of each database that have not been collected for its statistics yet.
     untaken_evictions: Mutex<BTreeMap<u8, u64>>,
-    /// Whether any database has a limit of data.
+    /// Whether any database has a data limit.
     has_limit: AtomicBool,
     hot_keys: HotKeys,
     /// A bit for each relaxed database.
     relaxed: AtomicU64,
-    /// A bit for each database whose new pages are marked as a cache's.
+    /// A bit for each database whose new pages are marked as cache data, which a history leaves
+    /// out.
     disposable: AtomicU64,
 }

@@ -1,9 +1,10 @@
-//! Knows which databases are *relaxed*: their writes are answered before they are synced. This
-//! server marks its clients' writes to them (R137), and waits for the commit of such writes on
-//! behalf of `WAITAOF` (R145).
+//! Tracks which databases are *relaxed* (asynchronous fsync): their writes are answered before they
+//! are synced. This server marks its clients' writes to those databases (R137), and waits for the
+//! commit of such writes on behalf of `WAITAOF` (R145).
 //!
-//! Until its first read of the settings a server marks nothing. An application's entry has the
-//! setting of its databases, adopted ones too, so their next owner is not relaxed unasked.
+//! A server marks no write as relaxed until it has first read the settings. The setting is stored
+//! in an application's entry and covers all its databases, including adopted ones. So a database's
+//! next owner does not inherit the setting by accident.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;

@@ -14,16 +14,17 @@ fn has_extension(entry: &DirEntry, wanted: &str) -> bool {
     entry.path().extension().is_some_and(|extension| extension == wanted)
 }
 
-/// Returns the bytes of the data files that have a second name, in a backup or in a folder that was
-/// set aside. Their copies take new space for as long as that name exists.
+/// Returns the total size of the data files that have a second hard link, in a backup or in a
+/// folder that was set aside. Rewriting such a file takes additional space for as long as that link
+/// exists.
 pub(super) fn linked_len(dir: &Path) -> u64 {
     let files = entries(dir).filter(|entry| has_extension(entry, "data"));
     let linked = files.filter_map(|entry| entry.metadata().ok()).filter(|file| file.nlink() > 1);
     linked.map(|file| file.len()).sum()
 }
 
-/// Returns a problem for each folder or file that was set aside. A compaction never deletes these,
-/// because they may have the only good copy of a record (R103).
+/// Returns a problem report for each folder or file that was set aside. A compaction never deletes
+/// these, because they may hold the only good copy of a record (R103).
 pub(super) fn set_aside(dir: &Path) -> Vec<String> {
     let problem = |entry: DirEntry| {
         let advice = if entry.file_name().to_str().is_some_and(is_aside) {

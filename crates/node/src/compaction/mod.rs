@@ -1,6 +1,6 @@
-//! Compactions: on an operator's request, everything that was deleted, replaced or expired before
-//! leaves this server's files (R187). Nothing that a promise still needs goes early: the compaction
-//! waits for it (R188).
+//! Compaction: on an operator's request, removes from this server's files everything that was
+//! deleted, replaced or expired before the request (R187). Data that a guarantee still depends on
+//! is never removed early. The compaction waits until it is no longer needed (R188).
 //!
 //! | file | what it does |
 //! |---|---|
@@ -30,15 +30,15 @@ use crate::node::Node;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CompactionStage {
-    /// It waits until this server's copies have all acknowledged writes.
+    /// Waiting until this server's copies contain all acknowledged writes.
     Writes,
-    /// It waits until the sweeper has deleted unused pages and expired fields.
+    /// Waiting until the sweeper has deleted unused pages and expired fields.
     Sweep,
-    /// It waits until no server can need the expired values and the stored replies.
+    /// Waiting until no server can need the expired values and the stored replies.
     Expiry,
-    /// It waits until no server and no recorder can need the tombstones.
+    /// Waiting until no server and no recorder can need the tombstones.
     Tombstones,
-    /// It merges all data files.
+    /// Merging all data files.
     Merges,
     /// No compaction runs.
     #[default]
@@ -53,14 +53,15 @@ pub struct CompactionReport {
     pub run_id: u64,
     /// How many compactions were requested since the server's start.
     pub requested_count: u64,
-    /// How many of these requests have their result. One compaction serves all that came before it.
+    /// How many of the requests have been served. One compaction serves all requests that arrived
+    /// before it began.
     pub ended_count: u64,
     /// What the running compaction is doing.
     pub stage: CompactionStage,
-    /// The bytes of the files that the present pass of merges has yet to read.
+    /// The bytes of the files that the current pass of merges has yet to read.
     pub left_bytes: u64,
-    /// A number that rises when the server gets a copy of a slot. Such a copy may bring remains
-    /// from a server that has not compacted yet.
+    /// A number that rises when the server receives a copy of a slot. Such a copy may bring deleted
+    /// data from a server that has not compacted yet.
     pub created_slot_count: u64,
     /// What the last compaction has left in the folder, and why.
     pub problems: Vec<String>,
@@ -71,7 +72,7 @@ pub struct CompactionReport {
 #[error("a compaction needs format level 10; `kvclient cluster status` shows the level")]
 pub struct CompactionRefused;
 
-/// A server's compactions.
+/// The state of a server's requested and running compactions.
 #[derive(Debug)]
 pub(crate) struct Compactions {
     progress: Mutex<Progress>,
@@ -109,10 +110,12 @@ impl Compactions {
 }
 
 impl Node {
-    /// Requests a compaction of this server. It begins after one that is running.
+    /// Requests a compaction of this server. If a compaction is running, the new one begins after
+    /// it.
     ///
     /// # Errors
-    /// Other servers may be too old to answer its questions.
+    /// The cluster's format level is too low, so other servers may not understand a compaction's
+    /// questions.
     pub fn request_compaction(&self) -> Result<(), CompactionRefused> {
         if !self.map().allows(Feature::Compaction) {
             return Err(CompactionRefused);

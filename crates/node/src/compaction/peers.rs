@@ -1,4 +1,5 @@
-//! What a compaction asks of the other servers, by broadcasts. They need format level 10.
+//! The questions that a compaction broadcasts to the other servers, and their answers. They need
+//! format level 10.
 //!
 //! | words | the receiver |
 //! |---|---|
@@ -6,10 +7,10 @@
 //! | `compact commits <server and token>` | answers with a commit point for each slot that it leads |
 //! | `compact floors` | shortens the present age of its slots' tombstones (R188) |
 //!
-//! Such a commit point covers all writes that were acknowledged before the token first arrived.
-//! So a slot is left out while an older vote or early reply is open, as from a list of keys (R77).
-//! An answer never waits for that, because clients' messages share its link. The asking server
-//! repeats its question instead.
+//! A commit point in an answer covers all writes that were acknowledged before the token first
+//! arrived. So the answer omits a slot while an older vote or early reply is still open, as a
+//! listing of keys does (R77). The receiver never waits for those to end, because clients' messages
+//! share the same link. The asking server repeats its question instead.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
@@ -28,15 +29,16 @@ const START: &[u8] = b"start";
 const COMMITS: &[u8] = b"commits";
 const FLOORS: &[u8] = b"floors";
 
-/// A compaction that asks: its server, and a random number.
+/// Identifies the compaction that asks: its server, and a random number.
 pub(super) type Token = (ServerId, u64);
 
-/// The moments since which this primary's commit points cover all acknowledged writes.
+/// For each slot of this primary, a mark that is used to decide when the commit point covers all
+/// writes acknowledged before a compaction asked.
 #[derive(Debug, Default)]
 pub(super) struct CommitMarks {
     /// The last token of each server.
     tokens: BTreeMap<ServerId, u64>,
-    /// Each mark is younger than all of these tokens.
+    /// The mark of each slot. Every mark was taken after all of `tokens` had arrived.
     marks: BTreeMap<SlotId, ListMark>,
 }
 
@@ -44,13 +46,13 @@ pub(super) fn request_compactions(node: &Arc<Node>) {
     node.ask_others(&[COMPACT, START]);
 }
 
-/// Has all primaries, this server too, raise their tombstone floors soon.
+/// Asks all primaries, including this server, to raise their tombstone floors soon.
 pub(super) fn hurry_floors(node: &Arc<Node>) {
     node.with_core(Core::hurry_floors);
     node.ask_others(&[COMPACT, FLOORS]);
 }
 
-/// Asks all primaries, this server too, for their commit points.
+/// Asks all primaries, including this server, for their commit points.
 pub(super) fn commit_points(node: &Arc<Node>, token: Token) -> Vec<(SlotId, Lsn)> {
     let mut points = node.led_commit_points(token);
     for answer in node.ask_others(&[COMPACT, COMMITS, &token.to_bytes()]) {
@@ -60,8 +62,8 @@ pub(super) fn commit_points(node: &Arc<Node>, token: Token) -> Vec<(SlotId, Lsn)
 }
 
 impl Node {
-    /// Takes a step of another server's compaction, and returns the answer; `None` if `args` are
-    /// malformed.
+    /// Handles a question from another server's compaction. Returns the answer, or `None` if `args`
+    /// are malformed.
     pub fn hear_compaction(&self, args: &[Arg<'_>]) -> Option<Vec<u8>> {
         let (step, rest) = args.split_first()?;
         let mut points = Vec::new();
@@ -74,8 +76,8 @@ impl Node {
         Some(points.to_bytes())
     }
 
-    /// Returns the commit points of this primary's slots that cover all writes which were
-    /// acknowledged before the token first came.
+    /// Returns the commit points of the slots that this server leads. A slot is included only if
+    /// its commit point covers all writes that were acknowledged before the token first arrived.
     fn led_commit_points(&self, (server, number): Token) -> Vec<(SlotId, Lsn)> {
         let map = self.map();
         let led = map.slots().filter(|(_, listed)| listed.primary_id() == Some(self.id));

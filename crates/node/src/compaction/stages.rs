@@ -1,5 +1,6 @@
-//! The thread `compact`. A merge removes only what is dead in this server's store. So a compaction
-//! first waits until all that was deleted, replaced or expired at its beginning is dead here (R187).
+//! The thread `compact`, which takes a compaction through its stages. A merge removes only records
+//! that are dead in this server's store. So a compaction first waits until everything that was
+//! deleted, replaced or expired when it began is dead here too (R187).
 //!
 //! | stage | waits until | because |
 //! |---|---|---|
@@ -9,8 +10,9 @@
 //! | tombstones | the floors have passed them | a returning server or a recorder would miss the delete (R5, R132) |
 //! | merges | the store has merged all files | |
 //!
-//! Each server judges its own copies, whoever leads them. So a failover changes nothing. A stage
-//! that stands still is given up and reported, and the later ones still remove what they can.
+//! Each server checks its own copies, whichever server is their primary, so a failover changes
+//! nothing. A stage that makes no progress is abandoned and reported. The later stages still remove
+//! what they can.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,26 +29,27 @@ use crate::storage::conversions::{engine_slot, ring_slots};
 use crate::storage::sweeper::{READ_PAUSE, awaits_sweep};
 use crate::{clock, wall_clock};
 
-/// The pause between two looks at what a stage waits for.
+/// The pause between two checks of the condition that a stage waits for.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-/// How long the wait for commit points or floors may stand still. That outlasts a failover, and
-/// several moments of a recorder.
+/// How long the wait for commit points or floors may make no progress. This outlasts a failover,
+/// and several of a recorder's restore points.
 const STANDSTILL_MAX: Duration = Duration::from_secs(60);
 
-/// The same for the sweeper, which deletes a collection of 30 GB in this time.
+/// How long the wait for the sweeper may make no progress. The sweeper deletes a collection of 30
+/// GB in this time.
 const SWEEP_STANDSTILL_MAX: Duration = Duration::from_mins(10);
 
-/// The longest wait for expiry. A reply takes three minutes, unless a clock is wrong.
+/// The longest wait for expiry. A stored reply expires in three minutes, unless a clock is wrong.
 const EXPIRY_WAIT_MAX: Duration = Duration::from_mins(10);
 
-/// So many anchors are read between two pauses, at the sweeper's rate.
+/// How many anchors are read between two pauses. The pauses keep the reads at the sweeper's rate.
 const ANCHOR_COUNT: u32 = 64;
 
-/// The copies of linked files may take at most half of the free space beside the reserve.
+/// Rewriting hard-linked files may take at most half of the free space outside the reserve.
 const LINKED_FREE_PART: u64 = 2;
 
-/// One compaction. A method that returns `None` was interrupted, because the server stops.
+/// One compaction. A method returns `None` if it was interrupted because the server is stopping.
 struct Compaction<'a> {
     node: &'a Arc<Node>,
     stopped: &'a Receiver<()>,
@@ -112,8 +115,8 @@ impl Compaction<'_> {
         (self.stopped.recv_timeout(time) == Err(RecvTimeoutError::Timeout)).then_some(())
     }
 
-    /// Repeats `look`, which returns how much is left to wait for, until that is nothing or has not
-    /// fallen for `standstill_max`. Returns the last result.
+    /// Polls `look`, which returns how much is left to wait for, until the result is zero or has
+    /// not fallen for `standstill_max`. Returns the last result.
     fn wait(
         &self,
         standstill_max: Duration,
@@ -134,8 +137,8 @@ impl Compaction<'_> {
         }
     }
 
-    /// Waits until each stored copy has all acknowledged writes, or is dropped. Returns the slots of
-    /// the copies that have them.
+    /// Waits until each stored copy contains all acknowledged writes, or is dropped. Returns the
+    /// slots whose copies are complete.
     fn await_writes(&mut self) -> Option<Vec<SlotId>> {
         self.enter(CompactionStage::Writes);
         let node = self.node;
@@ -150,8 +153,8 @@ impl Compaction<'_> {
                 points.entry(slot).or_insert(point);
             }
             node.inspect_stored(|machine, _| {
-                // The copy of a server that is no member gets no deletes, and one that differs may
-                // lack some.
+                // A copy receives no deletes unless this server is a member of the slot, and a
+                // disputed copy may lack some.
                 let is_complete = |slot: &mut SlotId| {
                     let status = machine.slot_status(clock::now(), *slot);
                     matches!(status.role, Role::Primary | Role::Backup)
@@ -199,8 +202,8 @@ impl Compaction<'_> {
         Some(())
     }
 
-    /// Waits until merges remove the values that had expired at the beginning, and the replies that
-    /// are stored now.
+    /// Waits until a merge would remove the values that had expired when the compaction began, and
+    /// the replies that are stored now.
     fn await_expiry(&mut self, slots: &[SlotId]) -> Option<()> {
         self.enter(CompactionStage::Expiry);
         let must_go = |name: &[u8], at_ms: u64| at_ms <= self.begun_at_ms || is_reply(name);
@@ -215,7 +218,8 @@ impl Compaction<'_> {
         Some(())
     }
 
-    /// Waits until the tombstones that exist now may go, and has the primaries hurry.
+    /// Waits until the tombstones that exist now may be removed, and asks the primaries to raise
+    /// their floors soon.
     fn await_floors(&mut self, slots: &[SlotId]) -> Option<()> {
         self.enter(CompactionStage::Tombstones);
         let store = &self.node.store;

@@ -40,8 +40,8 @@ impl FromStr for EcsAddress {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let is_name = |(name, port): (&str, &str)| {
             let has_invalid_char = name.contains(|c: char| c.is_whitespace() || ":[]/".contains(c));
-            // The last colon separates the port, also after an IPv6 address without brackets,
-            // perhaps with a zone.
+            // The last colon separates the port, even after an IPv6 address without brackets. Such
+            // an address may include a zone.
             let without_zone = name.split('%').next().unwrap_or_default();
             let is_host = !name.is_empty() && !has_invalid_char;
             (is_host || without_zone.parse::<Ipv6Addr>().is_ok()) && port.parse::<u16>().is_ok()

@@ -35,8 +35,8 @@ use crate::host::machine::Core;
 use crate::node::Node;
 use crate::peer::dialer::refusal_line;
 
-/// How long the reply to a promise (to ignore older generations of the ECS) waits for the disk. It
-/// is less than `ecs rebuild` waits for that reply.
+/// How long `promise` waits for the disk when the server promises to ignore older generations of
+/// the ECS. This is shorter than the time for which `ecs rebuild` waits for the reply.
 const PROMISE_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// The ECS's addresses, and the log of failures to reach it.
@@ -136,7 +136,8 @@ impl EcsConnections {
         Some(self.links.as_ref()?.search.known().generation)
     }
 
-    /// Returns the nodes that the leader has named, separated by commas; `-` for a single ECS.
+    /// Returns the addresses of the nodes that the leader has named, separated by commas. Returns
+    /// `-` if the ECS is a single process.
     pub(crate) fn nodes(&self) -> String {
         let Some(links) = &self.links else { return String::new() };
         let addresses = &links.search.known().addresses;
@@ -155,7 +156,7 @@ impl EcsConnections {
         self.leader.take()
     }
 
-    /// Ends the search for good, and returns all connections for the caller to close.
+    /// Ends the search permanently, and returns all connections for the caller to close.
     pub(crate) fn take_senders(&mut self) -> Vec<net::Sender> {
         self.leader = None;
         let Some(links) = self.links.take() else { return Vec::new() };
@@ -230,7 +231,7 @@ impl Node {
         self.ecs.as_ref().map(|ecs| ecs.address.to_string())
     }
 
-    /// Makes and replaces the connections that are due.
+    /// Opens and replaces connections to the ECS when they are due.
     pub(crate) fn tick_ecs(self: &Arc<Self>) {
         self.tell_search(SearchEvent::Tick);
     }
@@ -294,8 +295,8 @@ impl Node {
             if !self.store_ecs_group(&known) {
                 break;
             }
-            // The group may have changed meanwhile, and this write may have replaced another
-            // thread's newer one. Repeat until the stored group is the newest.
+            // The list of nodes may have changed meanwhile, and this write may have overwritten
+            // another thread's newer list. Repeat until the newest list is stored.
             if self.known_group().is_none_or(|newest| newest == known) {
                 return true;
             }
@@ -419,7 +420,7 @@ impl EcsSession {
         Next::Close
     }
 
-    /// Handles a node of another cluster. The search decides whether the server goes on.
+    /// Handles a node of another cluster. The search decides whether the server keeps running.
     fn refuse_other_cluster(&mut self) -> Next {
         self.end_event = SearchEvent::OtherCluster;
         let Link { node, ecs, address, .. } = &self.link;
@@ -447,8 +448,9 @@ impl EcsSession {
         Next::Continue
     }
 
-    /// Handles a node whose program is too old. It would admit older servers, so it is refused
-    /// (R48). If this server's map cannot serve either, the whole cluster is old (R155).
+    /// Refuses a node whose program is too old, because that node would admit older servers (R48).
+    /// If this server's own map is below the oldest supported level too, the whole cluster is too
+    /// old, and the server stops (R155).
     fn refuse_old_node(&mut self) -> Next {
         let Link { node, ecs, address, .. } = &self.link;
         let level = node.inspect(|core| core.machine().map().level());

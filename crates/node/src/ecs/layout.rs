@@ -1,12 +1,13 @@
-//! Finds out how the keys in a standalone server's folder are placed.
+//! Infers the layout of a standalone server's folder from its keys: the number of slots, and which
+//! databases are pinned.
 //!
-//! The folder may be a copy of a cluster's server, which has no map. That cluster may have had
-//! fewer slots, or pinned databases (R105). A server that assumed otherwise would list these keys,
-//! and read them as missing. The keys' names and slots reveal both the number of slots and the
-//! pinned databases.
+//! The folder may be a copy of the folder of a server in a cluster, without the map. That cluster
+//! may have had fewer slots, or pinned databases (R105). A server that assumed otherwise would list
+//! these keys, but report them as missing when they are read. The keys' names and slots reveal both
+//! the number of slots and the pinned databases.
 //!
-//! A standalone server pins nothing itself, because it has one log already. A new cluster that
-//! begins with the folder pins the same databases (R210).
+//! A standalone server pins nothing itself, because it has only one log anyway. A new cluster that
+//! starts from the folder pins the same databases (R210).
 
 use bitcask::{ScanHash, SlotId, Store};
 use cluster::lines::Welcome;
@@ -20,17 +21,17 @@ use crate::storage::conversions::engine_slot;
 /// by chance, at most one time in two.
 const SAMPLE_COUNT: usize = 32;
 
-/// About the most names that are listed at once.
+/// The approximate maximum number of names that are listed at once.
 const NAME_COUNT_MAX: usize = 1 << 14;
 
-/// A standalone server's number of slots, and the forms of its databases.
+/// A standalone server's number of slots, and the placement (pinned or spread) of its databases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Layout {
     /// The number of slots of the ring.
     pub slot_count: u16,
     /// The databases whose pinned keys the server serves.
     pub pinned: Pinned,
-    /// The databases that have keys in both forms.
+    /// The databases that have both pinned and spread keys.
     pub mixed: Pinned,
 }
 
@@ -42,8 +43,8 @@ impl Default for Layout {
 }
 
 impl Layout {
-    /// Returns the layout of a store. A database with keys in both forms is treated as pinned,
-    /// unless it is among `unpinned`. An empty one is pinned if it is among `noted`.
+    /// Returns the layout of a store. A database with both pinned and spread keys is treated as
+    /// pinned, unless it is in `unpinned`. An empty database is pinned if it is in `noted`.
     #[must_use]
     pub fn of(store: &Store, noted: Pinned, unpinned: &[u8]) -> Self {
         let mut layout = Self { slot_count: slot_count_of(store), ..Self::default() };
@@ -101,7 +102,7 @@ fn slot_count_of(store: &Store) -> u16 {
     slot_count
 }
 
-/// Returns whether a sample of the store's keys lie in the slots that they have on `ring`.
+/// Returns whether each key in a sample is stored in the slot that `ring` assigns to it.
 fn fits(store: &Store, ring: &Ring) -> bool {
     (0..STORED_DATABASE_COUNT).all(|database| {
         store.slots_with_keys(database).into_iter().all(|slot| {
@@ -111,8 +112,8 @@ fn fits(store: &Store, ring: &Ring) -> bool {
     })
 }
 
-/// Returns whether a slot has a key of a database in this form. Pending records are included,
-/// because the server commits them at its start.
+/// Returns whether a slot holds a key of `database` with the placement `form`. Pending records are
+/// included, because the server commits them at its start.
 fn has_key(store: &Store, slot: SlotId, database: u8, form: Form) -> bool {
     let is_wanted = |name: &[u8]| database_and_form(name) == Some((database, form));
     let mut next = Some(ScanHash::FIRST);

@@ -1,12 +1,12 @@
-//! Finds out whether older programs run the cluster at a format level that this version cannot
-//! serve (R155). A server asks before it opens its store, so the older program finds the folder as
-//! it has left it.
+//! Detects whether older programs run the cluster at a format level that this version cannot serve
+//! (R155). A server checks before it opens its store, so the older program can still use the folder
+//! unchanged.
 //!
-//! The question is asked once, and never waits for an ECS that is down: `ecs rebuild` needs running
-//! servers. A node that comes later is judged when it connects.
+//! The check runs once, and never waits for an ECS that is down, because `ecs rebuild` needs
+//! running servers. A node that starts later is checked when it connects.
 //!
-//! An empty server cannot see the level of a cluster of the last release before it registers. It
-//! stops then, and the ECS lists it until `cluster leave`.
+//! An empty server cannot see the format level of a cluster that runs the previous release until it
+//! registers. The server stops at that point, and the ECS lists it until `cluster leave`.
 
 use std::path::Path;
 
@@ -21,8 +21,8 @@ use crate::ecs::welcome::{dial, is_before_groups, send_opening};
 use crate::peer::dialer::refusal_line;
 use crate::storage::metadata::{Metadata, MetadataError};
 
-/// Returns the format level that a node must know to lead a server with this map. Only a node of
-/// this version keeps an outdated cluster waiting.
+/// Returns the format level that a node must support to lead a server with this map. An outdated
+/// map needs a node of this version, because only such a node keeps an outdated cluster waiting.
 pub(crate) fn lowest_ecs_level(map: &Map) -> Level {
     if map.is_outdated() { Level::OWN } else { map.level().max(Level::OLDEST) }
 }
@@ -50,20 +50,21 @@ pub fn find_old_node(
             lowest,
             found: found.clone(),
         };
-        // The server reports a node that cannot be reached when it has started.
+        // Ignore a failure to connect. The server reports unreachable nodes once it has started.
         dial(address, tls.cloned(), question, drop);
     }
     drop(found);
     Ok(old_nodes.recv_timeout(OPENING_MAX).ok())
 }
 
-/// A connection that ends with the node's first announcement.
+/// A connection that asks a node for its format level, and closes after the node's first
+/// announcement.
 #[derive(Clone, Debug)]
 struct LevelQuestion {
     address: String,
     secret: Option<Secret>,
     lowest: Level,
-    /// Gets the address if the node knows less than `lowest`.
+    /// Receives the node's address if its format level is below `lowest`.
     found: Sender<String>,
 }
 
@@ -71,7 +72,8 @@ impl net::Service for LevelQuestion {
     type Session = Self;
 
     fn open(&self, _: &Peer, replies: &mut Replies) -> Self {
-        // The server's id is in its store. A node needs it only for a registration.
+        // The server's id is in its store, which is not open yet. A node needs the id only for a
+        // registration.
         send_opening(&replies.sender(), ServerId(0), self.secret.clone());
         self.clone()
     }

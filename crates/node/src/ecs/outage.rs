@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use cluster::leader_search::{RETRY, RETRY_REFUSED};
 use log::Level;
 
-/// Pause between two equal log lines.
+/// The minimum time between two identical log lines.
 const REPEAT_AFTER: Duration = Duration::from_secs(60);
 
 /// The reason last logged for each address, and when.
@@ -40,7 +40,7 @@ impl EcsOutage {
         self.log(Level::Warn, address, &format!("refuses this server: {error}; retrying"));
     }
 
-    /// Logs that a node has no cluster yet. That may end at any moment.
+    /// Logs that a node has no cluster yet, which may change at any time.
     pub(crate) fn log_no_cluster(&self, address: &str) {
         self.is_refused.store(false, Ordering::Relaxed);
         self.log(Level::Warn, address, "has no cluster yet (its log says why); retrying");
@@ -55,7 +55,7 @@ impl EcsOutage {
         );
     }
 
-    /// Logs that a node belongs to a group from before `ecs rebuild`.
+    /// Logs that a node belongs to an ECS that `ecs rebuild` has replaced.
     pub(crate) fn log_replaced(&self, address: &str) {
         self.log(Level::Error, address, "was replaced by `ecs rebuild`; this server ignores it");
     }

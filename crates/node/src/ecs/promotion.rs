@@ -1,4 +1,5 @@
-//! What `kvclient restore HISTORY FOLDER` leaves in a data folder for its server (R209).
+//! The files that `kvclient restore HISTORY FOLDER` leaves in a data folder for the server to read
+//! (R209).
 //!
 //! ```text
 //! <dir>/standby/   the fetched files and the store. No server starts until a promotion has moved that out
@@ -11,28 +12,30 @@ use std::{fs, io};
 use cluster::Forms;
 use serde::{Deserialize, Serialize};
 
-/// The subfolder with all files of a folder that is not promoted yet.
+/// The subfolder that holds all files until the data folder is promoted.
 pub const STANDBY_NAME: &str = "standby";
 
-/// The file of a store that a promotion moves into the data folder last.
+/// The store's file that a promotion moves into the data folder last.
 pub const MANIFEST_NAME: &str = "MANIFEST";
 
-/// The file with the [`Promotion`].
+/// The file that holds the [`Promotion`].
 pub const PROMOTED_NAME: &str = "promoted";
 
-/// The moment at which a folder was promoted.
+/// Describes the restore point at which a folder was promoted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Promotion {
-    /// The moment's time in Unix milliseconds.
+    /// The time of the restore point, in Unix milliseconds.
     pub time_ms: u64,
-    /// The forms of the databases. No key shows that an empty one is pinned.
+    /// The placement of each database. It is stored here because an empty database has no key to
+    /// show that it is pinned.
     pub forms: Forms,
-    /// Whether the old site was closed to its clients, so that the moment has all writes.
+    /// Whether the old site was closed to its clients, so that the restore point contains all
+    /// writes.
     pub was_closed: bool,
 }
 
 impl Promotion {
-    /// Reads the promotion of a data folder, if it has had one.
+    /// Reads a data folder's promotion. Returns `None` if the folder was never promoted.
     ///
     /// # Errors
     /// The file cannot be read, or is damaged.

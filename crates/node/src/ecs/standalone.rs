@@ -22,8 +22,8 @@ pub use super::layout::Layout;
 /// The only connection.
 const ME: ConnectionId = ConnectionId(1);
 
-/// How long tombstones are kept. They serve servers that return after an absence, and there are
-/// none here. So the next merge after this short time removes them.
+/// How long tombstones are kept. Tombstones exist for servers that return after an absence, and a
+/// standalone server has no such peers. So the next merge after this short time removes them.
 const TOMBSTONE_AGE: Duration = Duration::from_secs(15);
 
 /// The coordinator of a cluster of one.
@@ -31,7 +31,7 @@ const TOMBSTONE_AGE: Duration = Duration::from_secs(15);
 pub struct StandaloneEcs {
     machine: Coordinator,
     actions: Vec<Action>,
-    /// The databases that the folder has in the pinned form.
+    /// The databases that are pinned in the folder.
     pinned: Pinned,
 }
 
@@ -45,7 +45,7 @@ impl StandaloneEcs {
         own
     }
 
-    /// Handles a message of the server, and returns the answers.
+    /// Handles a message from the server, and returns the answers.
     pub fn take(&mut self, now: Time, message: ToEcs) -> impl Iterator<Item = FromEcs> {
         self.machine.step(now, Event::Received(ME, message), &mut self.actions);
         let pinned = self.pinned;

@@ -21,7 +21,7 @@ use crate::peer::dialer::refusal_line;
 /// Time limit for connecting to a node.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Connects to a node on a thread of its own, or calls `failed`.
+/// Connects to a node on a new thread. Calls `failed` if that fails.
 pub(crate) fn dial(
     address: &str,
     tls: Option<tls::Connector>,
@@ -40,7 +40,8 @@ pub(crate) fn send_opening(to: &net::Sender, from: ServerId, secret: Option<Secr
     to.flush();
 }
 
-/// Returns whether a node is older than version 0.1.4. It takes the handshake for an operator's command.
+/// Returns whether `error` comes from a node older than version 0.1.4. Such a node mistakes the
+/// handshake for an operator's command.
 pub(crate) fn is_before_groups(error: &LineError) -> bool {
     let Fault::Refused { what } = &error.fault else { return false };
     what.starts_with("unknown verb follow") || what.starts_with(protocol::AUTH_REQUIRED)
@@ -51,8 +52,8 @@ pub(crate) fn has_no_cluster(error: &LineError) -> bool {
     matches!(&error.fault, Fault::Refused { what } if what == NO_CLUSTER)
 }
 
-/// Asks all nodes for their welcome, and returns the one that most give. Returns `None` if no node
-/// gives one in time; `outage` logs the reasons.
+/// Asks all nodes for their welcome, and returns the most common answer. Returns `None` if no node
+/// answers with a welcome in time; `outage` logs the reasons.
 pub(crate) fn ask_welcome(
     ecs: &EcsAddress,
     from: ServerId,

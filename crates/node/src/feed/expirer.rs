@@ -1,10 +1,10 @@
-//! Deletes expired values promptly when that matters: while subscribers get the event `expired`
-//! (R71), while clients' caches need invalidations (R95), and while expired values would count
-//! against a limit of data (R93).
+//! Deletes expired values promptly in the three cases where that matters: while subscribers get the
+//! event `expired` (R71), while clients' caches need invalidations (R95), and while expired values
+//! would count against a data limit (R93).
 //!
-//! One thread visits the slots whose primary this server is, and finds expired values in the
-//! keydir. That is only a hint: each [`Expiry`] checks again under the lock. The next round finds
-//! what is left.
+//! One thread visits the slots that this server leads, and finds expired values in the keydir. The
+//! result is only a hint: each [`Expiry`] checks again under the lock. Any values that are left are
+//! found in the next round.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +24,8 @@ use crate::wall_clock;
 /// The pause between two rounds. A round walks over each slot in which a value has expired.
 const ROUND_PAUSE: Duration = Duration::from_millis(250);
 
-/// Most keys of one slot in a round. That bounds the memory of their names.
+/// The maximum number of keys that a round lists from one slot. This bounds the memory for their
+/// names.
 const LISTED_COUNT_MAX: usize = 1 << 17;
 
 /// About this many keys share a step and a sync. They hold the lock for a few milliseconds.
@@ -36,11 +37,12 @@ impl Program for Expiry {
     }
 }
 
-/// The thread's state. A method that returns `None` was interrupted, because the server stops.
+/// The thread's state. A method returns `None` if it was interrupted because the server is
+/// stopping.
 struct Expirer<'a> {
     node: &'a Arc<Node>,
     stopped: &'a Receiver<()>,
-    /// The updates of the next step, and how many keys they have.
+    /// The updates for the next step. `key_count` is the number of keys in them.
     updates: Vec<(SlotId, Expiry)>,
     key_count: usize,
 }

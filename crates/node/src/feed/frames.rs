@@ -1,6 +1,6 @@
-//! Sends this server's events to all servers, and receives theirs, because a subscriber may be
-//! connected to any server. A *frame* carries the events of one round, and the sender's setting.
-//! These questions are broadcast:
+//! Sends this server's keyspace events to all servers, and receives theirs, because a subscriber
+//! may be connected to any server. A *frame* carries the events of one round, and the sender's
+//! notification setting. These questions are broadcast:
 //!
 //! | words | the answer |
 //! |---|---|
@@ -81,8 +81,8 @@ impl Node {
         question: NodeQuestion,
         bytes: &[u8],
     ) -> Vec<(ServerId, Setting)> {
-        // Frames are numbered, so their receivers detect a loss themselves. So a lost frame need
-        // not be reported as a gap in the messages of other subscribers (R56).
+        // Frames are numbered, so their receivers detect a loss themselves. A lost frame therefore
+        // need not be reported as a gap in the messages of other subscribers (R56).
         let mut answers = Vec::new();
         for answer in self.ask_others(&[question.word(), bytes]) {
             if let Some((id, setting)) = <(ServerId, Setting)>::from_bytes(&answer) {
@@ -93,13 +93,13 @@ impl Node {
         answers
     }
 
-    /// Takes another server's frame, and returns the answer; `None` if the frame is malformed.
+    /// Handles another server's frame. Returns the answer, or `None` if the frame is malformed.
     pub fn hear_frame(&self, bytes: &[u8]) -> Option<Vec<u8>> {
         self.receive_frame(&Frame::from_bytes(bytes)?);
         Some((self.id, self.notification_setting()).to_bytes())
     }
 
-    /// Takes another server's setting, and returns the answer; `None` if the setting is malformed.
+    /// Handles another server's setting. Returns the answer, or `None` if the setting is malformed.
     pub fn hear_setting(&self, bytes: &[u8]) -> Option<Vec<u8>> {
         self.adopt_setting(Setting::from_bytes(bytes)?);
         Some((self.id, self.notification_setting()).to_bytes())

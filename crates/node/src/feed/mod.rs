@@ -1,5 +1,5 @@
-//! The host of the [feed](cluster::feed) behind keyspace notifications. The feed carries the events
-//! of each primary's writes to the subscribers at all servers.
+//! Runs the [feed](cluster::feed), the state machine behind keyspace notifications. The feed
+//! carries the events of each primary's writes to the subscribers at all servers.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -27,26 +27,27 @@ use cluster::feed::{Classes, Events, Feed, Setting};
 
 use crate::node::Node;
 
-/// This server's subscribers of events.
+/// This server's subscribers to keyspace events.
 pub trait Subscribers: fmt::Debug + Send + Sync {
-    /// Disconnects the subscribers that the events' gaps concern, and then delivers the events on
-    /// the kinds of channels that the setting's `letters` enable. This never waits.
+    /// Disconnects the subscribers that are affected by gaps in `events`. Then delivers the events
+    /// on the kinds of channels that the setting's `letters` enable. Never blocks.
     fn deliver(&self, events: &Events, letters: Classes);
 
-    /// Disconnects the subscribers, because events may be lost. `letters` are those of the setting.
+    /// Disconnects the subscribers, because events may have been lost. `letters` are the setting's
+    /// letters.
     fn disconnect(&self, letters: Classes);
 
     /// Disconnects the clients with caches, because they no longer get invalidations.
     fn end_tracking(&self) {}
 }
 
-/// What a server keeps for notifications, outside its state machine's lock.
+/// A server's state for keyspace notifications, outside its state machine's lock.
 #[derive(Debug)]
 pub(crate) struct Notifications {
     feed: Mutex<Feed>,
-    /// The setting's classes, for the path of every request.
+    /// A copy of the setting's event classes, which every request reads without a lock.
     classes: AtomicU64,
-    /// The last setting that this server knows all primaries to have.
+    /// The last setting that all primaries are known to have adopted.
     confirmed: Mutex<Option<Setting>>,
     /// Held during a round, so that frames leave in order.
     round: Mutex<()>,

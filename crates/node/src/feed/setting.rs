@@ -1,6 +1,6 @@
 //! Keeps the [`Setting`] of keyspace notifications the same on all servers. Any server may change
-//! it, and waits until all primaries have it. The setting's *letters* say which classes of events
-//! are sent, and on which kinds of channels.
+//! the setting, and then waits until all primaries have adopted it. The setting's *letters* say
+//! which classes of events are sent, and on which kinds of channels.
 //!
 //! The file `notifications` in the data folder has one checksummed line: `RCNOTE1`, the setting's
 //! time, its map's version, and the bits of its letters. Without the file notifications are off.
@@ -24,16 +24,16 @@ use crate::{clock, wall_clock};
 const FILE_NAME: &str = "notifications";
 const FORMAT: &str = "RCNOTE1";
 
-/// The pause before the servers are asked again whether they have a setting.
+/// The pause before the servers are asked again to confirm a setting.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// Why a change of the setting is not acknowledged.
 #[derive(Debug, thiserror::Error)]
 pub enum SettingError {
-    /// Nothing has changed.
+    /// The setting could not be stored, and nothing has changed.
     #[error("the setting was not changed: {0}")]
     NotStored(#[from] MetadataError),
-    /// Some servers have the setting, and the others get it when they are reached.
+    /// Some servers have adopted the setting. The others adopt it when they can be reached.
     #[error("not all servers have confirmed the setting, and it may still take effect")]
     NotConfirmed,
 }
@@ -68,7 +68,8 @@ impl Node {
         self.notifications.feed().setting()
     }
 
-    /// Changes the cluster's letters for subscribers, and waits until all primaries have them.
+    /// Changes the cluster's notification letters for subscribers, and waits until all primaries
+    /// have adopted them.
     ///
     /// # Errors
     /// [`SettingError`].
@@ -87,13 +88,14 @@ impl Node {
         self: &Arc<Self>,
         classes: Classes,
     ) -> Result<(), SettingError> {
-        // This server may have missed a change of the other letters, which must stay.
+        // Fetch the newest setting first. This server may have missed a change of the other
+        // letters, which must be preserved.
         self.broadcast_feed(NodeQuestion::Setting, &self.notification_setting().to_bytes());
         self.change_setting(|old| Setting::with_application_classes(old, classes))
     }
 
-    /// Switches on or off the events for all changed keys, which invalidate clients' caches. Waits
-    /// until all primaries apply that (R95).
+    /// Switches the events for all changed keys on or off. These events invalidate clients' caches.
+    /// Waits until all primaries have applied the change (R95).
     ///
     /// # Errors
     /// [`SettingError`].
@@ -103,7 +105,8 @@ impl Node {
         if is_confirmed && known.letters.has(Classes::CHANGED) == is_on {
             return Ok(());
         }
-        // This server may have missed a change of the other letters, which must stay.
+        // Fetch the newest setting first. This server may have missed a change of the other
+        // letters, which must be preserved.
         self.broadcast_feed(NodeQuestion::Setting, &known.to_bytes());
         self.change_setting(|old| old.with(Classes::CHANGED, is_on))
     }
@@ -127,7 +130,7 @@ impl Node {
             if setting != feed.setting() {
                 match self.store_setting(setting) {
                     Ok(()) => {}
-                    // Other servers may have the change from an earlier try.
+                    // An earlier attempt may already have delivered the change to other servers.
                     Err(error) if was_broadcast => {
                         log::warn!("cannot store the setting of keyspace notifications: {error}");
                         return Err(SettingError::NotConfirmed);
@@ -137,7 +140,8 @@ impl Node {
                 self.apply_setting(&mut feed, setting);
             }
             drop(feed);
-            // Broadcast it. Retry if a primary has not confirmed it, or a newer setting has come.
+            // Broadcast the setting. Retry if a primary has not confirmed it, or a newer setting
+            // has arrived.
             let answers = self.broadcast_feed(NodeQuestion::Setting, &setting.to_bytes());
             was_broadcast = true;
             let others = answers.iter().filter(|(_, theirs)| *theirs == setting).map(|(id, _)| *id);
@@ -159,7 +163,7 @@ impl Node {
         if self.apply_setting(&mut feed, setting)
             && let Err(error) = self.store_setting(setting)
         {
-            // After a restart the other servers bring it again.
+            // After a restart, this server learns the setting from the other servers again.
             log::warn!("cannot store the setting of keyspace notifications: {error}");
         }
     }

@@ -10,11 +10,11 @@ use cluster::{Record, SlotSet};
 
 use crate::storage::conversions::{engine_slot, record};
 
-/// The most bytes of records that a reader may ask for at once. It may get twice as many, and one
-/// atomic batch besides.
+/// The maximum bytes of records that a reader may ask for at once. The reply may hold twice as
+/// many, plus one atomic batch.
 const PAGE_LEN_MAX: usize = 4 << 20;
 
-/// A request of which the part that needs locks is done. Only the disk reads may be left.
+/// A history request whose work under locks is done. At most the disk reads remain.
 #[derive(Debug)]
 pub struct Prepared(Rest);
 
@@ -22,7 +22,8 @@ pub struct Prepared(Rest);
 enum Rest {
     Reply(Reply),
     Page {
-        /// The first ranges, each with its entries unless it is unreadable.
+        /// The leading ranges of the request, each with its chosen entries, or `None` if the slot
+        /// is unreadable.
         slots: Vec<(Range, Option<Vec<Chosen>>)>,
         left_out: u64,
         rest_ms: u64,
@@ -60,7 +61,7 @@ impl Prepared {
         matches!(self.0, Rest::Page { .. })
     }
 
-    /// Reads the records, and returns the reply. It takes no lock, unless it meets damage.
+    /// Reads the records, and returns the reply. Takes no lock, unless it finds a damaged record.
     #[must_use]
     pub fn finish(self, store: &Store) -> Reply {
         match self.0 {
@@ -82,7 +83,7 @@ impl Prepared {
     }
 }
 
-/// Chooses the entries of the first ranges, until they fill a page.
+/// Chooses entries from the request's ranges, in order, until they fill a page.
 fn choose(
     store: &Store,
     read: &Read,
@@ -104,7 +105,8 @@ fn choose(
                 parts = None;
                 break;
             };
-            // A base needs no tombstones: what is deleted after it began is in the increments.
+            // Only an increment depends on tombstones. A base does not, because the increments
+            // contain every delete since the base began.
             if moment.is_some() && is_below_floor(above, chosen.tombstone_floor) {
                 return Err(ChainEnd::BelowFloor(slot));
             }
@@ -117,7 +119,7 @@ fn choose(
             break;
         }
     }
-    // A base is limited in its rate: tell the reader how long to pause after this page.
+    // Bases are rate-limited, so tell the reader how long to pause after this page.
     let rest_ms = match moment {
         Some(_) => 0,
         None => (len as u64 * 1000).checked_div(base_rate).unwrap_or(0),
@@ -125,8 +127,8 @@ fn choose(
     Ok(Prepared(Rest::Page { slots, left_out: read.left_out, rest_ms }))
 }
 
-/// Reads the chosen records of a range. Returns `None` if one cannot be read. The store has a
-/// damaged record repaired.
+/// Reads the chosen records of a range. Returns `None` if a record cannot be read. If that record
+/// is damaged, the store requests its repair.
 fn read_slot(store: &Store, range: Range, chosen: &[Chosen], left_out: u64) -> Option<SlotPage> {
     let mut records = Vec::new();
     for part in chosen {
@@ -144,8 +146,9 @@ fn read_slot(store: &Store, range: Range, chosen: &[Chosen], left_out: u64) -> O
     })
 }
 
-/// Returns the changes of the votes that were open at a moment, although their transactions had
-/// committed. Without them a restore would have half a transaction (R129).
+/// Returns the changes of the votes that were still open at a restore point, although their
+/// transactions had committed. Without these changes a restore would contain half a transaction
+/// (R129).
 fn read_votes(store: &Store, settle: &Settle) -> Reply {
     let mut all = Vec::new();
     for &slot in &settle.slots {

@@ -1,6 +1,7 @@
-//! Serves a recorder, and takes moments for it and for backups (R128 to R133). A *moment* is the
-//! commit points of all slots at one instant. A *recorder* takes one every few seconds, and saves
-//! the records since the last. The state machines of `cluster` decide.
+//! Answers a recorder's requests, and takes restore points for the recorder and for backups (R128
+//! to R133). A restore point (*moment* in the code) consists of the commit points of all slots at
+//! one instant. A *recorder* takes a restore point every few seconds, and saves the records written
+//! since the previous one. The state machines of `cluster` make the decisions.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -45,7 +46,7 @@ impl Node {
         self.with_core(|core| core.limit_history(limits));
     }
 
-    /// Notes that a connection on which a recorder has reported has ended.
+    /// Notes the end of a connection on which a recorder has reported.
     pub fn note_recorder_hung_up(&self, id: RecorderId) {
         self.with_core(|core| core.note_recorder_hung_up(id));
     }
@@ -55,12 +56,12 @@ impl Node {
         self.with_core(|core| core.forget_recorder_positions());
     }
 
-    /// Returns what a recorder has last told this server.
+    /// Returns the status that a recorder last reported to this server.
     pub fn history_status(&self) -> Status {
         self.inspect(|core| core.machine().history_status())
     }
 
-    /// Executes a request of the server that takes a moment.
+    /// Executes a request from the server that is taking a restore point.
     pub(crate) fn answer_taker(self: &Arc<Self>, request: Request) -> Reply {
         match self.answer_history(request) {
             Answer::Now(reply) => reply,
@@ -70,8 +71,8 @@ impl Node {
 
     fn answer_history(self: &Arc<Self>, request: Request) -> Answer {
         let mut answer = Answer::Now(Reply::Done);
-        // A sync on this thread would delay the moment's release, which all paused primaries wait
-        // for.
+        // A sync on this thread would delay the release of the restore point's pause, for which all
+        // primaries are waiting.
         self.run_without_sync(|core| answer = core.answer_history(request, self.welcome.cluster));
         answer
     }

@@ -1,4 +1,4 @@
-//! Takes a moment: runs a [`Taker`] on the thread of the connection that has asked for it (R128).
+//! Takes a restore point by running a [`Taker`] on the thread of the requesting connection (R128).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -32,7 +32,8 @@ impl Node {
             events.push_back(TakerEvent::Tick);
         }
         loop {
-            // This server's own part comes last, so that the others work meanwhile.
+            // Handle this server's own request last, so that the other servers work on theirs
+            // meanwhile.
             let mut own = None;
             for action in actions.drain(..) {
                 match action {

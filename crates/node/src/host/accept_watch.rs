@@ -7,8 +7,8 @@ use std::sync::Arc;
 use net::Counters;
 
 /// The accept loop counts as stalled after this many ticks without an iteration: one second, in
-/// which it normally iterates ten times. Counting ticks instead of time spares a process that was
-/// paused or is waiting for a processor.
+/// which it normally iterates ten times. Counting ticks instead of time avoids a false alarm in a
+/// process that was paused or is waiting for a processor.
 const STALLED_TICK_COUNT: u32 = 100;
 
 /// Watches whether the accept loop still iterates.
@@ -17,7 +17,7 @@ pub(super) struct AcceptWatch {
     connections: Arc<Counters>,
     /// The loop's count of iterations at the last tick; 0 before the first iteration.
     turn: u64,
-    /// The ticks since that count last changed.
+    /// The ticks since `turn` last changed.
     idle_tick_count: u32,
     is_stalled: bool,
 }
@@ -27,7 +27,8 @@ impl AcceptWatch {
         Self { connections, turn: 0, idle_tick_count: 0, is_stalled: false }
     }
 
-    /// Checks the loop once a tick. Returns whether connections are accepted, if that has changed.
+    /// Checks the loop; call this once a tick. Returns whether connections are being accepted, or
+    /// `None` if that has not changed.
     pub(super) fn tick(&mut self) -> Option<bool> {
         // A listener that is stopping reports no count, and is not treated as stalled.
         self.observe(self.connections.accept_turns()?)

@@ -41,8 +41,8 @@ pub(super) struct Effects {
     rare: Option<Box<RareEffects>>,
 }
 
-/// The effects that ordinary requests never have. They are boxed, so that a usual step need not
-/// move and drop them.
+/// The effects that ordinary requests never cause. They are boxed, so that an ordinary step need
+/// not move and drop them.
 #[derive(Debug, Default)]
 pub(super) struct RareEffects {
     /// Pages of records that the state machine needs for learners.
@@ -59,9 +59,9 @@ pub(super) struct RareEffects {
     pub(super) must_set_aside: bool,
     /// Connections to close.
     pub(super) closes: Vec<net::Sender>,
-    /// The version of a map that is now in force.
+    /// The version of the new map, if this step has put one in force.
     pub(super) version: Option<Version>,
-    /// Why the server has given up leaving the ring, if it has.
+    /// The obstacle, if the server has given up its attempt to leave the ring.
     pub(super) leave_obstacle: Option<cluster::LeaveObstacle>,
     /// Why the server must stop, if it must.
     pub(super) stop: Option<StopReason>,
@@ -121,8 +121,8 @@ impl Node {
         }
         // Sync last, because it may block this thread.
         if let Some(upto) = effects.unsynced {
-            // Clients that came meanwhile need not wait for this sync before their writes are
-            // appended.
+            // Wake the helper, so that the writes of clients that arrived meanwhile are appended
+            // without waiting for this sync.
             self.host.inbox.wake_helper();
             self.sync(upto, effects.urgency, sync_by);
         }

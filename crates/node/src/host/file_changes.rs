@@ -1,10 +1,11 @@
-//! The thread `files`. It begins new data files outside the state machine's lock (R184).
+//! The thread `files`, which creates new data files outside the state machine's lock (R184).
 //!
-//! A new file costs up to six syncs. Under the lock they would stop the renewals of leases, and so
-//! the reads of all keys, at this server and at its peers. The new records stay staged meanwhile.
+//! A new file costs up to six syncs. Under the lock those syncs would stop lease renewals, and with
+//! them the reads of all keys, at this server and at its peers. New records stay staged until the
+//! file is ready.
 //!
-//! A slot without other copies commits its records under the lock, and still waits there. Its
-//! reads need no leases.
+//! A slot without other copies commits its records under the lock, and so still waits for the new
+//! file there. Such a slot needs no leases for its reads.
 
 use std::sync::Arc;
 
@@ -12,9 +13,10 @@ use crossbeam_channel::{Receiver, bounded};
 
 use crate::node::Node;
 
-/// Makes the store ready for the staged records whenever they need that, until the server stops.
+/// Prepares the store's files for the staged records on each request from the storage, until the
+/// server stops.
 pub(super) fn run(node: &Arc<Node>, stopped: &Receiver<()>) {
-    // The storage sends its next request only after the answer to the last.
+    // The storage sends its next request only after the previous one is answered.
     let (sender, requests) = bounded(1);
     node.with_core(|core| core.storage.leave_file_changes_to(Some(sender)));
     loop {
@@ -27,7 +29,7 @@ pub(super) fn run(node: &Arc<Node>, stopped: &Receiver<()>) {
         };
         let outcome = node.store.make_ready_for(&prepared);
         drop(prepared);
-        // The end of this turn writes the records.
+        // The staged records are written when this thread's turn under the lock ends.
         node.run_without_sync(|core| core.storage.end_file_change(outcome));
     }
     node.with_core(|core| core.storage.leave_file_changes_to(None));

@@ -1,4 +1,5 @@
-//! Tells another part of the server when a database has been pinned or spread.
+//! Notifies another part of the server when a database's placement changes between pinned and
+//! spread.
 
 use std::fmt;
 use std::sync::PoisonError;
@@ -7,7 +8,7 @@ use record_names::Pinned;
 
 use crate::node::Node;
 
-/// A function that hears of the changes, and the pinned databases at its last call.
+/// The callback for changes of placement, and the databases that were pinned at its last call.
 pub(super) struct FormWatch {
     pinned: Pinned,
     on_change: Box<dyn Fn() + Send>,
@@ -20,13 +21,14 @@ impl fmt::Debug for FormWatch {
 }
 
 impl Node {
-    /// Has `on_change` called after each change of a form. That function must not wait.
+    /// Registers `on_change`, which is called after each change of a database's placement.
+    /// `on_change` must not block.
     pub fn on_form_change(&self, on_change: impl Fn() + Send + 'static) {
         let watch = FormWatch { pinned: self.forms().pinned, on_change: Box::new(on_change) };
         *self.host.form_watch.lock().unwrap_or_else(PoisonError::into_inner) = Some(watch);
     }
 
-    /// Calls that function if the present map has other forms.
+    /// Calls the registered callback if the current map has changed the placement of a database.
     pub(super) fn report_forms(&self) {
         let mut watch = self.host.form_watch.lock().unwrap_or_else(PoisonError::into_inner);
         let pinned = self.map().forms().pinned;

@@ -20,7 +20,8 @@ use crate::simulation::{self, Signal};
 /// The bytes that are charged for each batch, besides its keys and values.
 const BATCH_LEN: usize = 64;
 
-/// How long a thread gives batches to the state machine before it releases the lock: half a tick.
+/// How long a thread may submit batches to the state machine before it releases the lock: half a
+/// tick.
 pub(super) const TURN_MAX: Duration = Duration::from_millis(5);
 
 fn len_of<'q>(steps: impl IntoIterator<Item = &'q Queued>) -> usize {
@@ -61,7 +62,7 @@ impl Inbox {
         self.len.fetch_add(len, Ordering::Relaxed);
     }
 
-    /// Asks for a turn for a script that waits in the state machine. The request is served like a
+    /// Requests a turn for a script that waits in the state machine. The request is served like a
     /// waiting batch.
     pub(super) fn push_turn(&self) {
         self.wants_turn.store(true, Ordering::SeqCst);
@@ -134,7 +135,7 @@ impl Inbox {
     /// Wakes the helper thread if batches or scripts wait, and the inbox is not paused.
     pub(super) fn wake_helper(&self) {
         if self.has_more() {
-            // If the helper was woken already, or has ended, nothing more is needed.
+            // A failure is harmless: the helper was woken already, or has ended.
             self.helper.try_send(()).unwrap_or_default();
             simulation::signal(Signal::InboxFilled);
         }

@@ -1,4 +1,4 @@
-//! How a running server begins to serve, leaves the ring, and stops.
+//! The lifecycle of a running server: how it begins to serve, leaves the ring, and stops.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,7 +14,7 @@ use crate::node::Node;
 const BEGIN_CHECK_EVERY: Duration = Duration::from_millis(1);
 
 /// Pause between two counts of a standalone server's open votes. A count visits every slot that has
-/// one.
+/// an open vote.
 const VOTES_CHECK_EVERY: Duration = Duration::from_millis(20);
 
 /// How long a standalone server may take to start serving.
@@ -37,7 +37,7 @@ pub enum End {
     /// The ECS belongs to another cluster.
     OtherCluster,
     /// The server's ECS is a single node, and most of the given addresses belong to another cluster
-    /// (R84). The list has those addresses.
+    /// (R84). The list contains those addresses.
     Contradicted(Vec<String>),
 }
 
@@ -61,9 +61,9 @@ impl Node {
         self.send_events();
     }
 
-    /// Waits until the votes that were open at the last stop are resolved (R69). Until then clients
-    /// would be refused those keys, and a count of keys could include half a transaction. Stops
-    /// waiting after [`BEGIN_MAX`] without progress.
+    /// Waits until the votes that were open at the last stop are resolved (R69). Until then,
+    /// requests for their keys would be refused, and a count of keys could include half a
+    /// transaction. Stops waiting after [`BEGIN_MAX`] without progress.
     fn await_stored_votes(&self) {
         let mut open_count = self.transaction_counts().open_count;
         let mut progress_at = clock::now();

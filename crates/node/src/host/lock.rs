@@ -22,13 +22,13 @@ const PAUSE_COUNT: u32 = 10;
 /// yield costs a whole time slice, and only a thread that sleeps gets a turn between long holds.
 const YIELD_COUNT: u32 = 3;
 
-/// A thread yields once more for every this many operations in its batch, because it must copy them
-/// into the inbox if it does not get the lock. More yields would raise throughput a little, and
-/// make the slowest writes several times slower.
+/// A thread yields one more time for each this many operations in its batch, because it must copy
+/// them into the inbox if it does not get the lock. More yields would raise throughput a little,
+/// and make the slowest writes several times slower.
 const OPERATIONS_PER_YIELD: u32 = 16;
 
-/// Pause between two checks whether the sleepers with priority have had the lock: about one
-/// wake-up.
+/// Pause between two checks whether the sleeping threads with priority have taken the lock: about
+/// the time that a thread needs to wake.
 const PRIORITY_PAUSE: Duration = Duration::from_micros(50);
 
 impl Node {
@@ -54,8 +54,8 @@ impl Node {
         self.host.turns.sleep_in(|| self.host.core.lock().unwrap_or_else(|_| abort_after_panic()))
     }
 
-    /// Takes the lock if it is released soon: in the time of a few batches of `operation_count`
-    /// operations.
+    /// Takes the lock if it is released soon, which means within the time of a few batches of
+    /// `operation_count` operations.
     pub(super) fn lock_soon(&self, operation_count: usize) -> Option<MutexGuard<'_, Core>> {
         if simulation::with(|it| it.is_lock_contended()) == Some(true) {
             return None;

@@ -40,7 +40,8 @@ use crate::storage::adapter::NodeStorage;
 use crate::storage::unsynced_replies::UnsyncedReplies;
 use crate::{clock, wall_clock};
 
-/// What the lock guards: the state machine, and whatever must change in step with it.
+/// The state that the lock guards: the state machine, and everything that must change together with
+/// it.
 #[derive(Debug)]
 pub(crate) struct Core {
     /// The data connections with other servers.
@@ -64,7 +65,8 @@ pub(crate) struct Core {
     sync: SyncPolicy,
     /// The position up to which the state machine knows records to be durable.
     durable_position: u64,
-    /// The positions that are durable only after a sync, whatever the policy, in rising order.
+    /// The positions that become durable only through a sync, whatever the sync policy, in
+    /// ascending order.
     forced_syncs: VecDeque<u64>,
     /// Sends changes of the map to the thread that stores them.
     map_changes: Sender<Delta>,
@@ -132,8 +134,8 @@ impl Core {
         self.machine.pause_votes(until);
     }
 
-    /// Gives the state machine a request of a recorder, or of the server that takes a moment (the
-    /// commit points of all slots at one instant, R128).
+    /// Gives the state machine a request from a recorder, or from the server that is taking a
+    /// restore point (the commit points of all slots at one instant, R128).
     pub(crate) fn answer_history(
         &mut self,
         request: history::Request,
@@ -237,12 +239,12 @@ impl Core {
         }
     }
 
-    /// Ends a thread's turn under the lock: writes the appended records, and returns what is left
-    /// to do.
+    /// Ends a thread's turn under the lock: writes the appended records, and returns the effects
+    /// that remain to be executed.
     pub(super) fn end(&mut self) -> Effects {
         self.seal_due_batches();
-        // Write the staged records. If any were lost, all replies of this turn become *unknown*, or
-        // refusals where they report no write.
+        // Write the staged records. If any were lost, each reply of this turn becomes *unknown*, or
+        // a refusal if it reports no write.
         self.storage.flush();
         if self.storage.take_loss() && !mutant!("a write acknowledged that found no room") {
             self.machine.lose_events();
@@ -296,7 +298,7 @@ impl Core {
         std::mem::take(&mut self.effects)
     }
 
-    /// Has the state machine append the open batches that gain nothing by waiting (R197).
+    /// Tells the state machine to append the open batches that gain nothing by waiting (R197).
     #[inline]
     fn seal_due_batches(&mut self) {
         // Sealing can let waiting writes begin, which open further batches.
@@ -305,8 +307,8 @@ impl Core {
         }
     }
 
-    /// Reports to the state machine how far records are written. Relaxed writes wait for that
-    /// instead of a sync (R139).
+    /// Reports to the state machine how far records are written. Relaxed writes wait for this
+    /// report instead of a sync (R139).
     #[inline]
     fn report_written(&mut self) {
         while self.machine.awaits_write(self.storage.written()) && !self.storage.has_failed() {
@@ -348,10 +350,10 @@ impl Core {
     }
 
     /// The fast path for slots without other copies: commits the leading operations at once,
-    /// without copying them. Stops at the first that needs a full step, after one that halts the
-    /// batch, or when scripts have used up [`TURN_MAX`]. Returns how many were committed. Their
-    /// outcomes are delivered after the lock is released, and become *unknown* if the records
-    /// cannot be written.
+    /// without copying them. Stops at the first operation that needs a full step, after an
+    /// operation that halts the batch, or when scripts have used up [`TURN_MAX`]. Returns how many
+    /// operations were committed. Their outcomes are delivered after the lock is released, and
+    /// become *unknown* if the records cannot be written.
     pub(super) fn commit_first<'a>(
         &mut self,
         operations: impl Iterator<Item = Operation<'a>> + Clone,

@@ -55,7 +55,8 @@ use crate::node::Node;
 /// for.
 pub type BorrowedMap = arc_swap::Guard<Arc<Map>>;
 
-/// The state machine behind its lock, and what threads may know of it without the lock.
+/// The state machine behind its lock, and the facts about it that threads may read without the
+/// lock.
 #[derive(Debug)]
 pub(crate) struct Host {
     core: Mutex<Core>,
@@ -65,7 +66,7 @@ pub(crate) struct Host {
     map: Arc<ArcSwap<Map>>,
     /// Whether no other server holds copies of this server's slots.
     has_sole_copies: AtomicBool,
-    /// Hears of the changes of forms.
+    /// The callback for changes of a database's placement.
     form_watch: Mutex<Option<FormWatch>>,
     /// Whether writes waited for flow-control credit at the last tick.
     is_throttled: AtomicBool,
@@ -73,7 +74,7 @@ pub(crate) struct Host {
     has_full_peer: AtomicBool,
     /// When this server and all its peers last made progress.
     well_at: AtomicU64,
-    /// Whether the server has closed its connections to peers and the ECS for good.
+    /// Whether the server has permanently closed its connections to peers and the ECS.
     is_ending: AtomicBool,
     /// Sends requests for pages to the thread `pages`.
     pages: Sender<PageTicket>,

@@ -22,14 +22,15 @@ const INDEX_BITS: u32 = BATCH_COUNT_MAX.trailing_zeros();
 /// The bits of an [`OpId`] that hold the index of the place.
 const PLACE_BITS: u32 = 32 - INDEX_BITS;
 
-/// The positions of operations in their batch. Those of a single request need no allocation.
+/// The positions of operations in their batch. A single request's positions fit without an
+/// allocation.
 type Indexes = SmallVec<usize, 2>;
 
 /// Operations, divided into steps of the state machine. A step ends after an operation that may run
 /// long, such as a script, or after [`BATCH_COUNT_MAX`] operations.
 pub(super) type QueuedSteps = SmallVec<Queued, 1>;
 
-/// Operations of one batch, for one step: only the last may run long.
+/// The operations of one batch that are submitted in one step. Only the last of them may run long.
 #[derive(Debug)]
 pub(super) struct Queued {
     pub(super) batch: Arc<Outcomes>,
@@ -66,7 +67,7 @@ impl Queued {
         let (key, len, ask) = task.to_ask();
         self.len += key.len() + len;
         self.indexes.push(index);
-        // A transaction's steps have no key, and the default needs no allocation.
+        // A transaction's steps have no key, and `Bytes::default` needs no allocation.
         let key = if key.is_empty() { Bytes::default() } else { key.into() };
         self.operations.push((slot, key, ask, durability));
     }
@@ -136,11 +137,11 @@ struct Place {
     batch: Option<Arc<Outcomes>>,
     /// The operations' positions in the batch.
     indexes: Indexes,
-    /// A bit for each operation without an outcome.
+    /// A bit for each operation that has no outcome yet.
     open_bits: u128,
 }
 
-/// Outcomes that are not added to their batches yet.
+/// Outcomes that have not been added to their batches yet.
 #[derive(Debug, Default)]
 pub(super) struct Answers {
     /// Each outcome with its position in its batch.
@@ -194,7 +195,7 @@ impl OpenOperations {
         }
     }
 
-    /// Counts an operation that needed no place.
+    /// Counts an operation that was committed at once, and so needed no place in the table.
     pub(super) fn count_submitted(&mut self) {
         self.submitted_count += 1;
     }
@@ -236,7 +237,8 @@ impl Answers {
         }
     }
 
-    /// Adds the outcomes to their batches. No client may learn of them before `unsynced` is synced.
+    /// Adds the outcomes to their batches. No client may learn of them before the position
+    /// `unsynced` is synced.
     pub(super) fn deliver(self, unsynced: Option<u64>) {
         let mut outcomes = self.outcomes.into_iter();
         for (batch, count) in self.batches {

@@ -42,7 +42,7 @@ use crate::storage::metadata::{Metadata, MetadataError, with_freed_space};
 use crate::storage::unsynced_replies::UnsyncedReplies;
 use crate::storage::{Disk, folder_level};
 
-/// Requests for pages of records that may wait for the thread `pages`: a little more than the
+/// The maximum number of page requests that may wait for the thread `pages`: a little more than the
 /// number of concurrent transfers.
 const PAGE_COUNT_MAX: usize = 4096;
 
@@ -51,17 +51,17 @@ const PAGE_COUNT_MAX: usize = 4096;
 pub struct Start {
     /// The data folder.
     pub dir: PathBuf,
-    /// The store in it.
+    /// The store in the data folder.
     pub store: Store,
     /// The settings of the state machine.
     pub config: Config,
     /// How long a script may run outside the state machine's lock.
     pub long_run_max: Duration,
-    /// How often and how fast all files are read.
+    /// How often and how fast the scrubber reads all files.
     pub scrub: ScrubSettings,
-    /// The server's address for others.
+    /// The address at which others reach this server.
     pub address: String,
-    /// `None` for a standalone server.
+    /// The ECS's addresses. `None` for a standalone server.
     pub ecs_address: Option<EcsAddress>,
     /// The cluster's secret.
     pub secret: Option<Secret>,
@@ -133,7 +133,7 @@ impl Start {
         recovery: &Recovery,
         ends: Sender<End>,
     ) -> Result<(Arc<Node>, Threads), MetadataError> {
-        // Read what the folder knows, and record this start in it.
+        // Read the folder's stored state, and record this start in it.
         let is_standalone = metadata.is_none();
         let setting = feed::setting::load(&self.dir)?;
         let identity = self.begin(metadata.as_mut(), layout, recovery)?;
@@ -161,7 +161,7 @@ impl Start {
         if let Some(metadata) = &mut metadata {
             keep_unfinished(&mut machine, metadata, &self.store);
         }
-        // Gather what the state machine's lock guards.
+        // Assemble the state that the state machine's lock guards.
         let (heartbeats, renewals) = HeartbeatState::new(machine.terms(), heartbeat_interval);
         let heartbeats = Arc::new(heartbeats);
         let (map_changes, deltas) = unbounded();
@@ -221,9 +221,9 @@ impl Start {
         let mut is_complete = true;
         if let Some(metadata) = metadata {
             // Damaged records are fetched from other members (R80). If it is unknown which records
-            // are damaged, the copies are compared with theirs (R81). So after any damage the
-            // server counts as complete only if the map allows repairs, and each of its slots has
-            // another member that is not leaving.
+            // are damaged, this server's copies are compared with the other members' copies (R81).
+            // So after any damage the server counts as complete only if the map allows repairs, and
+            // each of its slots has another member that is not leaving.
             let is_whole = recovery.damage.is_empty() && !self.store.damage_counts().has_unnamed;
             let server = ServerId(self.store.server_id());
             is_complete = metadata.is_complete()
@@ -245,9 +245,9 @@ impl Start {
     }
 }
 
-/// Gives the state machine the copies whose transfer was unfinished at the last start, and stores
-/// those that are unfinished now, because the next map would hide their holes (R101). The server
-/// starts even if they cannot be stored.
+/// Tells the state machine which copies had an unfinished transfer at the last start, and stores
+/// the list of copies that are unfinished now. Without that list, the next map would hide that
+/// these copies lack records (R101). The server starts even if the list cannot be stored.
 fn keep_unfinished(machine: &mut Server, metadata: &mut Metadata, store: &Store) {
     let unfinished = machine.recall_unfinished(metadata.unfinished());
     if unfinished != metadata.unfinished()

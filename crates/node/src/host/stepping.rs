@@ -39,7 +39,7 @@ impl Node {
     /// wait for their commit (R170).
     pub(crate) fn hurry_syncs(&self) {
         self.with_core(|core| core.machine.hurry_syncs());
-        // The state machine acts on it in its next step.
+        // The state machine acts on the request in its next step.
         self.host.inbox.push_turn();
     }
 

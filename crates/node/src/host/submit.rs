@@ -33,7 +33,7 @@ use crate::simulation::{self, Delay, Signal};
 use crate::storage::conversions::engine_slot;
 use crate::storage::sync::SyncBy;
 
-/// Most rounds in a row in which one thread serves the inbox.
+/// The maximum number of consecutive rounds in which one thread serves the inbox.
 const ROUND_COUNT_MAX: usize = 8;
 
 /// Bytes that may wait in the inbox. Above this limit a thread waits for the lock, and does not
@@ -60,7 +60,8 @@ impl Node {
         let has_sole_copies = self.host.has_sole_copies.load(Ordering::Relaxed);
         let copied =
             if has_sole_copies { None } else { Some(Queued::copy(batch, operations.clone())) };
-        // Waiting for the lock pays only if it saves a copy that costs about as much as the work.
+        // Waiting for the lock is worthwhile only if it saves a copy that costs about as much as
+        // the work itself.
         let is_quick =
             copied.is_none() && !operations.clone().next().is_some_and(|it| it.may_run_long());
         let core = if is_write && self.host.inbox.is_paused() {
@@ -87,7 +88,8 @@ impl Node {
         let effects = Self::step(core, |core| {
             // The inbox may hold earlier operations of this connection.
             let is_next = self.host.inbox.deliver_some_to(core);
-            // Commit what needs no copy. Submit the rest, or queue it behind what still waits.
+            // Commit the operations that need no copy. Submit the rest, or queue them behind the
+            // batches that still wait.
             let may_commit = is_next && copied.is_none();
             let done_count =
                 if may_commit { core.commit_first(operations.clone(), batch) } else { 0 };
@@ -116,7 +118,7 @@ impl Node {
             if clock::since(*begun_at.get_or_insert_with(clock::now)) >= TURN_MAX {
                 break;
             }
-            // The thread that has the lock will handle the inbox next.
+            // If the lock is taken, its holder will serve the inbox next.
             let Some(core) = self.try_lock() else { return };
             let effects = Self::step(core, |core| {
                 self.host.inbox.deliver_some_to(core);
