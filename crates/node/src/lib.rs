@@ -23,8 +23,9 @@
 //! | `cache/` | evicts keys, holds up writes at a limit, and finds hot keys |
 //! | `metrics/` | counts and times, and what operators can ask |
 //!
-//! A [`Node`] holds them together. `clock` is the clock of leases, and [`wall_clock`] the time of
-//! day. `simulation` lets the simulator replace both, and decide which thread runs.
+//! A [`Node`] ties these parts together. `clock` is the clock for leases, and [`wall_clock`] gives
+//! the time of day. `simulation` lets the simulator replace both clocks, and decide which thread
+//! runs.
 
 #[macro_use]
 extern crate mutant;

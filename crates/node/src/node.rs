@@ -1,8 +1,8 @@
 //! The [`Node`], which every thread of a server shares. It holds the server's identity, its store,
 //! and the state of each mechanism.
 //!
-//! The fields of a mechanism's state are private to its folder. That folder also has the methods of
-//! `Node` that use them.
+//! The fields of a mechanism's state are private to that mechanism's folder. The folder also
+//! defines the methods of `Node` that use those fields.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ use crate::storage::Disk;
 #[derive(Debug)]
 pub struct Node {
     pub(crate) id: ServerId,
-    /// A random number that tells this process from earlier ones of the same server.
+    /// A random number that distinguishes this process from earlier processes of the same server.
     pub(crate) run_id: u64,
     /// The cluster's number, and its numbers of slots and of copies.
     pub(crate) welcome: Welcome,

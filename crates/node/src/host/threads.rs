@@ -47,7 +47,7 @@ pub struct Threads {
     threads: Vec<JoinHandle<()>>,
 }
 
-/// What the threads need to receive their work.
+/// The inputs through which the threads receive their work.
 pub(super) struct ThreadInputs {
     pub(super) accept_watch: AcceptWatch,
     /// Signals that lease renewals have arrived.

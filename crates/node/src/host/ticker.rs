@@ -1,5 +1,6 @@
-//! The thread `tick`. The state machine has no clock, so this thread gives it the time, and what
-//! has arrived on heartbeat connections. Leases depend on this thread, so it never syncs records.
+//! The thread `tick`. The state machine has no clock, so this thread gives it the time, and the
+//! messages that have arrived on heartbeat connections. Leases depend on this thread, so it never
+//! syncs records.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -60,7 +61,7 @@ impl Ticker {
             node.record_disk_failure();
         }
         let accepting = self.accept_watch.tick();
-        // During a slow sync, writes must still reach the state machine: it may have to refuse
+        // During a slow sync, writes must still reach the state machine, which may have to refuse
         // them.
         node.host.inbox.resume();
         // Step the state machine, and publish what other threads read without the lock.

@@ -1,5 +1,5 @@
-//! Keeps threads from starving at the state machine's lock, and counts the holds of the lock, which
-//! shows that the state machine is not stuck.
+//! Keeps threads from starving at the state machine's lock. Also counts how often the lock was
+//! held, which shows that the state machine is not stuck.
 //!
 //! A thread that has just released a lock usually takes it again before a sleeping one wakes. That
 //! is fast while holds are short. After a long hold, such as a script's, the threads that slept
@@ -9,7 +9,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// A hold of at least this length gives the sleepers priority. It is a hundred times the usual one.
+/// Holding the lock at least this long gives the sleeping threads priority. It is a hundred times
+/// the usual hold.
 const LONG_HOLD: Duration = Duration::from_millis(2);
 
 /// The bits of [`Turns::latecomers`] that count threads.
@@ -18,11 +19,11 @@ const COUNT_BITS: u32 = 32;
 /// The threads that sleep at the lock.
 #[derive(Debug, Default)]
 pub(super) struct Turns {
-    /// High bits: the number of the last long hold that threads slept through. Low bits: how many
-    /// of the sleepers arrived after it.
+    /// High bits: the sequence number of the last long hold that threads slept through. Low bits:
+    /// how many of the sleeping threads arrived after that hold.
     latecomers: AtomicU64,
-    /// How many threads that slept through a long hold still sleep. Only the lock's holder changes
-    /// it.
+    /// How many threads slept through a long hold and are still asleep. Only the lock's holder
+    /// changes this count.
     priority_count: AtomicU64,
     /// How often the state machine was stepped. Only the lock's holder changes it.
     step_count: AtomicU64,
@@ -40,7 +41,8 @@ impl Turns {
         guard
     }
 
-    /// Returns whether some sleepers have priority. The last of them checks the inbox afterwards.
+    /// Returns whether any sleeping threads have priority. The last of them checks the inbox after
+    /// its turn.
     pub(super) fn has_priority_sleepers(&self) -> bool {
         self.priority_count.load(Ordering::SeqCst) > 0
     }

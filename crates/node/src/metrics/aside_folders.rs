@@ -5,11 +5,12 @@
 use std::fs;
 use std::path::Path;
 
-/// The most folders in a list, which has the oldest. There is one for each incident.
+/// The maximum number of folders in a list; the oldest are listed. Each incident creates one
+/// folder.
 const FOLDER_COUNT_MAX: usize = 1000;
 
-/// Returns `name:bytes` for each such folder in `dir`, with commas between them. It is `-` if there
-/// is none, and `unknown` if `dir` cannot be read.
+/// Returns `name:bytes` for each `aside-<seconds>` folder in `dir`, separated by commas. Returns
+/// `-` if there is none, and `unknown` if `dir` cannot be read.
 #[must_use]
 pub fn list(dir: &Path) -> String {
     let Ok(entries) = fs::read_dir(dir) else { return "unknown".to_owned() };
@@ -24,12 +25,12 @@ pub fn list(dir: &Path) -> String {
     if described.is_empty() { "-".to_owned() } else { described.join(",") }
 }
 
-/// Returns whether a name is that of such a folder.
+/// Returns whether `name` has the form `aside-<seconds>`.
 pub(crate) fn is_aside(name: &str) -> bool {
     name.strip_prefix("aside-").is_some_and(|seconds| seconds.parse::<u64>().is_ok())
 }
 
-/// Returns the bytes of the files in a folder, or `None` if it is no folder.
+/// Returns the total size of the files in a folder, or `None` if `folder` is not a folder.
 fn files_len(folder: &Path) -> Option<u64> {
     let files = fs::read_dir(folder).ok()?.flatten().filter_map(|entry| entry.metadata().ok());
     Some(files.filter(fs::Metadata::is_file).map(|file| file.len()).sum())

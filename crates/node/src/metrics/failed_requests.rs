@@ -1,4 +1,4 @@
-//! Counts the requests that clients were told are refused, or have an unknown outcome.
+//! Counts the requests that were answered with a refusal or with an unknown outcome.
 //!
 //! A refusal counts only if the store's state caused it: a full disk, too few copies, a failover.
 //! An invalid request does not count, and neither does a redirection to another server.
@@ -32,7 +32,7 @@ pub fn note_unknown(count: usize) {
     UNKNOWN.fetch_add(count as u64, Relaxed);
 }
 
-/// Returns how many were refused, and how many unknown.
+/// Returns the number of refused requests, and the number of writes with an unknown outcome.
 pub fn counts() -> (u64, u64) {
     (REFUSED.load(Relaxed), UNKNOWN.load(Relaxed))
 }

@@ -1,8 +1,8 @@
-//! How long requests take, as histograms by kind.
+//! Latency histograms, one for each kind of request.
 //!
-//! Requests that arrive together are read, executed and answered together. So each of them counts
-//! with the time from that read until the replies to all are ready to be sent. The front end
-//! measures that.
+//! Requests that arrive together are read, executed and answered together. So all of them have the
+//! same latency: the time from that read until all their replies are ready to be sent. The front
+//! end measures this time.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -18,16 +18,16 @@ const BOUNDS_US: [u32; 16] = [
 /// Number of buckets.
 const BUCKET_COUNT: usize = BOUNDS_US.len() + 1;
 
-/// Number of shares, as in `request_counts`.
+/// The number of shards, as in `request_counts`.
 const SHARE_COUNT: usize = 16;
 
-/// The histograms of all connections, spread like the counts of requests.
+/// The histograms of all connections, sharded like the request counters.
 #[derive(Debug, Default)]
 pub struct Latencies {
     shares: [Share; SHARE_COUNT],
 }
 
-/// A share has its own cache lines.
+/// One shard of the histograms, aligned to cache lines of its own.
 #[derive(Debug, Default)]
 #[repr(align(64))]
 struct Share([Histogram; KIND_COUNT]);
@@ -39,8 +39,8 @@ struct Histogram {
 }
 
 impl Latencies {
-    /// Adds the requests of one read by connection number `session`: how many of each kind there
-    /// were, and how long they took.
+    /// Records the requests from one read of connection number `session`: how many there were of
+    /// each kind, and how long they took.
     pub fn add(&self, session: u64, counts: [u32; KIND_COUNT], took: Duration) {
         let index = usize::try_from(session).unwrap_or_default() % SHARE_COUNT;
         let Some(Share(histograms)) = self.shares.get(index) else { return };

@@ -1,4 +1,4 @@
-//! Counts and times, and the answers to questions about this server and its cluster.
+//! Metrics: counters, latencies, and the answers to queries about this server and its cluster.
 //!
 //! | file | what it does |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! What clients and operators can ask about the cluster: the map, and the state of slots.
+//! Answers clients' and operators' queries about the cluster: the map, and the state of slots.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use crate::clock;
 use crate::node::Node;
 
 impl Node {
-    /// Returns whether this server is the slot's primary in the present map.
+    /// Returns whether this server is the slot's primary in the current map.
     pub fn is_primary(&self, slot: bitcask::SlotId) -> bool {
         let slot = SlotId::new(slot.index());
         slot.is_some_and(|slot| {
@@ -63,8 +63,8 @@ impl Node {
         self.ecs.as_ref().map(|_| self.welcome.cluster)
     }
 
-    /// Returns the servers that are the primary of some slot, each with its first slot. With
-    /// `is_alive`, those that gossip has found dead are left out.
+    /// Returns the servers that are the primary of some slot, each with its first slot. If
+    /// `is_alive` is set, servers that gossip considers dead are left out.
     pub fn primaries(&self, is_alive: bool) -> BTreeMap<ServerId, SlotId> {
         if is_alive { self.live_primaries() } else { self.all_primaries() }
     }
@@ -96,7 +96,7 @@ impl Node {
         map.primaries_of(&map.slots_like(|_| true))
     }
 
-    /// Like [`all_primaries`](Self::all_primaries), without those that gossip has found dead.
+    /// Like [`all_primaries`](Self::all_primaries), without the servers that gossip considers dead.
     pub fn live_primaries(&self) -> BTreeMap<ServerId, SlotId> {
         let mut primaries = self.all_primaries();
         let dead = self.dead_servers();
@@ -104,9 +104,9 @@ impl Node {
         primaries
     }
 
-    /// Returns how many copies the ring asks of this server that it lacks, and that a running
-    /// primary can supply. If it replaces a server, the copies that others must make for that one
-    /// count too.
+    /// Returns how many copies the ring assigns to this server that it still lacks, and that a
+    /// running primary can supply. If this server replaces another, the copies that other servers
+    /// must make to replace that predecessor count too.
     pub fn awaited_copy_count(&self) -> usize {
         let map = self.map();
         let dead = self.dead_servers();
@@ -127,8 +127,8 @@ impl Node {
         awaited.count()
     }
 
-    /// Returns how many keys each database has in these slots: all plain ones, and the others up to
-    /// the highest that was used.
+    /// Returns how many keys each database has in these slots. The list covers all shared
+    /// databases, and the other databases up to the highest that was used.
     pub fn key_counts_of(&self, slots: &BTreeSet<bitcask::SlotId>) -> Vec<usize> {
         let all = self.store.key_counts_by_database(slots.iter().copied());
         let mut counts: Vec<_> = all.iter().map(|counts| counts.live).collect();
@@ -136,7 +136,7 @@ impl Node {
         counts
     }
 
-    /// Returns about how many bytes each database has in the slots that this server leads.
+    /// Returns the approximate size in bytes of each database in the slots that this server leads.
     pub fn own_database_lens(&self) -> Vec<u64> {
         let mut lens = self.disk.page_sizes().lens();
         for slot in self.map().slots_led_by(self.id).iter() {

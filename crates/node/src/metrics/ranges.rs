@@ -1,4 +1,5 @@
-//! The key ranges that clients of the line protocol route by. They are written once for each map.
+//! The key ranges by which clients of the line protocol route their requests. They are formatted
+//! once for each map.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -8,7 +9,7 @@ use protocol::{Range, write_ranges};
 
 use crate::node::Node;
 
-/// The key ranges that were asked for last.
+/// A cache of the key ranges that were last requested.
 #[derive(Debug, Default)]
 pub(crate) struct RangeCache(Mutex<Ranges>);
 

@@ -1,13 +1,13 @@
 //! Counts the slots that this server holds and serves. Visiting every slot would hold the lock for
-//! long. So one slot stands for all quiet ones of its replica set, and only the busy ones are
-//! visited (R98).
+//! too long. So one slot represents all quiet slots of its replica set, and only the busy slots are
+//! visited one by one (R98).
 
 use cluster::{Role, Server, ServerId, SlotId};
 
 use crate::clock;
 use crate::node::Node;
 
-/// The slots by this server's role, and by what it can do with them.
+/// Counts of slots, by this server's role in them and by whether it can read and write them.
 #[derive(Debug, Default)]
 pub(super) struct SlotCounts {
     pub(super) primary: u32,
@@ -20,8 +20,8 @@ pub(super) struct SlotCounts {
 }
 
 impl SlotCounts {
-    /// Counts all slots. For its own slots the server knows whether they are available. For others
-    /// it trusts gossip, which has found the servers for which `is_dead` holds.
+    /// Counts all slots. The server knows whether its own slots are available. For other slots it
+    /// relies on gossip: `is_dead` returns whether gossip considers a server dead.
     pub(super) fn of(machine: &Server, me: ServerId, is_dead: impl Fn(ServerId) -> bool) -> Self {
         let now = clock::now();
         let mut counts = Self::default();
@@ -31,10 +31,11 @@ impl SlotCounts {
             let can_read = machine.can_read(now, id);
             let can_write = machine.can_write(id);
             let is_available = match role {
-                // Without the leases of all its replicas it cannot read, and their acknowledgements
-                // will not come.
+                // A primary that cannot read lacks the lease of some replica, whose
+                // acknowledgements will not come either.
                 Role::Primary => can_write && can_read,
-                // A replica that is marked as differing serves no reads, but takes writes (R102).
+                // A replica whose copy is marked as differing serves no reads, but accepts writes
+                // (R102).
                 Role::Backup if slot.marks.of(me).is_none() => can_read,
                 Role::Backup | Role::None | Role::Learner => {
                     slot.primary.is_some() && !slot.members().any(&is_dead)
@@ -47,7 +48,8 @@ impl SlotCounts {
             counts.writable += count * u32::from(can_write);
             counts.unavailable += count as usize * usize::from(!is_available);
         };
-        // Count the busy slots of each replica set one by one, and the rest by their first.
+        // Count the busy slots of each replica set one by one. The first of the remaining slots
+        // represents them all.
         let quiet = machine.quiet_slots(now);
         for set in machine.map().replica_sets() {
             let mut alike = set.slots.clone();

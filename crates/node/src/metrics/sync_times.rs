@@ -1,4 +1,4 @@
-//! Times the sync calls of this process, so that a slow disk can be told from one that hangs (R28).
+//! Times the sync calls of this process, to distinguish a slow disk from a hung disk (R28).
 //!
 //! | syncs of | count as running | count as the slowest, and for a slow disk |
 //! |---|---|---|
@@ -21,7 +21,8 @@ const REMEMBER_FOR: Duration = Duration::from_secs(60);
 /// needs.
 const SLOW_FROM: Duration = Duration::from_millis(200);
 
-/// How many recent syncs decide that. A single slow one may have met a pause of the process.
+/// How many recent syncs decide whether the disk is slow. A single slow sync may be due to a pause
+/// of the process.
 const RECENT_COUNT: usize = 5;
 
 static SYNCS: Mutex<Syncs> = Mutex::new(Syncs::new());
@@ -34,7 +35,7 @@ thread_local! {
     };
 }
 
-/// Whose thread makes a sync call.
+/// The kind of thread that makes a sync call.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Caller {
     Server,
@@ -110,7 +111,8 @@ pub fn timed(sync: &dyn Fn() -> io::Result<()>) -> io::Result<()> {
     outcome
 }
 
-/// Returns the age of the running sync, and the slowest one of the last minute.
+/// Returns how long the oldest running sync has lasted, and the duration of the slowest sync of the
+/// last minute.
 pub fn times() -> SyncTimes {
     lock().times(Instant::now())
 }

@@ -15,20 +15,20 @@ use crate::peer::heartbeats::HeartbeatSession;
 use crate::peer::replication::PeerSession;
 use crate::peer::step_link::StepSession;
 
-/// Least time between two warnings. A refused server dials again many times a second, and so does
-/// every server that still expects another server at this address.
+/// The minimum time between two warnings. A refused server dials again many times a second, and so
+/// does every server that still expects another server at this address.
 const WARNING_EVERY: Duration = Duration::from_secs(10);
 
-/// The kind of a connection, as its first line shows.
+/// The kind of a connection, determined by its first line.
 #[derive(Debug)]
 pub enum Accepted {
     /// A client's connection. The line is its first request.
     Client,
-    /// A connection on which this other server forwards its clients' requests.
+    /// A connection on which the given server forwards its clients' requests.
     Forwarder(ServerId),
-    /// Any other connection of a server.
+    /// Any other connection from a server.
     Peer(Box<PeerConnection>),
-    /// A server's connection that is refused. The reply says why.
+    /// A connection from a server, which is refused. The reply says why.
     Refused,
 }
 

@@ -1,6 +1,6 @@
 //! Keeps one slow or dead server from holding up broadcasts. [`Audience`] decides what is sent to
-//! which server, whose answer a client waits for, and who must be told that it has missed messages
-//! (R56). It has no I/O.
+//! which server, whose answer a client waits for, and which servers must be told that they have
+//! missed messages (R56). It does no I/O.
 //!
 //! | a server | requests | its answers |
 //! |---|---|---|
@@ -22,7 +22,7 @@ use cluster::ServerId;
 /// at full speed.
 const UNANSWERED_LEN_MAX: usize = 64 << 20;
 
-/// About the memory that an unanswered request takes besides its bytes.
+/// The approximate memory overhead of an unanswered request, besides its own bytes.
 const REQUEST_HEAD_LEN: usize = 1024;
 
 /// What this server knows about the servers that it broadcasts to.
@@ -39,7 +39,7 @@ struct Recipient {
     has_gap: bool,
 }
 
-/// What a request carries.
+/// The size and kind of a broadcast request.
 #[derive(Clone, Copy, Debug)]
 pub struct Cargo {
     /// The request's length in bytes.
@@ -60,7 +60,8 @@ pub struct Sending {
 }
 
 impl Audience {
-    /// Returns how a request is sent, or `None` if it is dropped.
+    /// Begins a request to the server `to`. Returns how to send the request, or `None` if it must
+    /// be dropped.
     pub fn begin(&mut self, to: ServerId, cargo: Cargo) -> Option<Sending> {
         let recipient = self.0.entry(to).or_default();
         if recipient.unanswered_len >= UNANSWERED_LEN_MAX {
@@ -94,7 +95,8 @@ impl Audience {
         self.0.get(&server).is_none_or(|recipient| !recipient.is_silent)
     }
 
-    /// Returns the servers that need an empty request: to end their silence, or to learn of a gap.
+    /// Returns the servers that need an empty request as a probe: silent servers, and servers that
+    /// must be told of a gap.
     pub fn to_probe(&self) -> impl Iterator<Item = ServerId> {
         let is_due = |it: &Recipient| it.unanswered_len == 0 && (it.is_silent || it.has_gap);
         self.0.iter().filter(move |(_, it)| is_due(it)).map(|(id, _)| *id)

@@ -33,24 +33,24 @@ const HINTS: &[u8] = b"hints";
 /// takes.
 const ANSWER_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// How often a silent server is asked whether it is back.
+/// How often a silent server is probed to see whether it is back.
 const PROBE_EVERY: Duration = Duration::from_millis(200);
 
 /// Pause after sending hints. Further hints for the same name are merged meanwhile.
 const HINT_PAUSE: Duration = Duration::from_millis(1);
 
-/// Most names that wait to be sent as hints. Further hints are dropped, and their blocked clients
-/// find the change by polling.
+/// The maximum number of names that wait to be sent as hints. Further hints are dropped, and their
+/// blocked clients find the change by polling.
 const HINT_COUNT_MAX: usize = 4096;
 
 /// A broadcast that another server has sent.
 #[derive(Debug)]
 pub struct Broadcast<'r, 'a> {
-    /// Whether earlier messages of that server may have been lost.
+    /// Whether earlier messages from the sender may have been lost.
     pub has_gap: bool,
     /// Names that clients may be waiting for.
     pub hints: &'r [Arg<'a>],
-    /// What was given to [`Node::broadcast`].
+    /// The words that the sender passed to [`Node::broadcast`].
     pub words: &'r [Arg<'a>],
 }
 
@@ -68,7 +68,7 @@ impl<'r, 'a> Broadcast<'r, 'a> {
     }
 }
 
-/// What a server keeps for its broadcasts.
+/// A server's state for sending broadcasts.
 #[derive(Debug)]
 pub(crate) struct Broadcasts {
     audience: Arc<Mutex<Audience>>,
@@ -191,8 +191,8 @@ impl Node {
                 recv(probes) -> _ => true,
                 recv(self.peers.broadcasts.woken) -> _ => false,
             };
-            // A probe goes to the servers that are silent or have a gap. Hints go to those that
-            // answer.
+            // A probe goes to the servers that are silent or have a gap. Hints go to the servers
+            // that are answering.
             let map = self.map();
             let mut hints = BTreeSet::new();
             let mut audience = lock(&self.peers.broadcasts.audience);
@@ -213,8 +213,8 @@ impl Node {
         }
     }
 
-    /// Returns the receivers of a broadcast. A server that has left is among them, because its
-    /// subscribers must hear messages until it has closed their connections.
+    /// Returns the receivers of a broadcast. They include servers that have left the ring, because
+    /// such a server's subscribers must get messages until it has closed their connections.
     fn others<'m>(&self, map: &'m Map) -> impl Iterator<Item = ServerId> + use<'m> {
         let own = self.id;
         let is_ending = self.is_ending();

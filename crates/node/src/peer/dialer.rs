@@ -27,8 +27,9 @@ const GOSSIP_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// credit or a slow disk.
 const FORWARDING_WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Bytes of records or requests that may wait for a peer. Credit and the clients' input budget
-/// limit them long before this. It must hold everything that is sent again on a new connection.
+/// The maximum bytes of records or requests that may be queued for a peer. Flow-control credit and
+/// the clients' input budget limit the queue long before this. The queue must hold everything that
+/// is sent again on a new connection.
 const QUEUE_LEN_MAX: usize = 1 << 30;
 
 /// Beginning of the greeting that a server of the dialect `tum` sends on every connection, before
@@ -91,8 +92,8 @@ impl Purpose {
 }
 
 impl Node {
-    /// Returns whether a server's process has ended: its port refuses a connection now. Silence
-    /// proves nothing. This waits for up to [`CONNECT_TIMEOUT`].
+    /// Returns whether a server's process has ended, which is the case if its port refuses a
+    /// connection. A timeout proves nothing. Blocks for up to [`CONNECT_TIMEOUT`].
     #[must_use]
     pub fn has_ended(&self, server: ServerId) -> bool {
         let map = self.map();

@@ -1,8 +1,9 @@
 //! Runs this server's side of the [fence](cluster::fence), which shuts out a server that has missed
-//! a change of the applications (R177).
+//! a change to the applications (R177).
 //!
-//! A link of requests or of steps has a stamp before its first request, and again whenever the
-//! stamp has changed. A stamp gets no reply.
+//! A server sends its *stamp*, the revision of the settings that it has confirmed and the fence
+//! that it knows, on each link for requests or steps. The stamp precedes the first request, and is
+//! sent again whenever it has changed. A stamp gets no reply.
 
 use std::collections::BTreeSet;
 use std::sync::{MutexGuard, PoisonError};
@@ -24,7 +25,7 @@ pub(super) struct FenceState {
     fence: Fence,
     /// The revision of the settings that was read last.
     revision: u64,
-    /// The numbers of the connections that have lost their application.
+    /// The numbers of the connections whose access to their application has been revoked.
     outdated: BTreeSet<u64>,
 }
 
@@ -35,7 +36,7 @@ pub(super) fn stamp_request(stamp: Stamp) -> Vec<u8> {
     request
 }
 
-/// Returns the stamp in another server's request, if it is one.
+/// Returns the stamp if `args` is another server's stamp request.
 #[must_use]
 pub fn read_stamp(args: &[Arg<'_>]) -> Option<Stamp> {
     match args {
@@ -49,9 +50,11 @@ impl Node {
         self.peers.fence.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes the settings that this server has just read, before any client can log in by them.
+    /// Records the settings that this server has just read. Call this before any client can log in
+    /// with them.
     pub fn note_settings_read(&self, read: SettingsRead) {
-        // The state machine's lock comes first, because its holder may send on a link.
+        // Take the state machine's lock before the fence's, because a thread that holds the former
+        // may send on a link.
         self.with_core(|core| {
             let mut state = self.fence_state();
             state.fence.note_read(read);
@@ -65,9 +68,10 @@ impl Node {
         self.fence_state().fence.assume_closed_site();
     }
 
-    /// Renews this server's stamp, and returns the revision of the settings that it confirms.
-    /// `outlasted_by_none` returns the newest revision that no connection outlasts. It is called
-    /// under a lock, so that no thread stores an older result after a newer one.
+    /// Updates this server's stamp, and returns the revision of the settings that the server
+    /// confirms. `outlasted_by_none` returns the newest revision for which all revoked connections
+    /// are closed. It is called under a lock, so that no thread stores an older result after a
+    /// newer one.
     pub fn confirm_settings(&self, outlasted_by_none: impl FnOnce() -> Option<u64>) -> Option<u64> {
         let mut state = self.fence_state();
         let revision = outlasted_by_none()?;
@@ -86,36 +90,36 @@ impl Node {
         }
     }
 
-    /// Returns what this server states on its links.
+    /// Returns the stamp that this server sends on its links.
     pub fn stamp(&self) -> Stamp {
         self.fence_state().fence.stamp()
     }
 
-    /// Returns the stamp for a request that is sent now, if the format level allows one.
+    /// Returns the stamp for a request that is sent now, if the format level supports stamps.
     pub(super) fn stamp_to_send(&self, map: &Map) -> Option<Stamp> {
         map.allows(Feature::Fence).then(|| self.stamp())
     }
 
-    /// Returns a pass for the requests that a server sends under a stamp; `None` if that server is
-    /// behind the fence.
+    /// Returns a pass that admits the requests which `sender` sends with `stamp`. Returns `None` if
+    /// the sender is behind the fence.
     pub fn admit_stamp(&self, sender: ServerId, stamp: Stamp) -> Option<Pass> {
         let map = self.borrow_map();
         self.fence_state().fence.admit(sender, stamp, &map)
     }
 
-    /// Returns whether this server has read a fence that it is behind.
+    /// Returns whether this server is behind the fence in the settings that it has read.
     pub fn is_behind_fence(&self) -> bool {
         self.fence_state().fence.is_behind()
     }
 
-    /// Notes that the connection with this number has lost its application.
+    /// Notes that the connection with this number has lost access to its application.
     pub fn note_outdated_connection(&self, number: u64) {
         self.fence_state().outdated.insert(number);
     }
 
-    /// Returns how long a connection may still search for replies, if it keeps this server behind
-    /// the fence. No request of it will ever be admitted, and none of the other connections' until
-    /// it has ended.
+    /// If the connection with this number keeps this server behind the fence, returns how long it
+    /// may keep retrying to learn the replies to its writes. None of its requests will ever be
+    /// admitted, and the other connections' requests are not admitted until it has ended.
     pub(crate) fn search_max_behind_fence(&self, number: u64) -> Option<Duration> {
         let state = self.fence_state();
         let is_shut_out = state.fence.is_behind() && state.outdated.contains(&number);

@@ -24,11 +24,12 @@ use crate::peer::fence::stamp_request;
 use crate::peer::step_link::{StepTag, read_frame, stamp_frame};
 use crate::request::outcomes::{OperationOutcome, ReplyTo};
 
-/// Links to each server for most [`Lane`]s. The lanes of broadcasts and steps use one.
+/// The number of links to each server in most [`Lane`]s. The lanes for broadcasts and steps use one
+/// link each.
 const LINKS_PER_LANE: u64 = 2;
 
-/// Most links to each server for searches. A link answers in order, so a search takes an idle one.
-/// Each link in use costs the other server a thread.
+/// The maximum number of links to each server for searches. A link answers in order, so a search
+/// takes an idle link. Each link in use costs the other server a thread.
 const SEARCH_LINK_COUNT_MAX: u64 = 16;
 
 /// The kinds of requests that share links.
@@ -40,7 +41,7 @@ pub(crate) enum Lane {
     Writes,
     /// Writes to relaxed databases, which must not wait behind a sync (R144).
     RelaxedWrites,
-    /// Writes that may have to wait for credit while small ones pass.
+    /// Large writes, which may have to wait for flow-control credit while small writes pass.
     LargeWrites,
     /// Messages and hints for all servers (`broadcast`). They use one link, which keeps their
     /// order.
@@ -49,18 +50,18 @@ pub(crate) enum Lane {
     Steps,
 }
 
-/// Pause after a connection has ended, in which commands for that server fail at once.
+/// After a link has ended, commands for its server fail at once for this long.
 const REDIAL_PAUSE: Duration = Duration::from_millis(50);
 
 /// The pause after a server has refused the link. The usual cause is a wrong secret, or another
 /// program at its address, which will not change soon.
 const REFUSED_PAUSE: Duration = Duration::from_secs(2);
 
-/// The way that requests take to another server.
+/// The route that requests take to another server.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Route<'m> {
     pub(crate) to: ServerId,
-    /// The map with that server's address.
+    /// The map that contains the address of `to`.
     pub(crate) map: &'m Map,
     pub(crate) lane: Lane,
     /// Selects one of the lane's links, so that a connection's requests stay in order.
@@ -81,7 +82,7 @@ pub(super) enum Matching {
     ByTag(StepTag),
 }
 
-/// The links of a server.
+/// This server's links to other servers.
 #[derive(Debug, Default)]
 pub(super) struct Links(Mutex<BTreeMap<LinkName, Arc<Link>>>);
 
@@ -153,7 +154,7 @@ impl Link {
                 state.tagged.insert(tag, reply_to);
             }
         }
-        // A changed stamp goes first.
+        // If the stamp has changed, send it before the requests.
         let stamp = stamp.filter(|stamp| state.stamp.replace(*stamp) != Some(*stamp));
         let stamp = stamp.map_or_default(|stamp| match matching {
             Matching::InOrder => stamp_request(stamp),
@@ -164,7 +165,7 @@ impl Link {
             out.extend_from_slice(requests);
         };
         if let Some(sender) = state.sender.clone() {
-            // Queued under the lock, so that the requests have the order of `waiting`.
+            // Queue under the lock, so that the requests are sent in the order of `waiting`.
             sender.queue(append);
             drop(state);
             sender.flush();
@@ -174,8 +175,8 @@ impl Link {
         true
     }
 
-    /// Sends what is queued, because the other server has accepted the connection. Returns `false`
-    /// if the link was ended while it was being dialled.
+    /// Marks the link as accepted by the other server, and sends the queued requests. Returns
+    /// `false` if the link was ended while it was being dialled.
     fn open(&self, sender: &Sender) -> bool {
         let mut state = self.lock();
         if state.ended_until.is_some() {
@@ -274,8 +275,8 @@ impl Links {
         let old = links.insert(name, Arc::clone(&link));
         drop(links);
         if let Some(old) = old {
-            // Close the old link from here. A hung process keeps its connections open, even when
-            // its successor runs elsewhere.
+            // Close the old link from this side. A hung process keeps its connections open, even
+            // when its successor runs elsewhere.
             old.end(Duration::ZERO);
         }
         FoundLink { link, is_new: true }
@@ -287,7 +288,8 @@ impl Links {
         if lane != Lane::Searches {
             return name_of(connection_number % LINKS_PER_LANE);
         }
-        // The first of the least busy links, so that a further one is dialled only when needed.
+        // Choose the first of the least busy links, so that another link is dialled only when
+        // needed.
         let links = self.lock();
         let waiting_count = |name: &_| links.get(name).map_or(0, |link| link.lock().waiting.len());
         (0..SEARCH_LINK_COUNT_MAX).map(name_of).min_by_key(waiting_count).unwrap_or(name_of(0))
@@ -303,7 +305,8 @@ impl Links {
 }
 
 impl Node {
-    /// Sends requests to another server, which answers them in order. It does not wait.
+    /// Sends requests to another server, which answers them in order. Does not wait for the
+    /// replies.
     pub(crate) fn forward(self: &Arc<Self>, route: Route<'_>, requests: &[u8], reply_to: ReplyTo) {
         self.send_on_link(route, requests, reply_to, Matching::InOrder);
     }
@@ -342,7 +345,8 @@ impl Node {
 #[derive(Debug)]
 struct LinkSession {
     link: Arc<Link>,
-    /// Whether the greeting may come that a server of the dialect `tum` sends on every connection.
+    /// Whether the input may begin with the greeting that a server of the dialect `tum` sends on
+    /// every connection.
     may_get_greeting: bool,
     /// The link gets this sender only when the other server has accepted the connection. Another
     /// program at that address could mistake lines in clients' values for requests.

@@ -15,8 +15,9 @@
 //! how this server sees the others, also while the ECS is down.
 //!
 //! Messages to a server use one connection, opened by either side. If both sides dial at once, each
-//! only receives, and answers pulls, on the other's connection. When [`CONNECTION_COUNT_MAX`] were
-//! opened from here, the least recently used one is closed for the next.
+//! uses the other's connection only to receive and to answer pulls. When this server has opened
+//! [`CONNECTION_COUNT_MAX`] connections, it closes the least recently used one before it opens
+//! another.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -41,10 +42,10 @@ const TICK: Duration = Duration::from_millis(50);
 /// Interval between two measurements of this server's load.
 const LOAD_EVERY: Duration = Duration::from_secs(1);
 
-/// Most bytes that may be queued while a connection is being opened: a few messages.
+/// The maximum bytes that may be queued while a connection is being opened: a few messages.
 const QUEUED_LEN_MAX: usize = 16 << 10;
 
-/// Longest line in bytes, for a change of the map.
+/// The maximum length of a line in bytes. The longest line carries a change of the map.
 pub(super) const LINE_LEN_MAX: usize = DELTA_LEN_MAX + 64;
 
 /// A server in the answer to `members`.
@@ -61,11 +62,12 @@ struct MemberView {
     told_ms_ago: u64,
 }
 
-/// Most connections that this server opens for gossip. That covers every server of a small cluster.
-/// In a large one, the least recently used connection is closed for the next.
+/// The maximum number of connections that this server opens for gossip. That covers every server of
+/// a small cluster. In a large cluster, the least recently used connection is closed to make way
+/// for the next.
 const CONNECTION_COUNT_MAX: usize = 64;
 
-/// A cluster server's gossip state.
+/// The gossip state of a server in a cluster.
 #[derive(Debug, Default)]
 pub(crate) struct GossipState {
     state: Mutex<State>,
@@ -174,7 +176,7 @@ impl State {
         }
     }
 
-    /// Closes the least recently used connection if the limit allows no other.
+    /// Closes the least recently used outgoing connection if their number has reached the limit.
     fn close_oldest_if_full(&mut self) {
         let outgoing = || self.connections.iter().filter(|(_, connection)| connection.is_outgoing);
         if outgoing().count() < CONNECTION_COUNT_MAX {

@@ -7,7 +7,7 @@
 //! opened there:  that line ─▶ own terms ─▶ the peer's terms ─▶ heartbeats
 //! ```
 //!
-//! The *terms* are a connection's handshake.
+//! `Terms` is the message that serves as a connection's handshake.
 //!
 //! The thread that sends heartbeats is also a watchdog: it ends the process if the state machine's
 //! lock is never released.
@@ -34,7 +34,7 @@ const IDLE_MAX: Duration = Duration::from_secs(60);
 /// that hangs.
 const LAST_LINE_MAX: Duration = Duration::from_secs(1);
 
-/// The state that the threads of heartbeats share with the state machine.
+/// The state that the heartbeat threads share with the state machine.
 #[derive(Debug)]
 pub(crate) struct HeartbeatState {
     /// The handshake that this server sends on each connection.
@@ -46,7 +46,8 @@ pub(crate) struct HeartbeatState {
     ticker: Sender<()>,
 }
 
-/// What the lock guards. Its holder does not sync, parse values or take the state machine's lock.
+/// The state that the lock guards. The lock's holder never syncs, parses values or takes the state
+/// machine's lock.
 #[derive(Debug)]
 struct State {
     heartbeats: Heartbeats,
@@ -70,7 +71,7 @@ impl HeartbeatState {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns what has arrived for the state machine since the last call.
+    /// Returns the events that have arrived for the state machine since the last call.
     pub(crate) fn take_events(&self) -> Vec<Event> {
         self.lock().heartbeats.take_events()
     }
@@ -100,9 +101,9 @@ impl HeartbeatState {
         std::mem::take(&mut self.lock().senders).into_values().collect()
     }
 
-    /// Wakes the ticker, which gives the state machine what has arrived.
+    /// Wakes the ticker, which passes the received events to the state machine.
     fn wake_ticker(&self) {
-        // If the ticker was woken already, or has ended, nothing more is needed.
+        // A failure is harmless: the ticker was woken already, or has ended.
         self.ticker.try_send(()).unwrap_or_default();
     }
 }

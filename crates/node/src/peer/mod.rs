@@ -1,4 +1,5 @@
-//! The connections with other servers. Each kind has a file, with both of its ends.
+//! The connections with other servers. Each kind of connection has one file, which implements both
+//! of its ends.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -43,13 +44,14 @@ use crate::peer::gossip::GossipState;
 use crate::peer::heartbeats::HeartbeatState;
 use crate::peer::unreachable::UnreachablePeers;
 
-/// Limits for lines between servers: the longest that any server's clients may cause.
+/// Limits for lines between servers. They allow the longest key and value that any server's clients
+/// may send.
 const LIMITS: protocol::Limits = protocol::Limits {
     key_len_max: bitcask::Config::KEY_LEN_CEILING,
     value_len_max: bitcask::Config::VALUE_LEN_CEILING,
 };
 
-/// What a server keeps about the others, outside the state machine's lock.
+/// A server's state about its peers, outside the state machine's lock.
 #[derive(Debug)]
 pub(crate) struct Peers {
     heartbeats: Arc<HeartbeatState>,

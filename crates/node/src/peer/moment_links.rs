@@ -1,10 +1,10 @@
-//! The links on which a server takes a *moment*: the commit points of all slots at one instant. The
-//! server asks all primaries to note their commit points and stop committing, and releases them
-//! when all have answered (R128).
+//! The links on which a server takes a restore point (*moment* in the code): the commit points of
+//! all slots at one instant. The server asks all primaries to note their commit points and stop
+//! committing, and releases them when all have answered (R128).
 //!
-//! Each is a [link for steps](super::step_link) that serves a single moment and nothing else, so
-//! that no other request delays the pause. A request is a frame with a reserved tag, and a reply is
-//! a line.
+//! Each link is a [link for steps](super::step_link) that serves a single restore point and nothing
+//! else, so that no other request prolongs the pause. A request is a frame with a reserved tag, and
+//! a reply is a line.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,10 +19,11 @@ use crate::node::Node;
 use crate::peer::dialer::{Purpose, TUM_GREETING, Target};
 use crate::peer::step_link::{MOMENT_TAG, frame_of};
 
-/// How long a moment waits for its links to open. The moment is void if one is missing.
+/// How long a restore point waits for its links to open. The restore point is incomplete if a link
+/// is missing.
 const OPEN_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// The open links of one moment. They are closed when this is dropped.
+/// The open links of one restore point. Dropping this value closes them.
 #[derive(Debug)]
 pub(crate) struct MomentLinks {
     senders: BTreeMap<ServerId, Sender>,
@@ -35,15 +36,16 @@ pub(crate) struct MomentLinks {
 /// This server's end of a link.
 struct MomentSession {
     peer: ServerId,
-    /// Receives the link's sender when the peer has accepted it, or `None` if it has not.
+    /// Receives the link's sender when the peer has accepted the link, or `None` if the peer has
+    /// not.
     opened: crossbeam_channel::Sender<(ServerId, Option<Sender>)>,
     events: crossbeam_channel::Sender<TakerEvent>,
     is_open: bool,
 }
 
 impl MomentLinks {
-    /// Connects to these servers, and waits until each has accepted or failed, at most for
-    /// `OPEN_WAIT_MAX`. The result has only the links that were accepted.
+    /// Connects to `peers`, and waits until each has accepted or failed, for at most
+    /// `OPEN_WAIT_MAX`. The result contains only the links that were accepted.
     pub(crate) fn open(node: &Arc<Node>, map: &Map, peers: &BTreeSet<ServerId>) -> Self {
         let (opened, outcomes) = unbounded();
         let (event_sender, events) = unbounded();
@@ -76,7 +78,7 @@ impl MomentLinks {
         is_open
     }
 
-    /// Returns the next answer or failure, or a tick if none comes in this time.
+    /// Returns the next answer or failure, or a tick if neither arrives within `wait`.
     pub(crate) fn next_event(&self, wait: Duration) -> TakerEvent {
         self.events.recv_timeout(wait).unwrap_or(TakerEvent::Tick)
     }

@@ -10,13 +10,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use cluster::{Endpoint, ServerId};
 
-/// The servers whose names resolve to other addresses than the map has.
+/// The servers whose names resolve to a different address from the one in the map.
 #[derive(Debug, Default)]
 pub(super) struct MovedPeers(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// The address in the map, and the one that is used instead.
+    /// For each such server, its address in the map and the address that is used instead.
     moves: BTreeMap<ServerId, (String, SocketAddr)>,
     /// The servers whose names are being looked up. A hung resolver thus blocks only one thread per
     /// server.
@@ -28,7 +28,7 @@ impl MovedPeers {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns where to connect to a server that the map has at `listed`.
+    /// Returns the address at which to connect to a server whose address in the map is `listed`.
     pub(super) fn address_of(&self, server: ServerId, listed: &str) -> String {
         match self.state().moves.get(&server) {
             Some((from, to)) if from == listed => to.to_string(),
@@ -51,8 +51,7 @@ impl MovedPeers {
         resolve: impl FnOnce() -> Vec<SocketAddr>,
     ) {
         let mut state = self.state();
-        // The two addresses are tried in turn, because the resolver may be the one that is out of
-        // date.
+        // Alternate between the two addresses, because it may be the resolver that is out of date.
         if failed != listed {
             state.moves.remove(&server);
             return;

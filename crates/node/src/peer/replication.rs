@@ -22,7 +22,8 @@ use crate::node::Node;
 use crate::peer::LIMITS;
 use crate::peer::dialer::{Purpose, TUM_GREETING, refusal_line};
 
-/// Most messages for which a connection keeps its buffer: as many as an ordinary read brings.
+/// The maximum capacity, in messages, that a connection's buffer keeps between reads: as many as an
+/// ordinary read brings.
 const KEPT_MESSAGE_COUNT_MAX: usize = 512;
 
 /// The open data connections. They are under the state machine's lock, which orders their messages.
@@ -176,7 +177,7 @@ impl PeerSession {
         }
     }
 
-    /// Identifies a connection that the peer opened by its first message.
+    /// If the peer opened the connection, identifies the link from its first message.
     fn learn_link(&mut self, first: &Message, replies: &mut Replies) -> Result<(), &'static str> {
         if self.link.is_some() {
             return Ok(());

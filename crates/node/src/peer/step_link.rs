@@ -61,7 +61,7 @@ pub(super) fn read_frame<T: Wire>(frame: &[u8]) -> Option<(StepTag, T)> {
 }
 
 impl Node {
-    /// Sends steps to another server. It does not wait.
+    /// Sends steps to another server. Does not wait for the replies.
     pub(crate) fn forward_steps(
         self: &Arc<Self>,
         to: ServerId,
@@ -80,7 +80,7 @@ impl Node {
 pub(crate) struct StepSession {
     node: Arc<Node>,
     sender: Sender,
-    /// The other server, and its last stamp.
+    /// The server that sends the steps. `stamp` is the last stamp that it has sent.
     from: ServerId,
     stamp: Stamp,
 }
@@ -97,7 +97,8 @@ impl StepSession {
         Self { node: Arc::clone(node), sender, from, stamp: Stamp::UNSTATED }
     }
 
-    /// Executes `frame` and returns `true` if it is a request for a moment.
+    /// Executes `frame` and returns `true` if it is a request that belongs to taking a restore
+    /// point.
     fn answer_moment(&self, frame: &[u8]) -> bool {
         let Some(mut bytes) = frame.splitn(2, |byte| *byte == b'\n').nth(1) else { return false };
         if u64::take(&mut bytes) != Some(MOMENT_TAG.0) {

@@ -8,7 +8,7 @@ use cluster::{Event, SlotId};
 use crate::node::Node;
 use crate::storage::conversions::{engine_slot, ring_slots};
 
-/// Most slots in which one step of the state machine removes a client's entries.
+/// The maximum number of slots from which one step of the state machine removes a client's entries.
 const FORGET_COUNT_MAX: usize = 64;
 
 /// Client ids that no connection uses now, each with its last request number. Later connections

@@ -131,7 +131,7 @@ pub trait RoutedRequest {
     fn set_time(&mut self, now_ms: u64);
 
     /// Renames the request's keys if a database's placement, pinned or spread, has changed (R106).
-    /// Returns whether it has, in which case the route may have changed too.
+    /// Returns whether the placement has changed, in which case the route may have changed too.
     fn follow_forms(&mut self, _server: &impl ServerView) -> bool {
         false
     }

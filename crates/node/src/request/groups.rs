@@ -2,7 +2,8 @@
 //! same keys, and commit as one transaction. The first connection of a group leads it. Its thread
 //! coordinates the transaction and runs all members, while the other connections' threads wait.
 //!
-//! The reads of one connection run in the same way when they are a snapshot, but nobody joins them.
+//! The reads of one connection run in the same way when they form a snapshot, but no other
+//! connection joins them.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -88,7 +89,7 @@ pub(super) fn execute_in_group<R: AnyWay>(
     let shared = host.requests();
     let groups = &shared.groups;
 
-    // If nobody else uses these keys, the requests need no group.
+    // If no other request uses these keys, the requests need no group.
     if let Some(id) = try_ungrouped(shared, candidates, requests) {
         let grouped = Grouped { replies: Vec::new(), rest: Rest::Ungrouped };
         let keys = KeysInUse { groups: Arc::clone(groups), id };
