@@ -1,9 +1,9 @@
-//! Lets the simulator run a server's code, one thread at a time and in virtual time: the path of
-//! requests in a cluster, and all of a standalone server.
+//! Hooks that let the simulator run a server's code, one thread at a time and in virtual time. In a
+//! cluster they cover the path of requests. For a standalone server they cover everything.
 //!
-//! A thread that has [entered](enter) an [`Environment`] takes the time from it and waits in it. In
-//! all other threads these functions do nothing. Without the feature `mutants`, which only tests
-//! use, the compiler removes them.
+//! A thread that has [entered](enter) an [`Environment`] gets its time from that environment, and
+//! waits through it. In all other threads these functions do nothing. Without the feature
+//! `mutants`, which only tests use, the compiler removes them.
 //!
 //! A simulated thread must not block in any other way, nor wait here while it holds a lock.
 
@@ -88,11 +88,11 @@ impl GroupEnd {
 /// The simulator's replacement for the operating system. It also observes runs and appended
 /// records. The methods with defaults are needed only to simulate a whole server.
 pub trait Environment {
-    /// Returns the time of leases.
+    /// Returns the time of the lease clock.
     fn now(&self) -> Time;
     /// Returns the time since 1970.
     fn time_of_day(&self) -> Duration;
-    /// Returns the first microsecond that `TIME` has not shown.
+    /// Returns the first microsecond that the command `TIME` has not returned yet.
     fn unused_us(&self) -> &AtomicU64;
     /// Wakes all threads that wait for a signal.
     fn signal(&self, signal: Signal);
@@ -100,7 +100,8 @@ pub trait Environment {
     fn delay(&self, delay: Delay);
     /// Calls `run` for a request, and returns the reply that its client gets.
     fn watch_run(&self, request: RunOf, records: &mut dyn Records, run: RunOn<'_>) -> Vec<u8>;
-    /// Notes the end of a batch's run. A group has the replies of the members that it has kept.
+    /// Notes the end of a batch's run. For a group, `group` holds the replies of the members that
+    /// it has kept.
     fn note_batch_run(&self, group: Option<Vec<&[u8]>>);
     /// Notes how a group has ended.
     fn note_group_end(&self, _end: GroupEnd) {}
@@ -122,7 +123,7 @@ pub trait Environment {
     fn note_append(&self, _error: Option<&Error>) {}
 }
 
-/// A thread is simulated until this is dropped.
+/// A guard. The thread is simulated until the guard is dropped.
 #[derive(Debug)]
 pub struct Entered(());
 

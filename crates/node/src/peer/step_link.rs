@@ -34,8 +34,8 @@ const FRAMING_LEN_MAX: usize = 16;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct StepTag(u64);
 
-/// The tag of the requests for a [moment](super::moment_links). The counter of ordinary tags never
-/// reaches this value.
+/// The tag of the requests that take a restore point (`moment_links.rs`). The counter of ordinary
+/// tags never reaches this value.
 pub(super) const MOMENT_TAG: StepTag = StepTag(u64::MAX);
 
 /// The tag of a [stamp](super::fence).

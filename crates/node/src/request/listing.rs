@@ -14,7 +14,7 @@ use crate::{clock, wall_clock};
 /// ended: a fraction of a sync.
 const CHECK_EVERY: Duration = Duration::from_micros(200);
 
-/// What was found in slots whose keys are complete here.
+/// The results of listing the slots whose keys are complete at this server.
 #[derive(Debug, Default)]
 pub struct Listed<T> {
     /// The slots that were listed.
@@ -24,7 +24,7 @@ pub struct Listed<T> {
 }
 
 impl Node {
-    /// Calls `list` with this primary's quiet slots, and returns its results for those that are
+    /// Calls `list` with this primary's quiet slots, and returns its results for the slots that are
     /// still quiet afterwards. Never waits (R98).
     pub(super) fn list_quiet_slots<T>(
         &self,
@@ -89,8 +89,8 @@ impl Node {
         }
     }
 
-    /// Returns whether what was listed since a mark is complete. This server may have lost the slot
-    /// meanwhile.
+    /// Returns whether the keys that were listed since `mark` are complete. They may not be,
+    /// because this server may have lost the slot meanwhile.
     pub fn confirm_list(&self, mark: &ListMark) -> bool {
         self.inspect(|core| core.machine().list_state(clock::now(), mark) == ListState::Ready)
     }

@@ -73,8 +73,8 @@ impl Node {
                 ended.push((index, outcome));
                 continue;
             }
-            // Reads at this server's replicas are of other slots, so they have no order with
-            // updates.
+            // A read at one of this server's replicas concerns another slot than the updates, so it
+            // has no order relative to them.
             is_leading &= !attempt.is_update;
             let task = if attempt.is_update { Some(request.task(attempt)) } else { None };
             let len = match task {
@@ -91,7 +91,7 @@ impl Node {
             } else if len.max(task.map_or(0, Task::value_len)) >= LARGE_REPLY_LEN
                 && !holds_memory(request, task, attempt, len, batch)
             {
-                // The router decides which writes behind a refused one are still executed (R183).
+                // The router decides which writes after a refused write are still executed (R183).
                 *is_halted |= request.route().access == Access::Write;
                 ended.push((index, OperationOutcome::refused(Refusal::NoMemory)));
             } else if let Some(task) = task {
@@ -173,8 +173,8 @@ impl Node {
     }
 }
 
-/// Reserves the memory of a command for one string, which reads `stored_len` bytes. Returns whether
-/// the command may be executed (R78). Any other request counts its memory as it runs.
+/// Reserves memory for a command on one string, which reads `stored_len` bytes. Returns whether the
+/// command may be executed (R78). Any other request counts its memory as it runs.
 #[cold]
 fn holds_memory(
     request: &impl LocalRequest,

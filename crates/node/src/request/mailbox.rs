@@ -1,4 +1,5 @@
-//! Where a connection's thread waits for its group: for its turn to lead, or for its replies.
+//! The mailbox on which a connection's thread waits for its group: for its turn to lead, or for its
+//! replies.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, Thread};
@@ -32,8 +33,8 @@ pub(super) struct Mailbox {
     state: Mutex<MailboxState>,
 }
 
-/// The sending side of a mailbox. Dropping it ends the wait for the result, so that wait ends even
-/// if the leader panics.
+/// The sending side of a mailbox. Dropping it ends the receiver's wait for the result, even if the
+/// leader panics.
 #[derive(Debug)]
 pub(super) struct Address(pub(super) Arc<Mailbox>);
 
@@ -52,7 +53,7 @@ impl Mailbox {
         wait_until(host, deadline, || self.lock().has_turn);
     }
 
-    /// Waits for the result. There is none if the leader has panicked.
+    /// Waits for the result. Returns `None` if the leader has panicked.
     pub(super) fn await_result(&self, host: &impl RequestHost) -> Option<GroupResult> {
         wait_until(host, Time(u64::MAX), || self.lock().is_closed);
         self.lock().result.take()

@@ -353,7 +353,7 @@ fn read_item(
 }
 
 impl<'a> MultiKeyJob<'a> {
-    /// Returns a request that has just arrived at a server.
+    /// Returns the job for a request that has just arrived at `server`.
     pub fn new(request: MultiKey<'a>, server: &impl ServerView) -> Self {
         let mut job = Self {
             request,

@@ -3,7 +3,8 @@
 use cluster::txn::Step;
 use cluster::{Compute, Durability, SlotId, Update, Write};
 
-/// Most operations that the state machine gets in one step. The host tracks them with one bit each.
+/// The maximum number of operations that the state machine gets in one step. The host tracks them
+/// with one bit each.
 pub const BATCH_COUNT_MAX: usize = u128::BITS as usize;
 
 /// An update that still refers to the bytes that a client sent.
@@ -95,7 +96,7 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// Returns whether the operation may hold the lock for long: a script, or a command of a
+    /// Returns whether the operation may hold the lock for long: a script, or a command on a
     /// collection.
     pub(crate) fn may_run_long(&self) -> bool {
         matches!(self.task, Task::Run { program, .. } if program.may_run_long())

@@ -9,7 +9,7 @@ use cluster::{Current, Entry, Extent, Lsn, Permits, SlotId, Time, has_just_expir
 use crate::simulation::{self, Delay};
 use crate::storage::conversions::{current, engine_slot};
 
-/// A record cannot be read.
+/// The error for a record that cannot be read.
 #[derive(Clone, Copy, Debug)]
 pub struct Unreadable;
 
@@ -52,7 +52,7 @@ pub trait Published {
         self.live_value(slot, key, len_max, buf)
     }
 
-    /// Returns when a key's newest value expires or has expired, if it does.
+    /// Returns the expiry time of a key's newest value, if it has one. The time may be in the past.
     fn expires_at_ms(&self, slot: SlotId, key: &[u8]) -> Option<u64>;
 
     /// Returns the lsn below which records of the slot may have vanished.
@@ -79,10 +79,10 @@ pub fn answer_by_permit(
     read.keys.iter().all(|key| forms.admits(key)).then_some(answer)
 }
 
-/// Returns whether a read by a permit may report that a key has no value. It may not if the value
-/// expired in the last minute, because only the primary's state machine knows whether a write that
-/// extends the expiry is in flight (R76). Nor may it if the key has a live value by now: such a
-/// write may have been published since the read.
+/// Returns whether a read by a permit may report that a key has no value. Returns `false` if the
+/// value expired in the last minute, because only the primary's state machine knows whether a write
+/// that extends the expiry is in flight (R76). Also returns `false` if the key has a live value by
+/// now, because such a write may have been published since the read.
 pub fn may_report_miss(records: &impl Published, slot: SlotId, key: &[u8]) -> bool {
     if !records.has_stored_value(slot, key) || mutant!("an expiry told by a permit") {
         return true;

@@ -87,7 +87,7 @@ impl<R: LocalRequest> WaitingRead<'_, R> {
     }
 }
 
-/// The reads of a round that are answered so far.
+/// The state of a round's reads that have been answered so far.
 #[derive(Default)]
 struct ReadRound {
     replies: RoundReplies,
@@ -119,8 +119,8 @@ impl Node {
             ended.push((read.index, outcome));
             reads = rest;
         }
-        // Ask for the permits of the others, and try again. A primary executes what is left as
-        // updates.
+        // Ask for the permits of the other reads, and try again. A primary executes the remaining
+        // reads as updates.
         let Some(first_slot) = reads.first().map(WaitingRead::slot) else { return round.is_halted };
         let refusals = self.ask_for_permits(reads);
         for (position, (read, refusal)) in reads.iter().zip(refusals).enumerate() {

@@ -26,9 +26,10 @@ pub enum OperationOutcome {
     Replied(Reply),
     /// A read failed, so the state machine has no reply.
     Failed(String),
-    /// Nothing was done, because the values have this many bytes and no memory is claimed for them.
+    /// Nothing was executed, because the values have this many bytes and no memory is claimed for
+    /// them.
     Large(usize),
-    /// Another server's reply, as it came.
+    /// Another server's reply, exactly as it was received.
     Forwarded(Vec<u8>),
 }
 
@@ -88,7 +89,7 @@ struct OutcomesState {
     then: Option<Then>,
     /// The memory of large values. It stays counted until all outcomes have arrived.
     held: Vec<HeldValue>,
-    /// The passes of another server's operations, kept until all outcomes have arrived.
+    /// The fence passes of another server's operations, kept until all outcomes have arrived.
     passes: Vec<Pass>,
 }
 

@@ -63,9 +63,10 @@ impl Node {
         })
     }
 
-    /// Returns whether only the primary can answer a read. That is so at a replica whose value of
-    /// the key has just expired (R76). It is also so for a pinned key of which this server has no
-    /// copy, because `keyrange_read` names every server for pinned keys (R105).
+    /// Returns whether only the primary can answer a read. There are two cases. This server is a
+    /// replica, and its value of the key has just expired (R76). Or the key is pinned and this
+    /// server has no copy of it, which happens because `keyrange_read` names every server for
+    /// pinned keys (R105).
     pub fn must_ask_primary(&self, read: KeyRead<'_>) -> bool {
         let map = self.borrow_map();
         let slot = map.slot(read.slot);

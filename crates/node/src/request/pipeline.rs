@@ -60,7 +60,7 @@ struct PipelineMemory {
     batch: Arc<Outcomes>,
 }
 
-/// What the router needs before it can go on. If it needs nothing, all requests are answered.
+/// What the router needs before it can continue. If it needs nothing, all requests are answered.
 #[derive(Default)]
 struct Needs {
     /// Memory for a reply of this length.
@@ -203,8 +203,8 @@ impl<H: RequestHost> Pipeline<H> {
         SPARE.put(spare);
     }
 
-    /// Like [`run`](Self::run), for requests that are the parts of one command or of the server's
-    /// own work. Only those of one slot take effect in order.
+    /// Like [`run`](Self::run), for requests that are parts of one command or of the server's own
+    /// work. Only requests of the same slot take effect in order.
     pub fn run_parts<R: AnyWay>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
         self.router.order_by_slot();
         self.run_uncounted(requests, client);
@@ -227,7 +227,7 @@ impl<H: RequestHost> Pipeline<H> {
             let old_count = self.tries.len();
             let needs = self.take_actions(requests, &mut answered_count, client);
             if self.tries.len() > old_count {
-                // A new round begins, so the router no longer waits for the tries of the last.
+                // A new round begins, so the router no longer waits for the previous round's tries.
                 self.tries.drain(..old_count);
                 if has_waited {
                     let now_ms = wall_clock::now_ms();

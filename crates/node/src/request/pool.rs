@@ -6,17 +6,18 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Number of stacks. Further processors share them.
+/// The number of stacks. If there are more processors, they share the stacks.
 const STACK_COUNT: usize = 64;
 
-/// Most spare items of a processor. Threads that wait for other servers return many at once.
+/// The maximum number of spare items for each processor. Threads that wait for other servers return
+/// many items at once.
 const SPARE_COUNT_MAX: usize = 64;
 
 /// Spare items, by processor.
 #[derive(Debug)]
 pub struct Pool<T>([Stack<T>; STACK_COUNT]);
 
-/// A stack has its own cache line.
+/// One processor's stack, aligned to a cache line of its own.
 #[derive(Debug)]
 #[repr(align(64))]
 struct Stack<T>(Mutex<Vec<T>>);

@@ -22,7 +22,7 @@ const SHARE_LEN_MIN: usize = 512;
 pub struct Quota {
     /// The limit for all tries of the round at one server.
     pub round_len: usize,
-    /// The limit for this try, if it is a script, a transaction or a command of a collection.
+    /// The limit for this try, if it is a script, a transaction or a command on a collection.
     pub share_len: usize,
 }
 

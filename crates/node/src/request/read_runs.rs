@@ -97,8 +97,9 @@ impl Node {
         }
         let mut allowance = request.budget().read;
         if attempt.may_be_large && request.may_run_long() {
-            // The claim is for the values or the reply. A run that needs far more, as for a parsed
-            // document, goes on to a batch, which claims what it uses (R78).
+            // The claim covers the values or the reply. A run that needs far more memory, for
+            // example for a parsed document, is handed over to a batch, which claims what it uses
+            // (R78).
             let claimed_len = attempt.quota.share_len.saturating_mul(CLAIMED_COPY_COUNT);
             allowance.memory_len = claimed_len.min(READ_LEN_MAX);
         } else if attempt.may_be_large {

@@ -89,8 +89,8 @@ pub trait RequestHost: ServerView {
         ask();
     }
 
-    /// Returns how long the connection with this number may search for the replies to its writes,
-    /// if other servers will refuse all its further requests (R177).
+    /// If other servers will refuse all further requests of the connection with this number,
+    /// returns how long it may keep retrying to learn the replies to its writes (R177).
     fn search_max_if_shut_out(&self, _connection_number: u64) -> Option<Duration> {
         None
     }
@@ -122,7 +122,7 @@ pub fn spans_slots<'k>(server: &impl ServerView, keys: impl Iterator<Item = &'k 
     let mut slots = keys.map(|key| server.slot_of(record_names::token_of(key)));
     let Some(first) = slots.next() else { return true };
     let has_other_slot = slots.by_ref().take(KEY_COUNT_MAX - 1).any(|slot| slot != first);
-    // A request with more keys is a batch too, which works in pieces.
+    // A request with too many keys also runs as a batch, which processes them in pieces.
     has_other_slot || slots.next().is_some()
 }
 

@@ -73,7 +73,7 @@ pub(super) fn execute_single<H: RequestHost, R: AnyWay>(
         on_long: Rc::new(move || prolonged.set_long_from(clock::now())),
     };
 
-    // Coordinate it on this thread.
+    // Coordinate the batch on this thread.
     let single = Box::new(Single { request, scripts });
     let batch = batch::Batch::of_one(single, kind, plan, tried, budget, &mut shared);
     let mut coordinator = Coordinator::<H, R>::new(host, batch, kept_locks, raise_claim);

@@ -33,9 +33,9 @@ pub type Steps = Vec<(SlotId, Step)>;
 /// Whether the thread that sends steps waits for them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delivery {
-    /// The thread waits, so it may execute them itself.
+    /// The thread waits for the steps, so it may execute them itself.
     Awaited,
-    /// The thread has other work.
+    /// The thread has other work, and does not wait.
     Background,
 }
 

@@ -8,10 +8,10 @@ use record_names::PagesId;
 
 use crate::node::Node;
 
-/// How long slots may wait for their comparison before an error is logged.
+/// How long slots may wait for the comparison of their copies before an error is logged.
 const UNVERIFIED_MAX: Duration = Duration::from_secs(30);
 
-/// The most bytes of a key that a line shows.
+/// The maximum number of a key's bytes that a log line shows.
 const SHOWN_LEN_MAX: usize = 200;
 
 /// What has been logged about damage, so that only changes are logged.
@@ -24,7 +24,7 @@ pub(super) struct DamageLog {
 }
 
 impl DamageLog {
-    /// Logs what has happened since the last call.
+    /// Logs the damage and repairs since the last call.
     pub(super) fn report(&mut self, node: &Node) {
         for finding in node.store.take_findings() {
             report_finding(&node.store, &finding);
@@ -80,7 +80,7 @@ fn report_finding(store: &Store, finding: &Finding) {
     }
 }
 
-/// Describes the record with a stored name in a user's terms, for the log.
+/// Describes a record for the log in terms that a user knows, given its stored name.
 pub(super) fn describe(store: &Store, slot: SlotId, name: &[u8]) -> String {
     if let Some(key) = describe_key(name) {
         return key;

@@ -34,7 +34,7 @@ pub struct ScrubSettings {
     pub rate: u64,
 }
 
-/// A server's scrub.
+/// The settings and progress of a server's scrub.
 #[derive(Debug)]
 pub(crate) struct Scrub {
     dir: PathBuf,

@@ -1,4 +1,4 @@
-//! Logs what the state machine has found out about this server's copies (R81, R100 to R103).
+//! Logs the state machine's findings about this server's copies (R81, R100 to R103).
 
 use cluster::Notice;
 

@@ -1,7 +1,7 @@
 //! The thread `scrub`: reads the files that the schedule names, and logs damage meanwhile.
 //!
-//! A pass also writes the cluster's map again from memory. A new folder's first pass begins after
-//! an hour. Damage that a read or a merge meets does not wait for a pass.
+//! A pass also rewrites the cluster's map from memory. A new folder's first pass begins after an
+//! hour. Damage that a read or a merge finds is handled without waiting for a pass.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -76,7 +76,8 @@ fn now_s() -> u64 {
 }
 
 impl Scrubber<'_> {
-    /// Waits, and logs what has happened. Returns `false` if the server stops.
+    /// Waits for `time`, and logs new damage and repairs. Returns `false` if the server is
+    /// stopping.
     fn wait(&mut self, time: Duration) -> bool {
         let is_running = self.stopped.recv_timeout(time) == Err(RecvTimeoutError::Timeout);
         if self.logged_at.elapsed() >= CHECK_EVERY {
@@ -144,7 +145,8 @@ impl Scrubber<'_> {
     fn read_file(&mut self, file: FileInfo) -> Result<(), Interrupted> {
         let node = self.node;
         let mut piece_begun_at = Instant::now();
-        // Limit the rate: after each piece, wait out the time that it may take.
+        // Limit the rate: after each piece, sleep for the rest of the time that the rate allows for
+        // it.
         let mut pace = |len: u64| {
             let mut progress = node.scrub.progress();
             progress.done_len = progress.total_len.min(progress.done_len + len);

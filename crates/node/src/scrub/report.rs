@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::node::Node;
 
-/// The progress and the result of an operator's check of one server.
+/// The progress and the result of `kvclient cluster verify` at one server.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct VerifyReport {

@@ -20,7 +20,7 @@ const FORMAT: &str = "RCSCRUB1 ";
 /// because a server that has just started is busy with its copies.
 const FIRST_PASS_AFTER: Duration = Duration::from_secs(60 * 60);
 
-/// What the scrub must remember across a restart. Times are seconds since 1970-01-01 UTC.
+/// The state that the scrub must remember across a restart. Times are seconds since 1970-01-01 UTC.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Schedule {
     began_at_s: Option<u64>,
@@ -28,8 +28,8 @@ pub(super) struct Schedule {
     /// The ids of the data files that the running pass has yet to read. Files with higher ids were
     /// written after it began.
     unread: Option<Unread>,
-    /// The ids of the files with damage that is not repaired yet. A start would not find that
-    /// damage again, so the scrub has these files inspected when its thread begins.
+    /// The ids of the files with damage that is not repaired yet. A restart would not find that
+    /// damage again, so the scrub's thread asks the store to inspect these files when it begins.
     pub(super) damaged_files: BTreeSet<u32>,
 }
 
@@ -62,7 +62,8 @@ impl Schedule {
         match self.began_at_s {
             _ if self.is_running() => false,
             _ if mutant!("a scrub timed from the last start") => uptime >= interval,
-            // A clock that was far ahead must not put the next pass off for years.
+            // Use the absolute difference, so that a clock that was once far ahead does not
+            // postpone the next pass for years.
             Some(began_at_s) => now_s.abs_diff(began_at_s) >= interval.as_secs(),
             None => uptime >= interval.min(FIRST_PASS_AFTER),
         }
@@ -74,7 +75,7 @@ impl Schedule {
         self.unread = Some(Unread { first: 0, last });
     }
 
-    /// Returns whether the running pass has still to read a file.
+    /// Returns whether the running pass has yet to read the file `id`.
     pub(super) fn is_unread(&self, id: u32) -> bool {
         self.unread.is_some_and(|unread| (unread.first..=unread.last).contains(&id))
     }

@@ -12,24 +12,26 @@
 //! be stored. A written record is *pending* until the state machine *publishes* it, which makes it
 //! visible to readers. A sync makes durable whatever was flushed before it began.
 //!
-//! **New data files.** In a cluster, records stay staged while another thread begins the file that
-//! they need (R184). The storage takes further records meanwhile.
+//! **New data files.** In a cluster, records stay staged while another thread creates the file that
+//! they need (R184). The storage accepts further records meanwhile.
 //!
 //! **Full disk.** The *reserve* is free space that is kept for deletes and merges. When only the
-//! reserve is free, the state machine takes no more puts ([`Storage::is_full`]), except *drains*:
-//! requests such as pops, which work off a backlog. Drains, copies for learners, and puts that
-//! another server has in its log may each use a share of the reserve. Merges need the rest (R65).
+//! reserve is free, the state machine accepts no more puts ([`Storage::is_full`]), except *drains*:
+//! requests such as pops, which reduce a backlog. Drains, copies for learners, and puts that
+//! another server already has in its log may each use a share of the reserve. Merges need the rest
+//! (R65).
 //!
-//! **Full memory** looks the same to the state machine, but no append fails for it (R78).
+//! **Full memory** looks like a full disk to the state machine, but never makes an append fail
+//! (R78).
 //!
 //! When the reserve is used up, or no file can be opened, staged records *wait*. The state machine
-//! knows them as appended, but not as durable. The storage takes no more records until a retry has
-//! written them.
+//! regards them as appended, but not as durable. The storage accepts no more records until a retry
+//! has written them.
 //!
-//! **Failed disk.** After any other error the storage takes nothing more (R3: after a failed sync
+//! **Failed disk.** After any other error the storage accepts nothing more (R3: after a failed sync
 //! the store refuses writes until a restart has read everything back), and the host reports the
-//! failure to the state machine. The same happens if a call fails that must be durable when it
-//! returns. For such calls the engine keeps a last mebibyte free.
+//! failure to the state machine. The same happens after the failure of a call that must be durable
+//! when it returns. The engine keeps a last mebibyte free for such calls.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -54,7 +56,8 @@ use crate::storage::reads::{get, log_unreadable, page};
 use crate::storage::stage::{Stage, Staged, USUAL_GROUP_COUNT};
 use crate::storage::unsynced_replies::UnsyncedReplies;
 
-/// Most bytes that are staged before they are written: one large write is as fast as two.
+/// The maximum bytes that are staged before they are written. Beyond this size, one large write is
+/// no faster than two.
 const STAGED_LEN_MAX: usize = 1 << 20;
 
 /// The largest buffer for reading values that is kept for the next read.
@@ -65,7 +68,8 @@ const READ_LEN_KEPT: usize = 64 * 1024;
 pub struct NodeStorage {
     store: Store,
     slot_count: u16,
-    /// In a cell, because reading pending records first writes the staged ones.
+    /// The staged records. They are in a cell, because reading pending records first writes the
+    /// staged ones.
     stage: RefCell<Stage>,
     /// Number of appended records and of commit points that must be stored.
     appended: u64,
@@ -136,13 +140,14 @@ impl NodeStorage {
         self.stage.borrow_mut().flush(&self.store);
     }
 
-    /// Leaves the syncs for a new data file to the receiver, which calls [`Store::make_ready_for`]
-    /// and then [`end_file_change`](Self::end_file_change). With `None` a flush waits for them.
+    /// Delegates the syncs for a new data file to the receiver of `changer`, which calls
+    /// [`Store::make_ready_for`] and then [`end_file_change`](Self::end_file_change). With `None`,
+    /// a flush waits for those syncs itself.
     pub(crate) fn leave_file_changes_to(&mut self, changer: Option<Sender<Prepared>>) {
         self.stage.get_mut().file_changer = changer;
     }
 
-    /// Takes the outcome of [`Store::make_ready_for`].
+    /// Handles the outcome of [`Store::make_ready_for`].
     pub(crate) fn end_file_change(&mut self, outcome: Result<(), Error>) {
         self.stage.get_mut().end_file_change(outcome);
     }
@@ -152,7 +157,7 @@ impl NodeStorage {
         Position(self.appended - self.stage.borrow().count)
     }
 
-    /// Returns the error with which the disk failed, once.
+    /// Takes the error with which the disk failed. The error is returned only once.
     pub fn take_failure(&self) -> Option<Error> {
         self.stage.borrow_mut().failure.take()
     }
@@ -287,7 +292,7 @@ impl Storage for NodeStorage {
         // Other slots' records stay staged, because this is called for each slot's first record.
         self.flush_commits_of(engine_slot(slot));
         let is_empty = self.store.slot_stats(engine_slot(slot)).is_none_or(|stats| {
-            // Bytes, because reserved keys are not counted as keys.
+            // Check the bytes, because the count of keys omits reserved keys.
             stats.live_len == 0 && stats.pending_count + stats.request_count == 0
         });
         is_empty && !self.stage.borrow().records.iter().rev().any(|staged| staged.slot == slot)
@@ -648,7 +653,8 @@ impl Storage for NodeStorage {
     }
 
     fn has_unnamed_damage(&self) -> bool {
-        // A standalone server has nothing to compare with, and serves what it has.
+        // A standalone server has no other copy to compare with, so it serves the records that it
+        // has.
         !self.stage.borrow().is_standalone && self.store.damage_counts().has_unnamed
     }
 

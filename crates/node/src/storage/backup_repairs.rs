@@ -1,10 +1,10 @@
-//! Keeps a damaged record from failing a backup that a client pulls (R80).
+//! Keeps a damaged record from making a backup fail while a client downloads it (R80).
 //!
-//! Such a backup is read from a *held copy*: sealed files of the server's store, held open. So the
-//! store has the same damage, and has it repaired from another member. The copy then takes the good
-//! record from the store. That fails if no member supplies the record in time, or if its key was
-//! written since the files were sealed. In the second case the next backup does not need the
-//! record.
+//! Such a backup is read from a *held copy*: sealed files of the server's store that are held open.
+//! So the store has the same damage, and gets the record repaired from another member. The copy
+//! then takes the good record from the store. This fails if no member supplies the record in time,
+//! or if its key was written since the files were sealed. In the second case the next backup does
+//! not need the record.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -18,15 +18,15 @@ use crate::node::Node;
 /// and merging a file, perhaps after another merge. The client waits ten minutes for a step.
 const WAIT_MAX: Duration = Duration::from_secs(120);
 
-/// How long a backup waits for damaged files if no member seems to have what they lack.
+/// How long a backup waits for damaged files if no member seems to have the lost records.
 const LOST_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Pause between two checks whether the repair is done.
 const CHECK_EVERY: Duration = Duration::from_millis(20);
 
 impl Node {
-    /// Scrubs the data files that have no hint files, and waits until their damage is gone. Without
-    /// a hint file, a copy could not tell which records were damaged.
+    /// Scrubs the data files that have no hint files, and waits until their damage is repaired.
+    /// Without a hint file, a held copy could not tell which records were damaged.
     pub(super) fn remove_unhinted_damage(&self) {
         for file in self.store.data_files().iter().filter(|file| !file.has_hint) {
             if let Err(error) = self.store.scrub_file(file.id, &mut |_| Ok(())) {
