@@ -1,8 +1,9 @@
-//! Lists, hashes, sets, sorted sets and streams as records: a head, and the pages of two trees (R52).
+//! Stores lists, hashes, sets, sorted sets and streams as records: a head, and the pages of two
+//! trees (R52).
 //!
-//! A command opens its collections in the [`Database`], reads and changes their trees, and saves them.
-//! If any page could not be read, nothing is saved, and that error is its reply. So it saves only when
-//! it has made all its changes.
+//! A command opens its collections in the [`Database`], reads and changes their trees, and saves
+//! them. If any page could not be read, nothing is saved, and the command replies with that error.
+//! So a command saves only after it has made all its changes.
 //!
 //! Deleting or replacing a collection touches only the head. The sweep finds the pages (R54).
 
@@ -19,57 +20,63 @@ use crate::value::PresentValue;
 
 pub use crate::tree::{Head, Kind};
 
-/// Most bytes of a leaf, and so of a collection without pages. A change writes the whole leaf.
+/// The maximum size of a leaf in bytes, and so of a collection without pages. A change writes the
+/// whole leaf.
 pub const LEAF_LEN_MAX: usize = 1024;
 
-/// A removal of so many whole pages leaves them to the sweep. Their tombstones would have 100 KB.
+/// A removal of at least this many whole pages leaves them to the sweep. Their tombstones would
+/// take 100 KB.
 pub const CUT_COUNT_MIN: u16 = 1024;
 
-/// A collection that loses its last page leaves its pages to the sweep if they are more than this.
+/// When a collection loses its last page, it leaves its old pages to the sweep if there are more
+/// than this many.
 pub const DELETED_COUNT_MAX: usize = 64;
 
-/// What an element takes in a temporary result, besides its bytes.
+/// The memory overhead of an element in a temporary result, besides its own bytes.
 const ITEM_LEN: usize = 64;
 
-/// The keys of a command's database.
+/// A command's access to the keys of its database.
 pub struct Database<'k> {
     pub(crate) settings: Settings,
     pub(crate) access: Access<'k>,
 }
 
-/// A collection that is open. It is empty if its key has no value.
+/// An open collection. It is empty if its key has no value.
 pub struct Collection<'d> {
-    /// Its elements. It is deleted with the last one, unless it is a stream or a string.
+    /// The tree of elements. The collection is deleted with its last element, unless it is a stream
+    /// or a string.
     pub main: Tree<'d>,
-    /// What else its type needs: the members of a sorted set by name, the groups of a stream, the
-    /// deadlines of a hash.
+    /// The auxiliary tree: the members of a sorted set by name, the groups of a stream, or the
+    /// deadlines of a hash's fields.
     pub second: Tree<'d>,
     meta: Meta,
     has_new_meta: bool,
-    /// Its type.
+    /// The collection's type.
     pub kind: Kind,
     pub(crate) deadlines: Deadlines,
-    /// The outermost elements of a list. They are empty unless it is open as a [`List`](super::list::List).
+    /// The outermost elements of a list. The buffers are empty unless the collection is open as a
+    /// [`List`](super::list::List).
     pub(crate) buffers: Buffers,
-    /// The event of something that the command has done besides its own work.
+    /// The keyspace event for a side effect of the command, if it has one.
     pub side_event: Option<&'static str>,
     pub(crate) pages: Pages<'d>,
     name: Name,
-    /// The key's own deadline. Its record may expire earlier, with the last field.
+    /// The key's own deadline. The key's record may expire earlier, together with the last field.
     pub(crate) expires_at_ms: Option<u64>,
     id: Option<PagesId>,
-    /// How many elements it had when it was opened. `None`: it replaces whatever the key has.
+    /// How many elements the collection had when it was opened. `None` if it replaces the key's
+    /// current value.
     opened_count: Option<usize>,
 }
 
-/// What becomes of the elements in a list's buffers when it is opened.
+/// What happens to the elements in a list's buffers when the list is opened.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Buffered {
     Stays,
     MovesToTree,
 }
 
-/// Records subtrees of the pages `id` for the sweep (R64).
+/// Records detached subtrees of the pages `id`, so that the sweep deletes them (R64).
 fn put_cuts(keyspace: &mut dyn Keys, id: PagesId, subtrees: &[Subtree]) -> Outcome<()> {
     if mutant!("a trim that records no cut") {
         return Ok(());
@@ -93,25 +100,27 @@ impl Collection<'_> {
         self.pages.source.collect(len);
     }
 
-    /// Returns the number of its elements, without expired fields.
+    /// Returns the number of elements, without expired fields.
     #[inline]
     pub fn len(&self) -> usize {
         self.main.len().saturating_sub(self.expired_count()) + self.buffers.count()
     }
 
-    /// Returns whether its key has a value, or will have one when it is saved.
+    /// Returns whether the collection's key has a value, or will have one when the collection is
+    /// saved.
     #[inline]
     pub fn exists(&self) -> bool {
         self.len() > 0 || matches!(self.kind, Kind::Stream | Kind::String) && !self.meta.is_empty()
     }
 
-    /// Returns a few bytes for its type. A stream or a string exists if it has some.
+    /// Returns the few bytes of metadata that the collection's type keeps in the head. A stream or
+    /// a string exists if they are not empty.
     #[inline]
     pub fn meta(&self) -> &[u8] {
         &self.meta
     }
 
-    /// Replaces those bytes.
+    /// Replaces the metadata in the head.
     #[inline]
     pub(crate) fn set_meta(&mut self, meta: &[u8]) {
         if *self.meta != *meta {
@@ -120,14 +129,15 @@ impl Collection<'_> {
         }
     }
 
-    /// Remembers what it is now, so that saving it can tell what has changed.
+    /// Remembers the collection's state at opening, so that saving can tell what has changed.
     #[inline]
     fn note_opened(&mut self) {
         self.count_expired();
         self.opened_count = Some(self.len());
     }
 
-    /// Returns whether a blocked client may find something now that it has not found before.
+    /// Returns whether the change may give a blocked client something that it could not find
+    /// before.
     fn is_ready(&self) -> bool {
         match self.kind {
             Kind::List | Kind::SortedSet => self.opened_count.unwrap_or(0) == 0,
@@ -152,7 +162,7 @@ impl<'k> Database<'k> {
     /// Counts bytes that the command adds to its reply or its result.
     ///
     /// # Errors
-    /// They are too many, or the command has failed before.
+    /// The bytes exceed the limit, or the command has already failed.
     #[inline]
     pub fn collect(&self, len: usize) -> Outcome<()> {
         self.access.collect(len);
@@ -165,7 +175,7 @@ impl<'k> Database<'k> {
         self.access.check()
     }
 
-    /// Gives a record's value to `look`, if it has one.
+    /// Calls `look` with a record's value, if the record has a live value.
     #[inline]
     pub(crate) fn look(&self, name: &[u8], mut look: impl FnMut(PresentValue<'_>)) -> Outcome<()> {
         self.access.keyspace.borrow_mut().read(name, &mut |current| {
@@ -179,7 +189,8 @@ impl<'k> Database<'k> {
         })
     }
 
-    /// Returns the text of a key's JSON document, if it has one. The look counts as no hit or miss.
+    /// Returns the text of a key's JSON document, if it has one. The read counts as neither a hit
+    /// nor a miss.
     pub(crate) fn document_text(&self, key: &[u8]) -> Outcome<Option<Vec<u8>>> {
         let mut text = None;
         self.access.keyspace.borrow_mut().read(&self.settings.name(key), &mut |current| {
@@ -193,13 +204,13 @@ impl<'k> Database<'k> {
     /// Opens a key's collection.
     ///
     /// # Errors
-    /// `WRONGTYPE`, if it has another type.
+    /// `WRONGTYPE`, if the key has another type.
     #[inline]
     pub fn open(&self, key: &[u8], kind: Kind) -> Outcome<Collection<'_>> {
         self.open_any(key, &[kind])
     }
 
-    /// Opens a collection of one of these types. A key without a value gets the first.
+    /// Opens a collection of one of these types. A key without a value gets the first type.
     #[inline]
     pub fn open_any(&self, key: &[u8], kinds: &[Kind]) -> Outcome<Collection<'_>> {
         self.open_with(key, kinds, Buffered::MovesToTree)
@@ -227,7 +238,8 @@ impl<'k> Database<'k> {
         found.ok_or(Failure::WRONG_TYPE)
     }
 
-    /// Opens a key's list with its buffers, if it has one. A key without a value costs only the look.
+    /// Opens a key's list with its buffers, if the key has a list. A key without a value costs only
+    /// the look-up.
     pub(crate) fn open_if_present(&self, key: &[u8]) -> Outcome<Option<Collection<'_>>> {
         let mut found = None;
         self.read_head(self.settings.name_in(key, &mut NameBuffer::new()), &mut found)?;
@@ -250,8 +262,8 @@ impl<'k> Database<'k> {
         empty.unwrap_or_else(|| unreachable!("an empty head is whole"))
     }
 
-    /// Puts a key's collection into `found`, if it has one. A collection is large, and each result
-    /// that wrapped it would copy it.
+    /// Puts a key's collection into `found`, if the key has one. This uses an out parameter because
+    /// a `Collection` is large, and each `Result` that wrapped it would copy it.
     #[inline(always)]
     fn read_head<'d>(&'d self, name: &[u8], found: &mut Option<Collection<'d>>) -> Outcome<()> {
         let mut failure = None;
@@ -266,8 +278,8 @@ impl<'k> Database<'k> {
         failure.map_or(Ok(()), Err)
     }
 
-    /// Returns the collection of a head whose record expires at this time, unless that is damaged.
-    /// It does not use the keyspace.
+    /// Builds the collection from a head whose record expires at `expires_at_ms`. Returns `None` if
+    /// the head is damaged. Does not use the keyspace.
     #[inline(always)]
     pub(crate) fn collection(
         &self,
@@ -301,17 +313,17 @@ impl<'k> Database<'k> {
         })
     }
 
-    /// Stores the changes of a collection, if it has any. Each change writes the head, so the head's
-    /// version stands for all pages.
+    /// Stores the changes of a collection, if it has any. Each change writes the head, so the
+    /// head's version covers all pages.
     #[inline]
     pub fn save(&self, mut collection: Collection<'_>) -> Outcome<()> {
         self.save_in_place(&mut collection)
     }
 
-    /// Does the same without moving the collection, which is useless afterwards.
+    /// Like `save`, without moving the collection. The collection must not be used afterwards.
     pub(crate) fn save_in_place(&self, collection: &mut Collection<'_>) -> Outcome<()> {
         self.access.check()?;
-        // A copy has stored its pages already, and must not change them.
+        // A copied collection has stored its pages already, and must not change them.
         if collection.opened_count.is_some() {
             if !collection.pages.has_changed.get() && !collection.has_new_meta {
                 return Ok(());
@@ -360,7 +372,8 @@ impl<'k> Database<'k> {
         Ok(())
     }
 
-    /// Stores the changed pages of the collection `name`. Returns their id, if it needs an anchor.
+    /// Stores the changed pages of the collection `name`. Returns the pages' id if the collection
+    /// needs an anchor.
     fn save_pages(
         &self,
         name: &[u8],
@@ -396,8 +409,9 @@ impl<'k> Database<'k> {
         Ok(Some(id))
     }
 
-    /// Gives the collection of the name `from` to the name `to` as well. If it `is_moved`, the caller
-    /// deletes `from`, and pages stay where they are unless the slot changes, or they leave a cache.
+    /// Copies the collection named `from` to the name `to`. If `is_moved` is set, the caller
+    /// deletes `from`, and the pages are reused unless the slot changes or they leave a cache
+    /// database.
     pub fn copy(&self, from: &[u8], to: &[u8], is_moved: bool) -> Outcome<()> {
         let mut found = None;
         self.read_head(from, &mut found)?;
@@ -407,7 +421,8 @@ impl<'k> Database<'k> {
         let database = record_names::key_in(to).map(|(database, _)| database);
         let is_there = |id: &PagesId| {
             let is_in_slot = id.slot() == token_of(to).slot();
-            // A history lacks the pages of a cache, so another database needs new ones (R131).
+            // A history omits the pages of a cache, so the collection needs new pages in another
+            // database (R131).
             let leaves_cache = id.cache_database().is_some_and(|cache| Some(cache) != database);
             (is_in_slot || mutant!("pages left in another slot")) && !leaves_cache
         };
@@ -419,7 +434,8 @@ impl<'k> Database<'k> {
         self.access.keyspace.borrow_mut().put(&id.anchor(), Some((to.to_vec(), None)))
     }
 
-    /// Stores all pages of a collection under a new id, which it returns. They keep their numbers.
+    /// Stores all pages of a collection under a new id, and returns that id. The pages keep their
+    /// numbers.
     fn copy_pages(&self, collection: &Collection<'_>) -> Outcome<PagesId> {
         let keyspace = &self.access.keyspace;
         let id = keyspace.borrow_mut().new_pages_id(&collection.name);

@@ -8,8 +8,8 @@
 //! | 1, the hashed field | the deadline |
 //!
 //! An expired field stays in both trees until a write or the sweep removes it, and reads skip it.
-//! Such fields come first in the second tree, so one search counts them. While the head says that
-//! there are none, no read of a value looks at that tree.
+//! Expired fields come first in the second tree, so one search counts them. While the head says
+//! that no field has expired, reads of values skip the second tree.
 
 use record_names::FieldExpiry;
 
@@ -19,11 +19,11 @@ use super::members::{ORDER_LEN, hashed, number_in, order_of, parts};
 const BY_DEADLINE: u8 = 0;
 const BY_FIELD: u8 = 1;
 
-/// A write removes so many expired fields, and one more for each deadline that it sets. So they
-/// cannot pile up in a hash that is in use.
+/// A write removes this many expired fields, and one more for each deadline that it sets. So
+/// expired fields cannot pile up in a hash that is in use.
 const REMOVED_PER_WRITE_COUNT: usize = 4;
 
-/// A removal of expired fields ends after so many of their bytes, since it reads their values.
+/// A removal of expired fields stops after this many bytes, because it reads their values.
 const REMOVED_LEN_MAX: usize = 256 << 10;
 
 /// The state of the expiring fields of an open hash.
@@ -32,13 +32,13 @@ pub(crate) struct Deadlines {
     now_ms: u64,
     /// Whether the head's earliest deadline has passed.
     is_due: bool,
-    /// The stored fields that have expired.
+    /// The number of stored fields that have expired.
     expired_count: usize,
-    /// The deadlines that this command has set.
+    /// The number of deadlines that this command has set.
     set_count: usize,
-    /// Whether this command has had its turn at removing expired fields.
+    /// Whether this command has already run its removal of expired fields.
     was_swept: bool,
-    /// Whether it has removed one.
+    /// Whether this command has removed an expired field.
     pub(crate) has_removed_expired: bool,
 }
 
@@ -61,10 +61,11 @@ fn by_field(field: &[u8]) -> Vec<u8> {
 }
 
 impl Collection<'_> {
-    /// The latest deadline of a field, as in Redis.
+    /// The latest allowed deadline of a field, as in Redis.
     pub const DEADLINE_MS_MAX: u64 = (1 << 46) - 1;
 
-    /// Counts the expired fields of a collection whose head has just been read. It may read pages.
+    /// Counts the expired fields of a collection whose head has just been read. This may read
+    /// pages.
     #[inline]
     pub(crate) fn count_expired(&mut self) {
         if self.deadlines.is_due {
@@ -108,7 +109,8 @@ impl Collection<'_> {
                 .is_some_and(|(key, _)| self.has_expired(parts(&key, ORDER_LEN).1))
     }
 
-    /// Gives a live field a deadline, at most the latest. One that has passed removes the field.
+    /// Sets a live field's deadline, capped at `DEADLINE_MS_MAX`. A deadline in the past removes
+    /// the field.
     pub fn set_deadline(&mut self, field: &[u8], at_ms: u64) {
         let at_ms = at_ms.min(Self::DEADLINE_MS_MAX);
         if at_ms <= self.deadlines.now_ms {
@@ -167,7 +169,7 @@ impl Collection<'_> {
         }
     }
 
-    /// Removes the expired fields that are the share of the command that has changed the hash.
+    /// Removes a few expired fields, as every command that changes the hash does.
     #[inline]
     pub(crate) fn remove_share_of_expired(&mut self) {
         if !self.deadlines.was_swept && self.expired_count() > 0 {
@@ -175,7 +177,8 @@ impl Collection<'_> {
         }
     }
 
-    /// Returns what its head must say about expiring fields, if the key expires at `key_ms`.
+    /// Returns the summary of expiring fields that the head must store, given that the key expires
+    /// at `key_ms`.
     #[inline]
     pub(crate) fn field_expiry(&self, key_ms: Option<u64>) -> Option<FieldExpiry> {
         let count = self.expiring_count();

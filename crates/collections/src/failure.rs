@@ -1,8 +1,8 @@
-//! Why a command fails, as the text that its client gets.
+//! The errors of commands, as the texts that clients receive.
 
 use std::borrow::Cow;
 
-/// The reply to a command for another type than its key has.
+/// The reply to a command whose key holds another type.
 pub const WRONG_TYPE: &str = "WRONGTYPE Operation against a key holding the wrong kind of value";
 
 /// Why a command failed: the text of the error reply, with its first word in capitals.
@@ -13,14 +13,14 @@ pub struct Failure(pub Cow<'static, str>);
 pub type Outcome<T> = Result<T, Failure>;
 
 impl Failure {
-    /// An argument or a value is no integer of 64 bits.
+    /// An argument or a value is not a 64-bit integer.
     pub const NOT_AN_INTEGER: Self =
         Self(Cow::Borrowed("ERR value is not an integer or out of range"));
     /// A command's options are wrong.
     pub const SYNTAX: Self = Self(Cow::Borrowed("ERR syntax error"));
     /// The key has another type.
     pub const WRONG_TYPE: Self = Self(Cow::Borrowed(WRONG_TYPE));
-    /// A string would pass for the head of a collection (R51).
+    /// A string would be mistaken for the head of a collection (R51).
     pub const RESERVED_VALUE: Self =
         Self(Cow::Borrowed("ERR this value begins with bytes that are reserved for the servers"));
     /// A request changes more than [`CHANGES_LEN_MAX`](crate::CHANGES_LEN_MAX) bytes.

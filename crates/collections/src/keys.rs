@@ -7,21 +7,22 @@ use record_names::{Name, NameBuffer, PagesId, Pinned};
 use crate::failure::Outcome;
 use crate::value::{PresentValue, Written};
 
-/// Most bytes that a request collects as changes.
+/// The maximum bytes of changes that one request may collect.
 pub const CHANGES_LEN_MAX: usize = 512 << 20;
 
-/// The records of a request by their [names](record_names), under the changes that are not written yet.
+/// Access to a request's records by their [names](record_names). Reads see the request's own
+/// changes that are not written yet.
 ///
 /// A function fails if its record cannot be read or may not be used, or if the request has reached
 /// a limit.
 pub trait Keys {
-    /// Gives a key's value to `look`, even if that has expired.
+    /// Calls `look` with a key's value, even if the value has expired.
     fn read(&mut self, name: &[u8], look: &mut dyn FnMut(Option<PresentValue<'_>>)) -> Outcome<()>;
 
-    /// Gives a page's bytes to `look`, if there is such a page.
+    /// Calls `look` with a page's bytes, if the page exists.
     fn read_page(&mut self, name: &[u8], look: &mut dyn FnMut(&[u8])) -> Outcome<()>;
 
-    /// Says that these pages will probably be read next, in this order.
+    /// Hints that these pages will probably be read next, in this order.
     fn read_ahead(&mut self, id: PagesId, numbers: &[u64]);
 
     /// Returns whether a key has a value, without reading it.
@@ -30,48 +31,50 @@ pub trait Keys {
     /// Replaces or deletes a record's value, without reading it.
     fn put(&mut self, name: &[u8], written: Written) -> Outcome<()>;
 
-    /// Returns an id for pages of the collection `owner`, which no record has yet.
+    /// Returns an unused id for the pages of the collection `owner`.
     fn new_pages_id(&mut self, owner: &[u8]) -> PagesId;
 
-    /// Says that `len` bytes of a string in pages are about to be read or written.
+    /// Announces that `len` bytes of a paged string are about to be read or written.
     fn expect_string(&mut self, len: usize) -> Outcome<()>;
 
-    /// Says that the running command now needs `len` bytes of memory.
+    /// Announces that the running command now needs `len` bytes of memory.
     fn reserve_for_command(&mut self, len: usize) -> Outcome<()>;
 
-    /// Takes what others may hear of the collection whose head was put last.
+    /// Receives the facts about the collection whose head was put last that subscribers and blocked
+    /// clients may need.
     fn note_saved(&mut self, saved: Saved);
 }
 
-/// What saving a collection has done, besides the change of its records.
+/// The effects of saving a collection, besides the change of its records.
 #[derive(Debug)]
 pub struct Saved {
-    /// The name of its key.
+    /// The stored name of the collection's key.
     pub name: Name,
-    /// The event of something that the command has done besides its own work.
+    /// The keyspace event for a side effect of the command, if it has one.
     pub side_event: Option<&'static str>,
-    /// Whether it is a hash from which expired fields were removed.
+    /// Whether the collection is a hash from which expired fields were removed.
     pub has_expired_fields: bool,
-    /// Whether a blocked client may find something now that it has not found before.
+    /// Whether the change may give a blocked client something that it could not find before.
     pub is_ready: bool,
 }
 
-/// The time and the database of a command, and the stored forms that its cluster allows (R48).
+/// The time and the database of a command, and the storage formats that its cluster allows (R48).
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
-    /// Decides all expiry, in milliseconds since 1970-01-01 UTC.
+    /// The time that decides all expiry, in milliseconds since 1970-01-01 UTC.
     pub now_ms: u64,
     /// The stored number of the database.
     pub database: u8,
     /// The databases that are pinned, which decides the names of their keys (R105).
     pub pinned: Pinned,
-    /// Hears whether each key that is opened has a value, if the command counts hits and misses.
+    /// If the command counts hits and misses, this is called for each opened key with whether the
+    /// key has a value.
     pub note_hit: Option<fn(bool)>,
-    /// Most bytes of a leaf.
+    /// The maximum size of a leaf in bytes.
     pub leaf_len_max: usize,
-    /// The bytes of a chunk of a string that moves into pages (R91).
+    /// The chunk size in bytes for a string that moves into pages (R91).
     pub chunk_len: u16,
-    /// A removal of so many whole pages leaves them to the sweep (R64).
+    /// A removal of at least this many whole pages leaves them to the sweep (R64).
     pub cut_count_min: u16,
 }
 
@@ -82,7 +85,7 @@ impl Settings {
         self.pinned.name(self.database, key)
     }
 
-    /// Does the same without an allocation.
+    /// Like `name`, but builds the name in `buffer` to avoid an allocation.
     #[inline]
     pub(crate) fn name_in<'k>(&self, key: &'k [u8], buffer: &'k mut NameBuffer) -> &'k [u8] {
         self.pinned.name_in(self.database, key, buffer)

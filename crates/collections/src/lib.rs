@@ -1,5 +1,5 @@
-//! The stored forms of Redis's types: lists, hashes, sets, sorted sets, streams and large strings
-//! as records (R52). Nothing here knows a command or a connection.
+//! Stores Redis's types as records: lists, hashes, sets, sorted sets, streams and large strings
+//! (R52). This crate knows nothing of commands or connections.
 //!
 //! ```text
 //! a command ─▶ Database::open ─▶ Collection ─▶ its trees ─▶ Database::save
@@ -25,9 +25,8 @@
 //! | `small` | lists a collection without pages, for a backup |
 //! | `stream/` | streams and their groups |
 //!
-//! `redis` uses this crate, and `execution` gives it the records of indexed hashes.
-//! Its small functions are `#[inline]`, because they would otherwise
-//! be calls across the crates' border.
+//! `redis` uses this crate, and `execution` passes it the records of indexed hashes. Small
+//! functions are `#[inline]`, because they would otherwise be calls across a crate boundary.
 
 #![allow(
     clippy::len_without_is_empty,

@@ -7,12 +7,13 @@
 //! A push or a pop of a list with pages usually changes only a buffer, and so writes one record. A
 //! full buffer moves into the tree, and an empty one takes the tree's outermost leaf.
 //!
-//! Only the commands of [`List`] know of buffers. For any other, the [`Database`] moves them into the
-//! tree when it opens the list. That is stored only if the command changes the list.
+//! Only the commands that use [`List`] know about buffers. For any other command, the [`Database`]
+//! moves the buffers into the tree when it opens the list. That move is stored only if the command
+//! changes the list.
 //!
-//! Elements of over half a buffer go straight into the tree. A head with buffers has a type of its
-//! own, which raises the folder's version, because an older program would show the list without its
-//! ends.
+//! Elements larger than half a buffer go straight into the tree. A head with buffers has its own
+//! type, which raises the folder's version, because an older program would show the list without
+//! its ends.
 
 use std::ops::{ControlFlow, Range};
 
@@ -24,8 +25,9 @@ use crate::failure::Outcome;
 
 pub use super::tree::End;
 
-/// Most elements of a buffer, which also has at most the bytes of a leaf. More would hardly save
-/// writes, and each must be inserted when another command opens the list.
+/// The maximum number of elements in a buffer. A buffer is also limited to the size of a leaf. More
+/// elements would hardly save writes, and each must be inserted into the tree when another command
+/// opens the list.
 const BUFFERED_COUNT_MAX: usize = 16;
 
 /// A list that is open with its buffers. It is empty if its key has no value.
@@ -38,8 +40,8 @@ impl End {
         if self == Self::Left { Self::Right } else { Self::Left }
     }
 
-    /// Returns the positions of up to `count` outermost entries among `len`, and their order from
-    /// the outside.
+    /// Returns the positions of up to `count` outermost entries among `len`, and the order that
+    /// visits them from the outside in.
     fn outermost(self, count: usize, len: usize) -> (Range<usize>, Order) {
         match self {
             Self::Left => (0..count.min(len), Order::Ascending),
@@ -52,13 +54,13 @@ impl Database<'_> {
     /// Opens a key's list.
     ///
     /// # Errors
-    /// `WRONGTYPE`, if it has another type.
+    /// `WRONGTYPE`, if the key has another type.
     #[inline]
     pub fn open_list(&self, key: &[u8]) -> Outcome<List<'_>> {
         self.open_with(key, &[Kind::List], Buffered::Stays).map(|collection| List { collection })
     }
 
-    /// Opens a key's list if it has one. A key without a value costs only the look.
+    /// Opens a key's list, if the key has one. A key without a value costs only the look-up.
     #[inline]
     pub fn open_present_list(&self, key: &[u8]) -> Outcome<Option<List<'_>>> {
         Ok(self.open_if_present(key)?.map(|collection| List { collection }))
@@ -76,7 +78,8 @@ impl Collection<'_> {
         if end == End::Left { &mut self.buffers.left } else { &mut self.buffers.right }
     }
 
-    /// Adds elements at an end of a list's tree, one after the other. That buffer must be empty.
+    /// Adds elements at an end of a list's tree, one after the other. The buffer at that end must
+    /// be empty.
     #[inline]
     pub(crate) fn push_to_tree(
         &mut self,
@@ -104,26 +107,26 @@ impl Collection<'_> {
 }
 
 impl<'d> List<'d> {
-    /// Returns the number of its elements.
+    /// Returns the number of elements.
     #[inline]
     pub fn len(&self) -> usize {
         self.collection.len()
     }
 
-    /// Returns whether its key has a value, or will have one when it is saved.
+    /// Returns whether the list's key has a value, or will have one when the list is saved.
     #[inline]
     pub fn exists(&self) -> bool {
         self.collection.exists()
     }
 
-    /// Returns it with all elements in the tree.
+    /// Moves all elements into the tree, and returns the list as a plain collection.
     #[inline]
     pub fn into_tree(mut self) -> Collection<'d> {
         self.collection.flush_buffers();
         self.collection
     }
 
-    /// Returns whether so many elements with so many bytes fit into a buffer.
+    /// Returns whether `count` elements with a total of `len` bytes fit into a buffer.
     fn fit(&self, count: usize, len: usize) -> bool {
         count <= BUFFERED_COUNT_MAX && count + len <= self.collection.pages.leaf_len_max
     }
@@ -137,7 +140,8 @@ impl<'d> List<'d> {
         if old_count > 0 && !has_space {
             self.collection.flush_buffer(end);
         }
-        // A list without pages is one record anyway. Large elements would be written twice.
+        // Buffering pays only for a list with pages, because any other list is one record anyway.
+        // Large elements would be written twice.
         let is_worth = self.collection.main.has_pages() && self.fit(elements.len(), 2 * len);
         if old_count > 0 && has_space || is_worth {
             self.collection.pages.has_changed.set(true);
@@ -194,7 +198,7 @@ impl<'d> List<'d> {
         }
     }
 
-    /// Gives the elements at some positions to `visit`, which collects them.
+    /// Calls `visit` with each element in `range`. The elements count as collected for the reply.
     pub fn each(&self, range: Range<usize>, mut visit: impl FnMut(&[u8])) {
         let Collection { main, buffers, .. } = &self.collection;
         let after =

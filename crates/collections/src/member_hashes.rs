@@ -1,7 +1,7 @@
-//! The hashes by which members are ordered: the first bytes of their MD5.
+//! Computes the hashes by which members are ordered: the first bytes of their MD5.
 //!
-//! Small hashes are records, such as jobs and sessions, and all of them have the same few field names.
-//! So a thread remembers the hashes of short members of small collections.
+//! Small Redis hashes usually hold objects such as jobs and sessions, which all have the same few
+//! field names. So each thread caches the hashes of short members of small collections.
 
 use std::cell::Cell;
 use std::hash::BuildHasher as _;
@@ -11,13 +11,14 @@ use hashring::Token;
 
 use crate::members::ORDER_LEN;
 
-/// A job has about a dozen fields. Each member has one place, which it takes from whatever was there.
+/// The size of the cache; a job has about a dozen fields. The cache is direct-mapped: each member
+/// has one place, and replaces the member that was there.
 const PLACE_COUNT: usize = 64;
 
-/// Longer members are not remembered, so a thread has 2 KiB for all.
+/// Longer members are not cached, so a thread's cache takes 2 KiB.
 const MEMBER_LEN_MAX: usize = 25;
 
-/// A member's length plus one, its bytes, and zeros. All zeros are no member.
+/// A member's length plus one, then its bytes, padded with zeros. All zeros mark an empty place.
 type Padded = [u8; 1 + MEMBER_LEN_MAX];
 
 type Place = Cell<(Padded, [u8; ORDER_LEN])>;
@@ -33,7 +34,7 @@ pub(crate) fn hash_of(member: &[u8]) -> [u8; ORDER_LEN] {
     [a, b, c, d, e, f]
 }
 
-/// Returns the same for a member that will probably come again.
+/// Like `hash_of`, but caches the result, for a member that will probably be hashed again.
 pub(crate) fn cached_hash_of(member: &[u8]) -> [u8; ORDER_LEN] {
     let mut padded = Padded::default();
     let [len, bytes @ ..] = &mut padded;

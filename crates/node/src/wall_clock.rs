@@ -12,7 +12,7 @@ use cluster::AgreedTime;
 use crate::{clock, simulation};
 use records::held_time;
 
-/// Stands for a clock that is not known.
+/// The value that marks a clock as unknown.
 const UNKNOWN: i64 = i64::MIN;
 
 static MEDIAN_MS: AtomicI64 = AtomicI64::new(UNKNOWN);
@@ -43,7 +43,7 @@ pub fn own_ms() -> u64 {
     u64::try_from(own_time().as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Returns the present time in milliseconds since 1970-01-01 UTC.
+/// Returns the current time in milliseconds since 1970-01-01 UTC.
 pub fn now_ms() -> u64 {
     if let Some(held_ms) = held_time::get() {
         return held_ms;
@@ -54,7 +54,7 @@ pub fn now_ms() -> u64 {
     }
 }
 
-/// Returns the present time in microseconds since 1970-01-01 UTC.
+/// Returns the current time in microseconds since 1970-01-01 UTC.
 pub fn now_us() -> u64 {
     let own_us = u64::try_from(own_time().as_micros()).unwrap_or(u64::MAX);
     let agreed = agreed();

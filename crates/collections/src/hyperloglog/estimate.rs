@@ -1,4 +1,4 @@
-//! From elements to registers, and from registers to a count.
+//! Hashes elements to registers, and estimates a count from the registers.
 //!
 //! The estimator is Otmar Ertl's improved raw estimator, which needs no table of biases. With
 //! 16,384 registers its standard error is 0.81 %.
@@ -11,7 +11,8 @@ const RANK_BIT_COUNT: usize = 64 - INDEX_BIT_COUNT;
 /// Redis's seed.
 const SEED: u64 = 0xadc8_3b19;
 
-/// Returns the register of an element, and the value that it has at least from now on.
+/// Returns the index of an element's register, and the value to which the element raises that
+/// register.
 #[allow(clippy::cast_possible_truncation, reason = "both numbers are small")]
 pub(super) fn register_of(element: &[u8]) -> (usize, u8) {
     let hash = murmur_hash_64a(element);
@@ -33,7 +34,7 @@ fn murmur_hash_64a(bytes: &[u8]) -> u64 {
     fold(multiply(fold(hash)))
 }
 
-/// Returns about how many distinct elements have led to these registers.
+/// Returns the estimated number of distinct elements that produced these registers.
 #[allow(clippy::cast_possible_truncation, reason = "it saturates")]
 pub fn estimate(registers: &Registers) -> i64 {
     let mut histogram = [0_u32; REGISTER_MASK as usize + 1];

@@ -1,14 +1,15 @@
 //! A HyperLogLog: a string that estimates how many distinct elements were added to it.
 //!
-//! Its bytes and its hash are those of Redis, so a value can move between the two and count on.
+//! The bytes and the hash function are the same as in Redis, so a value can move between Redis and
+//! Ringcask and keep counting.
 //!
 //! ```text
 //! HYLL | 0 for dense, 1 for sparse | unused 3 | cached count 8 | 16,384 registers
 //! ```
 //!
-//! The count has its lowest byte first, and its highest bit says that it is stale. Dense registers
-//! have 6 bits each, the lowest first. `sparse` has the other encoding, and `estimate` the hash and
-//! the estimator.
+//! The count is little-endian, and its highest bit says that it is stale. Dense registers have 6
+//! bits each, lowest bit first. The module `sparse` implements the other encoding, and `estimate`
+//! the hash and the estimator.
 //!
 //! **Owns** the stored form of a HyperLogLog.
 //!
@@ -24,7 +25,7 @@ use crate::failure::Outcome;
 
 /// The bits of a hash that choose a register.
 const INDEX_BIT_COUNT: usize = 14;
-/// The registers of a HyperLogLog.
+/// The number of registers in a HyperLogLog.
 pub const REGISTER_COUNT: usize = 1 << INDEX_BIT_COUNT;
 
 const REGISTER_BIT_COUNT: usize = 6;
@@ -61,15 +62,15 @@ impl Default for HyperLogLog {
 }
 
 impl HyperLogLog {
-    /// Returns one without elements.
+    /// Returns an empty HyperLogLog.
     pub fn new() -> Self {
         Self { cache: STALE, encoding: Encoding::Sparse(Sparse::new()) }
     }
 
-    /// Returns the one that a string is.
+    /// Parses a string as a HyperLogLog.
     ///
     /// # Errors
-    /// The string is something else, or its runs do not cover the registers.
+    /// The string is not a HyperLogLog, or its runs do not cover the registers.
     pub fn parse(value: &[u8]) -> Outcome<Self> {
         let (header, body) = value.split_first_chunk::<HEADER_LEN>().ok_or(OTHER_STRING)?;
         let encoding = if header.starts_with(SPARSE_START) {
@@ -83,7 +84,7 @@ impl HyperLogLog {
         Ok(Self { cache, encoding })
     }
 
-    /// Returns its bytes after a change, so with a stale count.
+    /// Returns the bytes to store after a change, with the cached count marked as stale.
     pub fn to_bytes(&self) -> Vec<u8> {
         let (start, body) = match &self.encoding {
             Encoding::Sparse(sparse) => (SPARSE_START, &sparse.to_bytes()),
@@ -97,7 +98,7 @@ impl HyperLogLog {
         self.cache.try_into().ok()
     }
 
-    /// Returns whether it stores every register.
+    /// Returns whether the encoding is dense, which stores every register.
     pub fn is_dense(&self) -> bool {
         matches!(self.encoding, Encoding::Dense(_))
     }
@@ -119,7 +120,7 @@ impl HyperLogLog {
         }
     }
 
-    /// Stores every register from now on.
+    /// Converts to the dense encoding.
     pub fn make_dense(&mut self) {
         let Encoding::Sparse(sparse) = &self.encoding else { return };
         let mut bytes = vec![0; DENSE_LEN];
@@ -129,7 +130,7 @@ impl HyperLogLog {
         self.encoding = Encoding::Dense(bytes);
     }
 
-    /// Raises each register of `union` to its own.
+    /// Raises each register of `union` to at least this HyperLogLog's value for it.
     pub fn merge_into(&self, union: &mut Registers) {
         match &self.encoding {
             Encoding::Sparse(sparse) => {

@@ -6,15 +6,15 @@
 //! | `01nnnnnn nnnnnnnn` | n + 1 zeros |
 //! | `1vvvvvnn` | n + 1 times the value v + 1 |
 //!
-//! Equal registers can be cut into runs in several ways. A change cuts and joins them where Redis
-//! does, so the same commands give the same bytes.
+//! A sequence of equal registers can be split into runs in several ways. A change splits and joins
+//! runs where Redis does, so the same commands give the same bytes.
 
 use super::{HEADER_LEN, REGISTER_COUNT};
 
-/// Most bytes to which a sparse value grows, with its header: Redis's default.
+/// The maximum size of a sparse value in bytes, including its header: Redis's default.
 const LEN_MAX: usize = 3000;
 
-/// What the bits of a run can hold.
+/// The limits that the bits of a run impose on its value and its length.
 const VALUE_MAX: u8 = 32;
 const VALUE_COUNT_MAX: usize = 4;
 const SHORT_ZERO_COUNT_MAX: usize = 64;
@@ -22,17 +22,17 @@ const SHORT_ZERO_COUNT_MAX: usize = 64;
 /// How often a change tries to join two runs, beginning with the run before it.
 const JOIN_TRY_COUNT: usize = 5;
 
-/// A change needs the dense encoding.
+/// The error when a change needs the dense encoding.
 pub(super) struct Full;
 
 /// Runs that cover all registers, in order.
 pub(super) struct Sparse {
     runs: Vec<Run>,
-    /// Their bytes.
+    /// The encoded size of the runs in bytes.
     len: usize,
 }
 
-/// The registers from `start` to before `end`.
+/// A run of equal registers, from `start` up to but excluding `end`.
 #[derive(Clone, Copy)]
 struct Run {
     start: usize,

@@ -1,9 +1,9 @@
-//! Makes backups of a running server. A backup is the store's files, and a label that says which
-//! slots are complete in them.
+//! Makes backups of a running server. A backup consists of the store's files, and a label that says
+//! which slots are complete in them.
 //!
-//! A cluster's backup must not split a transaction. So it is a [`Cut`], whose steps a client takes
-//! at all servers together. A slot counts as complete only if it had no open vote from `mark` to
-//! `check` (R49):
+//! A cluster's backup must not split a transaction. So it is a [`Cut`]: a sequence of steps that a
+//! client executes at all servers together. A slot counts as complete only if it had no open vote
+//! from `mark` to `check` (R49):
 //!
 //! ```text
 //! prepare ─▶ pause ─▶ mark ─▶ seal ─▶ check ─▶ link, or hold
@@ -11,8 +11,8 @@
 //! a merge      └────── another try ─────┘
 //! ```
 //!
-//! Where it can, a backup uses a *moment* instead: the commit points of all slots at one instant
-//! (R128, R154).
+//! Where it can, a backup uses a snapshot (*moment* in the code) instead: the commit points of all
+//! slots at one instant (R128, R154).
 //!
 //! ```text
 //! prepare, or pull ─▶ the client takes a moment ─▶ at, or copies ─▶ link, or hold
@@ -51,8 +51,8 @@ const CHECK_EVERY: Duration = Duration::from_millis(5);
 /// current step.
 const TURN_WAIT_MAX: Duration = Duration::from_secs(3);
 
-/// The prefixes of the steps that name a moment. The first counts only the slots that this server
-/// has led, and the second also its replicas.
+/// The prefixes of the steps that name a snapshot. `AT_STEP` counts only the slots that this server
+/// led at the snapshot, and `COPIES_STEP` also counts its replicas.
 const AT_STEP: &[u8] = b"at ";
 const COPIES_STEP: &[u8] = b"copies ";
 
@@ -61,7 +61,7 @@ const COPIES_STEP: &[u8] = b"copies ";
 pub enum CutProgress {
     /// The step is done.
     Done,
-    /// The slots, of 4,096, of which the sealed files have a complete copy.
+    /// The slots, of 4,096, of which the sealed files contain a complete copy.
     Whole(Vec<u16>),
     /// The files are linked into their folder.
     Linked(LinkedCopy),
@@ -79,14 +79,14 @@ pub struct Cut {
     answers: Receiver<Answer>,
 }
 
-/// The thread of a cut, which keeps merges from running.
+/// The thread that executes a cut's steps. It keeps merges from running meanwhile.
 struct Cutter {
     node: Arc<Node>,
     steps: Receiver<Vec<u8>>,
     answers: Sender<Answer>,
 }
 
-/// A slot's copy on this server at some time.
+/// The state of this server's copy of a slot at one point in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Standing {
     /// Changes when the store drops or creates the slot.
@@ -95,7 +95,7 @@ struct Standing {
     read_epoch: Option<Epoch>,
 }
 
-/// The right to take part in a cluster's backup, which one client has at a time.
+/// A guard for the right to take part in a cluster's backup. Only one client holds it at a time.
 #[derive(Debug)]
 pub(super) struct Turn(Arc<Node>);
 
@@ -106,7 +106,7 @@ impl Cut {
     /// Waits for a running merge, and prepares a backup in `folder` of the server at `address`.
     ///
     /// # Errors
-    /// The cause, in words.
+    /// A message that explains the failure.
     pub fn prepare(node: &Arc<Node>, folder: PathBuf, address: String) -> Result<Self, String> {
         Self::start(node, Some(Target::new(folder, address)))
     }
@@ -114,13 +114,14 @@ impl Cut {
     /// Waits for a running merge, and prepares a backup that a client will pull.
     ///
     /// # Errors
-    /// The cause, in words.
+    /// A message that explains the failure.
     pub fn prepare_pull(node: &Arc<Node>) -> Result<Self, String> {
         Self::start(node, None)
     }
 
     fn start(node: &Arc<Node>, target: Option<Target>) -> Result<Self, String> {
-        // Two backups that wait for each other's hold on merges would never end.
+        // Allow only one backup at a time. Two backups could each hold up merges at one server, and
+        // wait for each other for ever.
         let asked_at = clock::now();
         while node.disk.is_cutting.swap(true, Ordering::Relaxed) {
             if clock::now().since(asked_at) >= TURN_WAIT_MAX {
@@ -145,7 +146,7 @@ impl Cut {
     /// Executes the step with this name.
     ///
     /// # Errors
-    /// The cause, in words. The cut has ended then.
+    /// A message that explains the failure. The cut has then ended.
     pub fn step(&self, name: &[u8]) -> Answer {
         self.steps.send(name.to_vec()).unwrap_or_default();
         self.answer()
@@ -163,7 +164,7 @@ impl Cutter {
         if target.is_none() {
             node.remove_unhinted_damage();
         }
-        // Prepare: wait for a running merge, and keep others from starting.
+        // Prepare: wait for a running merge, and keep further merges from starting.
         let backup = node.store.begin_backup();
         // Sync now, so that little is left to sync while votes are paused.
         node.store.sync().map_err(explained)?;
@@ -192,7 +193,7 @@ impl Cutter {
             drop(pause);
             if node.forms() != forms {
                 // A database was pinned or unpinned meanwhile, so the sealed files may have either
-                // form. The client tries again.
+                // placement. The client tries again.
                 whole.clear();
             }
             // Report the complete slots. The client then pauses again, or takes the files.
@@ -211,8 +212,8 @@ impl Cutter {
         }
     }
 
-    /// Seals the files for each moment that the client names, and links or holds those of the last
-    /// one. `standings` were read before the first moment.
+    /// Seals the files for each snapshot that the client names, and links or holds the files of the
+    /// last snapshot. `standings` were read before the first snapshot.
     fn copy_at_moment(
         &self,
         backup: &OpenBackup<'_>,
@@ -235,12 +236,13 @@ impl Cutter {
                 let Some((before, after)) = earlier.get(index).zip(standings.get(index)) else {
                     return false;
                 };
-                // A slot that was dropped or created since the moment lacks its records.
+                // A slot that was dropped or created since the snapshot lacks the snapshot's
+                // records.
                 if !point.is_exact || before.generation != after.generation {
                     return false;
                 }
-                // A member has all that was committed in its epoch. One that has joined since the
-                // moment may have got only newer records.
+                // A member holds everything that was committed in its epoch. A member that has
+                // joined since the snapshot may have received only newer records.
                 let was_member = before.read_epoch == Some(point.epoch) && before == after;
                 point.primary == self.node.id || counts_replicas && was_member
             });
@@ -263,7 +265,8 @@ impl Cutter {
         let committed = moment.committed.iter().map(|name| (name.number, name.run));
         let label = BackupLabel {
             committed_at_moment: Some(committed.collect()),
-            // This is true for an older program, which would also restore the pending records.
+            // An older program may split transactions, because it would also restore the pending
+            // records.
             may_split_transactions: true,
             ..self.node.label(target, moment.at_ms, slots, Some(moment.forms))
         };
@@ -271,7 +274,7 @@ impl Cutter {
         Ok(CutProgress::Linked(copy))
     }
 
-    /// Returns each slot's standing, indexed by slot.
+    /// Returns the state of this server's copy of each slot, indexed by slot.
     fn standings(&self) -> Vec<Standing> {
         let read_epochs: Vec<_> = self.node.inspect(|core| {
             let now = clock::now();
@@ -285,14 +288,15 @@ impl Cutter {
         bitcask::SlotId::all().zip(read_epochs).map(standing).collect()
     }
 
-    /// Returns the slots, of 4,096, that lie in these slots of the cluster's ring.
+    /// Converts slots of the cluster's ring, which may have fewer than 4,096, to the slots of the
+    /// full ring of 4,096 that they cover.
     fn of_whole_ring(&self, slots: &BTreeSet<SlotId>) -> Vec<u16> {
         let all = SlotId::all().filter(|it| slots.contains(&self.node.slot_of(it.first_token())));
         all.map(SlotId::index).collect()
     }
 
-    /// Answers a step, and waits for the next. Returns its name, which is empty if the client has
-    /// gone.
+    /// Answers a step, and waits for the next. Returns the next step's name, which is empty if the
+    /// client has gone.
     fn answer(&self, done: CutProgress) -> Vec<u8> {
         self.answers.send(Ok(done)).unwrap_or_default();
         self.steps.recv().unwrap_or_default()
@@ -304,7 +308,7 @@ impl Cutter {
     }
 }
 
-/// Returns the step that takes the sealed files.
+/// Returns the name of the last step, which takes the sealed files.
 fn last_step(target: Option<&Target>) -> &'static str {
     if target.is_some() { "link" } else { "hold" }
 }
@@ -315,7 +319,7 @@ fn expect(step: &[u8], allowed: &[&'static str]) -> Result<&'static str, String>
     found.ok_or_else(|| format!("the next step was {}", allowed.join(" or ")))
 }
 
-/// Returns the moment that a step names.
+/// Returns the snapshot that a step names.
 fn moment_in(step: &[u8]) -> Option<Moment> {
     let line = step.strip_prefix(AT_STEP).or_else(|| step.strip_prefix(COPIES_STEP))?;
     match Reply::from_line(line)? {
@@ -351,15 +355,15 @@ impl Drop for Pause<'_> {
 }
 
 impl Node {
-    /// Makes a backup of only this server, which is at `address`.
+    /// Makes a backup of this server alone. `address` is the server's address for the label.
     ///
     /// # Errors
-    /// The cause, in words.
+    /// A message that explains the failure.
     pub fn back_up(&self, folder: &Path, address: String) -> Result<LinkedCopy, String> {
         let target = Target::new(folder.to_owned(), address);
-        // A member that holds the leases to read a slot has all its acknowledged writes (R13, R14),
-        // and keeps them while it is a member. So the label lists the slots that this server may
-        // read before the backup, and is still a member of afterwards.
+        // A member that holds the leases to read a slot has all the slot's acknowledged writes
+        // (R13, R14), and keeps them while it is a member. So the label lists the slots that this
+        // server may read before the backup, and of which it is still a member afterwards.
         let (began_at_ms, mut slots) = (now_ms(), self.slots_where(|status| status.can_read));
         let forms = self.forms();
         self.store.persist_commit_points().map_err(|error| error.to_string())?;

@@ -1,6 +1,6 @@
 //! Prepares a copy of a store, such as a backup, for reading. A copy holds what a crash would
-//! leave: pending records and open votes. These functions give it the state that a server would
-//! serve.
+//! leave, including pending records and open votes. These functions bring it into the state that a
+//! server would serve.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -13,8 +13,8 @@ use record_names::PagedString;
 
 use super::conversions::engine_slot;
 
-/// About the most keys that one append deletes, so that the append stays small even with the
-/// longest keys.
+/// The approximate maximum number of keys that one append deletes. It keeps the append small even
+/// with the longest keys.
 const DELETE_COUNT_MAX: usize = 256;
 
 /// Returns the settings for reading a copy.
@@ -31,8 +31,8 @@ pub fn config() -> Config {
 }
 
 /// Publishes a slot's pending records, which makes them visible. They may have been acknowledged,
-/// because a server learns of a commit a little after it has happened. A copy has all of an atomic
-/// batch or nothing (R25), so this splits none.
+/// because a server learns of a commit a little after it has happened. A copy holds all of an
+/// atomic batch or none of it (R25), so this never splits a batch.
 pub fn publish_pending(store: &Store, slot: SlotId) {
     for pending in store.pending(slot) {
         store.publish_pending(slot, pending.lsn, &pending.key);
@@ -62,8 +62,8 @@ pub fn settle(store: &Store, slot: SlotId) -> Result<BTreeSet<SlotId>> {
     Ok(missing.into_inner())
 }
 
-/// Applies a slot's open votes whose attempts were `committed` at a moment (R129). The store is
-/// opened at that moment's commit points, and its pending records are not published.
+/// Applies those of a slot's open votes whose attempts were `committed` at a snapshot (R129). The
+/// store is opened at that snapshot's commit points, and its pending records are not published.
 ///
 /// # Errors
 /// A vote cannot be read, or its changes cannot be appended.
@@ -90,8 +90,8 @@ fn apply(store: &Store, slot: SlotId, edits: &[Edit]) -> Result<()> {
     Ok(())
 }
 
-/// Deletes the keys that are left over from an earlier form of their databases, pinned or spread
-/// (R106). A server that is started on the copy deletes their pages.
+/// Deletes the keys that are left over from an earlier placement of their databases, pinned or
+/// spread (R106). A server that is started on the copy deletes their pages.
 ///
 /// # Errors
 /// The copy cannot be written.

@@ -10,22 +10,23 @@ use std::path::Path;
 
 use rustix::process::{Resource, getrlimit};
 
-/// New data files for which descriptors are reserved until the next start: 32 GiB by default.
+/// The number of new data files for which descriptors are reserved until the next start: 32 GiB of
+/// data by default.
 const NEW_FILE_COUNT: u64 = 256;
 
 /// Other files that may be open at the same time: the log, the map, and those of merges and
 /// backups.
 const OTHER_FILE_COUNT: u64 = 64;
 
-/// Most connections beyond the limit that a standalone server keeps until it knows in which
-/// protocol to refuse them.
+/// The maximum number of connections beyond the limit that a standalone server keeps open until it
+/// knows in which protocol to refuse them.
 const REFUSAL_COUNT_MAX: u64 = 256;
 
 /// The connections that wait to be refused take at most one in this many descriptors.
 const REFUSAL_SHARE: u64 = 64;
 
-/// Returns how many connections beyond the limit a standalone server keeps for a moment, to refuse
-/// them.
+/// Returns how many connections beyond the limit a standalone server keeps open briefly, in order
+/// to refuse them.
 #[must_use]
 pub fn refusal_count() -> usize {
     let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);

@@ -1,5 +1,5 @@
-//! What a server must know about the expiring fields of hashes (R73). Only commands can read a
-//! hash's trees, so the sweeper leaves their removal to a [`RemoveFields`].
+//! The server's support for the expiring fields of hashes (R73). Only commands can read a hash's
+//! trees, so the sweeper delegates the removal of expired fields to a [`RemoveFields`].
 
 use std::sync::Arc;
 
@@ -15,8 +15,8 @@ const HEAD_LEN_MAX: u32 = 1 << 20;
 
 /// Removes the expired fields of hashes.
 pub trait RemoveFields: std::fmt::Debug + Send + Sync {
-    /// Removes up to `count_max` expired fields from each of the hashes with these [names](record_names). Returns
-    /// the names of the hashes that have more.
+    /// Removes up to `count_max` expired fields from each of the hashes with these
+    /// [names](record_names). Returns the names of the hashes that have more expired fields.
     fn remove(&self, node: &Arc<Node>, names: &[Vec<u8>], count_max: u16) -> Vec<Vec<u8>>;
 }
 

@@ -1,8 +1,8 @@
 //! Marks a store that is used at the newest format level, so that older programs refuse its folder
 //! and all copies of it (R192).
 //!
-//! The mark is the version of the manifest. That is the only file which every release reads, and
-//! which a standalone folder and a backup have too.
+//! The mark is the version of the manifest. The manifest is the only file that every release reads,
+//! and that standalone folders and backups contain too.
 
 use bitcask::Store;
 use cluster::{Feature, Level};
@@ -11,8 +11,8 @@ use crate::storage::metadata::FREED_LEN;
 
 const _: () = assert!(Level::OWN.0 == 10, "each format level needs its version of the manifest");
 
-/// Marks the store, if it is used at a `level` that the last release does not know. A disk that
-/// cannot take the mark does not keep the server from serving what it has.
+/// Marks the store if it is used at a `level` that the previous release does not know. If the mark
+/// cannot be written, the server still serves its data.
 pub(crate) fn mark(store: &Store, level: Level) {
     if !level.allows(Feature::StatedVersions) {
         return;

@@ -1,12 +1,13 @@
-//! Reads the keys of a backup that a client pulls. They come only from the files that were sealed
-//! for it (the *cut*) and are held open, so no later write gets in (R75).
+//! Reads the keys of a backup that a client pulls. The keys come only from the files that were
+//! sealed for the backup (the *cut*) and are held open, so the backup contains no later write
+//! (R75).
 //!
-//! The server's keydir has moved on since the cut, so the copy needs one of its own. To save
-//! memory, it is built for some keys at a time: each *pass* reads the hint files again.
+//! The server's keydir has changed since the cut, so the copy needs its own keydir. To save memory,
+//! that keydir is built for a subset of the keys at a time: each *pass* reads the hint files again.
 //!
 //! A slot that is too large for one pass is divided into *shares*, by the hashes of its keys. A
 //! page's name does not show which key owns it; only the key's head does. So a pass over a share
-//! loads no pages, and postpones the keys that have any. One more pass then loads these keys with
+//! loads no pages, and postpones the keys that have pages. A second pass then loads these keys with
 //! their pages.
 
 use std::collections::{BTreeSet, HashSet};
@@ -20,21 +21,22 @@ use super::backups::Turn;
 use super::copies;
 use super::pass_plan::{PassMemory, Planned, Share, plan};
 
-/// About the most names that a pass lists at once.
+/// The approximate maximum number of names that a pass lists at once.
 const NAME_COUNT_MAX: usize = 1 << 14;
 
-/// The databases of a client that chooses none.
+/// The databases that are read if the client chooses none: the shared databases.
 const PLAIN_DATABASES: u64 = (1 << DATABASE_COUNT) - 1;
 
-/// A server's data at the moment of a cut. No other cut can begin while this copy exists.
+/// A server's data at the time of a cut. No other cut can begin while this copy exists.
 #[derive(Debug)]
 pub struct HeldCopy {
     snapshot: Snapshot,
-    /// The committed attempts, if the snapshot opens at the commit points of a moment (R128).
+    /// The committed attempts, if the copy is opened at the commit points that all slots had at one
+    /// instant (R128).
     pub(super) committed: Option<Vec<Name>>,
     /// The time of the cut. Keys that expire later are in the copy.
     pub cut_at_ms: u64,
-    /// The forms of the databases at the cut.
+    /// The placement of each database at the cut.
     pub forms: Forms,
     /// A bit for each database whose keys the passes return.
     pub databases: u64,
@@ -45,20 +47,20 @@ pub struct HeldCopy {
     _turn: Turn,
 }
 
-/// Some keys of a held copy.
+/// One pass over a held copy, which loads a subset of its keys.
 #[derive(Debug)]
 pub struct Pass {
-    /// A store with these keys.
+    /// A store that contains the keys of this pass.
     pub store: Store,
     selection: Selection,
     /// A bit for each database whose keys the pass returns.
     databases: u64,
-    /// The keys of a share that wait for their pages.
+    /// The keys of a share that are postponed until their pages are loaded.
     postponed: PagedKeys,
     unread_slots: BTreeSet<SlotId>,
     /// The next page of names in the slot that is being read.
     next_page: Option<NamePage>,
-    /// The names that are left of the last page.
+    /// The names of the last page that have not been read yet.
     unread_names: Vec<(SlotId, Vec<u8>)>,
 }
 
@@ -66,7 +68,7 @@ pub struct Pass {
 #[derive(Debug)]
 enum Selection {
     All,
-    /// None, because only the servers' own records are read.
+    /// No keys of clients. Only the servers' own records are read.
     Internal,
     /// The keys without pages in one share of this slot.
     Unpaged(SlotId, Share),
@@ -77,12 +79,13 @@ enum Selection {
 /// Keys that have pages.
 #[derive(Debug, Default)]
 struct PagedKeys {
-    /// The hashes of their names, which take less memory. Names with one hash are in one share.
+    /// The hashes of the keys' names, which take less memory than the names. Names with the same
+    /// hash are in the same share.
     hashes: HashSet<u32>,
     ids: HashSet<PagesId>,
 }
 
-/// Where a page of names begins.
+/// The position at which a page of names begins.
 #[derive(Clone, Copy, Debug)]
 struct NamePage {
     slot: SlotId,
@@ -110,7 +113,7 @@ impl HeldCopy {
         self.unplanned = Some((slots, PassMemory { keys_len, headroom_len }));
     }
 
-    /// Begins the next pass, if there is one. The memory of the `finished` one is freed first.
+    /// Begins the next pass, if there is one. The memory of the `finished` pass is freed first.
     ///
     /// # Errors
     /// The files are damaged or cannot be read.
@@ -162,7 +165,8 @@ impl Selection {
     }
 }
 
-/// Returns whether a name is that of a clearing, a vote or the like, which may concern any key.
+/// Returns whether a name belongs to an internal record, such as a clearing or a vote, which may
+/// affect any key.
 fn is_internal(name: &[u8]) -> bool {
     record_names::users_key_in(name).is_none() && !record_names::is_page(name)
 }
@@ -227,8 +231,8 @@ impl Pass {
                     self.postponed.hashes.insert(ScanHash::of(&record.key).0);
                     self.postponed.ids.insert(id);
                 }
-                // This key only shares its hash with a postponed one. The previous pass has
-                // returned it.
+                // This key merely has the same hash as a postponed key. The previous pass has
+                // already returned it.
                 (Selection::Paged(_), None) => {}
                 _ => return Ok(Some((slot, record))),
             }

@@ -11,16 +11,18 @@ use bitcask::{EntryInfo, Error, Found, Prepared, SlotId, Store, Write};
 
 use crate::simulation;
 
-/// Slots in one word of the set.
+/// The number of slots in one word of the bit set.
 const WORD_LEN: u16 = 64;
 
-/// Words in the set of slots.
+/// The number of words in the bit set of slots.
 const WORD_COUNT: usize = (bitcask::SLOT_COUNT / WORD_LEN) as usize;
 
-/// Most bytes that are staged before they are written: one large write is as fast as two.
+/// The maximum bytes that are staged before they are written. Beyond this size, one large write is
+/// no faster than two.
 const LEN_MAX: usize = 1 << 20;
 
-/// Most staged records. A look-up of a key's newest state may have to search them all.
+/// The maximum number of staged records. A look-up of a key's newest state may have to search them
+/// all.
 const COUNT_MAX: usize = 256;
 
 /// The staged records.
@@ -80,8 +82,8 @@ impl ImmediateCommits {
         self.flush(store)
     }
 
-    /// Returns a key's value as the staged records leave it. The outer `None` means that none is
-    /// staged for the key.
+    /// Returns a key's value according to the staged records. The outer `None` means that no record
+    /// is staged for the key.
     pub(crate) fn get(&self, slot: SlotId, key: &[u8]) -> Option<Option<Found<'_>>> {
         self.has(slot).then(|| self.prepared.as_ref()?.get(slot, key))?
     }

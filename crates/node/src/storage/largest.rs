@@ -1,7 +1,7 @@
 //! Estimates which databases and collections take the space. A page's name does not show which key
 //! owns it, so the sweeper, which visits every collection, collects these sizes.
 //!
-//! A collection's size is an estimate: its pages times the mean page of its slot.
+//! A collection's size is an estimate: its number of pages times the mean page size of its slot.
 
 use record_names::STORED_DATABASE_COUNT;
 
@@ -21,7 +21,7 @@ pub struct LargeKey {
 #[derive(Clone, Debug, Default)]
 struct DatabasePages {
     len: u64,
-    /// The largest first.
+    /// The largest collections, in descending order of size.
     largest: Vec<LargeKey>,
 }
 
@@ -48,7 +48,7 @@ impl PageSizes {
         }
     }
 
-    /// Returns about how many bytes the pages of each database have.
+    /// Returns the approximate size in bytes of each database's pages.
     pub(crate) fn lens(&self) -> Vec<u64> {
         self.0.iter().map(|pages| pages.len).collect()
     }

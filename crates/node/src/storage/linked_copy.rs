@@ -1,12 +1,12 @@
 //! The folder of a backup on the server's own disk: hard links of the store's files, and a label.
 //!
-//! Linking reads nothing, so the files are read afterwards. A copy that is damaged, or is part of a
-//! backup that is not whole, gets another name (R154).
+//! Linking reads no data, so the files are read and checked afterwards. A copy is renamed if it is
+//! damaged, or is part of an incomplete backup (R154).
 //!
-//! If the backup is of a moment (R128), the folder's manifest gets that moment's commit points, so
-//! later records are pending in it. A restore publishes no pending record of such a folder, and
-//! mixes no copies of two moments. A standalone server on the folder publishes them, and has that
-//! one copy as it was sealed.
+//! If the backup is a snapshot (R128), the folder's manifest gets the snapshot's commit points, so
+//! later records are pending in the folder. A restore publishes no pending record of such a folder,
+//! and never mixes copies of two snapshots. A standalone server that is started on the folder does
+//! publish the pending records, and so serves that one copy as it was sealed.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write as _};
@@ -21,16 +21,16 @@ use cluster::BackupLabel;
 pub(super) struct Target {
     pub(super) folder: PathBuf,
     pub(super) address: String,
-    /// Whether the folder above was there before the backup.
+    /// Whether the parent folder existed before the backup.
     had_parent: bool,
 }
 
-/// A copy that has been made.
+/// A copy whose files have been linked.
 #[derive(Debug)]
 pub struct LinkedCopy {
-    /// Its folder.
+    /// The copy's folder.
     pub folder: PathBuf,
-    /// Its files and bytes.
+    /// The copy's numbers of files and bytes.
     pub report: BackupReport,
     had_parent: bool,
     /// The files that have not been checked yet.
@@ -55,7 +55,7 @@ impl LinkedCopy {
     /// Checks the checksums of the next file. Returns whether all files are checked.
     ///
     /// # Errors
-    /// The damage, in words.
+    /// A message that describes the damage.
     pub fn check_next(&mut self, store: &Store) -> Result<bool, String> {
         if let Some(file) = self.unread.last() {
             store.check_linked(file).map_err(|error| format!("the copy is damaged: {error}"))?;
@@ -67,7 +67,7 @@ impl LinkedCopy {
     /// Moves the copy to a new folder.
     ///
     /// # Errors
-    /// The cause, in words.
+    /// A message that explains the failure.
     pub fn rename(&mut self, to: PathBuf) -> Result<(), String> {
         let parent = to.parent().unwrap_or(&to);
         let rename = || -> io::Result<()> {
@@ -95,7 +95,7 @@ pub(super) fn write_label(label: &BackupLabel, folder: &Path) -> Result<(), Stri
     write().map_err(|error| format!("cannot write {}: {error}", BackupLabel::NAME))
 }
 
-/// Returns the cause of a failed backup, the usual ones in plain words.
+/// Returns the cause of a failed backup. The usual causes are explained in plain words.
 fn explain(error: &bitcask::Error, folder: &Path) -> String {
     let bitcask::Error::Io { source, .. } = error else { return error.to_string() };
     match source.kind() {

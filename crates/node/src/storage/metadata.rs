@@ -19,8 +19,8 @@
 //! until the server has reported it to the ECS by registering.
 //!
 //! **A full disk** prevents neither a start nor a new map: the store frees some of its reserve
-//! ([`with_freed_space`]). If it has none, the log is rewritten in place, and a start keeps the old
-//! `about` if its contents are still true.
+//! ([`with_freed_space`]). If the store has no reserve left, the log is rewritten in place, and a
+//! start keeps the old `about` if its contents are still true.
 //!
 //! The map is not in the storage engine's log, because a backup must not contain another server's
 //! map.
@@ -38,14 +38,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::metrics::sync_times::timed;
 
-/// The journal's settings. Its log holds some hundred changes of a busy reconfiguration.
+/// The journal's settings. The log can hold several hundred changes of a busy reconfiguration.
 const JOURNAL: journal::Options =
     journal::Options { snapshot: "map", log_len_max: 4 << 20, sync: timed };
 
-/// Bytes that the store frees at a time for the metadata: a map for thousands of servers.
+/// How many bytes the store frees at a time for the metadata: enough for a map of thousands of
+/// servers.
 pub(super) const FREED_LEN: u64 = 1 << 20;
 
-/// The file in which Linux keeps an id of the present boot.
+/// The file in which Linux keeps the id of the current boot.
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 
 /// Why the metadata is not usable.
@@ -135,8 +136,8 @@ pub(super) struct AboutFile {
     /// yet. In the file it is `owes`.
     #[serde(rename = "owes")]
     pub(super) has_unreported_loss: bool,
-    /// The slots' copies whose transfer was unfinished at the last start. They have holes, which
-    /// the next map would hide (R101).
+    /// The copies of slots whose transfer was unfinished at the last start. They lack records,
+    /// which the next map would hide (R101).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     unfinished: Vec<UnfinishedCopy>,
 }
@@ -230,7 +231,7 @@ impl Metadata {
         Ok(Some(Self { dir, about, map, journal }))
     }
 
-    /// Returns the map in `dir`, if it has one. It changes no file.
+    /// Returns the map in `dir`, if there is one. Changes no file.
     pub(crate) fn read_map(dir: &Path) -> Result<Option<Map>, MetadataError> {
         Ok(Stored::read(&dir.join("cluster"))?.map(|stored| stored.map))
     }
@@ -297,8 +298,8 @@ impl Metadata {
         self.about.is_synced = is_synced;
         self.about.is_clean = false;
         match self.write_about() {
-            // The last run recorded a complete copy, and this one syncs before each reply, so the
-            // old file stays true.
+            // The last run recorded a complete copy, and this run syncs before each reply, so the
+            // old file is still true.
             Err(error) if error.is_full() && is_synced && is_complete => {
                 log::warn!("{error}");
                 Ok(())
@@ -442,7 +443,7 @@ fn apply(path: &Path, texts: &[String], map: &mut Map) -> Result<(), MetadataErr
     })
 }
 
-/// Returns the id of the present boot; empty if the system has none.
+/// Returns the id of the current boot, or an empty string if the system has none.
 fn boot_id() -> String {
     fs::read_to_string(BOOT_ID).unwrap_or_default().trim().to_owned()
 }

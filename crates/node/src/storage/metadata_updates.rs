@@ -16,7 +16,7 @@ use crate::storage::{Disk, folder_level};
 /// Pause between two attempts to store a map.
 const KEEP_RETRY: Duration = Duration::from_millis(500);
 
-/// Most changes of the map that are stored with one sync.
+/// The maximum number of changes of the map that are stored with one sync.
 const KEEP_COUNT_MAX: usize = 256;
 
 impl Disk {
@@ -51,7 +51,7 @@ impl Node {
         }
     }
 
-    /// Stores the ECS's generation and nodes durably. Returns whether it could.
+    /// Stores the ECS's generation and nodes durably. Returns whether that succeeded.
     pub(crate) fn store_ecs_group(&self, known: &KnownGroup) -> bool {
         let Some(metadata) = &self.disk.metadata else { return false };
         let stored = with_freed_space(&self.store, || lock_metadata(metadata).store_group(known));
@@ -92,7 +92,7 @@ pub(crate) fn persist_maps(node: &Arc<Node>, deltas: &Receiver<Delta>, stopped: 
         }
         let level = lock_metadata(metadata).map().level();
         folder_level::mark(&node.store, level);
-        // Only now may the state machine act on them (R9).
+        // Only now may the state machine act on the changes (R9).
         node.run(|core| {
             for delta in batch {
                 core.step(Event::MapPersisted(delta.to));
@@ -101,9 +101,9 @@ pub(crate) fn persist_maps(node: &Arc<Node>, deltas: &Receiver<Delta>, stopped: 
     }
 }
 
-/// Gives a commit point to each slot that has none, because a standalone server wrote it. All its
-/// records are committed. Other servers will have copies from now on, so a start must be able to
-/// tell which records are committed.
+/// Sets a commit point for each slot that lacks one because a standalone server wrote it. All
+/// records of such a slot are committed. Other servers will have copies from now on, so a start
+/// must be able to tell which records are committed.
 fn begin_commit_points(store: &Store) -> Result<(), MetadataError> {
     let is_without = |slot: &SlotId| store.has_slot(*slot) && store.commit_point(*slot).is_none();
     let upto = store.highest_lsn();

@@ -1,4 +1,4 @@
-//! What a server keeps on its disk, and when that is durable.
+//! A server's storage: what it keeps on its disk, and when that data is durable.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -70,7 +70,7 @@ pub(crate) struct Disk {
     is_cutting: AtomicBool,
     /// How many pages and anchors the sweeper has deleted.
     swept_count: AtomicU64,
-    /// The pages of each database in the slots that this server leads.
+    /// The sizes of each database's pages in the slots that this server leads.
     page_sizes: Mutex<PageSizes>,
     field_remover: OnceLock<Box<dyn RemoveFields>>,
 }
@@ -103,7 +103,7 @@ impl Disk {
         self.unsynced_replies.is_some()
     }
 
-    /// Returns the sweeper's last estimate of what the pages of each database take.
+    /// Returns the sweeper's last estimate of the size of each database's pages.
     pub(crate) fn page_sizes(&self) -> MutexGuard<'_, PageSizes> {
         self.page_sizes.lock().unwrap_or_else(PoisonError::into_inner)
     }

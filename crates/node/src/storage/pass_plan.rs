@@ -1,13 +1,13 @@
 //! Limits the memory that a pulled backup needs. Its slots are divided among *passes*, each of
 //! which builds a keydir for only its own keys (R75).
 //!
-//! Small slots share a pass. A slot that is too large for one, such as that of a pinned database,
-//! gets several, each with a *share* of its keys.
+//! Small slots are combined in one pass. A slot that is too large for one pass, such as the slot of
+//! a pinned database, gets several passes, each with a *share* of its keys.
 //!
-//! A pass has up to an eighth of the server's memory for keys, and less if the process nears its
-//! limit. Passes are planned by the records in the files, dead ones included, and grow rather than
-//! become more than about 32. The keys of a share that have pages follow in a second pass, because
-//! only their heads name the pages. A collection is never divided.
+//! A pass may use up to an eighth of the server's memory for keys, and less if the process is near
+//! its limit. Passes are planned from the records in the files, including dead ones. If there would
+//! be more than about 32 passes, each grows instead. The keys of a share that have pages follow in
+//! a second pass, because only their heads name the pages. A collection is never divided.
 
 use std::collections::BTreeSet;
 
@@ -57,7 +57,7 @@ impl Share {
     }
 }
 
-/// Plans the passes. `slot_lens` has the bytes that each slot's records take in a keydir.
+/// Plans the passes. `slot_lens` holds the bytes that each slot's records take in a keydir.
 pub(super) fn plan(slot_lens: &[(SlotId, u64)], memory: PassMemory) -> Vec<Planned> {
     let total_len: u64 = slot_lens.iter().map(|(_, len)| len).sum();
     let fitting_len = (memory.keys_len / MEMORY_PART).min(memory.headroom_len / HEADROOM_PART);

@@ -9,8 +9,8 @@ use std::collections::HashMap;
 use cluster::{Bytes, Lsn, Record, SlotId};
 use foldhash::fast::RandomState;
 
-/// Most bytes that are kept. At the limit all records are dropped, because those that a learner
-/// receives are never read, and would stay for ever.
+/// The maximum bytes that are kept. At the limit all records are dropped, because the records that
+/// a learner receives are never read, and would otherwise stay for ever.
 const LEN_MAX: usize = 32 << 20;
 
 /// Pending records by key.

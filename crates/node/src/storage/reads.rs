@@ -6,7 +6,8 @@ use cluster::{Extent, Lsn, Page, SlotId};
 
 use crate::storage::conversions::{engine_slot, record};
 
-/// Most records in one page, which here is a batch of a slot's records for a learner.
+/// The maximum number of records in one page, which here is a batch of a slot's records for a
+/// learner.
 const PAGE_COUNT_MAX: usize = 4096;
 
 /// Reads the given extent of a key's live value, unless more than `len_max` bytes must be read.

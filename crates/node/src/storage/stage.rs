@@ -1,13 +1,13 @@
 //! Collects appended records, so that one system call writes all records of a *turn*: one thread's
 //! hold of the state machine's lock.
 //!
-//! A flush writes the records, publishes (makes visible) those that were committed meanwhile,
-//! raises commit points, and stores commit points, in this order. So no commit point covers a
-//! record that is not written. If the disk has no free space, all of that waits, and is tried again
-//! every [`SPACE_RETRY`].
+//! A flush does four things, in this order: it writes the records, publishes (makes visible) those
+//! that were committed meanwhile, raises commit points, and stores commit points. So no commit
+//! point covers a record that is not written. If the disk has no free space, the whole flush waits,
+//! and is retried every [`SPACE_RETRY`].
 //!
 //! Records that need a new data file stay staged beyond their turn, while another thread waits for
-//! that file's syncs (R184). The state machine goes on as in the middle of a turn.
+//! that file's syncs (R184). The state machine continues as if the turn had not ended.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,8 +24,8 @@ use crate::{clock, simulation};
 /// Pause between two attempts to write records that wait for free space.
 const SPACE_RETRY: Duration = Duration::from_millis(250);
 
-/// Most bytes that stay staged while a new data file is begun. Beyond that the state machine waits
-/// for the file, which holds back the servers that send the records.
+/// The maximum bytes that stay staged while a new data file is created. Beyond that the state
+/// machine waits for the file, which applies back pressure to the servers that send the records.
 pub(super) const AWAITING_FILE_LEN_MAX: usize = 8 << 20;
 
 /// Most atomic batches have no more records than this: a head, and the pages of a few paths.
@@ -55,14 +55,16 @@ pub(super) struct Stage {
     /// The disk's error, until the host takes it.
     pub(super) failure: Option<Error>,
     pub(super) has_failed: bool,
-    /// Whether a slot was read whose last write will never be synced. The host takes this.
+    /// Whether a slot was read whose last write will never be synced. The host reads and clears
+    /// this flag.
     pub(super) has_read_lost_write: bool,
     /// Whether no other server has copies. Then slots need no commit points, and the next start
     /// publishes all complete records in the log.
     pub(super) is_standalone: bool,
-    /// The thread that makes the store ready for records. Without one, a flush does so itself.
+    /// The channel to the thread that prepares the store's files for records. Without it, a flush
+    /// prepares them itself.
     pub(super) file_changer: Option<Sender<Prepared>>,
-    /// Whether that thread has a request that it has not answered.
+    /// Whether the thread behind `file_changer` has a request that it has not answered.
     pub(super) awaits_file: bool,
 }
 
@@ -75,12 +77,12 @@ pub(super) struct Staged {
     pub(super) is_batched: bool,
 }
 
-/// What a flush does if the store must sync before it can take the records.
+/// What a flush does if the store must sync before it can accept the records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum NewFile {
-    /// It leaves that to another thread, and the records stay staged.
+    /// The flush leaves the syncs to another thread, and the records stay staged.
     Request,
-    /// It waits.
+    /// The flush waits for the syncs.
     Wait,
 }
 
@@ -98,8 +100,8 @@ impl Stage {
     }
 
     /// Writes the staged records, and then raises the commit points. Records that wait for free
-    /// space are tried again only when their retry is due, and those that need a new data file when
-    /// it is there.
+    /// space are retried only when their retry is due. Records that need a new data file are
+    /// written when that file is ready.
     pub(super) fn flush(&mut self, store: &Store) {
         // Records that the state machine has published must become visible as soon as they can.
         let may_stay = self.file_changer.is_some()
@@ -117,7 +119,8 @@ impl Stage {
         self.flush_commits(store);
         if !self.records.is_empty() && !self.write(store, new_file) {
             if !self.is_waiting() {
-                // A record is written before it is published, so no commit point covers these.
+                // A record is written before it is published, so no commit point covers the
+                // unwritten records.
                 self.raise_commit_points(store);
             }
             return;
@@ -166,7 +169,8 @@ impl Stage {
         true
     }
 
-    /// Asks the other thread to make the store ready for these records, unless it is at work.
+    /// Asks the thread that changes files to prepare the store for these records, unless it is
+    /// already working on a request.
     fn request_file(&mut self, prepared: Prepared) {
         if !self.awaits_file {
             let changer = self.file_changer.as_ref();
@@ -174,7 +178,8 @@ impl Stage {
         }
     }
 
-    /// Takes the other thread's answer. The next flush writes the records, unless that is an error.
+    /// Handles the answer of the thread that changes files. Unless the answer is an error, the next
+    /// flush writes the records.
     pub(super) fn end_file_change(&mut self, outcome: Result<(), Error>) {
         self.awaits_file = false;
         match outcome {
@@ -223,7 +228,7 @@ impl Stage {
         true
     }
 
-    /// Appends the records in one piece, from the reserve if need be: they were accepted while
+    /// Appends the records in one piece. They may use the reserve, because they were accepted while
     /// there was free space. Returns `false` if they wait for a new data file instead.
     fn append(&mut self, store: &Store, new_file: NewFile) -> Result<bool, Error> {
         if self.awaits_file && new_file == NewFile::Request {
@@ -273,7 +278,8 @@ impl Stage {
         self.records.retain(|staged| !slots.contains(&staged.slot));
         self.len = self.records.iter().map(|staged| staged.record.byte_len()).sum();
         if self.records.is_empty() {
-            // Only a write ends the wait for space, and none is left.
+            // Otherwise only a write would end the wait for space, and no records are left to
+            // write.
             self.retry_at = None;
         }
         self.published.retain(|(slot, ..)| !slots.contains(slot));

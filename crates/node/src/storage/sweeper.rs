@@ -1,11 +1,11 @@
 //! The garbage collector for pages. Deleting or trimming a large collection only changes its head,
 //! and leaves its pages behind. The sweeper finds those pages and deletes them (R54, R64). It also
-//! finds hashes with expired fields, and has those removed (R73).
+//! finds hashes with expired fields, and requests the removal of those fields (R73).
 //!
 //! An *anchor* is a record that names the key which owns a set of pages. One thread visits the
-//! slots that have anchors and whose primary this server is. It reads without the state machine's
-//! lock, so what it sees is only a hint: each [`Sweep`] checks again under the lock. Whatever is
-//! refused is found again in the next round.
+//! slots that have anchors and that this server leads. It reads without the state machine's lock,
+//! so what it sees is only a hint: each [`Sweep`] checks again under the lock. If a sweep is
+//! refused, the next round finds its garbage again.
 //!
 //! The sweeper remembers the owner of each live collection, so it reads a head again only when the
 //! head has changed or expired. It limits its rate by pausing for each piece of work.
@@ -30,16 +30,16 @@ use crate::{clock, simulation, wall_clock};
 /// The pause between two rounds.
 const ROUND_PAUSE: Duration = Duration::from_secs(2);
 
-/// The pause for an anchor whose owner is known: 100,000 a second.
+/// The pause for each anchor whose owner is known, which allows 100,000 a second.
 const CHECK_PAUSE: Duration = Duration::from_micros(10);
 
-/// The pause for a live collection whose anchor and head were read: 5,000 a second.
+/// The pause for each live collection whose anchor and head were read, which allows 5,000 a second.
 pub(crate) const READ_PAUSE: Duration = Duration::from_micros(200);
 
 /// The pause for walking over one part of a slot, which has up to 16,384 entries.
 const WALK_PAUSE: Duration = Duration::from_micros(500);
 
-/// The pause for a tombstone: 50,000 a second.
+/// The pause for each tombstone, which allows 50,000 a second.
 const TOMBSTONE_PAUSE: Duration = Duration::from_micros(20);
 
 /// The pause for a tombstone when over half of the disk's reserve is used, so that merges get the
@@ -50,15 +50,16 @@ const SCARCE_TOMBSTONE_PAUSE: Duration = Duration::from_millis(2);
 /// Shorter pauses are added up until they reach this length.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 
-/// Most pages that one step of the state machine deletes, so that the step does not hold up
-/// clients.
+/// The maximum number of pages that one step of the state machine deletes, so that the step does
+/// not hold up clients.
 const PAGE_COUNT_MAX: usize = 200;
 
-/// Most expired fields that one request removes from a hash, so that the hash's clients hardly
-/// wait.
+/// The maximum number of expired fields that one request removes from a hash, so that the hash's
+/// clients hardly wait.
 const FIELD_COUNT_MAX: u16 = 256;
 
-/// Most requests that remove one hash's fields in a round, so that other hashes get their turn.
+/// The maximum number of requests that remove one hash's fields in a round, so that other hashes
+/// get their turn.
 const REMOVAL_COUNT_MAX: usize = 128;
 
 /// A collection that was seen alive.
@@ -74,8 +75,8 @@ struct Live {
     page_count: u64,
 }
 
-/// What an anchor seems to stand for: a live collection, one that is gone, or the subtrees that a
-/// large removal has detached (`Cut`, R64).
+/// What an anchor appears to belong to: a live collection, a deleted collection, or the subtrees
+/// that a large removal has detached (`Cut`, R64).
 enum Anchored {
     Live(Live),
     Gone,
@@ -90,7 +91,8 @@ struct Garbage {
     cuts: Vec<PagesId>,
 }
 
-/// The thread's state. A method that returns `None` was interrupted, because the server stops.
+/// The thread's state. A method returns `None` if it was interrupted because the server is
+/// stopping.
 struct Sweeper<'a> {
     node: &'a Arc<Node>,
     stopped: &'a Receiver<()>,
@@ -139,7 +141,7 @@ fn sweep_of(id: PagesId, pages: Vec<Vec<u8>>, is_last: bool) -> Sweep {
     Sweep { id, pages, is_last, now_ms: wall_clock::now_ms() }
 }
 
-/// Reads an anchor and its owner, which expires by `now_ms`.
+/// Reads an anchor and its owner. `now_ms` decides whether the owner has expired.
 fn read_owner(store: &Store, slot: SlotId, id: PagesId, now_ms: u64) -> bitcask::Result<Anchored> {
     let read = |key: &[u8]| store.record(engine_slot(slot), key);
     let Some(owner) = read(&id.anchor())?.and_then(|anchor| anchor.value) else {
@@ -161,8 +163,8 @@ fn read_owner(store: &Store, slot: SlotId, id: PagesId, now_ms: u64) -> bitcask:
     })
 }
 
-/// Returns whether an anchor stands for unused pages, or for a hash with expired fields, as of
-/// `now_ms`. A damaged record does not count, because no sweep gets past it.
+/// Returns whether an anchor belongs to unused pages, or to a hash with expired fields, as of
+/// `now_ms`. Returns `false` for a damaged record, because no sweep can process it.
 pub(crate) fn awaits_sweep(store: &Store, slot: SlotId, id: PagesId, now_ms: u64) -> bool {
     let is_anchored =
         store.entry(engine_slot(slot), &id.anchor()).is_some_and(|it| !it.is_tombstone);
@@ -196,8 +198,8 @@ impl Sweeper<'_> {
     }
 
     fn round(&mut self) -> Option<()> {
-        // Delete what trims have detached. Then confirm each suspect under the lock, and delete the
-        // pages of those that are gone.
+        // Delete the pages that trims have detached. Then check each suspect under the lock, and
+        // delete the pages of the collections that are really gone.
         for (slot, epoch, Garbage { suspects, cuts }) in self.scan_anchors()? {
             for id in cuts {
                 self.delete_cut(slot, id)?;
@@ -210,8 +212,7 @@ impl Sweeper<'_> {
         Some(())
     }
 
-    /// Scans the anchors of this primary's slots, and has expired fields removed. Returns the
-    /// garbage.
+    /// Scans the anchors of this primary's slots, and removes expired fields. Returns the garbage.
     fn scan_anchors(&mut self) -> Option<Vec<(SlotId, Epoch, Garbage)>> {
         let mut known = std::mem::take(&mut self.live);
         let mut all = Vec::new();
@@ -294,7 +295,8 @@ impl Sweeper<'_> {
             };
             match found {
                 Ok(Anchored::Live(live)) => {
-                    // A removal is final, so a clock that has jumped forward must not decide (R29).
+                    // A removal is final, so use the clock of merges, which does not follow a
+                    // sudden jump forward (R29).
                     if live.first_field_ms.is_some_and(|at_ms| at_ms <= wall_clock::merge_ms()) {
                         self.due_hashes.push(live.owner.clone());
                     }
@@ -361,8 +363,8 @@ impl Sweeper<'_> {
         Some(())
     }
 
-    /// Executes sweeps, a few at a time. Returns the ids of those that were not done: they were
-    /// refused, or the pages are not garbage.
+    /// Executes sweeps, a few at a time. Returns the ids of the sweeps that were not done, because
+    /// they were refused or the pages are not garbage.
     fn execute(&mut self, slot: SlotId, sweeps: Vec<Sweep>) -> Option<BTreeSet<PagesId>> {
         let (mut rest, mut failed) = (&sweeps[..], BTreeSet::new());
         while !rest.is_empty() {

@@ -46,10 +46,10 @@ const SPACE_WAIT: Duration = Duration::from_millis(100);
 /// meanwhile.
 const CATCH_UP_MAX: Duration = Duration::from_millis(100);
 
-/// Who syncs, if no sync is running.
+/// Which thread syncs, if no sync is running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SyncBy {
-    /// The calling thread, unless the disk is slow. That saves waking another.
+    /// The calling thread, unless the disk is slow. This saves waking another thread.
     ThisThread,
     /// The helper thread, because the caller must not wait for the disk.
     Helper,
@@ -137,7 +137,7 @@ impl Node {
         self.sync_once();
     }
 
-    /// Syncs once. If more records need a sync by then, it leaves those to the helper thread.
+    /// Syncs once. If more records need a sync by then, leaves them to the helper thread.
     fn sync_once(self: &Arc<Self>) {
         // Fix the position that this sync covers. Later writes may wait in the inbox meanwhile.
         let upto = self.inspect(Core::next_sync_position);
@@ -151,7 +151,7 @@ impl Node {
         simulation::delay(Delay::AfterSync);
         let sync_time = clock::since(begun_at);
         self.resume_writes();
-        // Report the result to whoever waits for it.
+        // Report the result to the held replies, or to the state machine.
         let is_disk_full = outcome.as_ref().is_err_and(Error::is_passing);
         match outcome {
             Ok(_) => match &self.disk.unsynced_replies {
@@ -265,8 +265,8 @@ impl Node {
     }
 
     /// Waits briefly until the written records are synced. A standalone server answers a
-    /// transaction's steps before their sync, so a large transaction would otherwise make
-    /// everybody's syncs ever longer (R69).
+    /// transaction's steps before their sync, so a large transaction would otherwise make the syncs
+    /// of all clients ever longer (R69).
     pub(crate) fn let_syncs_catch_up(&self) {
         let Some(unsynced) = &self.disk.unsynced_replies else { return };
         let position = self.inspect(Core::next_sync_position);

@@ -1,7 +1,7 @@
 //! Holds replies back until the disk has synced, on a standalone server with `--sync always`.
 //!
 //! Such a server has the only copy. The state machine treats a write as committed as soon as it is
-//! written. But nobody may learn of the write before it is synced (R3: an acknowledged write
+//! written. But no client may learn of the write before it is synced (R3: an acknowledged write
 //! survives a power loss):
 //!
 //! | reply | waits until |
@@ -46,7 +46,7 @@ impl fmt::Debug for UnsyncedReplies {
 }
 
 impl UnsyncedReplies {
-    /// Returns the state without waiting replies, for this number of slots.
+    /// Returns the initial state for `slot_count` slots, with no waiting replies.
     pub(crate) fn new(slot_count: u16) -> Self {
         Self {
             written: (0..slot_count).map(|_| AtomicU64::new(0)).collect(),
