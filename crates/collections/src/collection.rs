@@ -290,7 +290,7 @@ impl<'k> Database<'k> {
         let StoredHead { kind, id, last_page, page_count, expiry, .. } = *head;
         let [main, second] = head.decode_roots()?;
         let buffers = head.decode_buffers()?;
-        // A new score changes three leaves.
+        // A sorted set gets short leaves, because a new score changes three leaves.
         let leaves = (self.settings.leaf_len_max, kind == Kind::SortedSet);
         let pages = Pages::new(&self.access, id, (last_page, page_count), leaves);
         if id.is_some() {

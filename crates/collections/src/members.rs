@@ -1,6 +1,7 @@
-//! What hashes, sets and sorted sets have in common: a map from members to values.
+//! The map from members to values that hashes, sets and sorted sets have in common.
 //!
-//! The key of an entry is an *order* and then the member. Numbers have their highest byte first.
+//! An entry's key consists of an *order*, a prefix that determines how entries sort, and then the
+//! member. Numbers are big-endian.
 //!
 //! | tree | meta | order | value |
 //! |---|---|---|---|
@@ -10,8 +11,8 @@
 //! | `second` of a sorted set | none if compact, or 1 | the first 6 bytes of the member's MD5 | the score |
 //! | `main` of a sorted set | | 8 bytes: the score (see `scores`) | none |
 //!
-//! A collection is compact until it first passes the limits that Redis has by default. So a small hash
-//! keeps its fields in the order of their insertion, and a small set of integers is sorted.
+//! A collection is *compact* until it first exceeds Redis's default limits for small encodings. So
+//! a small hash keeps its fields in insertion order, and a small set of integers is sorted.
 
 use std::ops::{ControlFlow, Range};
 
@@ -22,40 +23,41 @@ use super::member_hashes::{cached_hash_of, hash_of};
 use super::scores::{decode, stored};
 use super::tree::{End, Key, Order, Seeker, Tree};
 
-/// Bytes of an order that is a hash or a sequence number. It is a cursor, so it must fit into a float.
+/// The length of an order that is a hash or a sequence number. The order also serves as a scan
+/// cursor, so it must fit into a float.
 pub const ORDER_LEN: usize = 6;
 
-/// Most members of a compact hash or set.
+/// The maximum number of members in a compact hash or set.
 const COMPACT_COUNT_MAX: usize = 512;
 
-/// Longest member or value of a compact hash or sorted set.
+/// The maximum length of a member or value in a compact hash or sorted set.
 pub(crate) const COMPACT_ITEM_LEN_MAX: usize = 64;
 
-/// Most bytes of all fields and values of a compact hash, since it is searched from its beginning.
+/// The maximum total size of the fields and values in a compact hash, which is searched linearly.
 pub const COMPACT_LEN_MAX: usize = 8 << 10;
 
 /// The meta bytes of a collection that is not compact.
 pub(crate) const LARGE: [u8; 1] = [1];
 
-/// Every position.
+/// The range that covers every position.
 pub const ALL: Range<usize> = 0..usize::MAX;
 
-/// A member with its score, behind the number in its order.
+/// A member and its score, paired with the member's order as a number.
 type Ordered<'m> = (u64, &'m (Vec<u8>, f64));
 
-/// A member that a scan of a set or a sorted set has come to.
+/// The member that a scan of a set or a sorted set is visiting.
 #[derive(Clone, Copy)]
 pub struct Scanned<'e> {
     /// The member.
     pub member: &'e [u8],
-    /// Its value.
+    /// The member's value.
     pub value: &'e [u8],
-    /// Its key, if that is [`hashed`]. Such keys rise during a scan.
+    /// The member's key, if it is [`hashed`]. Such keys ascend during a scan.
     hashed_key: Option<&'e [u8]>,
 }
 
-/// Looks the members of one scan up in another set or sorted set: a merge join, if both are ordered
-/// by hashes.
+/// Looks up the members of one scan in another set or sorted set. If both are ordered by hashes,
+/// this is a merge join.
 pub struct Probe<'c, 'd> {
     collection: &'c Collection<'d>,
     seeker: Seeker<'c, 'd>,
@@ -78,20 +80,20 @@ pub fn hashed(member: &[u8]) -> Key {
     key_with(&hash_of(member), member)
 }
 
-/// Returns the number in an order.
+/// Decodes an order as a number.
 #[inline]
 pub fn number_in(order: &[u8]) -> u64 {
     order.iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
 }
 
-/// Returns the order of a number below 2^48.
+/// Encodes a number below 2^48 as an order.
 #[inline]
 pub fn order_of(number: u64) -> [u8; ORDER_LEN] {
     let [_, _, order @ ..] = number.to_be_bytes();
     order
 }
 
-/// Returns the order and the member of a key.
+/// Splits a key into its order and its member.
 #[inline]
 pub fn parts(key: &[u8], order_len: usize) -> (&[u8], &[u8]) {
     key.split_at(order_len.min(key.len()))
@@ -109,7 +111,7 @@ impl Probe<'_, '_> {
 }
 
 impl<'d> Collection<'d> {
-    /// Returns whether it has never passed the limits of the compact form.
+    /// Returns whether the collection has never exceeded the limits of the compact encoding.
     #[inline]
     pub fn is_compact(&self) -> bool {
         self.meta().is_empty()
@@ -121,7 +123,7 @@ impl<'d> Collection<'d> {
         if self.kind == Kind::SortedSet { &self.second } else { &self.main }
     }
 
-    /// Returns a member's key in the map. `None` means that it is no member.
+    /// Returns a member's key in the map. `None` means that it is not a member.
     pub(crate) fn key_of(&self, member: &[u8]) -> Option<Key> {
         match (self.kind, self.is_compact()) {
             (Kind::Hash, true) => {
@@ -139,17 +141,18 @@ impl<'d> Collection<'d> {
         }
     }
 
-    /// Returns the same as [`hashed`].
+    /// Like [`hashed`], but caches the hash if the collection is small.
     #[inline]
     fn hashed_key_of(&self, member: &[u8]) -> Key {
-        // The members of a large collection, and those of a sorted set, seldom come again.
+        // The members of a large collection or of a sorted set are seldom used again, so their
+        // hashes are not cached.
         if self.main.has_pages() || self.kind == Kind::SortedSet {
             return hashed(member);
         }
         key_with(&cached_hash_of(member), member)
     }
 
-    /// Returns whether the keys of its map are [`hashed`].
+    /// Returns whether the keys of the map are [`hashed`].
     #[inline]
     fn has_hashed_keys(&self) -> bool {
         self.kind == Kind::SortedSet || !self.is_compact()
@@ -160,7 +163,7 @@ impl<'d> Collection<'d> {
         self.read_value(member, <[u8]>::to_vec)
     }
 
-    /// Returns what `read` makes of that value.
+    /// Calls `read` with a member's value, and returns the result.
     #[inline]
     pub fn read_value<T>(&self, member: &[u8], read: impl FnOnce(&[u8]) -> T) -> Option<T> {
         if self.has_expired(member) {
@@ -169,8 +172,8 @@ impl<'d> Collection<'d> {
         self.map().read(&self.key_of(member)?, read)
     }
 
-    /// Gives that value to `look`, for a command that needs nothing else of the collection. `look`
-    /// must not use the database.
+    /// Calls `look` with a member's value, for a command that needs nothing else from the
+    /// collection. `look` must not use the database.
     pub fn look_up_once(&self, member: &[u8], look: &mut dyn FnMut(&[u8])) {
         if !self.has_expired(member)
             && let Some(key) = self.key_of(member)
@@ -195,7 +198,7 @@ impl<'d> Collection<'d> {
         let mut is_new = false;
         self.main.update(&key, |old| {
             is_new = old.is_none();
-            // A set that gets a member again has not changed, so it does not abort a transaction.
+            // Adding an existing member does not change a set, so it must not abort a transaction.
             if is_new || self.kind != Kind::Set { Some(value) } else { None }
         });
         if self.is_compact() && self.main.len() > COMPACT_COUNT_MAX {
@@ -204,7 +207,8 @@ impl<'d> Collection<'d> {
         is_new
     }
 
-    /// Returns a field's key in a compact hash, unless this value makes the hash too long for that form.
+    /// Returns a field's key in a compact hash. Returns `None` if `value` makes the hash too large
+    /// for the compact encoding.
     fn key_in_sequence(&self, field: &[u8], value: &[u8]) -> Option<Key> {
         let (mut found, mut next, mut len) = (None, 0, field.len() + value.len());
         self.main.pass(ALL, |key, other_value| {
@@ -219,7 +223,8 @@ impl<'d> Collection<'d> {
         fits.then(|| found.unwrap_or_else(|| key_with(&order_of(next), field)))
     }
 
-    /// Orders a compact hash or set by the hashes of its members.
+    /// Converts a compact hash or set to the large encoding, which is ordered by the hashes of the
+    /// members.
     fn expand(&mut self) {
         if self.main.len() == 0 {
             return self.set_meta(&LARGE);
@@ -236,7 +241,7 @@ impl<'d> Collection<'d> {
         self.main.extend(End::Right, entries.iter().map(|(key, value)| (&key[..], &value[..])));
     }
 
-    /// Fills a new set or sorted set with members, whose scores only the latter keeps.
+    /// Fills a new set or sorted set with members. A plain set ignores the scores.
     pub fn fill(&mut self, members: &[(Vec<u8>, f64)]) {
         assert_eq!(self.len(), 0, "only a new collection is filled");
         if members.len() <= COMPACT_COUNT_MAX {
@@ -249,7 +254,7 @@ impl<'d> Collection<'d> {
             return;
         }
 
-        // Each tree gets its entries in their order, so it is built a leaf at a time.
+        // Each tree gets its entries in sorted order, so it is built a leaf at a time.
         self.set_meta(&LARGE);
         self.pages.hold(members.len() * size_of::<Ordered<'_>>());
         let by_hash = members.iter().map(|scored| (number_in(&hash_of(&scored.0)), scored));
@@ -270,7 +275,7 @@ impl<'d> Collection<'d> {
         self.main.extend(End::Right, keys.map(|key| (key, [])));
     }
 
-    /// Removes a member, and returns whether it was one.
+    /// Removes a member, and returns whether it existed.
     pub fn remove_member(&mut self, member: &[u8]) -> bool {
         if self.has_expired(member) {
             return false;
@@ -284,8 +289,8 @@ impl<'d> Collection<'d> {
         self.main.erase(&key_with(&score, member), score.len())
     }
 
-    /// Shows the members and their values to `visit` in the order of the map, until it has seen
-    /// enough. All large collections have the same order there.
+    /// Calls `visit` with each member and its value in the order of the map, until `visit` breaks.
+    /// That order is the same in all large collections.
     pub fn scan_members(&self, mut visit: impl FnMut(&[u8], &[u8]) -> ControlFlow<()>) {
         self.map().scan(ALL, Order::Ascending, |key, value| match self.kind {
             Kind::SortedSet => visit(parts(key, ORDER_LEN).1, value),
@@ -294,7 +299,8 @@ impl<'d> Collection<'d> {
         });
     }
 
-    /// Does the same for a set or a sorted set, whose members are looked up by [probes](Self::probe).
+    /// Like `scan_members`, for a set or a sorted set whose members are then looked up by
+    /// [probes](Self::probe).
     pub fn scan_for_probes(&self, mut visit: impl FnMut(Scanned<'_>) -> ControlFlow<()>) {
         let has_hashed_keys = self.has_hashed_keys();
         let order_len = if has_hashed_keys { ORDER_LEN } else { size_of::<i64>() };
@@ -310,7 +316,8 @@ impl<'d> Collection<'d> {
         Probe { collection: self, seeker: Seeker::new(self.map()) }
     }
 
-    /// Shows all members and their values to `visit`, which must count what it collects.
+    /// Calls `visit` with each member and its value. `visit` must count the memory of what it
+    /// collects.
     pub fn pass_members(&self, mut visit: impl FnMut(&[u8], &[u8])) {
         self.scan_members(|member, value| {
             visit(member, value);
@@ -329,8 +336,8 @@ impl<'d> Collection<'d> {
         (member, if self.kind == Kind::SortedSet { order } else { value })
     }
 
-    /// Gives the members at some positions to `visit`, which collects them with their values.
-    /// Expired fields have positions, but are skipped.
+    /// Calls `visit` with each member in `range` and its value. They count as collected for the
+    /// reply. Expired fields have positions, but are skipped.
     pub fn each_member(
         &self,
         range: Range<usize>,

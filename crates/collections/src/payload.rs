@@ -15,14 +15,15 @@ use crate::failure::{Failure, Outcome};
 /// The error for a payload that contradicts itself.
 pub const BAD_FORMAT: &str = "ERR Bad data format";
 
-/// So many bytes of a list's elements wait, to be added a leaf at a time.
+/// Up to this many bytes of a list's elements are buffered, so that they can be added a leaf at a
+/// time.
 const WAITING_LEN_MAX: usize = 8 << 10;
 
-/// The first members of a set or a sorted set wait until they take so much memory. They are then
-/// sorted and added a leaf at a time. Any later ones are added one by one.
+/// The first members of a set or a sorted set are buffered until they take this much memory. They
+/// are then sorted and added a leaf at a time. Any later members are added one by one.
 const MEMBERS_LEN_MAX: usize = 16 << 20;
 
-/// About the memory of a waiting member besides its bytes.
+/// The approximate memory overhead of a buffered member, besides its own bytes.
 const MEMBER_HEAD_LEN: usize = 64;
 
 const KINDS: [(Kind, rdb::Kind); 5] = [
@@ -60,7 +61,7 @@ pub fn kind_of(kind: rdb::Kind) -> Option<Kind> {
     KINDS.into_iter().find(|(_, dumped)| *dumped == kind).map(|(stored, _)| stored)
 }
 
-/// Checks the length of an unpacked value. It may be longer than its payload.
+/// Checks the length of an unpacked value, which may be longer than its payload.
 pub fn check_len(value: &[u8], len_max: usize) -> Outcome<()> {
     if value.len() > len_max {
         return Err(format!("ERR a value has at most {len_max} bytes").into());
@@ -149,9 +150,10 @@ fn dump_stream(stream: &Stream<'_>, add: &mut dyn FnMut(Element)) {
 
 /// A collection that is being built from a payload. Nothing is stored before it is saved.
 pub enum Restored<'d> {
-    /// A list, and its next elements behind their lengths.
+    /// A list, and its buffered elements, each prefixed with its length.
     List(Collection<'d>, Vec<u8>),
-    /// A set or a sorted set, and its first members while it is empty.
+    /// A set or a sorted set, and the first members, which are buffered while the collection is
+    /// still empty.
     Members(Collection<'d>, WaitingMembers),
     /// A hash.
     Hash(Collection<'d>),
@@ -159,7 +161,7 @@ pub enum Restored<'d> {
     Stream(Stream<'d>),
 }
 
-/// Members with their scores, and about the bytes of their memory.
+/// Buffered members with their scores, and their approximate memory in bytes.
 #[derive(Default)]
 pub struct WaitingMembers {
     scored: Vec<(Vec<u8>, f64)>,
@@ -191,7 +193,7 @@ impl<'d> Restored<'d> {
     /// Adds an element.
     ///
     /// # Errors
-    /// It is too long, or has come before.
+    /// The element is too long, or is a duplicate.
     pub fn add(&mut self, element: Element, len_max: usize) -> Outcome<()> {
         match self {
             Self::List(list, waiting) => add_to_list(list, waiting, element, len_max),
@@ -205,10 +207,10 @@ impl<'d> Restored<'d> {
         }
     }
 
-    /// Adds the elements that wait. Call it after the last one.
+    /// Adds the buffered elements. Call this after the last element.
     ///
     /// # Errors
-    /// A member has come twice.
+    /// A member is a duplicate.
     pub fn finish(&mut self) -> Outcome<()> {
         match self {
             Self::List(list, waiting) => push_waiting(list, waiting),
@@ -218,7 +220,7 @@ impl<'d> Restored<'d> {
         Ok(())
     }
 
-    /// Stores it with this expiry, once it is [finished](Self::finish).
+    /// Stores the collection with this expiry, once it is [finished](Self::finish).
     pub fn save(self, db: &Database<'_>, expires_at_ms: Option<u64>) -> Outcome<()> {
         match self {
             Self::List(mut collection, _)

@@ -1,7 +1,7 @@
 //! The scores of sorted sets.
 //!
-//! A score is stored as the 8 bytes of its float, with the sign bit flipped, and all other bits too if
-//! it is negative. So bytes sort as numbers do. -0 is stored as 0.
+//! A score is stored as the 8 bytes of its float, with the sign bit flipped. If the score is
+//! negative, all other bits are flipped too. So the bytes sort in numeric order. -0 is stored as 0.
 
 use std::ops::Range;
 
@@ -11,10 +11,10 @@ use super::tree::Order;
 
 const SIGN: u64 = 1 << 63;
 
-/// Most members of a compact sorted set.
+/// The maximum number of members in a compact sorted set.
 const COMPACT_COUNT_MAX: usize = 128;
 
-/// Returns the bytes of a score. Those of -0 sort before those of 0.
+/// Encodes a score as sortable bytes. The bytes of -0 sort before those of 0.
 #[inline]
 pub fn encode(score: f64) -> [u8; 8] {
     let bits = score.to_bits();
@@ -48,7 +48,7 @@ impl Collection<'_> {
         self.update_score(member, |_| Some(score));
     }
 
-    /// Gives a member's score to `decide`, and stores the score that this returns, if any.
+    /// Calls `decide` with a member's score, and stores the score that `decide` returns, if any.
     pub fn update_score(&mut self, member: &[u8], decide: impl FnOnce(Option<f64>) -> Option<f64>) {
         let mut old = None;
         let mut new = None;
@@ -68,7 +68,7 @@ impl Collection<'_> {
         }
     }
 
-    /// Returns how many members of a sorted set come before this one, if it has this score.
+    /// Returns how many members of a sorted set come before `member`, given that it has this score.
     #[inline]
     pub fn rank_of(&self, member: &[u8], score: f64) -> usize {
         self.main.find(&key_with(&stored(score), member)).0
@@ -87,7 +87,7 @@ impl Collection<'_> {
             self.hold_item(0);
             keys.push(hashed(parts(key, size_of::<f64>()).1).to_vec());
         });
-        // In this order each page is read once, and can be announced.
+        // In sorted order each page is read only once, and can be read ahead.
         keys.sort_unstable();
         self.second.expect_ascending(keys.len());
         for key in keys {

@@ -3,14 +3,14 @@
 use crate::members::{ORDER_LEN, parts};
 use crate::tree::{Head, Kind};
 
-/// Bytes of the order of a score, or of an integer in a compact set.
+/// The length of the order of a score, or of an integer in a compact set.
 const NUMBER_LEN: usize = 8;
 
 /// A collection that has elements, but no pages, buffers or expiring fields.
 pub struct SmallCollection(Head);
 
 impl SmallCollection {
-    /// Returns the collection whose head is `value`, if that is a small one.
+    /// Parses `value` as the head of a small collection. Returns `None` if it is anything else.
     #[must_use]
     pub fn parse(value: &[u8]) -> Option<Self> {
         let head = Head::parse(value)?;
@@ -18,14 +18,14 @@ impl SmallCollection {
         (is_plain && head.main.leaf_entries()?.len() > 0).then_some(Self(head))
     }
 
-    /// Returns its type.
+    /// Returns the collection's type.
     #[must_use]
     pub fn kind(&self) -> Kind {
         self.0.kind
     }
 
-    /// Gives each member to `visit`, with its value or its [score](crate::scores::decode). The
-    /// elements of a list are values without members.
+    /// Calls `visit` with each member and its value or [score](crate::scores::decode). The elements
+    /// of a list are values without members.
     pub fn each(&self, mut visit: impl FnMut(&[u8], &[u8])) {
         for (key, value) in self.0.main.leaf_entries().into_iter().flatten() {
             match self.0.kind {

@@ -1,4 +1,4 @@
-//! What the trees of a command get from its keyspace: pages and memory.
+//! Connects a command's trees to its keyspace, from which they get pages and memory.
 
 use std::cell::{Cell, RefCell};
 
@@ -11,7 +11,7 @@ use crate::tree::{RESULT_LEN_MAX, Source};
 pub(crate) const DAMAGED: &str =
     "ERR a page of this key is missing or damaged; the key can only be deleted";
 
-/// The keyspace hears of a command's memory when that has changed by so much.
+/// A command's memory is reported to the keyspace whenever it has changed by this many bytes.
 const STEP_LEN: usize = 4096;
 
 /// A command's keyspace, and the memory that the command has taken.
@@ -19,9 +19,9 @@ pub(crate) struct Access<'k> {
     pub(crate) keyspace: RefCell<&'k mut dyn Keys>,
     /// The first error of a function that cannot return one.
     failure: RefCell<Option<Failure>>,
-    /// Bytes of its reply or its result.
+    /// The bytes of the command's reply or result.
     result_len: Cell<usize>,
-    /// Bytes of its open collections.
+    /// The bytes of the command's open collections.
     open_len: Cell<usize>,
     reserved_len: Cell<usize>,
 }
@@ -37,7 +37,7 @@ impl<'k> Access<'k> {
         }
     }
 
-    /// Fails the command if this is an error.
+    /// Fails the command if `outcome` is an error.
     #[inline]
     pub(crate) fn note(&self, outcome: Outcome<()>) {
         if let Err(failure) = outcome {
@@ -51,7 +51,7 @@ impl<'k> Access<'k> {
         self.failure.borrow().as_ref().map_or(Ok(()), |failure| Err(failure.clone()))
     }
 
-    /// Tells the keyspace of the command's memory, if that has changed enough.
+    /// Reports the command's memory to the keyspace, if the amount has changed enough.
     #[inline]
     fn reserve(&self) {
         let len = self.result_len.get() + self.open_len.get();

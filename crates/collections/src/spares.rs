@@ -1,18 +1,19 @@
-//! Memory that a thread keeps from one command for the next, so that a usual command allocates only
-//! the records that it writes.
+//! Memory that a thread reuses from one command to the next, so that a typical command allocates
+//! only the records that it writes.
 //!
-//! A thread has one list of *spares* for each of four uses: leaves, inner nodes, the pages of an open
-//! collection, and plain bytes. All four together stay below 40 KiB. A spare has no content that
-//! anybody reads again.
+//! A thread has one list of *spares* for each of four uses: leaves, inner nodes, the pages of an
+//! open collection, and plain bytes. All four together stay below 40 KiB. A spare's old content is
+//! never read again.
 
 use std::cell::RefCell;
 use std::ops::{Deref, DerefMut};
 use std::thread::LocalKey;
 
-/// A new score changes three leaves, and a move between two lists opens four buffers.
+/// The maximum number of spares for each use. A new score changes three leaves, and a move between
+/// two lists opens four buffers.
 const SPARE_COUNT_MAX: usize = 4;
 
-/// Most bytes of a spare. That is enough for a leaf which is about to be split.
+/// The maximum size of a spare in bytes. This is enough for a leaf that is about to be split.
 pub(crate) const SPARE_LEN_MAX: usize = 3 << 10;
 
 thread_local! {
@@ -22,7 +23,7 @@ thread_local! {
 /// A thread's unused allocations for one use.
 pub(crate) struct Spares<T>(RefCell<Vec<T>>);
 
-/// Bytes in memory that the thread uses again when they are dropped.
+/// A byte vector whose memory the thread reuses after the vector is dropped.
 #[derive(Debug, Default)]
 pub(crate) struct ReusedBytes(Vec<u8>);
 
@@ -50,7 +51,7 @@ impl<T> Spares<T> {
 }
 
 impl ReusedBytes {
-    /// Makes room for `added_len` more bytes, in a spare if there is no memory yet.
+    /// Reserves capacity for `added_len` more bytes. Takes a spare if nothing is allocated yet.
     #[inline]
     pub(crate) fn reserve(&mut self, added_len: usize) {
         if self.0.capacity() == 0 && (1..=SPARE_LEN_MAX).contains(&added_len) {

@@ -1,11 +1,13 @@
 //! Large strings in pages, and access to the parts of any string (R91).
 //!
-//! Such a string is cut into *chunks* of equal length. They are the entries of a tree, by their
-//! numbers, so its head and pages are those of a collection. `record_names/paged_string.rs` has the bytes.
+//! A large string is cut into *chunks* of equal length. The chunks are the entries of a tree, keyed
+//! by their numbers, so the string has a head and pages like a collection.
+//! `record_names/paged_string.rs` describes the format.
 //!
 //! A chunk of zeros has no entry, and a `SET` makes the string one record again. Commands without a
-//! range get the whole string, as do the line protocol, exports and backups. A string in pages may
-//! not begin with the reserved bytes either (R51), or its backup could not be restored.
+//! range get the whole string, as do the line protocol, exports and backups. Like any string, a
+//! string in pages may not begin with the reserved bytes (R51), or its backup could not be
+//! restored.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -20,11 +22,12 @@ use crate::source::DAMAGED;
 use crate::tree::StoredHead;
 use crate::value::PresentValue;
 
-/// The bytes of a chunk, which fill a leaf. Each field of a `BITFIELD` may lie in another chunk, and a
-/// Bloom filter sets up to 20 at once.
+/// The size of a chunk, which fills a leaf. Each field of a `BITFIELD` may lie in another chunk,
+/// and a Bloom filter sets up to 20 fields at once.
 pub const CHUNK_LEN: u16 = 1000;
 
-/// An edited string of up to so many bytes stays one record. A dense HyperLogLog does.
+/// An edited string of up to this many bytes stays one record. A dense HyperLogLog is within this
+/// limit.
 pub const PLAIN_LEN_MAX: u16 = 16_000;
 
 /// A string of which a command reads only what it needs.
@@ -35,11 +38,11 @@ pub trait Parts {
     /// Returns the length of the string.
     fn len(&self) -> usize;
 
-    /// Returns the bytes in `range`, as far as the string has them.
+    /// Returns the bytes in `range`, clipped to the string's length.
     fn read(&self, range: Range<usize>) -> Cow<'_, [u8]>;
 }
 
-/// Bytes that a command writes into a string. The string grows by zeros if it is too short.
+/// Bytes that a command writes into a string. A string that is too short is padded with zeros.
 #[derive(Debug)]
 pub struct Patch<'c> {
     /// Where the bytes go.
@@ -48,7 +51,7 @@ pub struct Patch<'c> {
     pub bytes: Cow<'c, [u8]>,
 }
 
-/// A string in pages that is open.
+/// An open string in pages.
 pub struct OpenString<'d, 'k> {
     database: &'d Database<'k>,
     chunks: Collection<'d>,
@@ -56,16 +59,16 @@ pub struct OpenString<'d, 'k> {
     exists: bool,
 }
 
-/// What a key has.
+/// The kind of value that a key holds.
 enum Stored<'d> {
     Nothing,
     Plain(Vec<u8>),
-    /// Its chunks, unless its head is damaged.
+    /// The chunks of a paged string, or `None` if its head is damaged.
     Paged(Option<Box<Collection<'d>>>),
     Collection,
 }
 
-/// Returns the part of `range` that a string of `len` bytes has.
+/// Clips `range` to a string of `len` bytes.
 #[inline]
 pub fn within(range: Range<usize>, len: usize) -> Range<usize> {
     let end = range.end.min(len);
@@ -88,13 +91,14 @@ impl Parts for Option<PresentValue<'_>> {
 }
 
 impl Patch<'_> {
-    /// Returns the offset behind its last byte.
+    /// Returns the offset just after the patch's last byte.
     #[inline]
     pub fn end(&self) -> usize {
         self.offset + self.bytes.len()
     }
 
-    /// Writes it into `part`, which has a string's bytes from `offset` on, as far as they overlap.
+    /// Copies the overlapping bytes of the patch into `part`, which holds a string's bytes from
+    /// `offset` on.
     pub fn copy_into(&self, offset: usize, part: &mut [u8]) {
         let from = self.bytes.get(offset.saturating_sub(self.offset)..).unwrap_or_default();
         let to = part.get_mut(self.offset.saturating_sub(offset)..).unwrap_or_default();
@@ -117,7 +121,8 @@ impl<'k> Database<'k> {
         }
     }
 
-    /// Opens a key's string. If that is one record or none, it moves into pages when it is saved.
+    /// Opens a key's string. If the string is a single record or does not exist, it moves into
+    /// pages when it is saved.
     ///
     /// # Errors
     /// `WRONGTYPE`, if the key has a collection.
@@ -143,8 +148,8 @@ impl<'k> Database<'k> {
         Ok(string)
     }
 
-    /// Returns what a key has, and when that expires. A string in a single page counts as plain, so
-    /// an edit divides it into new pages and never changes that page.
+    /// Returns a key's value and its expiry time. A string in a single page counts as plain, so an
+    /// edit divides it into new pages and never changes that single page.
     fn find_string(&self, key: &[u8]) -> Outcome<(Stored<'_>, Option<u64>)> {
         let mut found = (Stored::Nothing, None);
         let mut page = None;
@@ -249,7 +254,7 @@ impl Parts for OpenString<'_, '_> {
         self.layout.len
     }
 
-    /// After a failure it returns nothing, and the database has the command's error.
+    /// Returns no bytes after a failure. The database then holds the command's error.
     fn read(&self, range: Range<usize>) -> Cow<'_, [u8]> {
         let Self { database, layout, .. } = *self;
         let range = within(range, layout.len);

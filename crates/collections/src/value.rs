@@ -2,12 +2,12 @@
 
 use record_names::FieldExpiry;
 
-/// The present value of a key.
+/// The current value of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PresentValue<'a> {
     /// The value.
     pub value: &'a [u8],
-    /// When it expires, in milliseconds since 1970-01-01 UTC. `None` means never.
+    /// When the value expires, in milliseconds since 1970-01-01 UTC. `None` means never.
     pub expires_at_ms: Option<u64>,
 }
 
@@ -18,7 +18,7 @@ impl<'a> PresentValue<'a> {
         written.as_ref().map(|(value, expires_at_ms)| Self { value, expires_at_ms: *expires_at_ms })
     }
 
-    /// Returns whether it has not expired at this time.
+    /// Returns whether the value has not expired at `now_ms`.
     #[inline]
     pub fn is_live_at(&self, now_ms: u64) -> bool {
         self.expires_at_ms.is_none_or(|at_ms| at_ms > now_ms)
@@ -33,9 +33,10 @@ impl<'a> PresentValue<'a> {
 }
 
 impl PresentValue<'static> {
-    /// Stands for a value that was not read, because the command only asks whether there is one.
+    /// A placeholder for a value that was not read, because the command only asks whether the value
+    /// exists.
     pub const UNSEEN: Self = Self { value: &[], expires_at_ms: None };
 }
 
-/// A value with its expiry; `None`: the key has no value.
+/// A value with its expiry time, or `None` if the key has no value.
 pub type Written = Option<(Vec<u8>, Option<u64>)>;

@@ -1,4 +1,5 @@
-//! The events of one run, by slot. A slot's primary sends them when the changes are committed.
+//! The keyspace events of one run, by slot. A slot's primary sends the events when the changes are
+//! committed.
 
 use std::collections::BTreeMap;
 
@@ -7,19 +8,19 @@ use hashring::SlotId;
 use crate::access::Records;
 use crate::events::{Classes, Events, KeyEvent};
 
-/// What an update says about its changes in one slot.
+/// The keyspace events that an update reports for its changes in one slot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Announcement {
-    /// The classes whose events are all there.
+    /// The classes for which `events` is complete.
     pub classes: Classes,
-    /// The time of its run. It has taken values for gone that had expired by then.
+    /// The time of the update's run. The run has treated values that had expired by then as absent.
     pub now_ms: u64,
     /// The events of the slot's keys.
     pub events: Events,
 }
 
 impl Announcement {
-    /// Returns the announcement of an update which only deletes what has expired.
+    /// Returns the announcement of an update that only deletes expired values.
     pub fn of_expiry(now_ms: u64) -> Self {
         Self { classes: Classes::ALL, now_ms, events: Events::default() }
     }
@@ -47,14 +48,15 @@ impl Announcer {
         Self { classes, now_ms, slots: BTreeMap::new() }
     }
 
-    /// Returns the classes that it takes.
+    /// Returns the classes of events that the announcer collects.
     #[must_use]
     #[inline]
     pub fn classes(&self) -> Classes {
         self.classes
     }
 
-    /// Notes that the run changes a slot. That needs an announcement even if it has no events.
+    /// Notes that the run changes a slot. A changed slot needs an announcement even if it has no
+    /// events.
     #[inline]
     pub fn note_change(&mut self, slot: SlotId) {
         if !self.classes.is_empty() {
@@ -69,7 +71,7 @@ impl Announcer {
         }
     }
 
-    /// Announces nothing, which the primaries take for a gap.
+    /// Discards all announcements. The primaries treat their absence as a gap in the events.
     pub fn give_up(&mut self) {
         *self = Self::new(Classes::default(), self.now_ms);
     }

@@ -1,5 +1,5 @@
-//! Events, their classes and their bytes: the class's letter, then the event's name and the key's
-//! [name](record_names), each behind its length.
+//! Keyspace events, their classes and their encoding. An event is encoded as the class's letter,
+//! then the event's name and the key's [name](record_names), each prefixed with its length.
 
 use std::collections::BTreeMap;
 
@@ -16,19 +16,19 @@ impl Classes {
     pub const ALL: Self = Self(u64::MAX);
     /// The class of `del` and `expire`.
     pub const GENERIC: u8 = b'g';
-    /// That of `set`.
+    /// The class of `set`.
     pub const STRING: u8 = b'$';
-    /// That of `expired`.
+    /// The class of `expired`.
     pub const EXPIRED: u8 = b'x';
-    /// That of `hexpired`.
+    /// The class of `hexpired`.
     pub const HASH: u8 = b'h';
-    /// That of `new`.
+    /// The class of `new`.
     pub const NEW: u8 = b'n';
 
-    /// That of `evicted`.
+    /// The class of `evicted`.
     pub const EVICTED: u8 = b'e';
-    /// That of the one event which each changed key has for clients' caches (R95). Redis has no
-    /// such letter, and no subscriber gets these events.
+    /// The class of the one event that each changed key produces for clients' caches (R95). Redis
+    /// has no such letter, and no subscriber gets these events.
     pub const CHANGED: u8 = b'T';
 
     /// Returns the set with or without a class.
@@ -43,19 +43,19 @@ impl Classes {
         Self(letters.into_iter().fold(0, |bits, letter| bits | Self::bit(letter)))
     }
 
-    /// Letters have bits 1 to 58, and `$` has bit 0.
+    /// Returns a class's bit. Letters have bits 1 to 58, and `$` has bit 0.
     fn bit(letter: u8) -> u64 {
         1 << (letter.saturating_sub(b'@') % 64)
     }
 
-    /// Returns whether it has a class.
+    /// Returns whether the set contains a class.
     #[must_use]
     #[inline]
     pub fn has(self, letter: u8) -> bool {
         self.0 & Self::bit(letter) != 0
     }
 
-    /// Returns whether it has none.
+    /// Returns whether the set is empty.
     #[must_use]
     #[inline]
     pub fn is_empty(self) -> bool {
@@ -73,7 +73,7 @@ impl Classes {
 /// Something that has happened to a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyEvent<'a> {
-    /// The letter of its class.
+    /// The letter of the event's class.
     pub class: u8,
     /// What has happened, such as `lpush`.
     pub what: &'a [u8],
@@ -87,8 +87,8 @@ impl<'a> KeyEvent<'a> {
         Self { class: Classes::EXPIRED, what: b"expired", name }
     }
 
-    /// Returns the event for clients' caches. `writer` names a client that wants none for its own
-    /// writes, or is empty.
+    /// Returns the event that invalidates clients' caches. `writer` names a client that wants no
+    /// invalidation for its own writes, or is empty.
     #[must_use]
     pub fn changed(name: &'a [u8], writer: &'a [u8]) -> Self {
         Self { class: Classes::CHANGED, what: writer, name }
@@ -102,7 +102,7 @@ impl<'a> KeyEvent<'a> {
         ]
     }
 
-    /// Returns the event of a key that had no value.
+    /// Returns the event of a newly created key.
     #[must_use]
     pub fn created(name: &'a [u8]) -> Self {
         Self { class: Classes::NEW, what: b"new", name }
@@ -136,18 +136,20 @@ impl<'a> KeyEvent<'a> {
 pub struct Events {
     /// The encoded events, one after the other.
     pub bytes: Vec<u8>,
-    /// Whether any may be missing. The others are then of no use, because all subscribers are
-    /// disconnected.
+    /// Whether arbitrary events may be missing. The remaining events are then useless, because all
+    /// subscribers are disconnected.
     pub has_gap: bool,
-    /// What is missing if the others are complete. Only a primary notes that, never an update.
+    /// The databases and classes whose events are missing, if all other events are complete. Only a
+    /// primary records these gaps, never an update.
     pub gaps: Gaps,
 }
 
 impl Events {
-    /// More bytes become a gap. As messages they would be more than may wait for a subscriber.
+    /// Events beyond this many bytes become a gap. As messages they would exceed what may be queued
+    /// for a subscriber.
     pub const LEN_MAX: usize = 16 << 20;
 
-    /// Adds an event, if its class is among these.
+    /// Adds an event, if its class is in `classes`.
     pub fn push(&mut self, event: KeyEvent<'_>, classes: Classes) {
         if !classes.has(event.class) || self.has_gap {
             return;
@@ -169,7 +171,7 @@ impl Events {
     }
 
     /// Appends `later` with its gaps. Beyond [`Self::LEN_MAX`] bytes, the events of the databases
-    /// that have the most become gaps, and the others stay (R164).
+    /// with the most bytes become gaps, and the other events stay (R164).
     pub fn merge(&mut self, later: &Self) {
         if self.has_gap || later.has_gap {
             return self.lose();
@@ -199,7 +201,7 @@ impl Events {
         }
     }
 
-    /// Replaces them with a gap in all databases and classes.
+    /// Replaces all events with a gap in all databases and classes.
     pub fn lose(&mut self) {
         *self = Self { has_gap: true, ..Self::default() };
     }

@@ -1,4 +1,5 @@
-//! Which events are missing, where that is known: some classes of some databases (R164).
+//! Records which keyspace events are missing, where the loss is known to affect only some classes
+//! of some databases (R164).
 //!
 //! | cause | databases | classes |
 //! |---|---|---|
@@ -7,8 +8,8 @@
 //! | an update has too many events | those of its keys | all |
 //! | a server has over 16 MiB of unsent events | those with most, until the rest fits | all |
 //!
-//! A lost frame, a silent primary, a term that ends without a hand-over, and a failed write or sync
-//! concern everybody.
+//! Other losses affect all subscribers: a lost frame, a silent primary, a term that ends without a
+//! hand-over, and a failed write or sync.
 
 use bitcask::reserved::cleared_database;
 use record_names::STORED_DATABASE_COUNT;
@@ -66,7 +67,8 @@ impl Gaps {
     }
 }
 
-/// Returns the database whose clients hear of a change to the key or the clearing of this name.
+/// Returns the database whose clients are notified of a change to the record `name`, which is a key
+/// or a clearing.
 pub(crate) fn database_of(name: &[u8]) -> Option<u8> {
     let database =
         record_names::key_in(name).map(|(database, _)| database).or(cleared_database(name));

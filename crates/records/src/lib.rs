@@ -1,7 +1,8 @@
-//! The trait through which every request reads and changes records, and the values that pass it.
+//! The trait through which every request reads and changes records, and the types that its methods
+//! use.
 //!
-//! This crate is internal, and promises nothing. What `cluster` and `redis` re-export keeps their
-//! promises.
+//! This crate is internal, and makes no promise of stability. The items that `cluster` and `redis`
+//! re-export are covered by those crates' promises.
 //!
 //! ```text
 //! a command of `redis`, `txn` of the line protocol, a sweep

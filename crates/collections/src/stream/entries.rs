@@ -1,4 +1,4 @@
-//! A stream that is open: its entries, and the numbers in its head.
+//! An open stream: its entries, and the ids and counts in its head.
 
 use std::ops::{Range, RangeInclusive};
 
@@ -14,9 +14,9 @@ use crate::tree::{Meta, Order, Tree};
 
 /// A stream.
 pub struct Stream<'d> {
-    /// Its entries and its groups.
+    /// The trees with the stream's entries and its consumer groups.
     pub trees: Collection<'d>,
-    /// Whether its key has a value, or gets one when it is saved.
+    /// Whether the stream's key has a value, or gets one when the stream is saved.
     pub exists: bool,
     /// The highest id that an entry has had.
     pub last_id: Id,
@@ -24,7 +24,7 @@ pub struct Stream<'d> {
     pub deleted_id: Id,
     /// How many entries were ever added.
     pub added_count: u64,
-    /// Rises when a group changes so that its blocked readers must look again.
+    /// A counter that rises when a group changes in a way that its blocked readers must notice.
     pub wake_count: u64,
 }
 
@@ -55,7 +55,7 @@ impl<'d> Stream<'d> {
         Some(Self::open(db, key)?).filter(|it| it.exists).ok_or(Failure::from("ERR no such key"))
     }
 
-    /// Stores its changes, if it has any.
+    /// Stores the stream's changes, if there are any.
     pub fn save(mut self, db: &Database<'_>) -> Outcome<()> {
         if self.exists {
             let mut meta = ReusedBytes::default();
@@ -69,7 +69,7 @@ impl<'d> Stream<'d> {
         db.save_in_place(&mut self.trees)
     }
 
-    /// Adds an entry with these fields and values. Its id must be above the last one.
+    /// Adds an entry with these fields and values. `id` must be above the stream's last id.
     ///
     /// # Errors
     /// The entry has over `len_max` bytes.
@@ -89,7 +89,7 @@ impl<'d> Stream<'d> {
         Ok(())
     }
 
-    /// Returns the number of its entries.
+    /// Returns the number of entries.
     #[inline]
     pub fn len(&self) -> usize {
         self.trees.len()
@@ -121,7 +121,7 @@ impl<'d> Stream<'d> {
         self.trees.main.each(range, order, |key, it| write_entry(Id::ending(key), Some(it), out));
     }
 
-    /// Returns its ids and counts.
+    /// Returns the stream's ids and counts.
     #[inline]
     pub fn extent(&self) -> Extent {
         let Self { last_id, deleted_id, added_count, .. } = *self;
@@ -136,7 +136,8 @@ impl Extent {
         self.count > 0 && self.deleted_id > Id::MIN && self.deleted_id >= id
     }
 
-    /// Returns how many entries a group has read when it gets the one with this id, if that is known.
+    /// Returns how many entries a group will have read once it gets the entry `id`, if that is
+    /// known.
     pub fn read_count_with(self, group: &Group, id: Id) -> Option<u64> {
         let is_exact = group.last_id >= self.first_id && !self.has_gap_from(group.last_id);
         let counted = group.read_count.filter(|_| is_exact).map(|count| count + 1);
@@ -151,7 +152,7 @@ impl Extent {
         }
         let is_exact = self.added_count > 0 && !self.has_gap_from(group.last_id);
         let counted = group.read_count.filter(|_| is_exact);
-        // `ENTRIESREAD` can make it negative.
+        // `ENTRIESREAD` can make the lag negative.
         let read_count = counted.or_else(|| self.added_up_to(group.last_id))?;
         Some(self.added_count.wrapping_sub(read_count))
     }
@@ -169,7 +170,7 @@ impl Extent {
     }
 }
 
-/// Returns the positions of the keys that are a prefix and one of these ids.
+/// Returns the positions of the keys that consist of `prefix` and one of these ids.
 #[inline]
 pub fn between(tree: &Tree<'_>, prefix: &[u8], ids: RangeInclusive<Id>) -> Range<usize> {
     let find = |id: &Id| tree.find(&[prefix, &id.to_bytes()].concat());
@@ -183,7 +184,7 @@ pub fn first(range: Range<usize>, count: usize) -> Range<usize> {
     range.start..range.start + range.len().min(count)
 }
 
-/// Writes an entry. One that was deleted has no fields.
+/// Writes an entry as a reply. A deleted entry has no fields.
 pub fn write_entry(id: Id, fields: Option<&[u8]>, out: &mut Writer<'_>) {
     out.array(2);
     id.write(out);

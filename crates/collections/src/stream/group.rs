@@ -9,7 +9,7 @@ use crate::failure::Outcome;
 use crate::stream::entries::{Stream, between};
 use crate::tree::Order;
 
-/// Longest name of a group or a consumer. Each pending entry has both.
+/// The maximum length of the name of a group or a consumer. Each pending entry stores both names.
 pub const NAME_LEN_MAX: usize = 1024;
 
 const CONSUMER: u8 = b'c';
@@ -17,14 +17,14 @@ const GROUP: u8 = b'g';
 const OWNED: u8 = b'o';
 const PENDING: u8 = b'p';
 
-/// A group.
+/// A consumer group.
 #[derive(Clone, Debug)]
 pub struct Group {
-    /// Its name.
+    /// The group's name.
     pub name: Vec<u8>,
     /// The last entry that was delivered.
     pub last_id: Id,
-    /// How many entries were added up to that one, if it is known.
+    /// How many entries were added up to `last_id`, if that is known.
     pub read_count: Option<u64>,
 }
 
@@ -33,32 +33,33 @@ pub struct Group {
 pub struct Pending {
     /// The entry's id.
     pub id: Id,
-    /// When it was last delivered.
+    /// When the entry was last delivered.
     pub delivered_at_ms: u64,
-    /// How often it was delivered.
+    /// How often the entry was delivered.
     pub delivery_count: u64,
-    /// The name of the consumer that owns it.
+    /// The name of the consumer that owns the entry.
     pub consumer: Vec<u8>,
 }
 
 /// A consumer of a group.
 #[derive(Clone, Debug)]
 pub struct Consumer {
-    /// Its name.
+    /// The consumer's name.
     pub name: Vec<u8>,
-    /// When it last asked for entries.
+    /// When the consumer last asked for entries.
     pub seen_at_ms: u64,
-    /// When it last got any, if ever.
+    /// When the consumer last received entries, if ever.
     pub active_at_ms: Option<u64>,
 }
 
 impl Consumer {
-    /// Returns one that gets entries now.
+    /// Returns a consumer that receives entries at `now_ms`.
     pub fn active(name: &[u8], now_ms: u64) -> Self {
         Self { name: name.to_vec(), seen_at_ms: now_ms, active_at_ms: Some(now_ms) }
     }
 
-    /// A value has the time when it was seen. If it was last active at another, that follows, or 0.
+    /// Parses a stored consumer. The value begins with the time when the consumer was last seen. If
+    /// it was last active at a different time, that time follows, or 0 for never.
     fn parse(name: &[u8], mut value: &[u8]) -> Self {
         let seen_at_ms = take_number(&mut value).unwrap_or(0);
         let active_at_ms = Some(take_number(&mut value).unwrap_or(seen_at_ms)).filter(|ms| *ms > 0);
@@ -79,7 +80,8 @@ impl Group {
         key
     }
 
-    /// Returns what stands before the ids of its pending entries, or of those of one consumer.
+    /// Returns the key prefix that precedes the ids of the group's pending entries, or of one
+    /// consumer's pending entries.
     fn prefix(&self, consumer: Option<&[u8]>) -> Vec<u8> {
         let mut prefix = self.key(consumer.map_or(PENDING, |_| OWNED), &[]);
         consumer.inspect(|consumer| put_bytes(consumer, &mut prefix));
@@ -98,7 +100,7 @@ impl Pending {
         Self { id, delivered_at_ms, delivery_count, consumer: value.to_vec() }
     }
 
-    /// Returns the time since its last delivery.
+    /// Returns the time since the entry's last delivery.
     pub fn idle_ms(&self, now_ms: u64) -> u64 {
         now_ms.saturating_sub(self.delivered_at_ms)
     }
@@ -118,7 +120,8 @@ impl Stream<'_> {
         self.trees.second.find(prefix).0..self.trees.second.find(&above).0
     }
 
-    /// Returns what `read` makes of each key under a prefix, without the prefix, and its value.
+    /// Calls `read` with each key under a prefix, without that prefix, and with its value. Returns
+    /// the results.
     fn all_under<T>(&self, prefix: &[u8], read: impl Fn(&[u8], &[u8]) -> T) -> Vec<T> {
         let mut all = Vec::new();
         self.trees.second.each(self.under(prefix), Order::Ascending, |key, value| {
@@ -174,14 +177,15 @@ impl Stream<'_> {
         self.trees.second.find(&group.key(CONSUMER, name)).1.map(|it| Consumer::parse(name, &it))
     }
 
-    /// Notes that a consumer is seen now, and gets no new pending entry. It may be new.
+    /// Notes that a consumer is seen now, without receiving a new pending entry. Creates the
+    /// consumer if it is new.
     pub fn see_consumer(&mut self, group: &Group, name: &[u8], now_ms: u64) -> Outcome<()> {
         let active_at_ms = self.consumer(group, name).and_then(|old| old.active_at_ms);
         self.put_consumer(group, &Consumer { active_at_ms, ..Consumer::active(name, now_ms) })
     }
 
-    /// Does the same for a consumer that finds nothing, unless it was seen in the last `period_ms`.
-    /// So one that polls writes a record only now and then.
+    /// Like `see_consumer`, for a consumer that finds nothing. Does nothing if the consumer was
+    /// seen in the last `period_ms`, so a polling consumer writes a record only now and then.
     pub fn see_idle_consumer(
         &mut self,
         group: &Group,
@@ -212,7 +216,7 @@ impl Stream<'_> {
         Ok(())
     }
 
-    /// Removes a consumer and its pending entries, and returns their number.
+    /// Removes a consumer and its pending entries, and returns the number of those entries.
     pub fn remove_consumer(&mut self, group: &Group, name: &[u8]) -> usize {
         let prefix = group.prefix(Some(name));
         let ids = self.all_under(&prefix, |id, _| Id::ending(id));
@@ -224,7 +228,8 @@ impl Stream<'_> {
         ids.len()
     }
 
-    /// Returns the positions of a group's pending entries with these ids, or of those of one consumer.
+    /// Returns the positions of the pending entries with these ids, for a whole group or for one of
+    /// its consumers.
     pub fn pending_between(
         &self,
         (group, consumer): (&Group, Option<&[u8]>),
@@ -233,17 +238,18 @@ impl Stream<'_> {
         between(&self.trees.second, &group.prefix(consumer), ids)
     }
 
-    /// Does the same for all ids.
+    /// Like `pending_between`, for all ids.
     pub fn all_pending(&self, group: &Group, consumer: Option<&[u8]>) -> Range<usize> {
         self.pending_between((group, consumer), Id::MIN..=Id::MAX)
     }
 
-    /// Returns the pending entries at such positions.
+    /// Returns the pending entries at `positions`, which come from `pending_between` or
+    /// `all_pending`.
     pub fn pending_at(&self, group: &Group, positions: Range<usize>) -> Vec<Pending> {
         self.find_pending(group, positions, usize::MAX, |_| true)
     }
 
-    /// Returns the first `count` pending entries at such positions that are wanted.
+    /// Returns the first `count` pending entries at `positions` for which `is_wanted` holds.
     pub fn find_pending(
         &self,
         group: &Group,
@@ -274,7 +280,7 @@ impl Stream<'_> {
         self.trees.second.find(&group.pending_key(None, id)).1.map(|it| Pending::parse(id, &it))
     }
 
-    /// Stores a pending entry, and takes it from any other consumer.
+    /// Stores a pending entry. If another consumer owned the entry, the ownership is transferred.
     pub fn put_pending(&mut self, group: &Group, pending: &Pending) {
         let (Pending { id, consumer, .. }, mut value) = (pending, Vec::new());
         put_number(pending.delivered_at_ms, &mut value);

@@ -9,10 +9,10 @@ use crate::failure::Outcome;
 
 const INVALID: &str = "ERR Invalid stream ID specified as stream command argument";
 
-/// Longest text of an id in Redis.
+/// The maximum length of an id's text in Redis.
 const TEXT_LEN_MAX: usize = 127;
 
-/// An id. The milliseconds are its higher half.
+/// An entry's id. The upper 64 bits are the milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Id(u128);
 
@@ -28,19 +28,19 @@ impl Id {
         Self(u128::from(ms) << 64 | u128::from(sequence))
     }
 
-    /// Returns its milliseconds.
+    /// Returns the id's milliseconds.
     #[inline]
     pub fn ms(self) -> u64 {
         (self.0 >> 64) as u64
     }
 
-    /// Returns the id after it, unless it is the highest.
+    /// Returns the next id, or `None` after the highest.
     #[inline]
     pub fn next(self) -> Option<Self> {
         self.0.checked_add(1).map(Self)
     }
 
-    /// Reads `5-1`, or `5` for `5-0`.
+    /// Parses `5-1`, or `5` as `5-0`.
     #[inline]
     pub fn parse(text: &[u8]) -> Outcome<Self> {
         Self::parse_with(text, 0)
@@ -55,7 +55,7 @@ impl Id {
         }
     }
 
-    /// Also reads `-` and `+`, the lowest and the highest id.
+    /// Like `parse`, but also accepts `-` and `+`, the lowest and the highest id.
     pub fn parse_bound(text: &[u8], missing_sequence: u64) -> Outcome<Self> {
         match text {
             b"-" => Ok(Self::MIN),
@@ -64,14 +64,14 @@ impl Id {
         }
     }
 
-    /// Reads the first id of a range. `(` excludes the id behind it.
+    /// Parses the first id of a range. A leading `(` excludes the id.
     #[inline]
     pub fn parse_start(text: &[u8]) -> Outcome<Self> {
         let Some(excluded) = text.strip_prefix(b"(") else { return Self::parse_bound(text, 0) };
         Self::parse(excluded)?.next().ok_or("ERR invalid start ID for the interval".into())
     }
 
-    /// Reads the bounds of `XRANGE`. A `(` excludes its bound.
+    /// Parses the bounds of `XRANGE`. A leading `(` excludes its bound.
     pub fn parse_range(start: &[u8], end: &[u8]) -> Outcome<RangeInclusive<Self>> {
         let start = Self::parse_start(start)?;
         let Some(excluded) = end.strip_prefix(b"(") else {
@@ -81,7 +81,7 @@ impl Id {
         end.map(|end| start..=Self(end)).ok_or("ERR invalid end ID for the interval".into())
     }
 
-    /// Returns its stored form, which sorts as ids do.
+    /// Returns the id's stored bytes, which sort in the order of the ids.
     #[inline]
     pub fn to_bytes(self) -> [u8; 16] {
         self.0.to_be_bytes()
@@ -99,7 +99,7 @@ impl Id {
         key.last_chunk().map_or(Self::MIN, |bytes| Self(u128::from_be_bytes(*bytes)))
     }
 
-    /// Writes it as a reply.
+    /// Writes the id as a reply.
     #[inline]
     pub fn write(self, out: &mut Writer<'_>) {
         let ms_digits = &mut NumBuffer::new();

@@ -1,5 +1,6 @@
-//! Streams in two trees. An id is 16 bytes, the highest first. Other numbers and lengths are written as
-//! in the nodes of a tree, and `[…]` stands behind its length.
+//! Stores streams in two trees. An id is 16 bytes, big-endian. Other numbers and lengths are
+//! encoded as in the nodes of a tree, and `[…]` means that the bytes are prefixed with their
+//! length.
 //!
 //! | where | key | value |
 //! |---|---|---|
@@ -10,7 +11,7 @@
 //! | | `o` `[group]` `[consumer]` id | none: the consumer owns this pending entry |
 //! | | `p` `[group]` id | time of delivery, number of deliveries, consumer |
 //!
-//! Numbers of groups, consumers and pending entries are differences of positions in `second`.
+//! Groups, consumers and pending entries are counted by subtracting positions in `second`.
 //!
 //! **Owns** the stored form of entries, groups, consumers and pending entries.
 //!

@@ -25,7 +25,7 @@ pub(crate) struct Buffers {
 }
 
 impl Buffer {
-    /// Takes a buffer from the front of `head`, if it has whole elements.
+    /// Parses a buffer from the front of `head`. Returns `None` if an element is truncated.
     fn take(head: &mut &[u8]) -> Option<Self> {
         let bytes = take_bytes(head)?;
         let mut rest = bytes;
@@ -45,13 +45,13 @@ impl Buffer {
         self.count
     }
 
-    /// Returns its bytes in a head.
+    /// Returns the buffer's size in a head, in bytes.
     #[inline]
     pub(crate) fn len(&self) -> usize {
         self.bytes.len()
     }
 
-    /// Returns its elements, the outermost first.
+    /// Returns the elements, the outermost first.
     #[inline]
     pub(crate) fn elements(&self) -> impl Iterator<Item = &[u8]> {
         let mut rest = &self.bytes[..];
@@ -78,7 +78,8 @@ impl Buffer {
         self.count += 1;
     }
 
-    /// Removes up to `count_max` of the outermost elements, and gives them to `take`. Returns how many.
+    /// Removes up to `count_max` of the outermost elements, and passes them to `take`. Returns how
+    /// many were removed.
     pub(crate) fn pop(&mut self, count_max: usize, mut take: impl FnMut(&[u8])) -> usize {
         let count = count_max.min(self.count);
         let mut rest = &self.bytes[..];
@@ -93,7 +94,7 @@ impl Buffer {
 }
 
 impl Buffers {
-    /// Returns the buffers at the end of a head, if they are whole.
+    /// Parses the buffers at the end of a head. Returns `None` if they are malformed.
     #[inline]
     pub(super) fn parse(mut rest: &[u8]) -> Option<Self> {
         let left = Buffer::take(&mut rest)?;
@@ -107,13 +108,13 @@ impl Buffers {
         put_bytes(&self.right.bytes, out);
     }
 
-    /// Returns the number of their elements.
+    /// Returns the number of elements in both buffers.
     #[inline]
     pub(crate) fn count(&self) -> usize {
         self.left.count + self.right.count
     }
 
-    /// Returns the bytes of their elements in a head.
+    /// Returns the size of both buffers' elements in a head, in bytes.
     #[inline]
     pub(super) fn len(&self) -> usize {
         self.left.len() + self.right.len()

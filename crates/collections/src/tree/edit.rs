@@ -1,9 +1,9 @@
-//! Changes a tree.
+//! Inserts, replaces and removes the entries of a tree.
 //!
-//! A node that grows too large is split in the middle. At either end of the tree only the new entry is
-//! split off, so lists and streams fill their pages. A node that shrinks below a quarter of its size
-//! joins a neighbour if both fit into one page. A root that is too large moves into a page of its own,
-//! and comes back when it fits again.
+//! A node that grows too large is split in the middle. At either end of the tree only the new entry
+//! is split off, so lists and streams fill their pages. A node that shrinks below a quarter of its
+//! maximum size is joined with a neighbour if both fit into one page. A root that is too large
+//! moves into a page of its own, and moves back into the head when it fits again.
 
 use std::ops::Range;
 
@@ -13,33 +13,33 @@ use smallvec::SmallVec;
 use super::node::{Child, Entry, Node};
 use super::{End, Key, Path, Place, SharedNode, Step, Steps, Tree, part_of};
 
-/// What becomes of the entry at the end of a path, when a new one is stored there.
+/// What happens to the existing entry at the end of a path when a new entry is stored there.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Present {
     Stays,
     IsReplaced,
 }
 
-/// A child whose place is taken, with its node if that is still known.
+/// A child that is being replaced, with its node if that is still known.
 #[derive(Clone, Copy)]
 struct Replaced<'n> {
     child: Child,
     node: Option<&'n Node>,
 }
 
-/// The pages that a removal takes as a whole.
+/// The pages that a removal drops completely.
 #[derive(Default)]
 struct Dropped {
     subtrees: SmallVec<Subtree, 2>,
     page_count: usize,
-    /// Their numbers, as long as they are too few for a cut.
+    /// The pages' numbers. They are collected only while there are too few to leave to the sweep.
     pages: SmallVec<u64, 2>,
 }
 
-/// The nodes into which one is split, each with its separator.
+/// The parts of a split node, each with its separator.
 type Parts = SmallVec<(Key, SharedNode), 2>;
 
-/// Returns whether a node that shrinks to `len` bytes falls below a quarter of its size.
+/// Returns whether a node that shrinks to `len` bytes thereby falls below a quarter of `len_max`.
 fn has_become_small(old: &Node, len: usize, len_max: usize) -> bool {
     len < len_max / 4 && old.len() >= len_max / 4
 }
@@ -55,7 +55,7 @@ impl Tree<'_> {
         old
     }
 
-    /// Gives a key's value to `decide`, and stores the value that this returns, if any.
+    /// Calls `decide` with a key's value, and stores the value that `decide` returns, if any.
     pub fn update<V: AsRef<[u8]>>(
         &mut self,
         key: &[u8],
@@ -113,8 +113,8 @@ impl Tree<'_> {
         self.edit_leaf(path, replaced, Some(new), end);
     }
 
-    /// Puts an entry, or nothing, in place of some in the leaf at the end of a path. Changes the nodes
-    /// above it as far as needed.
+    /// Replaces the entries at `indexes` in the leaf at the end of a path with `new`, or removes
+    /// them. Updates the nodes above the leaf as far as needed.
     fn edit_leaf(
         &mut self,
         path: Path,
@@ -125,7 +125,8 @@ impl Tree<'_> {
         let mut changed = path.leaf.node;
         let removed_len = if indexes.is_empty() { 0 } else { changed.len_of(indexes.start) };
         let len = changed.len() - removed_len + new.map_or(0, |entry| entry.stored_len());
-        // What `changed` has been, unless it is edited in place. A split compares its parts with that.
+        // `old` keeps the leaf's previous contents, unless the leaf is edited in place. A split
+        // compares its parts with them.
         let mut old = None;
         if len > self.pages.len_max_of_leaf(changed.entry_count() + 1) {
             old = Some(changed.clone());
@@ -136,8 +137,8 @@ impl Tree<'_> {
         self.store_path(path.inner, changed, old, end);
     }
 
-    /// Stores the changed node below some steps, and changes their nodes as far as needed. `old` is
-    /// what the node has been, if it may have to be split.
+    /// Stores the changed node at the end of `steps`, and updates the nodes on those steps as far
+    /// as needed. `old` holds the node's previous contents, if the node may have to be split.
     pub(super) fn store_path(
         &mut self,
         mut steps: Steps,
@@ -172,8 +173,9 @@ impl Tree<'_> {
         self.root = changed;
     }
 
-    /// Drops the references to the node below a step, or to the root. An edit then copies that node
-    /// only while another command reads it. The caller must store it again.
+    /// Drops the references to the node below a step, or to the root if there is no step. An edit
+    /// then copies that node only if another command is reading it. The caller must store the node
+    /// again.
     pub(super) fn release_below(&mut self, step: Option<&Step>) {
         if let Some(Step { node, index }) = step {
             self.pages.release(node.child(*index).page);
@@ -190,8 +192,9 @@ impl Tree<'_> {
         }
     }
 
-    /// Stores a node in as many pages as it needs, and appends them to its parent, the first with
-    /// this key. It takes the place of an old child. A part that equals that is not written again.
+    /// Stores a node in as many pages as it needs, and appends those pages to `parent`, the first
+    /// under `key`. The node replaces the child `old`. A part that equals the old child is not
+    /// written again.
     fn store(
         &self,
         parent: &mut Node,
@@ -225,7 +228,7 @@ impl Tree<'_> {
         self.split(later_key, later, None, parts);
     }
 
-    /// Removes the entries at some positions. It reads no leaf that goes as a whole.
+    /// Removes the entries in `range`. Leaves that are removed completely are not read.
     pub fn remove_range(&mut self, range: Range<usize>) {
         let Some(range) = part_of(&range, &(0..self.len())) else { return };
         let mut dropped = Dropped::default();
@@ -234,7 +237,8 @@ impl Tree<'_> {
         self.end_removal();
     }
 
-    /// Does the same for entries that the command has read, so that their leaves are in memory.
+    /// Like `remove_range`, for entries that the command has read, so that their leaves are in
+    /// memory.
     pub(crate) fn remove_read(&mut self, range: Range<usize>) {
         if range.len() != 1 || range.end > self.len() {
             self.remove_range(range);
@@ -252,7 +256,7 @@ impl Tree<'_> {
         let len = leaf.len() - leaf.len_of(index);
         let len_max = self.pages.len_max_of_leaf(leaf.entry_count() - 1);
         if !path.inner.is_empty() && (len == 0 || has_become_small(leaf, len, len_max)) {
-            // The leaf goes, or may join a neighbour.
+            // The leaf is removed, or may be joined with a neighbour.
             return self.remove_range(path.rank..path.rank + 1);
         }
         self.edit_leaf(path, index..index + 1, None, None);
@@ -271,7 +275,7 @@ impl Tree<'_> {
         self.pages.has_changed.set(true);
     }
 
-    /// Returns the root's child, if that is the only one and can take its place.
+    /// Returns the root's child, if it is the only child and can become the root.
     fn only_child(&self, root: &Node) -> Option<(u64, SharedNode)> {
         if root.level == 0 || root.entry_count() != 1 {
             return None;
@@ -281,7 +285,7 @@ impl Tree<'_> {
         self.fits_the_head(&node).then_some((child.page, node))
     }
 
-    /// Returns a node without the elements at some positions.
+    /// Returns a copy of `node` without the elements in `range`.
     fn remove_below(&self, node: &Node, range: &Range<usize>, dropped: &mut Dropped) -> SharedNode {
         let indexes = node.indexes_of(range);
         if node.level == 0 {
@@ -324,7 +328,7 @@ impl Tree<'_> {
         rest
     }
 
-    /// Counts a child of a node on `level`, and all pages below it.
+    /// Adds to `dropped` a child of a node on `level`, and all pages below that child.
     fn count_below(&self, child: Child, level: u8, dropped: &mut Dropped) {
         if level > 1
             && let Some(node) = self.pages.load_once(child, level)
@@ -340,7 +344,7 @@ impl Tree<'_> {
         }
     }
 
-    /// Deletes a few pages, and leaves many to the sweep (R64).
+    /// Deletes the dropped pages if they are few. Otherwise leaves them to the sweep (R64).
     fn free(&self, Dropped { subtrees, page_count, pages }: Dropped) {
         if page_count < self.pages.cut_count_min.get() {
             pages.into_iter().for_each(|page| self.pages.free(page));
@@ -350,7 +354,8 @@ impl Tree<'_> {
         }
     }
 
-    /// Joins child number `index` and the next one, if they fit into one page. Returns their parent.
+    /// Joins child number `index` with the next child, if they fit into one page. Returns their
+    /// updated parent.
     fn join(&self, node: &Node, index: usize) -> Option<SharedNode> {
         if index + 1 >= node.entry_count() {
             return None;

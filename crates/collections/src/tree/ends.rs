@@ -1,14 +1,14 @@
 //! Adds entries at an end of a tree, as lists, streams and new collections do.
 //!
-//! The outermost leaf takes entries until it is full. The next one begins a new leaf, and the full
-//! leaf is not written again. One descent serves all entries of a leaf.
+//! The outermost leaf takes entries until it is full. The next entry begins a new leaf, and the
+//! full leaf is not written again. One descent serves all entries of a leaf.
 
 use super::edit::Present;
 use super::node::{Entry, Node, leaf_capacity, separator};
 use super::pages::Pages;
 use super::{Key, Path, Place, SharedNode, Step, Tree};
 
-/// Most bytes of an inner node's entry besides its key.
+/// The maximum size of an inner node's entry without its key, in bytes.
 const CHILD_LEN_MAX: usize = 26;
 
 /// An end of a list or a tree.
@@ -58,8 +58,8 @@ impl Tree<'_> {
         }
     }
 
-    /// Adds an entry at an end of a tree with pages, to which `path` leads. `add_more` then gets the
-    /// entry's leaf, and may add what has room there.
+    /// Adds an entry at an end of a tree that has pages. `path` leads to that end. `add_more` then
+    /// gets the entry's leaf, and may add further entries that fit there.
     pub(super) fn add_at_end(
         &mut self,
         path: Path,
@@ -88,7 +88,7 @@ impl Tree<'_> {
         let Some(Step { node: mut parent, index }) = steps.pop() else {
             unreachable!("a tree with pages has an inner node")
         };
-        // A split compares its parts with the old node, which must then stay as it is.
+        // A split compares its parts with the old node, so that node must not be edited in place.
         let mut old = None;
         if parent.len() + key.len() + CHILD_LEN_MAX > self.pages.len_max(&parent) {
             old = Some(parent.clone());

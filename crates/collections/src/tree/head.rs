@@ -4,9 +4,10 @@
 //! the reserved prefix 12 | type 1 | id of its pages 16 | highest page number | number of pages | meta | root | root
 //! ```
 //!
-//! The last three stand behind their lengths. A small collection has no pages, and its id is zero.
-//! A hash with expiring fields has a type of its own and always an id, and adds its [`FieldExpiry`].
-//! A list with elements in its [`Buffers`] has a type of its own too, and adds these.
+//! The last three fields are prefixed with their lengths. A small collection has no pages, and its
+//! id is zero. A hash with expiring fields has its own type, always has an id, and appends its
+//! [`FieldExpiry`]. A list with elements in its [`Buffers`] also has its own type, and appends the
+//! buffers.
 
 use bitcask::reserved::{BUFFERED_LIST, EXPIRING_HASH, PAGED_STRING, PREFIX};
 use record_names::varint::{put_bytes, put_number, take_bytes, take_number};
@@ -34,7 +35,8 @@ pub enum Kind {
     String = PAGED_STRING as isize,
 }
 
-/// Each type with its name, and the encodings of Redis without and with meta bytes.
+/// Each type with its name, and the names of Redis's encodings for a head without and with meta
+/// bytes.
 const KINDS: [(Kind, &str, [&str; 2]); 6] = [
     (Kind::List, "list", ["quicklist"; 2]),
     (Kind::Hash, "hash", ["listpack", "hashtable"]),
@@ -44,13 +46,13 @@ const KINDS: [(Kind, &str, [&str; 2]); 6] = [
     (Kind::String, "string", ["raw"; 2]),
 ];
 
-/// About the most bytes of a head besides its meta bytes, roots and buffers.
+/// The approximate maximum size of a head without its meta bytes, roots and buffers.
 const FIXED_LEN_MAX: usize = 48;
 
-/// A few bytes for a collection's type. A stream has the most: two ids and two counts.
+/// A few bytes of type-specific metadata. A stream has the most: two ids and two counts.
 pub(crate) type Meta = SmallVec<u8, 48>;
 
-/// What a head tells of a collection that is not opened.
+/// The facts that a head reveals about a collection without opening it.
 #[derive(Debug)]
 pub struct Head {
     /// The collection's type.
@@ -63,7 +65,8 @@ pub struct Head {
     pub(crate) buffered_count: usize,
 }
 
-/// The parts of a head. Its roots and buffers are bytes when it is read, and decoded when it is written.
+/// The parts of a head. The roots and buffers are raw bytes in a head that was read, and decoded
+/// values in a head that is to be written.
 #[derive(Clone, Copy)]
 pub(crate) struct HeadParts<'h, Root, Ends> {
     pub(crate) kind: Kind,
@@ -76,7 +79,7 @@ pub(crate) struct HeadParts<'h, Root, Ends> {
     pub(crate) buffers: Ends,
 }
 
-/// A head as it is read.
+/// A head as it is read, with its roots and buffers still encoded.
 pub(crate) type StoredHead<'h> = HeadParts<'h, &'h [u8], Option<&'h [u8]>>;
 
 impl<'h> StoredHead<'h> {
@@ -117,7 +120,7 @@ impl<'h> StoredHead<'h> {
         Some(Self { kind, id, last_page, page_count, meta, roots, expiry, buffers })
     }
 
-    /// Returns its roots, if they are whole.
+    /// Decodes the roots. Returns `None` if they are malformed.
     #[inline(always)]
     pub(crate) fn decode_roots(&self) -> Option<[SharedNode; 2]> {
         // A head without an id has only leaves, which the cache does not keep.
@@ -127,7 +130,7 @@ impl<'h> StoredHead<'h> {
         Some([main, NodeCache::parse(id, ROOT_NUMBERS[1], second)?])
     }
 
-    /// Returns its buffers, if they are whole.
+    /// Decodes the buffers. Returns `None` if they are malformed.
     #[inline(always)]
     pub(crate) fn decode_buffers(&self) -> Option<Buffers> {
         self.buffers.map_or_else(|| Some(Buffers::default()), Buffers::parse)
@@ -168,7 +171,7 @@ impl HeadParts<'_, &SharedNode, &Buffers> {
 }
 
 impl Head {
-    /// Returns the head that a value is, if it is one.
+    /// Parses a value as a head. Returns `None` if it is not one.
     pub fn parse(value: &[u8]) -> Option<Self> {
         let stored = StoredHead::parse(value)?;
         let [main, _] = stored.decode_roots()?;
@@ -188,7 +191,8 @@ impl Head {
         self.main.count() + self.buffered_count
     }
 
-    /// Returns the name of its type, and that of the encoding which Redis would use.
+    /// Returns the name of the collection's type, and the name of the encoding that Redis would
+    /// use.
     pub fn names(&self) -> (&'static str, &'static str) {
         if self.has_expiring_fields && !self.has_meta {
             return ("hash", "listpackex");

@@ -20,8 +20,8 @@
 //! | `page_map` | finds them by their numbers |
 //!
 //! **No function returns an error.** If a page cannot be read, or memory is refused, the `Source`
-//! has failed. No page is loaded from then on, so each function returns at once, and the caller must
-//! discard the result. So a loop must not wait for the tree to shrink or grow.
+//! records the failure. No page is loaded from then on, so each function returns at once, and the
+//! caller must discard the result. A loop must therefore not wait for the tree to shrink or grow.
 //!
 //! **Owns** the stored form of heads and pages. `edit` splits and joins pages.
 //!
@@ -59,14 +59,14 @@ pub(crate) use shared_node::SharedNode;
 
 use node::Node;
 
-/// Searches in the order of their keys read ahead if they look for one entry in so many. They then
-/// need a good part of all leaves.
+/// A series of searches in key order reads ahead if it looks for more than one in this many
+/// entries. It then needs a good part of all leaves.
 const DENSE_SHARE: usize = 32;
 
-/// The levels of a tree with millions of entries.
+/// The number of levels in a tree with millions of entries.
 const USUAL_LEVEL_COUNT: usize = 6;
 
-/// The key of an entry. That of a usual member needs no allocation.
+/// The key of an entry. A typical member's key needs no allocation.
 pub(crate) type Key = SmallVec<u8, 64>;
 
 /// The inner nodes on a path, from the root on.
@@ -81,7 +81,7 @@ pub enum Order {
     Descending,
 }
 
-/// Where an entry is.
+/// Identifies an entry, by its key or by its position.
 #[derive(Clone, Copy, Debug)]
 enum Place<'k> {
     Key(&'k [u8]),
@@ -94,7 +94,7 @@ struct Step {
     index: usize,
 }
 
-/// The nodes from the root to a place. Any other change of the tree makes a path useless.
+/// The nodes from the root to a place. Any other change of the tree invalidates the path.
 struct Path {
     inner: Steps,
     leaf: Step,
@@ -103,25 +103,25 @@ struct Path {
 }
 
 impl Path {
-    /// Returns the value at the path's end, if that has this key.
+    /// Returns the value of the entry at the path's end, if that entry has this key.
     fn value_of(&self, key: &[u8]) -> Option<&[u8]> {
         self.leaf.node.value_at(self.leaf.index, key)
     }
 }
 
-/// A tree. Its root is no page: it is stored in the collection's head.
+/// A tree. Its root is not a page, but is stored in the collection's head.
 pub struct Tree<'s> {
     pub(crate) root: SharedNode,
     /// One of the [`ROOT_NUMBERS`].
     root_number: u64,
     pages: Pages<'s>,
-    /// Whether a search announces the pages behind those that it needs.
+    /// Whether a search reads ahead the pages that follow those it needs.
     is_reading_ahead: Cell<bool>,
 }
 
 impl Place<'_> {
-    /// Returns the index of the child to which it belongs, or of a leaf's first entry that is not
-    /// before it.
+    /// In an inner node, returns the index of the child that contains this place. In a leaf,
+    /// returns the index of the first entry that is not before this place.
     fn index_in(self, node: &Node) -> usize {
         match (self, node.level) {
             (Self::Key(key), 0) => node.place_of(key),
@@ -131,7 +131,7 @@ impl Place<'_> {
         }
     }
 
-    /// Returns it within a child that has `start` elements before it.
+    /// Returns this place relative to a child that has `start` elements before it.
     fn after(self, start: usize) -> Self {
         if let Self::Index(index) = self { Self::Index(index - start) } else { self }
     }
@@ -149,13 +149,14 @@ impl<'s> Tree<'s> {
         self.root.count()
     }
 
-    /// Returns whether it is more than its root.
+    /// Returns whether the tree has pages besides its root.
     #[inline]
     pub fn has_pages(&self) -> bool {
         self.root.level > 0
     }
 
-    /// Returns how many entries the leaf at a position has. It reads no leaf.
+    /// Returns the number of entries in the leaf that contains a position, without reading that
+    /// leaf.
     pub(crate) fn leaf_count_at(&self, mut position: usize) -> usize {
         let mut node = self.root.clone();
         while node.level > 0 {
@@ -177,14 +178,14 @@ impl<'s> Tree<'s> {
         (path.rank, path.value_of(key).map(<[u8]>::to_vec))
     }
 
-    /// Returns what `read` makes of a key's value, if it has one.
+    /// Calls `read` with a key's value, if the key exists, and returns the result.
     #[inline]
     pub(crate) fn read<T>(&self, key: &[u8], read: impl FnOnce(&[u8]) -> T) -> Option<T> {
         self.path_to(Place::Key(key))?.value_of(key).map(read)
     }
 
-    /// Gives a key's value to `look`, if it has one, for a command that needs nothing else of the
-    /// tree. `look` must not use the source.
+    /// Calls `look` with a key's value, if the key exists, for a command that needs nothing else
+    /// from the tree. `look` must not use the source.
     pub fn look_up_once(&self, key: &[u8], look: &mut dyn FnMut(&[u8])) {
         let mut below: Option<SharedNode> = None;
         loop {
@@ -225,14 +226,14 @@ impl<'s> Tree<'s> {
         }
     }
 
-    /// Says that `count` keys will be searched for in ascending order.
+    /// Hints that `count` keys will be searched for in ascending order.
     #[inline]
     pub fn expect_ascending(&self, count: usize) {
         self.is_reading_ahead.set(count > DENSE_SHARE && count > self.len() / DENSE_SHARE);
     }
 }
 
-/// Returns which of the positions `all` are in `range`, counted from the first of them.
+/// Returns the intersection of `range` and `all`, relative to the start of `all`.
 fn part_of(range: &Range<usize>, all: &Range<usize>) -> Option<Range<usize>> {
     let (start, end) = (range.start.max(all.start), range.end.min(all.end));
     (start < end).then(|| start - all.start..end - all.start)

@@ -4,14 +4,16 @@
 //! level 1 | { key length | value length | key | value } …
 //! ```
 //!
-//! Numbers are LEB128 (see [`record_names::varint`]). A leaf has level 0 and the tree's entries. An
-//! inner node has one entry for each child, whose value is the child's page and its number of elements.
-//! The key is above all keys of the child before, and not above any of its own. That of a first child
-//! means nothing. The sweep reads inner nodes too (`record_names/cut.rs`).
+//! Numbers are LEB128 (see [`record_names::varint`]). A leaf has level 0, and holds the tree's
+//! entries. An inner node has one entry for each child, whose value is the child's page and its
+//! number of elements. That entry's key is above all keys of the previous child, and not above any
+//! key of its own child. The key of a first child has no meaning. The sweep reads inner nodes too
+//! (`record_names/cut.rs`).
 //!
-//! In memory a node also has the offsets of its entries, so a search is binary. An inner node has the
-//! sums of its children's counts, and the beginnings of their keys. Entries, children and counts
-//! change in place. A split, a join or the removal of a range builds new nodes, from the left.
+//! In memory a node also keeps the offsets of its entries, which allows a binary search. An inner
+//! node keeps the running sums of its children's counts, and the first bytes of their keys.
+//! Entries, children and counts are changed in place. A split, a join or the removal of a range
+//! builds new nodes, from left to right.
 
 use std::cmp::Ordering;
 use std::ops::Range;
@@ -21,27 +23,31 @@ use record_names::varint::{number_len, overwrite_number, put_number, take_len, t
 use super::Key;
 use super::shared_node::SharedNode;
 
-/// An inner node has room for so many children, however long their keys are.
+/// An inner node can hold at least this many children, however long their keys are.
 const CHILD_COUNT_MIN: usize = 4;
 
-/// An inner node with longer entries than this still has as many children, while it is at most so
-/// many times as large. Otherwise long keys, as of pending entries, would double a tree's height.
+/// An inner node whose entries are longer than `CHILD_LEN` still holds as many children, as long as
+/// it grows by at most the factor `STRETCH_MAX`. Otherwise long keys, such as those of pending
+/// entries, would double a tree's height.
 const CHILD_LEN: usize = 20;
 const STRETCH_MAX: usize = 4;
 
-/// Most bytes of a child's page and count.
+/// The maximum encoded size of a child's page and count, in bytes.
 const CHILD_VALUE_LEN_MAX: usize = 20;
 
-/// The bytes of a list's inner entry, for a guess of how many a node has. Few others are shorter.
+/// The size of an inner entry of a list, used to estimate how many entries a node has. Few other
+/// entries are shorter.
 const USUAL_ENTRY_LEN: usize = 4;
 
-/// Most entries for which room is made on such a guess.
+/// The maximum number of entries for which memory is allocated on such an estimate.
 const GUESSED_COUNT_MAX: usize = 128;
 
-/// A leaf in memory has space for so many more bytes, so that the next edit need not move it.
+/// A leaf in memory has spare capacity for this many more bytes, so that the next edit need not
+/// reallocate it.
 const FREE_LEN: usize = 256;
 
-/// The free bytes end here. A full leaf fits, and glibc is slower with larger blocks.
+/// The spare capacity never extends a leaf beyond this size. A full leaf fits, and glibc is slower
+/// with larger blocks.
 const FREE_END: usize = 1032;
 
 /// A leaf or an inner node.
@@ -51,15 +57,15 @@ pub(crate) struct Node {
     bytes: Vec<u8>,
     /// The offset at which each entry ends. A record is far shorter than 4 GiB.
     ends: Vec<u32>,
-    /// The number of elements up to and with each child. A leaf has none of these.
+    /// The running sum of elements up to and including each child. Empty in a leaf.
     sums: Vec<usize>,
     links: Vec<Link>,
 }
 
-/// What a search needs of an inner node's entry.
+/// The part of an inner node's entry that a search needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Link {
-    /// The [prefix](prefix_of) of its key.
+    /// The [prefix](prefix_of) of the entry's key.
     prefix: u64,
     page: u64,
 }
@@ -71,7 +77,7 @@ pub(super) struct Entry<'n> {
     pub(super) value: &'n [u8],
 }
 
-/// What an inner node knows of a child.
+/// An inner node's reference to a child: its page, and its number of elements.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Child {
     pub(super) page: u64,
@@ -88,7 +94,7 @@ fn take_entry<'b>(bytes: &mut &'b [u8]) -> Option<Entry<'b>> {
     Some(Entry { key, value })
 }
 
-/// Returns the bytes of a number in a node.
+/// Returns how many bytes a number takes in a node.
 #[inline(always)]
 pub(super) fn digit_count(number: usize) -> usize {
     match number {
@@ -98,7 +104,8 @@ pub(super) fn digit_count(number: usize) -> usize {
     }
 }
 
-/// Writes a number over the front of `place`, which has room for it, and returns the rest.
+/// Writes a number over the front of `place`, which must be long enough, and returns the rest of
+/// `place`.
 #[inline(always)]
 pub(super) fn overwrite_front(number: usize, place: &mut [u8]) -> &mut [u8] {
     let (digits, rest) = place.split_at_mut(digit_count(number));
@@ -116,8 +123,8 @@ fn to_end(offset: usize) -> u32 {
     offset as u32
 }
 
-/// Returns the first eight bytes of a key as a number, with zeros for those that it lacks. `bytes`
-/// begins with the key. Keys with different prefixes are ordered as these are.
+/// Returns the first eight bytes of a key as a number, padded with zeros. `bytes` begins with the
+/// key. Keys with different prefixes sort in the order of their prefixes.
 #[inline(always)]
 fn prefix_of(bytes: &[u8], key_len: usize) -> u64 {
     if let Some(first) = bytes.first_chunk() {
@@ -132,19 +139,21 @@ fn guessed_count(entries: &[u8]) -> usize {
     entries.len().div_ceil(USUAL_ENTRY_LEN).min(GUESSED_COUNT_MAX)
 }
 
-/// Returns the memory for a leaf whose entries have `len` bytes, and for its level.
+/// Returns the capacity to allocate for a leaf whose entries take `len` bytes. It includes the byte
+/// for the level.
 pub(super) fn leaf_capacity(len: usize) -> usize {
     (len + FREE_LEN).min(FREE_END).max(len + 1)
 }
 
-/// Returns the shortest key that is above `before`, and not above `first`, which follows it.
+/// Returns the shortest key that is above `before` and not above `first`. `first` is the key that
+/// follows `before`.
 pub(super) fn separator<'k>(before: &[u8], first: &'k [u8]) -> &'k [u8] {
     let common_len = before.iter().zip(first).take_while(|(a, b)| a == b).count();
     first.get(..=common_len).unwrap_or(first)
 }
 
 impl Child {
-    /// Returns the value of its entry, for which `space` has room.
+    /// Encodes the child as an entry's value, using `space` as the buffer.
     fn to_value(self, space: &mut [u8; CHILD_VALUE_LEN_MAX]) -> &[u8] {
         let page = usize::try_from(self.page).unwrap_or(usize::MAX);
         let unused_len = overwrite_front(self.count, overwrite_front(page, space)).len();
@@ -153,7 +162,7 @@ impl Child {
 }
 
 impl Entry<'_> {
-    /// Returns its bytes in a node.
+    /// Returns the entry's encoded size in a node, in bytes.
     #[inline]
     pub(super) fn stored_len(&self) -> usize {
         digit_count(self.key.len())
@@ -162,7 +171,7 @@ impl Entry<'_> {
             + self.value.len()
     }
 
-    /// Overwrites `place`, which has its [length](Self::stored_len).
+    /// Encodes the entry into `place`, which must have the entry's [length](Self::stored_len).
     fn overwrite(&self, mut place: &mut [u8]) {
         for len in [self.key.len(), self.value.len()] {
             place = overwrite_front(len, place);
@@ -172,7 +181,7 @@ impl Entry<'_> {
         value.copy_from_slice(self.value);
     }
 
-    /// Returns the child of an inner node's entry. One that cannot be read has no page.
+    /// Decodes an inner node's entry as a child. A malformed entry gives a child without a page.
     #[inline(always)]
     pub(super) fn child(&self) -> Child {
         let mut rest = self.value;
@@ -186,7 +195,7 @@ impl Node {
     pub(super) const EMPTY: Self =
         Self { level: 0, bytes: Vec::new(), ends: Vec::new(), sums: Vec::new(), links: Vec::new() };
 
-    /// Removes all entries, and makes room for `count` that have `len` bytes in all.
+    /// Removes all entries, and reserves memory for `count` entries with a total of `len` bytes.
     #[inline]
     pub(super) fn reset(&mut self, level: u8, count: usize, len: usize) {
         self.level = level;
@@ -202,14 +211,14 @@ impl Node {
         }
     }
 
-    /// Returns the bytes that it has allocated.
+    /// Returns how many bytes the node has allocated.
     #[inline]
     pub(super) fn memory_len(&self) -> usize {
         let children_len = self.links.capacity() * (size_of::<Link>() + size_of::<usize>());
         self.bytes.capacity() + self.ends.capacity() * size_of::<u32>() + children_len
     }
 
-    /// Returns the node of these bytes, if they are whole entries.
+    /// Parses a stored node. Returns `None` if an entry is truncated.
     pub(crate) fn parse(bytes: &[u8]) -> Option<SharedNode> {
         let (&level, entries) = bytes.split_first()?;
         if entries.is_empty() {
@@ -225,7 +234,7 @@ impl Node {
         noted.map(|()| node)
     }
 
-    /// Takes note of a leaf's entries. Returns `None` if the last one is cut off.
+    /// Records the offsets of a leaf's entries. Returns `None` if the last entry is truncated.
     fn note_entries(&mut self, entries: &[u8]) -> Option<()> {
         // A local vector stays in registers.
         let mut ends = std::mem::take(&mut self.ends);
@@ -242,7 +251,7 @@ impl Node {
         Some(())
     }
 
-    /// Does the same for an inner node.
+    /// Like `note_entries`, for an inner node.
     fn note_children(&mut self, entries: &[u8]) -> Option<()> {
         let mut rest = entries;
         while !rest.is_empty() {
@@ -252,14 +261,14 @@ impl Node {
         Some(())
     }
 
-    /// Gives a key's value in a stored leaf to `look`, if it has one. Returns how many entries the
-    /// leaf has, unless the bytes are no leaf.
+    /// Calls `look` with a key's value in a stored leaf, if the leaf has that key. Returns the
+    /// leaf's number of entries, or `None` if the bytes are not a leaf.
     pub(super) fn look_up(leaf: &[u8], key: &[u8], look: &mut dyn FnMut(&[u8])) -> Option<usize> {
         let mut rest = leaf.strip_prefix(&[0])?;
         let mut count = 0;
         while !rest.is_empty() {
             let entry = take_entry(&mut rest)?;
-            // Keys in one leaf often begin alike. Few end alike.
+            // Compare the last byte first. Keys in one leaf often begin alike, but few end alike.
             if entry.key.last() == key.last() && entry.key == key {
                 look(entry.value);
             }
@@ -268,13 +277,13 @@ impl Node {
         Some(count)
     }
 
-    /// Returns whether it is stored as these bytes.
+    /// Returns whether `bytes` are this node's encoding.
     #[inline]
     pub(crate) fn is_stored_as(&self, bytes: &[u8]) -> bool {
         bytes.split_first() == Some((&self.level, &self.bytes))
     }
 
-    /// Returns the bytes as which it is stored.
+    /// Returns the node's encoding.
     #[inline]
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(self.stored_len());
@@ -282,7 +291,7 @@ impl Node {
         out
     }
 
-    /// Does the same in the node's own memory.
+    /// Like `to_bytes`, but reuses the node's own memory.
     pub(super) fn into_bytes(mut self) -> Vec<u8> {
         self.bytes.reserve_exact(1);
         self.bytes.insert(0, self.level);
@@ -300,7 +309,7 @@ impl Node {
         1 + self.bytes.len()
     }
 
-    /// Returns the bytes of its entries.
+    /// Returns the total size of the entries in bytes.
     #[inline]
     pub(super) fn len(&self) -> usize {
         self.bytes.len()
@@ -318,13 +327,13 @@ impl Node {
         self.ends.len()
     }
 
-    /// Returns the number of elements below it.
+    /// Returns the number of elements below this node.
     #[inline]
     pub(super) fn count(&self) -> usize {
         self.count_before(self.entry_count())
     }
 
-    /// Returns the number of elements below the entries before one.
+    /// Returns the number of elements below the entries that precede `index`.
     #[inline]
     pub(super) fn count_before(&self, index: usize) -> usize {
         if self.level == 0 {
@@ -349,33 +358,33 @@ impl Node {
         self.bytes.get(offset..).and_then(|mut rest| take_entry(&mut rest)).unwrap_or_default()
     }
 
-    /// Returns an entry, or an empty one behind the last.
+    /// Returns the entry at `index`, or an empty entry if `index` is past the last.
     #[inline]
     pub(super) fn entry(&self, index: usize) -> Entry<'_> {
         self.entry_at(self.offset_of(index))
     }
 
-    /// Returns the value of a leaf's entry, if that has this key.
+    /// Returns the value of a leaf's entry, if that entry has this key.
     #[inline]
     pub(super) fn value_at(&self, index: usize, key: &[u8]) -> Option<&[u8]> {
         let entry = self.entry(index);
         if index < self.entry_count() && entry.key == key { Some(entry.value) } else { None }
     }
 
-    /// Returns a child of an inner node. One behind the last has no page.
+    /// Returns a child of an inner node, or a child without a page if `index` is past the last.
     #[inline]
     pub(super) fn child(&self, index: usize) -> Child {
         let child = |link: &Link| Child { page: link.page, count: self.positions(index).len() };
         self.links.get(index).map_or_else(Child::default, child)
     }
 
-    /// Returns its children from one on. A leaf has none.
+    /// Returns the children from `index` on. A leaf has none.
     #[inline]
     pub(super) fn children_from(&self, index: usize) -> impl Iterator<Item = Child> {
         (index..self.sums.len()).map(|index| self.child(index))
     }
 
-    /// Returns the index of a leaf's first entry whose key is not before this one.
+    /// Returns the index of a leaf's first entry whose key is not before `key`.
     #[inline]
     pub(super) fn place_of(&self, key: &[u8]) -> usize {
         self.search(0, key).unwrap_or_else(|index| index)
@@ -392,7 +401,8 @@ impl Node {
         self.search(low, key).unwrap_or_else(|index| index - 1)
     }
 
-    /// Searches the entries from index `low` on, with the result of [`slice::binary_search`].
+    /// Binary-searches the entries from index `low` on. The result is like that of
+    /// [`slice::binary_search`].
     #[inline(always)]
     fn search(&self, mut low: usize, key: &[u8]) -> Result<usize, usize> {
         let prefix = prefix_of(key, key.len());
@@ -408,7 +418,7 @@ impl Node {
         Err(low)
     }
 
-    /// Does the same entry by entry, which is quicker if the key is near.
+    /// Like `search`, but linear, which is quicker if the key is near.
     pub(super) fn search_forward(&self, low: usize, key: &[u8]) -> Result<usize, usize> {
         let prefix = prefix_of(key, key.len());
         for index in low..self.entry_count() {
@@ -427,12 +437,13 @@ impl Node {
         let mut rest = self.bytes.get(self.offset_of(index)..).unwrap_or_default();
         let key_len = take_len(&mut rest).unwrap_or(0);
         let _value_len = take_len(&mut rest);
-        // Most keys differ in their prefixes, which is too soon for `memcmp` to pay.
+        // Most keys differ within their prefixes, where a call of `memcmp` would not pay.
         let by_prefix = prefix_of(rest, key_len).cmp(&prefix);
         by_prefix.then_with(|| rest.get(..key_len).unwrap_or_default().cmp(key))
     }
 
-    /// Returns the index of the child that has the element at a position, or of the last.
+    /// Returns the index of the child that contains the element at a position, or of the last child
+    /// if the position is beyond the end.
     #[inline]
     pub(super) fn child_at(&self, position: usize) -> usize {
         self.sums.partition_point(|sum| *sum <= position).min(self.sums.len().saturating_sub(1))
@@ -451,13 +462,13 @@ impl Node {
         }
     }
 
-    /// Returns the bytes of an entry.
+    /// Returns the encoded size of an entry in bytes.
     #[inline]
     pub(super) fn len_of(&self, index: usize) -> usize {
         self.offset_of(index + 1) - self.offset_of(index)
     }
 
-    /// Puts an entry, or nothing, in place of one entry of a leaf, or of none.
+    /// Replaces at most one entry of a leaf with `new`. An empty range inserts, and `None` removes.
     pub(super) fn splice(&mut self, indexes: Range<usize>, new: Option<Entry<'_>>) {
         assert!(indexes.len() <= 1, "a range is removed by building a new node");
         let start = self.offset_of(indexes.start);
@@ -514,7 +525,7 @@ impl Node {
         self.add_to_sums(index, child.count);
     }
 
-    /// Puts another child in place of one, under the same key.
+    /// Replaces the child at `index`, keeping its key.
     pub(super) fn set_child(&mut self, index: usize, child: Child) {
         let added_count = child.count.wrapping_sub(self.positions(index).len());
         let key = Key::from(self.entry(index).key);
@@ -526,7 +537,8 @@ impl Node {
         self.add_to_sums(index, added_count);
     }
 
-    /// Adds to the count of a child in memory. A number that has wrapped around subtracts.
+    /// Adds to a child's count in the running sums. The addition wraps, so a wrapped negative
+    /// number subtracts.
     #[inline]
     fn add_to_sums(&mut self, index: usize, added_count: usize) {
         for sum in self.sums.get_mut(index..).unwrap_or_default() {
@@ -534,7 +546,7 @@ impl Node {
         }
     }
 
-    /// Takes note of the next child, whose entry ends at the offset `end`.
+    /// Records the next child, whose entry ends at the offset `end`.
     #[inline]
     fn note_child(&mut self, key: &[u8], child: Child, end: usize) {
         self.sums.push(self.count().saturating_add(child.count));
@@ -549,7 +561,7 @@ impl Node {
         if len != digit_count(old_count) {
             return self.set_child(index, Child { count, ..self.child(index) });
         }
-        // The count ends its entry.
+        // The count is the last field of its entry.
         let end = self.offset_of(index + 1);
         if let Some(digits) = self.bytes.get_mut(end.saturating_sub(len)..end) {
             overwrite_front(count, digits);
@@ -557,7 +569,7 @@ impl Node {
         self.add_to_sums(index, count.wrapping_sub(old_count));
     }
 
-    /// Appends some entries of another node of its level.
+    /// Appends some entries of another node on the same level.
     pub(super) fn extend_from(&mut self, other: &Self, indexes: Range<usize>) {
         let Some(ends) = other.ends.get(indexes.clone()).filter(|ends| !ends.is_empty()) else {
             return;
@@ -575,8 +587,8 @@ impl Node {
         self.sums.extend(sums.iter().map(|sum| sum.wrapping_add(added_count)));
     }
 
-    /// Returns a copy that has what `fill` appends in place of some entries. `added_len` is about
-    /// how many bytes that adds.
+    /// Returns a copy in which the entries at `indexes` are replaced with those that `fill`
+    /// appends. `added_len` estimates how many bytes `fill` adds.
     pub(super) fn spliced(
         &self,
         indexes: Range<usize>,
@@ -591,13 +603,13 @@ impl Node {
         })
     }
 
-    /// Returns a node with some of its entries.
+    /// Returns a new node with the entries at `indexes`.
     pub(super) fn part(&self, indexes: Range<usize>) -> SharedNode {
         let len = self.offset_of(indexes.end) - self.offset_of(indexes.start);
         SharedNode::build(self.level, indexes.len(), len, |node| node.extend_from(self, indexes))
     }
 
-    /// Returns whether it has more than `len_max` bytes, and can be split.
+    /// Returns whether the node has more than `len_max` bytes, and can be split.
     #[inline]
     pub(super) fn is_overfull(&self, len_max: usize) -> bool {
         if self.len() <= len_max {
@@ -611,8 +623,8 @@ impl Node {
         self.entry_count() > count_min
     }
 
-    /// Returns its entries as two nodes, with the key that separates them. The second begins at
-    /// number `index`, or has about half of the bytes.
+    /// Splits the entries into two nodes, and returns them with the key that separates them. The
+    /// second node begins at `index`, or by default has about half of the bytes.
     pub(super) fn split(&self, index: Option<usize>) -> (SharedNode, Key, SharedNode) {
         let count = self.entry_count();
         assert!(count > 1, "an overfull node has two entries");
@@ -628,7 +640,8 @@ impl Node {
         (self.part(0..index), Key::from(key), self.part(index..count))
     }
 
-    /// Returns a node with its entries and those of the next, which `key` has separated from it.
+    /// Returns a new node with the entries of this node and of `next`. `key` is the separator
+    /// between the two.
     pub(super) fn joined(&self, key: &[u8], next: &Self) -> SharedNode {
         let end = self.entry_count();
         self.spliced(end..end, key.len() + next.len(), |node| {

@@ -1,12 +1,14 @@
-//! Keeps inner nodes with their offsets and sums, so that a search need not decode them again.
+//! Caches decoded inner nodes with their offsets and sums, so that a search need not decode them
+//! again.
 //!
-//! A kept node is used only if the stored page has the same bytes. So nothing is ever invalidated,
-//! and a change that is not committed does no harm. Each page has one place, which it takes from
-//! whatever was there. All places together hold about 2 MiB, and 8 MiB at most.
+//! A cached node is used only if the stored page has the same bytes. So nothing is ever
+//! invalidated, and an uncommitted change does no harm. The cache is direct-mapped: each page has
+//! one place, and replaces the node that was there. All places together hold about 2 MiB, and 8 MiB
+//! at most.
 //!
-//! A page is checked once when it is loaded, and then searched by its offsets and sums. A write
+//! A page is validated once when it is loaded, and then searched by its offsets and sums. A write
 //! descends once, and changes its leaf and the counts on its path in place. A read of one member
-//! searches its leaf where the engine has put it.
+//! searches its leaf directly in the storage engine's buffer.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -15,18 +17,18 @@ use record_names::PagesId;
 use super::node::Node;
 use super::shared_node::SharedNode;
 
-/// The inner pages of half a million elements of 100 bytes.
+/// The size of the cache: enough for the inner pages of half a million elements of 100 bytes.
 const PLACE_COUNT: usize = 2048;
 
-/// Only long keys make an inner node larger.
+/// The maximum size of a cached node. Only long keys make an inner node larger.
 const KEPT_LEN_MAX: usize = 1024;
 
-/// The numbers under which the two roots of a head are kept. No page has them.
+/// The page numbers under which the two roots of a head are cached. No real page has these numbers.
 pub(crate) const ROOT_NUMBERS: [u64; 2] = [u64::MAX, u64::MAX - 1];
 
 static PLACES: [Mutex<Option<SharedNode>>; PLACE_COUNT] = [const { Mutex::new(None) }; PLACE_COUNT];
 
-/// The inner nodes that this process has used lately.
+/// The inner nodes that this process has used recently.
 pub(crate) struct NodeCache;
 
 #[inline]
@@ -39,7 +41,8 @@ fn place_of(id: PagesId, number: u64) -> MutexGuard<'static, Option<SharedNode>>
 }
 
 impl NodeCache {
-    /// Returns the node of a page's bytes, if they are one.
+    /// Decodes a page's bytes, or returns the cached node. Returns `None` if the bytes are not a
+    /// node.
     #[inline]
     pub(crate) fn parse(id: PagesId, number: u64, bytes: &[u8]) -> Option<SharedNode> {
         match bytes {
@@ -60,7 +63,7 @@ impl NodeCache {
         Some(node)
     }
 
-    /// Keeps a node that a page has, or is about to get.
+    /// Caches the node that a page holds, or is about to hold.
     #[inline]
     pub(crate) fn keep(id: PagesId, number: u64, node: &SharedNode) {
         if node.level > 0 && node.len() <= KEPT_LEN_MAX {

@@ -3,12 +3,13 @@
 
 use foldhash::HashMap;
 
-/// So many pages are searched one by one.
+/// Up to this many pages are searched linearly.
 const LISTED_COUNT_MAX: usize = 16;
 
-/// Something for each of some pages.
+/// A map from page numbers to values of type `T`.
 pub(super) struct PageMap<T> {
-    /// It is empty while there is a table, and keeps its memory.
+    /// The entries while they are few. The list is empty while `table` exists, but keeps its
+    /// memory.
     list: Vec<(u64, T)>,
     table: Option<HashMap<u64, T>>,
 }
@@ -36,7 +37,7 @@ impl<T> PageMap<T> {
         }
     }
 
-    /// Adds a page that it does not have.
+    /// Adds a page that is not in the map yet.
     #[inline]
     pub(super) fn add(&mut self, page: u64, value: T) {
         if self.table.is_none() && self.list.len() < LISTED_COUNT_MAX {
@@ -60,7 +61,7 @@ impl<T> PageMap<T> {
         table.remove(&page)
     }
 
-    /// Returns the values, in no order.
+    /// Returns the values, in no particular order.
     pub(super) fn values(&self) -> impl Iterator<Item = &T> {
         self.list.iter().map(|(_, value)| value).chain(self.table.iter().flat_map(|it| it.values()))
     }
@@ -84,7 +85,7 @@ impl<T> PageMap<T> {
         self.list.drain(..)
     }
 
-    /// Removes all pages, and frees all memory but that of a short list.
+    /// Removes all pages, and frees all memory except the capacity for a short list.
     #[inline]
     pub(super) fn clear(&mut self) {
         self.list.clear();

@@ -1,4 +1,5 @@
-//! The pages of one collection, while a command uses them: those that it has read, and its changes.
+//! The pages of one collection while a command uses it: the pages that the command has read, and
+//! its changes.
 
 use std::cell::{Cell, RefCell, RefMut};
 use std::ops::Deref;
@@ -14,40 +15,40 @@ use crate::spares::Spares;
 
 /// Where stored pages and memory come from.
 pub(crate) trait Source {
-    /// Gives the bytes of a stored page to `look`, if they can be read.
+    /// Calls `look` with the bytes of a stored page, if they can be read.
     fn read(&self, id: PagesId, number: u64, look: &mut dyn FnMut(&[u8]));
 
-    /// Says that these pages will probably be read next, in this order.
+    /// Hints that these pages will probably be read next, in this order.
     fn read_ahead(&self, id: PagesId, numbers: &[u64]);
 
-    /// Takes note that a page is missing, or contradicts its parent.
+    /// Reports that a page is missing, or contradicts its parent.
     fn note_damage(&self);
 
-    /// Returns whether the command has failed, so that all further work is in vain.
+    /// Returns whether the command has failed, so that any further work is wasted.
     fn has_failed(&self) -> bool;
 
     /// Counts bytes that the command adds to its reply or its result.
     fn collect(&self, len: usize);
 
-    /// Takes note that a collection has `len` bytes of memory in place of `old_len`. Its changed
-    /// pages have `changes_len` of them.
+    /// Reports that a collection now takes `len` bytes of memory instead of `old_len`. Its changed
+    /// pages account for `changes_len` of them.
     fn resize(&self, old_len: usize, len: usize, changes_len: usize);
 
-    /// Takes note that a collection with `len` bytes of memory is closed.
+    /// Reports that a collection which took `len` bytes of memory is closed.
     fn close(&self, len: usize);
 }
 
-/// Most bytes of unchanged pages that stay in memory, besides the last one.
+/// The maximum bytes of unchanged pages that stay in memory, not counting the page loaded last.
 const KEPT_LEN_MAX: usize = 4 << 20;
 
-/// The source hears of a collection's memory when that has changed by so much.
+/// A collection's memory is reported to the source whenever it has changed by this many bytes.
 const REPORTED_STEP_LEN: usize = 2048;
 
-/// What a page in memory takes besides its entries.
+/// The memory overhead of a page, besides its entries.
 const PAGE_HEAD_LEN: usize = 64;
 
-/// A short leaf has half the bytes of another, but room for so many entries. Long entries thus need
-/// no more pages, each of which takes memory.
+/// A *short* leaf is limited to half the usual size, but only once it has more than this many
+/// entries. So long entries do not need more pages, each of which takes memory.
 const SHORT_LEAF_COUNT_MIN: usize = 10;
 
 thread_local! {
@@ -61,38 +62,42 @@ pub(crate) struct Pages<'s> {
     state: Rc<PagesState>,
 }
 
-/// What all handles to a collection's pages share.
+/// The state that all handles to a collection's pages share.
 #[derive(Default)]
 pub(crate) struct PagesState {
     /// The id of the stored pages, if there are any.
     id: Option<PagesId>,
-    /// Most bytes of a leaf. An inner node has a quarter of that, because its counts change so often.
+    /// The maximum size of a leaf in bytes. An inner node gets a quarter of that, because its
+    /// counts change so often.
     pub(crate) leaf_len_max: usize,
     /// Whether leaves outside the head are short, so that a change writes less.
     has_short_leaves: bool,
-    /// The highest number that a page has had before this command, and until now. None is used twice.
+    /// The highest page number that was used before this command. `last` is the highest so far. No
+    /// number is used twice.
     stored_last: u64,
     pub(crate) last: Cell<u64>,
     /// How many pages there are.
     pub(crate) count: Cell<u64>,
     /// Whether a tree was changed, perhaps only in its root.
     pub(crate) has_changed: Cell<bool>,
-    /// A removal of so many whole pages cuts them off, and leaves them to the sweep (R64).
+    /// A removal of at least this many whole pages detaches them, and leaves them to the sweep
+    /// (R64).
     pub(crate) cut_count_min: Cell<usize>,
     pub(crate) cut_off: RefCell<Vec<Subtree>>,
     in_memory: RefCell<PageMap<Page>>,
-    /// The bytes of the pages that are kept, and of the others.
+    /// The bytes of the unchanged pages in memory. `changes_len` counts the changed and deleted
+    /// pages.
     kept_len: Cell<usize>,
     changes_len: Cell<usize>,
     /// Other bytes that the command needs for this collection.
     held_len: Cell<usize>,
-    /// The sum of those bytes that the source has last heard of.
+    /// The sum of the three sizes above that was last reported to the source.
     reported_len: Cell<usize>,
 }
 
 /// A page that a command has in memory.
 enum Page {
-    /// It is as it is stored, and may be needed again.
+    /// An unchanged page, kept because it may be needed again.
     Kept(SharedNode),
     Changed(SharedNode),
     Deleted,
@@ -152,7 +157,7 @@ impl Deref for Pages<'_> {
 }
 
 impl<'s> Pages<'s> {
-    /// Returns `count` pages with numbers up to `last`.
+    /// Returns the handle for a collection that has `count` pages, with numbers up to `last`.
     #[inline]
     pub(crate) fn new(
         source: &'s dyn Source,
@@ -195,7 +200,7 @@ impl<'s> Pages<'s> {
         }
     }
 
-    /// Returns the most bytes of a leaf with `count` entries.
+    /// Returns the maximum size in bytes of a leaf with `count` entries.
     #[inline]
     pub(super) fn len_max_of_leaf(&self, count: usize) -> usize {
         let is_short = self.has_short_leaves && count > SHORT_LEAF_COUNT_MIN;
@@ -208,13 +213,13 @@ impl<'s> Pages<'s> {
         self.in_memory.borrow().get(page)?.node().cloned()
     }
 
-    /// Returns a child of a node on `level`, and keeps it for a while.
+    /// Loads a child of a node on `level`, and keeps it in memory for a while.
     #[inline]
     pub(super) fn load(&self, child: Child, level: u8) -> Option<SharedNode> {
         self.load_then(child, level, |node| self.keep(child.page, node))
     }
 
-    /// Returns a child that is needed only once.
+    /// Loads a child without keeping it, because it is needed only once.
     #[inline]
     pub(super) fn load_once(&self, child: Child, level: u8) -> Option<SharedNode> {
         self.load_then(child, level, |_| ())
@@ -252,8 +257,8 @@ impl<'s> Pages<'s> {
         node
     }
 
-    /// Gives a key's value in a stored leaf to `look`, if it has one. That is quicker than to load
-    /// the leaf, unless the command needs it again.
+    /// Calls `look` with a key's value in a stored leaf, if the leaf has that key. This is quicker
+    /// than loading the leaf, unless the command needs the leaf again.
     pub(super) fn look_up(&self, leaf: Child, key: &[u8], look: &mut dyn FnMut(&[u8])) {
         let mut count = None;
         if let Some(id) = self.id {
@@ -283,7 +288,7 @@ impl<'s> Pages<'s> {
         }
     }
 
-    /// Announces children that will be loaded in this order.
+    /// Hints to the source that these children will be loaded, in this order.
     pub(super) fn read_ahead(&self, children: impl Iterator<Item = Child>) {
         let numbers = children.map(|child| child.page).filter(|page| self.loaded(*page).is_none());
         let numbers: Vec<_> = numbers.collect();
@@ -308,7 +313,7 @@ impl<'s> Pages<'s> {
         }
     }
 
-    /// Returns the sum of bytes to which a page counts.
+    /// Returns the byte counter to which a page is charged.
     #[inline]
     fn part_of(&self, page: &Page) -> &Cell<usize> {
         if page.is_kept() { &self.kept_len } else { &self.changes_len }
@@ -368,7 +373,7 @@ impl<'s> Pages<'s> {
         PageChanges(self.in_memory.borrow_mut())
     }
 
-    /// Stores a node, in a new page unless it has one.
+    /// Stores a node in `page`, or in a new page if that is `None`.
     pub(super) fn store(&self, page: Option<u64>, node: SharedNode) -> Child {
         let page = page.unwrap_or_else(|| {
             self.count.set(self.count.get() + 1);

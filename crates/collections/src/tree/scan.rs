@@ -1,7 +1,7 @@
 //! Reads ranges of a tree.
 //!
-//! A scan announces the children that it will visit, and drops the pages behind it. So only what
-//! its caller collects takes memory.
+//! A scan reads ahead the children that it will visit, and drops the pages that it has passed. So
+//! only what its caller collects takes memory.
 
 use std::cell::LazyCell;
 use std::ops::{ControlFlow, Range};
@@ -9,24 +9,26 @@ use std::ops::{ControlFlow, Range};
 use super::node::Node;
 use super::{Order, Tree, part_of};
 
-/// Most bytes that a command collects, for its reply or its result.
+/// The maximum bytes that a command may collect for its reply or its result.
 pub(crate) const RESULT_LEN_MAX: usize = 512 << 20;
 
-/// From this length on, a result that seems to become too long is measured before it grows further.
+/// Once a result exceeds this length and seems likely to become too long, its full size is measured
+/// before it grows further.
 const MEASURED_LEN_MIN: usize = 16 << 20;
 
-/// What an entry takes in a reply at least, besides its bytes.
+/// The minimum overhead of an entry in a reply, besides its own bytes.
 const FRAME_LEN: usize = 6;
 
-/// A scan keeps the pages of a collection with so few. A compact hash is scanned for each field.
+/// A scan keeps all pages of a collection that has at most this many, because a compact hash is
+/// scanned once for each field.
 const KEPT_COUNT_MAX: u64 = 32;
 
-/// Takes an entry's key and value, and says whether a scan goes on.
+/// A callback that receives an entry's key and value, and returns whether the scan continues.
 type Visit<'v> = &'v mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>;
 
 struct Scan<'v> {
     order: Order,
-    /// Whether it keeps all pages, and not only those at the ends of its range.
+    /// Whether the scan keeps all pages, and not only those at the ends of its range.
     is_keeping: bool,
     visit: Visit<'v>,
 }
@@ -62,8 +64,8 @@ impl Tree<'_> {
         all
     }
 
-    /// Gives the keys and values at some positions to `visit`, which collects them. They count
-    /// towards the command's memory, and towards `RESULT_LEN_MAX`.
+    /// Calls `visit` with each key and value in `range`, for a caller that collects them. They
+    /// count towards the command's memory, and towards `RESULT_LEN_MAX`.
     pub fn each(&self, range: Range<usize>, order: Order, mut visit: impl FnMut(&[u8], &[u8])) {
         let whole_count = LazyCell::new(|| range.end.min(self.len()) - range.start);
         let mut len = 0;
@@ -85,7 +87,8 @@ impl Tree<'_> {
         });
     }
 
-    /// Returns the bytes of the entries at some positions, or any number above the limit.
+    /// Returns the size in bytes of the entries in `range`. Stops counting once the size exceeds
+    /// the limit.
     fn measure(&self, range: Range<usize>) -> usize {
         let mut len = 0;
         self.scan(range, Order::Ascending, |key, value| {
@@ -95,7 +98,8 @@ impl Tree<'_> {
         len
     }
 
-    /// Shows the keys and values at some positions to `visit`, which must count what it collects.
+    /// Calls `visit` with each key and value in `range`. `visit` must count the memory of what it
+    /// collects.
     pub fn pass(&self, range: Range<usize>, mut visit: impl FnMut(&[u8], &[u8])) {
         self.scan(range, Order::Ascending, |key, value| {
             visit(key, value);
@@ -103,7 +107,7 @@ impl Tree<'_> {
         });
     }
 
-    /// Shows the keys and values at some positions to `visit`, until it has seen enough.
+    /// Calls `visit` with each key and value in `range`, until `visit` breaks.
     pub fn scan(
         &self,
         range: Range<usize>,
@@ -145,7 +149,7 @@ impl Tree<'_> {
         ControlFlow::Continue(())
     }
 
-    /// Gives each of its pages to `visit`, with its number.
+    /// Calls `visit` with the number and the node of each of the tree's pages.
     #[inline]
     pub(crate) fn each_page(&self, visit: &mut dyn FnMut(u64, &Node)) {
         self.each_page_below(&self.root, visit);

@@ -1,5 +1,5 @@
-//! Finds keys in ascending order. It descends once for each leaf, and steps through its entries.
-//! Like a scan, it drops the leaves behind it.
+//! Looks up many keys in ascending order. The search descends once for each leaf, and steps through
+//! the leaf's entries. Like a scan, it drops the leaves that it has passed.
 
 use super::{Path, Place, SharedNode, Tree};
 
@@ -9,7 +9,7 @@ pub(crate) struct Seeker<'t, 's> {
     leaf: SharedNode,
     /// The leaf's page, unless it is the root.
     page: Option<u64>,
-    /// The first entry of the leaf that is not before the last key.
+    /// The index of the leaf's first entry that is not before the last key sought.
     index: usize,
 }
 
@@ -18,7 +18,8 @@ impl<'t, 's> Seeker<'t, 's> {
         Self { tree, leaf: SharedNode::default(), page: None, index: 0 }
     }
 
-    /// Returns a key's value, if it has one. The key must not be before an earlier one.
+    /// Returns a key's value, if the key exists. `key` must not be lower than the key of an earlier
+    /// call.
     pub(crate) fn seek(&mut self, key: &[u8]) -> Option<&[u8]> {
         let mut found = self.leaf.search_forward(self.index, key);
         if found == Err(self.leaf.entry_count()) {

@@ -1,12 +1,12 @@
 //! Keeps removed keys out of inner nodes.
 //!
-//! The *separator* before a child is a prefix of the child's first key, and may be all of it. Where
-//! the members of a sorted set have equal scores, separators therefore have members' bytes. A usual
-//! removal leaves separators as they are, so a removed member would stay in a live page, where no
-//! compaction erases it (R187).
+//! The *separator* before a child is a prefix of the child's first key, and may be the whole key.
+//! So where the members of a sorted set have equal scores, separators contain bytes of members. An
+//! ordinary removal leaves separators unchanged, so a removed member would stay in a live page,
+//! where no compaction erases it (R187).
 //!
-//! The removals in this file give such a child a prefix of its new first key. That is never longer
-//! than the old separator, so no node overflows.
+//! The removals in this file replace such a separator with a prefix of the child's new first key.
+//! The new separator is never longer than the old one, so no node overflows.
 
 use std::ops::Range;
 
@@ -19,8 +19,8 @@ fn renewed<'k>(separator: &[u8], first: &'k [u8]) -> &'k [u8] {
 }
 
 impl Tree<'_> {
-    /// Removes a key, also from the separators. Its first `order_len` bytes may stay in them.
-    /// Returns whether the tree had the key.
+    /// Removes a key, and erases it from the separators too, except for its first `order_len`
+    /// bytes. Returns whether the tree had the key.
     pub(crate) fn erase(&mut self, key: &[u8], order_len: usize) -> bool {
         let path = self.path_to(Place::Key(key));
         let Some(path) = path.filter(|path| path.value_of(key).is_some()) else { return false };
@@ -33,15 +33,16 @@ impl Tree<'_> {
         true
     }
 
-    /// Does the same for the entries at some positions, which the command has read.
+    /// Like `erase`, for the entries in `range`, which the command has read.
     pub(crate) fn erase_read(&mut self, range: Range<usize>, order_len: usize) {
         let rank = range.start;
         self.remove_read(range);
         self.renew_separators(rank, order_len);
     }
 
-    /// Returns whether a separator right before a position has over `order_len` bytes. It reads no
-    /// page, because a removal has loaded all nodes in which it can outdate a separator.
+    /// Returns whether a separator right before a position is longer than `order_len` bytes. Reads
+    /// no page, because a removal has already loaded every node in which it can make a separator
+    /// stale.
     fn has_long_separator(&self, mut position: usize, order_len: usize) -> bool {
         let mut node = self.root.clone();
         while node.level > 0 {
@@ -56,7 +57,8 @@ impl Tree<'_> {
         false
     }
 
-    /// Makes the long separators right before a position prefixes of the key at that position.
+    /// Replaces the long separators right before a position with prefixes of the key at that
+    /// position.
     fn renew_separators(&mut self, position: usize, order_len: usize) {
         if position >= self.len() || !self.has_long_separator(position, order_len) {
             return;

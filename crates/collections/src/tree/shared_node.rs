@@ -1,4 +1,5 @@
-//! A node that commands share, and that is copied only if one edits it while another reads it.
+//! A copy-on-write node. Commands share it, and it is copied only if one command edits it while
+//! another reads it.
 //!
 //! The last owner of a node gives its memory to the thread's [spares](crate::spares), and the next
 //! node is built there.
@@ -32,8 +33,8 @@ fn sole(node: &mut Arc<Node>) -> &mut Node {
 }
 
 impl SharedNode {
-    /// Returns the node that `fill` makes of one without entries, which has room for `count` entries
-    /// with `len` bytes in all.
+    /// Builds a node by calling `fill` with an empty node, which has capacity for `count` entries
+    /// with a total of `len` bytes.
     #[inline]
     pub(super) fn build(level: u8, count: usize, len: usize, fill: impl FnOnce(&mut Node)) -> Self {
         let mut shared = Spares::take(spares_for(level)).unwrap_or_default();
@@ -43,7 +44,7 @@ impl SharedNode {
         Self(Some(shared))
     }
 
-    /// Returns the node for an edit, after a copy if it has another owner.
+    /// Returns the node for editing. Copies it first if it has another owner.
     #[inline]
     pub(super) fn edit(&mut self) -> &mut Node {
         if self.0.as_ref().is_none_or(|node| Arc::strong_count(node) > 1) {
@@ -52,7 +53,7 @@ impl SharedNode {
         sole(self.0.get_or_insert_default())
     }
 
-    /// Returns the bytes as which the node is stored. A large one gives its own memory for them.
+    /// Returns the node's encoding. A large node's own memory is reused for it.
     pub(crate) fn into_bytes(mut self) -> Vec<u8> {
         if self.len() > SPARE_LEN_MAX
             && let Some(node) = self.0.as_mut().and_then(Arc::get_mut)

@@ -1,23 +1,23 @@
-//! What one run may spend, and what it has spent.
+//! The limits on the work of one run, and the count of the work that it has done.
 
 use std::time::Duration;
 
-/// The most that one run may spend before it leaves its way.
+/// The limits on what one run may spend. A run that exceeds them leaves its execution path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Allowance {
     /// Reads and writes of records.
     pub record_count: usize,
-    /// The bytes of those.
+    /// The bytes of the records that are read and written.
     pub records_len: usize,
     /// Reads of pages.
     pub page_count: usize,
-    /// The bytes of those.
+    /// The bytes of the pages that are read.
     pub pages_len: usize,
     /// Elements of collections among the request's arguments.
     pub element_count: usize,
     /// Commands of a `MULTI`.
     pub command_count: usize,
-    /// Bytes of the changes that a script or a command collects, without the last.
+    /// Bytes of the changes that a script or a command collects, not counting the last change.
     pub changes_len: usize,
     /// Bytes of memory for the reply, the changes and the work.
     pub memory_len: usize,
@@ -26,7 +26,7 @@ pub struct Allowance {
 }
 
 impl Allowance {
-    /// Beyond this a request is *long* (R61): it takes tens of milliseconds or more.
+    /// A request that exceeds these limits is *long* (R61): it takes tens of milliseconds or more.
     pub const NOT_LONG: Self = Self {
         record_count: usize::MAX,
         records_len: usize::MAX,

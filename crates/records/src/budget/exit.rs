@@ -1,6 +1,7 @@
-//! Why a run leaves its way.
+//! The reasons why a run leaves its execution path.
 
-/// Why a run cannot end where it has begun. A later reason rules out more ways than an earlier one.
+/// Why a run cannot finish on the execution path where it began. Later variants rule out more paths
+/// than earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Exit {
     /// The run would bring back a value that has expired meanwhile (R40).
@@ -16,7 +17,7 @@ pub enum Exit {
     Subscribers,
     /// The run uses too many records or bytes.
     Size,
-    /// The time of the request's scripts is over.
+    /// The request's scripts have used up their time.
     Time,
     /// The run lists or counts keys, or describes the servers (R88).
     Listing,

@@ -1,7 +1,8 @@
-//! How much a request may spend in each way of execution, and why a run leaves its way (R87).
+//! The thresholds for how much a request may spend on each execution path, and the reasons why a
+//! run leaves its path (R87).
 //!
-//! No threshold here changes a result: a run that passes one counts for nothing, and the request
-//! runs again in a batch of its own. Only the limits of memory refuse a request.
+//! No threshold here changes a result. A run that exceeds one has no effect, and the request runs
+//! again in a batch of its own. Only the memory limits refuse a request.
 //!
 //! **Owns** the thresholds. **May call** nothing.
 
@@ -13,11 +14,11 @@ use std::time::Duration;
 pub use allowance::{Allowance, Spent};
 pub use exit::Exit;
 
-/// Most bytes of a transaction's keys and of the values that it reads, in a cluster. Its
+/// The maximum bytes of a transaction's keys and of the values that it reads, in a cluster. The
 /// coordinator keeps them all in memory. Pages do not count.
 const USED_LEN_MAX: usize = 1 << 30;
 
-/// A way to execute a request, from the cheapest to the most general.
+/// An execution path, from the cheapest to the most general.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Way {
     /// Without locks, at any server that has a permit.
@@ -31,7 +32,7 @@ pub enum Way {
 /// All thresholds of execution. Tests make them tiny.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Budget {
-    /// The cheapest way that may be chosen. Only tests raise it.
+    /// The cheapest execution path that may be chosen. Only tests raise it.
     pub first_way: Way,
     /// What a read may spend without a claim of memory.
     pub read: Allowance,
@@ -39,35 +40,42 @@ pub struct Budget {
     pub short_write: Allowance,
     /// What a request may spend in a batch that it shares with others.
     pub shared: Allowance,
-    /// Longest reply in a shared batch. A longer one needs a claim by its own connection.
+    /// The maximum length of a reply in a shared batch. A longer reply needs a claim by its own
+    /// connection.
     pub shared_reply_len: usize,
-    /// Bytes of changes and replies after which the other requests go to the next batch.
+    /// When a batch's changes and replies reach this many bytes, the remaining requests go to the
+    /// next batch.
     pub batch_len: usize,
-    /// Most keys that one step reads.
+    /// The maximum number of keys that one step reads.
     pub piece_count: usize,
-    /// Most bytes of pages in one step. A slot with more changes has its new collections staged.
+    /// The maximum bytes of pages in one step. If a slot has more changes, its new collections are
+    /// staged.
     pub piece_len: usize,
-    /// Most keys of the steps that are under way together: a few milliseconds of a server's lock.
+    /// The maximum number of keys in the steps that are in flight together: a few milliseconds of a
+    /// server's lock.
     pub wave_count: usize,
-    /// Most bytes of those steps, unless it is only one.
+    /// The maximum bytes of the steps that are in flight together. A single step may be larger.
     pub wave_len: usize,
-    /// Most keys or records that a standalone server commits in one step: some 40 ms of its lock.
+    /// The maximum number of keys or records that a standalone server commits in one step: about 40
+    /// ms of its lock.
     pub commit_count: usize,
-    /// Most bytes of those records, without the largest.
+    /// The maximum bytes of the records in such a commit, not counting the largest.
     pub commit_len: usize,
-    /// Most bytes of a vote in a cluster that is one record. A larger one has parts.
+    /// In a cluster, the maximum size of a vote that is stored as one record. A larger vote is
+    /// split into parts.
     pub vote_len: usize,
-    /// Reads after which a run is long: about 20 ms of them.
+    /// The number of reads after which a run is long: about 20 ms of reading.
     pub long_read_count: usize,
-    /// Most bytes of keys and values in a cluster.
+    /// The maximum bytes of keys and values that a transaction may use in a cluster.
     pub used_len: usize,
-    /// Most bytes of keys and values that the coordinator has memory for (R78).
+    /// The maximum bytes of keys and values for which the coordinator has memory (R78).
     pub memory_len: usize,
-    /// Whether its values have 64 MiB at most at any format level, also standalone.
+    /// Whether the values that the request reads are limited to 64 MiB at every format level, and
+    /// on a standalone server too.
     pub has_read_limit: bool,
 }
 
-/// A few milliseconds of the state machine's lock.
+/// The limits of a short write: a few milliseconds of the state machine's lock.
 const SHORT_WRITE: Allowance = Allowance {
     page_count: 256,
     pages_len: 512 << 10,
@@ -105,7 +113,7 @@ impl Budget {
         has_read_limit: false,
     };
 
-    /// Thresholds that requests of a few keys or pages pass.
+    /// Thresholds so small that requests with a few keys or pages exceed them.
     pub const TINY: Self = Self {
         read: TINY,
         short_write: TINY,
@@ -122,8 +130,8 @@ impl Budget {
         ..Self::USUAL
     };
 
-    /// Returns whether a standalone server would hold its lock for long if it ended so many locks
-    /// and wrote records of these lengths in one step (R69).
+    /// Returns whether a standalone server would hold its lock for too long if one step released
+    /// `key_count` locks and wrote records of these lengths (R69).
     #[must_use]
     pub fn is_large_commit(&self, key_count: usize, lens: impl Iterator<Item = usize>) -> bool {
         let mut count = 0;
@@ -134,7 +142,7 @@ impl Budget {
             total_len += len;
             largest_len = largest_len.max(len);
         }
-        // No step is smaller than one record.
+        // The largest record does not count, because no step can be smaller than one record.
         key_count.max(count) > self.commit_count || total_len - largest_len > self.commit_len
     }
 }
