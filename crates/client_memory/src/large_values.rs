@@ -1,10 +1,12 @@
-//! Decides whether a value that is larger than its pool's limit fits into the spare memory.
+//! Admission control for large values: decides whether a value that exceeds its pool's limit still
+//! fits into the spare memory.
 //!
-//! The pools' counts are not enough for that. The allocator keeps the memory of deleted keys and of
-//! ended scripts in pieces, which no large value can use. So the process is measured too.
+//! The pools' counts alone cannot decide that. The allocator keeps the memory of deleted keys and
+//! of finished scripts in fragments, which no large value can use. So the size of the process is
+//! measured too.
 //!
-//! The decision is made by the server that executes a Redis command. It refuses no try that another
-//! server repeats, because a write that is committed already would then get `OOM` (R78).
+//! The server that executes a Redis command makes the decision. It never refuses a retry from
+//! another server, because a write that is already committed would then get `OOM` (R78).
 
 use std::fmt::Debug;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
@@ -12,29 +14,31 @@ use std::sync::atomic::fence;
 
 use crate::{Pool, RUN_FACTOR, RUN_LEN_MIN, SpareMemory};
 
-/// A value that is written needs so many times its bytes, until all copies have it.
+/// A value that is being written needs this many times its size, until all copies have received it.
 const WRITE_FACTOR: usize = 4;
 
-/// All input together has this part of the spare memory at most. That limit covers a value within it.
+/// All input together is limited to the spare memory divided by this. A value within that limit
+/// needs no further accounting.
 const INPUT_PART: usize = 6;
 
-/// A large value leaves this part of the spare memory at most to the growth of other requests.
+/// The margin that a large value leaves for the growth of other requests is at most the spare
+/// memory divided by this.
 const MARGIN_PART: usize = 6;
 
-/// Measures the process.
+/// Measures the memory of the process.
 pub trait ProcessGauge: Debug + Send + Sync {
     /// Returns by how many bytes the process can grow now before it reaches its limit.
     fn unused_len(&self) -> usize;
 }
 
-/// What a request does with a value, and the value's bytes.
+/// What a request does with a value, and the value's size in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LargeValue {
-    /// It arrives in a request, and is copied into a record, the log's buffer and a message.
+    /// The value arrives in a request, and is copied into a record, the log's buffer and a message.
     Received(usize),
-    /// It is read from a file, and copied into a reply.
+    /// The value is read from a file, and copied into a reply.
     Read(usize),
-    /// It is read, changed and written again.
+    /// The value is read, changed and written again.
     Rewritten(usize),
 }
 
@@ -52,17 +56,17 @@ impl LargeValue {
         }
     }
 
-    /// Returns whether that memory is within what any run may have.
+    /// Returns whether the value and its copies fit into the memory that any run may always use.
     fn is_small(self) -> bool {
         self.needed_len() <= RUN_LEN_MIN * RUN_FACTOR
     }
 }
 
-/// The memory that is counted for a large value. Dropping it gives that back.
+/// A guard for the memory that is counted for a large value. Dropping it releases that memory.
 #[derive(Debug)]
 pub struct HeldValue {
     spare: &'static SpareMemory,
-    /// Its bytes in the pool of values.
+    /// The bytes that are counted in `Pool::Values`.
     len: usize,
     promised_len: usize,
 }
@@ -100,15 +104,15 @@ impl SpareMemory {
         self.process.get().is_none_or(|gauge| len <= gauge.unused_len())
     }
 
-    /// Returns what other requests may add to the process while a value is copied: as much again as
-    /// they count now. On a quiet server a value can thus have all that is left.
+    /// Returns the margin for what other requests may add to the process while a value is copied:
+    /// as much as they hold now. So on a quiet server a value can use all the memory that is left.
     fn margin_len(&self, value: LargeValue) -> usize {
         let others = Pool::ALL.into_iter().filter(|it| ![value.pool(), Pool::Values].contains(it));
         let others_len: usize = others.map(|pool| self.held_len(pool)).sum();
         others_len.min(self.len.load(Relaxed) / MARGIN_PART)
     }
 
-    /// Returns whether a value fits if the other pools leave `left_len` bytes.
+    /// Returns whether a value fits, given that the other pools leave `left_len` bytes.
     fn fits_into(&self, value: LargeValue, left_len: usize) -> bool {
         self.covers(value)
             || (value.needed_len() <= left_len && self.can_grow_by(self.missing_len(value)))
@@ -120,7 +124,7 @@ impl SpareMemory {
         self.fits_into(value, self.left_by_others(value.pool()))
     }
 
-    /// Returns whether a value would fit if no other pool counted anything.
+    /// Returns whether a value would fit if all other pools were empty.
     #[must_use]
     pub fn fits_alone(&self, value: LargeValue) -> bool {
         let unused = Self::new();
@@ -134,8 +138,8 @@ impl SpareMemory {
         if value.is_small() {
             return Some(HeldValue { spare: self, len: 0, promised_len: 0 });
         }
-        // It is counted before the checks, so that two values never take the same memory. The check
-        // of the pools then only asks whether anything is left.
+        // Count the value before the checks, so that two values never take the same memory. The
+        // check of the pools then only asks whether anything is left.
         let is_covered = self.covers(value);
         let len = if is_covered { 0 } else { value.needed_len() - 1 };
         let promised_len = self.missing_len(value);

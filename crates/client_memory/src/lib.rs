@@ -1,14 +1,17 @@
-//! Counts what all clients together hold of the memory that keys and cache leave (R78).
+//! Accounts for the *spare memory*, which the keys and the cache leave free, and for how much of it
+//! all clients together hold (R78).
 //!
-//! This crate is internal, and promises nothing.
+//! This crate is internal, and makes no promise of stability.
 //!
-//! Clients hold memory in several [pools](Pool). Each pool has a limit of its own, and its own answer
-//! to a shortage: it waits, refuses or disconnects. Those limits add up to more than there is, because
-//! most servers fill only one or two. So a pool also gets no more than the others have left.
+//! Clients hold memory in several [pools](Pool). Each pool has its own limit, and its own response
+//! to a shortage: it waits, refuses or disconnects. The limits add up to more than the spare
+//! memory, because most servers fill only one or two pools. So a pool is also limited to what the
+//! other pools leave free.
 //!
-//! A small part is always left for each pool, so that none can stop the others.
+//! Each pool is always allowed a small part of the memory, so that no pool can starve the others.
 //!
-//! A [large value](LargeValue) may pass its pool's limit, but not what the others have left.
+//! A [large value](LargeValue) may exceed its pool's limit, but not the memory that the other pools
+//! leave free.
 
 mod large_values;
 mod share;
@@ -22,31 +25,31 @@ pub use share::share_limit;
 /// The spare memory of this process.
 pub static SPARE: SpareMemory = SpareMemory::new();
 
-/// A run may always count so much, so that keys can be listed and deleted. The other pools leave
-/// that free.
+/// A run may always use this much memory, so that keys can be listed and deleted. The other pools
+/// leave it free.
 pub const RUN_LEN_MIN: usize = 4 << 20;
 
-/// Each other pool may always have this part of the spare memory.
+/// Every pool except that of runs may always use the spare memory divided by this.
 const LEAST_PART: usize = 24;
 
-/// Replies count with this part at most, which is their pool's limit. Beyond it they are messages
-/// that subscribers share, or have a claim as well.
+/// Replies count for at most the spare memory divided by this, which is their pool's limit. Any
+/// bytes beyond that are messages that subscribers share, or are also covered by a claim.
 const REPLIES_PART: usize = 6;
 
-/// A run needs so many times the memory that it counts: its records, and their copies in its changes
-/// or its reply.
+/// A run needs this many times the memory that it counts: for its records, and for their copies in
+/// its changes or its reply.
 const RUN_FACTOR: usize = 2;
 
-/// A large request needs so many times its bytes: its buffer doubles as they arrive, and its values
-/// are copied into records.
+/// A large request needs this many times its size, because its buffer doubles as the bytes arrive,
+/// and its values are copied into records.
 const INPUT_FACTOR: usize = 3;
 
-/// What clients hold memory for.
+/// The purposes for which clients hold memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pool {
     /// Requests that are being read or parsed.
     Input,
-    /// What large requests read, change and reply.
+    /// The data that large requests read, change and return.
     Runs,
     /// The quotas of ordinary replies, and replies that are not sent yet.
     Replies,
@@ -78,7 +81,7 @@ pub struct SpareMemory {
     len: AtomicUsize,
     process: OnceLock<Box<dyn ProcessGauge>>,
     is_standalone: AtomicBool,
-    /// What the held values may still add to the size of the process.
+    /// How much the held values may still add to the size of the process.
     promised_len: AtomicUsize,
     held_lens: [AtomicUsize; Pool::ALL.len()],
 }
@@ -90,7 +93,7 @@ impl Default for SpareMemory {
 }
 
 impl SpareMemory {
-    /// Returns memory without a limit.
+    /// Returns spare memory without a limit.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -107,12 +110,13 @@ impl SpareMemory {
         self.len.store(len, Relaxed);
     }
 
-    /// Sets what measures the process before a large value is taken. Only the first call counts.
+    /// Sets the gauge that measures the process before a large value is accepted. Later calls are
+    /// ignored.
     pub fn set_gauge(&self, gauge: impl ProcessGauge + 'static) {
         self.process.get_or_init(|| Box::new(gauge));
     }
 
-    /// Notes that this server is in no cluster, so it copies no value into a message.
+    /// Notes that this server is standalone, so it copies no value into a message.
     pub fn note_standalone(&self) {
         self.is_standalone.store(true, Relaxed);
     }
@@ -123,7 +127,7 @@ impl SpareMemory {
         self.counter_of(pool).fetch_add(len, Relaxed);
     }
 
-    /// Gives `len` bytes of a pool back.
+    /// Releases `len` bytes of a pool.
     #[inline]
     pub fn remove(&self, pool: Pool, len: usize) {
         self.counter_of(pool).fetch_sub(len, Relaxed);
@@ -146,7 +150,7 @@ impl SpareMemory {
         self.counter_of(pool).load(Relaxed)
     }
 
-    /// Returns the bytes that a pool may count in all, beside what the other pools hold now.
+    /// Returns the total bytes that a pool may hold, given what the other pools hold now.
     #[inline]
     #[must_use]
     pub fn left_for(&self, pool: Pool) -> usize {
@@ -159,21 +163,22 @@ impl SpareMemory {
         }
     }
 
-    /// Returns the bytes that all heaps may have, as a script sees it whose own claim stands for
-    /// its heap. The pool of runs does not count, or the claim would take what it is to provide.
+    /// Returns the limit for all scripts' heaps, for a script whose heap is covered by its own
+    /// claim. The pool of runs is ignored, because the claim would otherwise use up the very memory
+    /// that it provides.
     #[must_use]
     pub fn left_for_claimed_script(&self) -> usize {
         let others = Pool::ALL.into_iter().filter(|it| ![Pool::Scripts, Pool::Runs].contains(it));
         self.left_by(others, Pool::Scripts).saturating_sub(RUN_LEN_MIN * RUN_FACTOR)
     }
 
-    /// Returns the memory that all pools but this one leave.
+    /// Returns the memory that all pools except `pool` leave free.
     #[inline]
     fn left_by_others(&self, pool: Pool) -> usize {
         self.left_by(Pool::ALL.into_iter().filter(|other| *other != pool), pool)
     }
 
-    /// Returns the memory that some pools leave for another.
+    /// Returns the memory that `others` leave free for `pool`.
     #[inline]
     fn left_by(&self, others: impl Iterator<Item = Pool>, pool: Pool) -> usize {
         let len = self.len.load(Relaxed);

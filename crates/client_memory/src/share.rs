@@ -1,7 +1,7 @@
-//! The one formula by which applications divide a server (R123).
+//! The formula for an application's quota of a server's resources (R123).
 
-/// Returns the most of `whole` that an application may hold while the others hold `others_held`:
-/// three quarters of what they have left.
+/// Returns how much of `whole` an application may hold while the other applications hold
+/// `others_held`: three quarters of what they leave free.
 #[must_use]
 #[inline]
 pub fn share_limit(whole: u64, others_held: u64) -> u64 {

@@ -1,8 +1,10 @@
-//! Lets primaries compare their coldest keys, so that one with only hot keys gives up none (R94).
+//! Lets primaries compare their coldest keys, so that a primary with only hot keys evicts none
+//! (R94).
 //!
-//! Each primary's share of an excess is at least one key. That is too coarse if a few large values are
-//! all of the excess. So a primary tells the others of the coldest keys that it has left, and keeps
-//! a victim while colder keys elsewhere cover the whole excess.
+//! When a pool exceeds its limit, each primary evicts a portion of the excess, and that portion is
+//! at least one key. This is too coarse if the whole excess is a few large values. So each primary
+//! reports its coldest remaining keys to the others. A primary spares a victim as long as colder
+//! keys at other primaries cover the whole excess.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +15,8 @@ use crate::planner::Task;
 use crate::rules::{Databases, Pool};
 use crate::victims::Candidate;
 
-/// So many keys are told for each pool. An excess of more keys is divided well enough by shares.
+/// The number of keys that are reported for each pool. An excess of more keys is divided well
+/// enough in proportion.
 const COUNT_MAX: usize = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,8 +29,8 @@ struct ColdKey {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ColdKeys(BTreeMap<u64, Vec<ColdKey>>);
 
-/// Returns the number by which servers name a pool: the bits of its plain databases. A pool without
-/// any has those of its other databases.
+/// Returns the number by which servers identify a pool: the bits of its shared databases or, if it
+/// has none, the bits of its other databases.
 fn name_of(pool: Pool) -> u64 {
     match pool.databases.0 & Databases::PLAIN.0 {
         0 => pool.databases.0,
@@ -36,7 +39,7 @@ fn name_of(pool: Pool) -> u64 {
 }
 
 impl ColdKeys {
-    /// Notes the coldest keys of a sample that are no victims.
+    /// Records the coldest keys of a sample that are not victims.
     pub(crate) fn note(
         &mut self,
         pool: Pool,
@@ -54,8 +57,8 @@ impl ColdKeys {
         self.0.insert(name_of(pool), keys);
     }
 
-    /// Returns whether a victim must go although other servers have these keys. None must while one
-    /// of them has not told its keys yet.
+    /// Returns whether a victim must be evicted, given the coldest keys of the other servers.
+    /// Returns `false` while any of those servers has not reported its keys for the pool yet.
     pub(crate) fn is_needed(
         others: &[&Self],
         task: &Task,

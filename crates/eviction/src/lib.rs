@@ -1,6 +1,7 @@
-//! Limits of a cluster's data, and which keys go when one is reached (R93, R94). It does no I/O.
+//! Enforces limits on a cluster's data, and decides which keys are evicted when a limit is reached
+//! (R93, R94). This crate does no I/O.
 //!
-//! While any limit or policy is set, each server makes a *round* ten times a second:
+//! While any limit or policy is set, each server runs a *round* ten times a second:
 //!
 //! ```text
 //! read the Rules ────▶ exchange Reports ─▶ Planner ─▶ Plan ─▶ sample keys ─▶ choose ─▶ delete them

@@ -1,16 +1,17 @@
-//! Decides how much a server evicts, and what becomes of writes.
+//! Decides how much a server evicts, and which writes are refused or must wait.
 //!
-//! All primaries see about the same totals, and each takes the share of a pool's excess that its
-//! keys have. A report may lack the evictions of the last moment, but then so does the share that
-//! the others leave to its server. So together they never take more than the excess.
+//! All primaries see about the same totals, and each evicts a portion of a pool's excess in
+//! proportion to its keys. A server's report may not reflect its latest evictions, but then neither
+//! does the portion that the others leave to that server. So together they never evict more than
+//! the excess.
 //!
-//! A report counts only if it is of the slots that this server's map gives its sender. So no slot
-//! counts twice, and while primaries change, the totals can only be too low.
+//! A report counts only if it covers exactly the slots that this server's map assigns to the
+//! sender. So no slot counts twice, and while primaries change, the totals can only be too low.
 //!
-//! Keys with a time to live count with their own sizes, and a hash of which only the fields expire
-//! is none of them. Under a volatile policy, writes are refused while the other keys alone are over
-//! the limit. Otherwise small locks would pay for a large queue, and one busy counter would turn
-//! the limit off (R93).
+//! Keys with a time to live are counted by their actual sizes. A hash in which only fields expire
+//! is not such a key. Under a volatile policy, writes are refused while the keys without a time to
+//! live alone exceed the limit. Otherwise small locks would be evicted to pay for a large queue,
+//! and one busy counter would disable the limit (R93).
 
 use std::collections::BTreeMap;
 
@@ -20,37 +21,42 @@ use crate::report::{Amount, Amounts, MILLION, Overrun, Report, Tightness, share}
 use crate::rules::{Databases, Pool, Rules};
 use crate::victims::Candidate;
 
-/// Writes are slowed down when a pool exceeds its limit by this part, and by [`LAG_LEN_MIN`].
+/// Writes are slowed down when a pool's excess is above both its limit divided by this, and
+/// [`LAG_LEN_MIN`].
 const LAG_PART: u64 = 10;
 
-/// What the fastest writers store in a few rounds. A smaller excess is no sign of a backlog.
+/// The bytes that the fastest writers store in a few rounds. A smaller excess does not indicate a
+/// backlog.
 const LAG_LEN_MIN: u64 = 64 << 20;
 
-/// Until their next rounds, all servers together let caches have this part of the fullest disk's free space.
+/// Between two rounds, all servers together let caches use the fullest disk's free space divided by
+/// this.
 const CREDIT_PART: u64 = 4;
 
-/// A server waits for so many rounds at most, if the others have colder keys and evict none.
+/// The maximum number of rounds for which a server spares its keys, if the other servers have
+/// colder keys but evict none.
 const WAITED_COUNT_MAX: u32 = 10;
 
-/// For so long a refusal outlasts the figures that it came from, while the new ones are in doubt.
+/// How long a refusal stays in force after the totals that caused it, while the new totals are
+/// incomplete.
 const DOUBT_MAX_MS: u64 = 2000;
 
-/// What becomes of writes that add data, by their databases.
+/// Which databases' writes are refused or must wait. This applies only to writes that add data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Admissions {
-    /// They are refused, because the limit is reached and eviction cannot make room.
+    /// Writes are refused, because the limit is reached and eviction cannot free enough space.
     pub refused: Databases,
-    /// They wait for a moment, because eviction is behind.
+    /// Writes wait briefly, because eviction is behind.
     pub slowed: Databases,
-    /// They wait until a server has won space back, or for some seconds.
+    /// Writes wait until a server has reclaimed space, or for some seconds at most.
     pub stopped: Databases,
-    /// They wait likewise while this server is full, or its keys take more than `crowded_memory_len`. A fast
-    /// writer can fill a small memory between two rounds.
+    /// Writes wait as in `stopped` while this server is full, or while its keys take more than
+    /// `crowded_memory_len`. A fast writer can fill a small memory between two rounds.
     pub watched: Databases,
-    /// That limit, in bytes.
+    /// The memory of keys, in bytes, above which writes to the watched databases wait.
     pub crowded_memory_len: u64,
-    /// After so many bytes of writes to the watched databases, further ones wait for the next round.
-    /// Otherwise a fast writer fills a small disk while a round is late.
+    /// After this many bytes of writes to the watched databases, further writes wait for the next
+    /// round. Otherwise a fast writer could fill a small disk while a round is late.
     pub credit_len: u64,
 }
 
@@ -61,10 +67,10 @@ pub struct Task {
     pub pool: Pool,
     /// The bytes to free.
     pub len: u64,
-    /// The bytes that all servers must free for the pool's limit. Zero if a disk or a memory is short,
-    /// which leaves no time to compare keys.
+    /// The bytes that all servers together must free to meet the pool's limit. Zero if a disk or a
+    /// memory is short, which leaves no time to compare keys between servers.
     pub excess_len: u64,
-    /// What the policy may evict from this server's slots.
+    /// The data in this server's slots that the policy may evict.
     pub evictable: Amount,
 }
 
@@ -73,22 +79,23 @@ pub struct Task {
 pub struct Plan {
     /// What this server must evict.
     pub tasks: Vec<Task>,
-    /// What becomes of writes.
+    /// Which writes are refused or must wait.
     pub admissions: Admissions,
     /// Whether any database has keys to evict. Writes that meet a full disk are then tried again.
     pub can_evict: bool,
-    /// Whether any server needs the memory of deleted keys soon.
+    /// Whether any server is short of memory, and so needs the memory of deleted keys to be freed
+    /// soon.
     pub is_memory_short: bool,
     /// The data of the whole cluster.
     pub totals: Amounts,
-    /// The keys that all servers have evicted since their starts.
+    /// The number of keys that all servers have evicted since their starts.
     pub evicted_count: u64,
     /// Whether all primaries have reported, and know these settings.
     pub is_complete: bool,
 }
 
 impl Plan {
-    /// Returns whether the plan evicts, or holds writes up for an eviction.
+    /// Returns whether the plan evicts, or makes writes wait for an eviction.
     #[must_use]
     pub fn needs_eviction(&self) -> bool {
         let Admissions { slowed, stopped, .. } = self.admissions;
@@ -103,7 +110,7 @@ impl Plan {
         }
     }
 
-    /// Drops all evictions and the waits for them, because data is being moved in or restored.
+    /// Cancels all evictions and the waits for them, because data is being migrated or restored.
     pub fn pause(&mut self) {
         self.tasks.clear();
         self.can_evict = false;
@@ -118,31 +125,32 @@ pub struct Planner {
     /// The [digest](crate::digest_of) of each primary's slots, by this server's map.
     digests: BTreeMap<u128, u64>,
     own_id: u128,
-    /// What this round has left.
+    /// The coldest keys that this round has not evicted.
     coldest: ColdKeys,
-    /// The evictions of all servers, and the rounds with tasks since that count has last changed.
+    /// The number of evictions at all servers. `waited_count` counts the rounds with tasks since
+    /// this number last changed.
     evicted_count: u64,
     waited_count: u32,
     last_certain: CertainRefusal,
 }
 
-/// The refusals of the last round in which each primary's report has counted.
+/// The refusals of the last round in which every primary's report was counted.
 #[derive(Debug, Default)]
 struct CertainRefusal {
     refused: Databases,
     at_ms: u64,
-    /// That of the settings.
+    /// The revision of the settings in that round.
     revision: u64,
 }
 
 impl Planner {
-    /// Tells the [digest](crate::digest_of) of each primary's slots.
+    /// Sets the [digest](crate::digest_of) of each primary's slots.
     pub fn note_slots(&mut self, digests: BTreeMap<u128, u64>) {
         self.digests = digests;
     }
 
-    /// Returns the plan of a round, in which this server has made the report `own`, and has got
-    /// those of `others`. `primaries` are the servers that lead any slot now.
+    /// Returns the plan for a round, given this server's report `own` and the reports of `others`.
+    /// `primaries` are the servers that lead any slot now.
     pub fn step(
         &mut self,
         now_ms: u64,
@@ -151,7 +159,8 @@ impl Planner {
         others: Vec<Report>,
         primaries: &[u128],
     ) -> Plan {
-        // A silent primary still has its data. But the others cannot learn that it has space again.
+        // Keep the last report of a silent primary, because it still has its data. But clear the
+        // shortages in that report, because the others cannot learn when it has space again.
         self.reports.retain(|server, _| primaries.contains(server));
         for old in self.reports.values_mut() {
             old.surplus_ppm = 0;
@@ -186,7 +195,8 @@ impl Planner {
         for overrun in self.reports.values().flat_map(|report| &report.overruns) {
             plan_overrun(overrun, rules, own, &mut plan);
         }
-        // A sum without some slots is too low, and would let writes pass at each change of the map.
+        // A total that lacks some slots is too low, and would let writes pass at each change of the
+        // map. So keep the last certain refusals for a while.
         let counts = |id: &u128| self.counted_reports().any(|report| report.server == *id);
         let revision = rules.revision;
         let last = &self.last_certain;
@@ -196,7 +206,8 @@ impl Planner {
         } else if last.revision == revision && now_ms.abs_diff(last.at_ms) < DOUBT_MAX_MS {
             plan.admissions.refused.0 |= last.refused.0;
         }
-        // While all that can evict is paused, no write waits for a credit or for memory either.
+        // While every pool that can evict is paused, no write waits for credit or for memory
+        // either.
         let may_evict = |pool: Pool| pool.rule.policy.evicts() && pool.databases.0 & paused.0 == 0;
         if paused != Databases::default() && !rules.pools.iter().copied().any(may_evict) {
             plan.pause();
@@ -209,8 +220,8 @@ impl Planner {
         plan
     }
 
-    /// Returns the keys of a sample that go now. It leaves out those that need not, because other
-    /// primaries have colder ones.
+    /// Returns the keys of a sample that are evicted now. Spares the keys for which other primaries
+    /// have colder ones.
     pub fn choose(&mut self, task: &Task, sample: &[Candidate], now_ms: u64) -> Vec<Candidate> {
         let mut victims = task.choose(sample, now_ms);
         let policy = task.pool.rule.policy;
@@ -227,7 +238,7 @@ impl Planner {
         victims
     }
 
-    /// Returns the coldest keys that this round's [choices](Self::choose) have left.
+    /// Returns the coldest keys that remain after this round's [choices](Self::choose).
     #[must_use]
     pub fn coldest(&self) -> &ColdKeys {
         &self.coldest
@@ -249,7 +260,8 @@ impl Planner {
     fn plan_refusal(&self, pool: Pool, plan: &mut Plan) {
         let excess_len = plan.excess_len(pool);
         let all = plan.totals.evictable(pool);
-        // Eviction cannot make room if the keys that it must keep are over the limit.
+        // Eviction cannot free enough space if the keys that it must keep exceed the limit by
+        // themselves.
         if excess_len > all.len && !mutant!("no write refused over the limit") {
             plan.admissions.refused.0 |= pool.databases.0;
         }
@@ -276,7 +288,8 @@ impl Planner {
             admissions.stopped.0 |= pool.databases.0;
         }
 
-        // By keys and not by bytes, so that one large collection does not cost its neighbours.
+        // Divide the excess by keys rather than by bytes, so that one large collection does not get
+        // its neighbours evicted.
         let evictable = own.primary.evictable(pool);
         let for_limit_len = share(excess_len, evictable.key_count, all.key_count);
         let surplus_ppm = self.reports.values().map(|it| it.surplus_ppm).max().unwrap_or(0);
@@ -289,12 +302,13 @@ impl Planner {
     }
 }
 
-/// Refuses or evicts for an application that has more than its share at some server (R123).
+/// Refuses writes or plans evictions for an application that exceeds its quota at some server
+/// (R123).
 fn plan_overrun(overrun: &Overrun, rules: &Rules, own: &Report, plan: &mut Plan) {
     if overrun.is_refused {
         plan.admissions.refused.0 |= overrun.databases;
     }
-    // Each of its databases may be in a pool of its own.
+    // Each of the application's databases may be in a pool of its own.
     for pool in rules.pools.iter().filter_map(|pool| pool.within(Databases(overrun.databases))) {
         let evictable = own.primary.evictable(pool);
         let len = share(evictable.len, overrun.surplus_ppm, MILLION);

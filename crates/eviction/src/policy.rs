@@ -6,26 +6,26 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Policy {
-    /// The least recently used that expire.
+    /// Evicts the least recently used keys that have a time to live.
     VolatileLru,
-    /// The least frequently used that expire.
+    /// Evicts the least frequently used keys that have a time to live.
     VolatileLfu,
-    /// Any that expire.
+    /// Evicts random keys that have a time to live.
     VolatileRandom,
-    /// Those that expire soonest.
+    /// Evicts the keys that expire soonest.
     VolatileTtl,
-    /// The least recently used.
+    /// Evicts the least recently used keys.
     AllkeysLru,
-    /// The least frequently used.
+    /// Evicts the least frequently used keys.
     AllkeysLfu,
-    /// Any.
+    /// Evicts random keys.
     AllkeysRandom,
-    /// None: writes are refused at the limit.
+    /// Evicts nothing: writes are refused at the limit.
     #[default]
     Noeviction,
 }
 
-/// The keys that a policy may evict. Each case includes those before it.
+/// The keys that a policy may evict. Each variant includes the earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Reach {
     None,
@@ -61,10 +61,10 @@ impl Policy {
         }
     }
 
-    /// Returns the policy of this name, in letters of any case.
+    /// Parses a policy's name, ignoring case.
     ///
     /// # Errors
-    /// A text that lists all names.
+    /// A message that lists all valid names.
     pub fn parse(name: &[u8]) -> Result<Self, String> {
         let found =
             Self::ALL.into_iter().find(|it| it.name().as_bytes().eq_ignore_ascii_case(name));
@@ -74,7 +74,7 @@ impl Policy {
         })
     }
 
-    /// Returns the one of two policies that may evict fewer keys, or else the first.
+    /// Returns whichever of two policies may evict fewer keys, or `self` if they are equal in that.
     #[must_use]
     pub fn safer(self, other: Self) -> Self {
         if other.reach() < self.reach() { other } else { self }
@@ -108,13 +108,13 @@ impl Policy {
         self.reach() < other.reach()
     }
 
-    /// Returns whether the policy goes by how often keys are used.
+    /// Returns whether the policy ranks keys by how often they are used.
     #[must_use]
     pub fn counts_uses(self) -> bool {
         matches!(self, Self::VolatileLfu | Self::AllkeysLfu)
     }
 
-    /// Returns whether the policy goes by how often or how lately keys are used.
+    /// Returns whether the policy ranks keys by how often or how recently they are used.
     #[must_use]
     pub fn goes_by_use(self) -> bool {
         self.counts_uses() || matches!(self, Self::VolatileLru | Self::AllkeysLru)

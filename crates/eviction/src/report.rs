@@ -1,7 +1,7 @@
-//! What a server tells the others in each round.
+//! The report on data, disk and memory that a server sends to the others in each round.
 //!
-//! A deleted key frees its space only later, through merges and sweeps. So caches may have only a
-//! part of the *room* that other data leaves on a disk or in memory:
+//! A deleted key frees its space only later, through merges and sweeps. So caches may use only a
+//! part of the *room*, the space that other data leaves on a disk or in memory:
 //!
 //! ```text
 //! ├─ kept data ─┼─ caches: 60 % ──────────┼─ dead ─┤ hurried: 75 %
@@ -16,37 +16,38 @@ use crate::coldest::ColdKeys;
 use crate::policy::{Policy, Reach};
 use crate::rules::{Databases, Pool, Rules};
 
-/// Caches may have so many hundredths of the room.
+/// The percentage of the room that caches may use.
 const CACHE_PERCENT: u64 = 60;
 
-/// With less than this part of the room free, space is won back sooner than usual.
+/// When the free space is less than the room divided by this, space is reclaimed sooner than usual.
 const HURRIED_PART: u64 = 4;
 
-/// With less than this part, writes to caches wait for that.
+/// When the free space is less than the room divided by this, writes to caches wait until space is
+/// reclaimed.
 const CROWDED_PART: u64 = 8;
 
 /// The unit of [`Report::surplus_ppm`].
 pub(crate) const MILLION: u64 = 1_000_000;
 
-/// What some keys take.
+/// The number and the size of some keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "[u64; 4]", into = "[u64; 4]")]
 pub struct Amount {
     /// How many keys there are.
     pub key_count: u64,
-    /// Those with a time to live.
+    /// How many of the keys have a time to live.
     pub expiring_count: u64,
-    /// The bytes of their records and pages.
+    /// The bytes of the keys' records and pages.
     pub len: u64,
-    /// The bytes of memory for both.
+    /// The bytes of memory that those records and pages take.
     pub memory_len: u64,
-    /// The part of `len` that the keys with a time to live have.
+    /// The part of `len` that belongs to the keys with a time to live.
     pub expiring_len: u64,
-    /// Their part of `memory_len`.
+    /// The part of `memory_len` that belongs to the keys with a time to live.
     pub expiring_memory_len: u64,
 }
 
-/// The sizes of the expiring keys travel apart, in [`Report::expiring_lens`].
+/// The sizes of the expiring keys are sent separately, in [`Report::expiring_lens`].
 impl From<[u64; 4]> for Amount {
     fn from([key_count, expiring_count, len, memory_len]: [u64; 4]) -> Self {
         Self { key_count, expiring_count, len, memory_len, ..Self::default() }
@@ -80,7 +81,7 @@ impl std::iter::Sum for Amount {
     }
 }
 
-/// Returns `whole * part / all`, rounded up; zero if `all` is.
+/// Returns `whole * part / all`, rounded up, or zero if `all` is zero.
 pub(crate) fn share(whole: u64, part: u64, all: u64) -> u64 {
     if all == 0 {
         return 0;
@@ -104,13 +105,14 @@ impl Amount {
     }
 }
 
-/// Returns how many millionths of `all` a part is, rounded up; zero if `all` is.
+/// Returns `part` in millionths of `all`, rounded up, or zero if `all` is zero.
 #[must_use]
 pub fn millionths(part: u64, all: u64) -> u64 {
     share(MILLION, part, all)
 }
 
-/// What each database takes. Its JSON ends with the [listed](Self::listed) ones.
+/// The amount of data in each database. The JSON contains only the [listed](Self::listed)
+/// databases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<Amount>", into = "Vec<Amount>")]
 pub struct Amounts(pub [Amount; STORED_DATABASE_COUNT as usize]);
@@ -134,50 +136,50 @@ impl From<Amounts> for Vec<Amount> {
 }
 
 impl Amounts {
-    /// Returns the engine's usage of each database in this form.
+    /// Converts the engine's usage of each database.
     #[must_use]
     pub fn of_usage(databases: &[Usage]) -> Self {
         Self(std::array::from_fn(|index| databases.get(index).copied().unwrap_or_default().into()))
     }
 
-    /// Returns the amounts up to the highest database with data, and at least one. Version 0.1.15
-    /// refuses no write over a limit while any server lists none.
+    /// Returns the amounts up to the highest database with data, and always at least one. If any
+    /// server lists none, version 0.1.15 does not refuse writes over a limit.
     pub(crate) fn listed(&self) -> impl Iterator<Item = &Amount> {
         let last = self.0.iter().rposition(|amount| *amount != Amount::default());
         self.0.iter().take(last.map_or(1, |last| last + 1))
     }
 
-    /// Returns what some databases take together.
+    /// Returns the total amount of some databases.
     #[must_use]
     pub fn of(&self, databases: Databases) -> Amount {
         databases.iter().filter_map(|database| self.0.get(usize::from(database))).copied().sum()
     }
 
-    /// Returns what a pool's policy may evict.
+    /// Returns the amount that a pool's policy may evict.
     #[must_use]
     pub fn evictable(&self, pool: Pool) -> Amount {
         self.of(pool.databases).evictable(pool.rule.policy)
     }
 }
 
-/// A disk, or the memory for keys, in bytes.
+/// The size and usage of a disk, or of the memory for keys, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Space {
-    /// At this much the server is full.
+    /// The usage at which the server is full.
     pub len_max: u64,
-    /// What is taken, by deleted keys too.
+    /// The space in use, including that of deleted keys.
     pub used_len: u64,
 }
 
-/// How short a server with caches is of space. Each case includes the one before it.
+/// How short of space a server with caches is. Each variant implies the one before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Tightness {
-    /// Not at all.
+    /// The server has enough space.
     #[default]
     Roomy,
-    /// The space of deleted keys must be won back sooner than usual.
+    /// The space of deleted keys must be reclaimed sooner than usual.
     Hurried,
-    /// Writes to caches must wait for that.
+    /// Writes to caches must wait until space is reclaimed.
     Crowded,
 }
 
@@ -186,13 +188,15 @@ impl Space {
         self.len_max.saturating_sub(live_len.saturating_sub(evictable_len))
     }
 
-    /// Returns the bytes that caches may have, if `evictable_len` of the `live_len` bytes are theirs.
+    /// Returns the bytes that caches may use, if `evictable_len` of the `live_len` bytes belong to
+    /// caches.
     #[must_use]
     pub fn caches_len_max(self, live_len: u64, evictable_len: u64) -> u64 {
         share(self.room_len(live_len, evictable_len), CACHE_PERCENT, 100)
     }
 
-    /// Returns the millionths of the evictable data that must go, and how short the space is.
+    /// Returns how much of the evictable data must be evicted, in millionths, and how short the
+    /// space is.
     fn judge(self, live_len: u64, evictable_len: u64) -> (u64, Tightness) {
         let room_len = self.room_len(live_len, evictable_len);
         let surplus_len =
@@ -209,66 +213,71 @@ impl Space {
     }
 }
 
-/// What a server has measured.
+/// A server's measurements, from which it builds its report.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Holdings {
-    /// The data of the slots whose primary it is.
+    /// The data in the slots that the server leads.
     pub primary: Amounts,
-    /// The data of all its copies.
+    /// The data in all of the server's copies.
     pub held: Amounts,
-    /// Its disk, if that tells its free space.
+    /// The server's disk, if its free space is known.
     pub disk: Option<Space>,
-    /// Its memory for keys.
+    /// The server's memory for keys.
     pub memory: Option<Space>,
-    /// The keys that it has evicted since its start.
+    /// The number of keys that the server has evicted since its start.
     pub evicted_count: u64,
 }
 
-/// What a server tells the others.
+/// The report that a server sends to the others in each round.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Report {
-    /// Its id.
+    /// The server's id.
     pub server: u128,
-    /// The revision of the settings by which it has measured.
+    /// The revision of the settings that the server used for this report.
     pub revision: u64,
-    /// The data of the slots whose primary it is.
+    /// The data in the slots that the server leads.
     pub primary: Amounts,
-    /// The millionths of its evictable data for which its disk or memory is too small.
+    /// How much of the server's evictable data does not fit into its disk or memory, in millionths.
     pub surplus_ppm: u64,
-    /// How short it is of disk space.
+    /// How short of disk space the server is.
     pub disk: Tightness,
-    /// The bytes that puts may still take of its disk, if that tells.
+    /// The bytes of the server's disk that puts may still use, if its free space is known.
     pub disk_free_len: Option<u64>,
-    /// How short it is of memory.
+    /// How short of memory the server is.
     pub memory: Tightness,
-    /// Above so many bytes for keys its memory is [crowded](Tightness::Crowded).
+    /// The server's memory is [crowded](Tightness::Crowded) when its keys take more bytes than
+    /// this.
     pub crowded_memory_len: u64,
-    /// The keys that it has evicted since its start.
+    /// The number of keys that the server has evicted since its start.
     pub evicted_count: u64,
-    /// The [digest](digest_of) of the slots in `primary`, if the planner is to check them.
+    /// The [digest](digest_of) of the slots in `primary`, if the planner should check them.
     pub slots_digest: Option<u64>,
-    /// The coldest keys that its last round has left. `None` while the server is silent.
+    /// The coldest keys that remained after the server's last round. `None` while the server is
+    /// silent.
     pub coldest: Option<ColdKeys>,
-    /// The last two fields of each [`Amount`] in `primary`, for which its released form has no place.
+    /// The last two fields of each [`Amount`] in `primary`. The released encoding of an `Amount`
+    /// has no place for them.
     pub expiring_lens: Vec<[u64; 2]>,
-    /// The applications that have more than their shares of its disk or memory.
+    /// The applications that exceed their quotas of the server's disk or memory.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub overruns: Vec<Overrun>,
 }
 
-/// An application that has more than its share of a server's disk or memory (R123).
+/// An application that exceeds its quota of a server's disk or memory (R123).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Overrun {
     /// The bits of the application's databases.
     pub databases: u64,
-    /// Whether its keys that cannot be evicted are too many.
+    /// Whether the application's writes are refused, because it has too many keys that cannot be
+    /// evicted.
     pub is_refused: bool,
-    /// The millionths of its evictable data that must go.
+    /// How much of the application's evictable data must be evicted, in millionths.
     pub surplus_ppm: u64,
 }
 
-/// Returns a number by which two servers can tell whether they mean the same slots, in rising order.
+/// Returns a hash of `slots`, by which two servers can tell whether they mean the same slots. The
+/// slots must be in ascending order.
 pub fn digest_of(slots: impl Iterator<Item = u16>) -> u64 {
     // FNV-1a, which is the same in every build.
     slots.fold(0xcbf2_9ce4_8422_2325, |hash, slot| {
@@ -313,14 +322,14 @@ impl Report {
         }
     }
 
-    /// Returns the report's bytes between servers.
+    /// Encodes the report for other servers.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         // Numbers and names can always be written as JSON.
         serde_json::to_vec(self).unwrap_or_default()
     }
 
-    /// Returns the report in these bytes.
+    /// Decodes a report.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let mut report: Self = serde_json::from_slice(bytes).ok()?;

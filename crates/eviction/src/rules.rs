@@ -1,4 +1,4 @@
-//! The limits and policies by which a round goes, and the databases for which each holds.
+//! The limits and policies that a round applies, and the databases to which each applies.
 
 use record_names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
 use serde::{Deserialize, Serialize};
@@ -10,10 +10,10 @@ use crate::policy::Policy;
 pub struct Databases(pub u64);
 
 impl Databases {
-    /// All that servers store.
+    /// All databases that servers store.
     pub const ALL: Self = Self(u64::MAX);
 
-    /// Those that plain connections can select.
+    /// The shared databases, which clients without an application can select.
     pub const PLAIN: Self = Self((1 << DATABASE_COUNT) - 1);
 
     /// Returns whether a database is in the set.
@@ -23,7 +23,7 @@ impl Databases {
         self.0.checked_shr(database.into()).unwrap_or(0) & 1 == 1
     }
 
-    /// Returns the databases in rising order.
+    /// Returns the databases in ascending order.
     pub fn iter(self) -> impl Iterator<Item = u8> {
         record_names::databases_in(self.0)
     }
@@ -34,21 +34,21 @@ impl Databases {
     }
 }
 
-/// A limit, and what happens there.
+/// A data limit, and the policy that applies when it is reached.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rule {
-    /// The most live bytes of one copy of the data; zero for no limit.
+    /// The maximum live bytes of one copy of the data, or zero for no limit.
     pub len_max: u64,
-    /// Which keys go at that limit, or when a disk or memory is nearly full.
+    /// Which keys are evicted at the limit, or when a disk or memory is nearly full.
     pub policy: Policy,
 }
 
-/// Databases that share a rule. Its limit counts their data together.
+/// Databases that share a rule. The rule's limit applies to their total data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pool {
     /// The databases.
     pub databases: Databases,
-    /// Their rule.
+    /// The rule of these databases.
     pub rule: Rule,
 }
 
@@ -69,12 +69,13 @@ impl FromIterator<u8> for Databases {
     }
 }
 
-/// All that decides what is evicted or refused at one time.
+/// The settings that decide what is evicted or refused at one time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rules {
-    /// The revision of the settings from which they come.
+    /// The revision of the settings from which these rules come.
     pub revision: u64,
-    /// No database is in two pools. One that is in none has no limit, and keeps its keys.
+    /// The pools. No database is in two pools. A database that is in none has no limit, and keeps
+    /// its keys.
     pub pools: Vec<Pool>,
     /// Nothing is evicted from the pools of these databases.
     pub paused: Databases,
@@ -88,8 +89,8 @@ impl Rules {
     }
 }
 
-/// Parses a number of bytes as Redis does: `1k` is 1,000 and `1kb` is 1,024. It also takes `KiB`,
-/// `MiB`, `GiB` and `TiB`, as the flags of the servers do.
+/// Parses a number of bytes as Redis does: `1k` is 1,000 and `1kb` is 1,024. Also accepts `KiB`,
+/// `MiB`, `GiB` and `TiB`, as the servers' flags do.
 #[must_use]
 pub fn parse_len(text: &[u8]) -> Option<u64> {
     let digit_count = text.iter().take_while(|byte| byte.is_ascii_digit()).count();

@@ -1,8 +1,9 @@
-//! Chooses the keys that go: the coldest of a random sample, as in Redis (R94).
+//! Chooses the keys to evict: the coldest of a random sample, as in Redis (R94).
 //!
-//! The primary sends its sample to the other servers, and goes by the most recent use at any copy.
-//! Otherwise a key that is read only at a replica would go first. A round evicts expired keys
-//! first, and at most a fifth of its sample, so that a large excess takes no hot keys.
+//! The primary sends its sample to the other servers, and ranks each key by its most recent use at
+//! any copy. Otherwise a key that is read only at a replica would be evicted first. A round evicts
+//! expired keys first. It evicts at most a fifth of its sample, so that a large excess does not
+//! cost hot keys.
 
 use std::cmp::Reverse;
 
@@ -12,30 +13,32 @@ use crate::planner::Task;
 use crate::policy::{Policy, Reach};
 use crate::report::{Amount, share};
 
-/// So many keys are sampled for each that goes. It is Redis's `maxmemory-samples`.
+/// How many keys are sampled for each evicted key. This is Redis's `maxmemory-samples`.
 const SAMPLE_FACTOR: u64 = 5;
 
-/// A few evictions get a better choice, because that costs little.
+/// The minimum size of a sample. A small eviction gets a better choice of keys, because that costs
+/// little.
 const SAMPLE_COUNT_MIN: u64 = 128;
 
-/// The memory of a round's sample, by what its keys take in the keydir.
+/// The maximum memory of a round's sample, estimated from what its keys take in the keydir.
 const SAMPLE_LEN_MAX: u64 = 2 << 20;
 
-/// A sampled slot gives at least so many keys if it has them. A small sample then needs few slots.
+/// A sampled slot contributes at least this many keys, if it has them. A small sample then needs
+/// few slots.
 const SLOT_SAMPLE_COUNT_MIN: u64 = 16;
 
-/// A large sample comes from about so many slots, because the victims of a slot share one update.
+/// A large sample comes from about this many slots, because the victims of a slot share one update.
 const SAMPLED_SLOT_COUNT: u64 = 256;
 
-/// This part of a task may wait for the next regular round.
+/// A task's size divided by this may be left to the next regular round.
 const SHORTFALL_PART: u64 = 8;
 
-/// How far a sample has come on its way through the slots.
+/// The progress of a sample through the slots.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SampleProgress {
-    /// The evictable keys of the slots so far.
+    /// The number of evictable keys in the slots visited so far.
     pub passed_count: u64,
-    /// Those that are in the sample.
+    /// How many of those keys are in the sample.
     pub taken_count: u64,
 }
 
@@ -49,12 +52,12 @@ pub struct Candidate {
 }
 
 impl Candidate {
-    /// Takes the key's coldness at another copy. A use at any copy counts.
+    /// Merges in the key's coldness at another copy. A use at any copy counts.
     pub fn note_coldness(&mut self, coldness: u32) {
         self.key.coldness = self.key.coldness.min(coldness);
     }
 
-    /// Returns how soon the key goes: the greatest is the first.
+    /// Returns the key's rank for eviction. The greatest rank is evicted first.
     pub(crate) fn rank(&self, policy: Policy, now_ms: u64) -> (bool, u64) {
         let Sampled { lives_until_ms, coldness, .. } = self.key;
         let by_policy = match policy {
@@ -65,7 +68,8 @@ impl Candidate {
         (lives_until_ms <= now_ms, by_policy)
     }
 
-    /// Orders keys of equal rank. If the order of the sample did, whole slots would be emptied.
+    /// Returns a pseudo-random tie-breaker for keys of equal rank. If the order of the sample broke
+    /// ties, whole slots would be emptied.
     fn lot(&self) -> u64 {
         (self.key.lsn.0 ^ u64::from(self.slot) << 20).wrapping_mul(0x9e37_79b9_7f4a_7c15)
     }
@@ -88,8 +92,8 @@ impl Task {
         victim_count.saturating_mul(SAMPLE_FACTOR).min(fitting_count).max(SAMPLE_COUNT_MIN)
     }
 
-    /// Returns how many keys to take from the next slot, which has `key_count` evictable ones. The
-    /// slots come in random order. Each key has the same chance, however large its slot is.
+    /// Returns how many keys to sample from the next slot, which has `key_count` evictable keys.
+    /// The slots come in random order. Each key has the same chance, however large its slot is.
     #[must_use]
     pub fn slot_sample_count(&self, key_count: u64, progress: SampleProgress) -> u64 {
         let wanted_count = self.sample_count();
@@ -103,7 +107,7 @@ impl Task {
     }
 
     /// Returns a sample of the keys that the task may evict. The `slots` come in random order, each
-    /// with a random number. It reads no file.
+    /// with a random number. Reads no file.
     pub fn sample(
         &self,
         store: &Store,
@@ -126,15 +130,15 @@ impl Task {
         sample
     }
 
-    /// Returns what the task may evict of what some databases take.
+    /// Returns how much of the databases' `usage` the task may evict.
     fn evictable_in(&self, usage: &[(u8, Usage)]) -> Amount {
         let in_pool = usage.iter().filter(|(database, _)| self.pool.databases.has(*database));
         let all: Amount = in_pool.map(|(_, usage)| Amount::from(*usage)).sum();
         all.evictable(self.pool.rule.policy)
     }
 
-    /// Returns the keys of a sample that go now, slot by slot. They may free less than the task
-    /// asks for, and then the next round takes another sample.
+    /// Returns the keys of a sample that are evicted now, ordered by slot. They may free less than
+    /// the task asks for, in which case the next round takes another sample.
     #[must_use]
     pub fn choose(&self, sample: &[Candidate], now_ms: u64) -> Vec<Candidate> {
         let count_max = (sample.len() as u64).div_ceil(SAMPLE_FACTOR);

@@ -1,4 +1,4 @@
-//! The cursors of `SCAN`. They mean the same at every server, and after a restart.
+//! The cursors of `SCAN`. A cursor has the same meaning at every server, and after a restart.
 //!
 //! ```text
 //! the start of a slot    | slot 12 | 0 |
@@ -8,17 +8,17 @@
 //!
 //! Any other number stands for the start of its slot (R108).
 //!
-//! Clients get the *short form*. It is below 10^14, so Lua's `tostring` keeps
-//! all its digits (R152). No other cursor ends in its two bits. Servers use only the long forms.
+//! Clients get the *short form*. It is below 10^14, so Lua's `tostring` keeps all its digits
+//! (R152). No other cursor ends in the bits `11`. Servers use only the long forms among themselves.
 
 use bitcask::ScanHash;
 
 use crate::token_of;
 
-/// The bits of a cursor.
+/// The number of bits in a cursor.
 const CURSOR_BITS: u32 = 52;
 
-/// The bits of a cursor below those of the slot on a full ring.
+/// Selects the bits of a cursor that lie below the slot's bits on a full ring.
 const INNER_MASK: u64 = (1 << 40) - 1;
 
 /// The last byte of a cursor that has a scan hash.
@@ -27,14 +27,15 @@ const SCAN_HASH_MARK: u64 = 1;
 /// The last bits of a cursor in short form.
 const SHORT_MARK: u64 = 0b11;
 
-/// The bits that the short form saves.
+/// The number of bits that the short form saves.
 const SAVED_BITS: u32 = u8::BITS - SHORT_MARK.count_ones();
 
-/// A slot with more keys is returned in several pages. Scripts pass a page to `unpack`, which takes
-/// fewer than 8,000 values.
+/// A slot with more keys than this is returned in several pages. Scripts pass a page to `unpack`,
+/// which takes fewer than 8,000 values.
 pub const SLOT_KEY_COUNT_MAX: usize = 1000;
 
-/// Fewest keys of such a page, unless it is the last. Each page looks at thousands of keys.
+/// The minimum number of keys in a page of a large slot, except in its last page. Each page
+/// examines thousands of keys.
 pub const PAGE_KEY_COUNT_MIN: usize = 250;
 
 /// The order in which a cluster scans the keys of a slot.
@@ -56,14 +57,15 @@ impl ScanOrder {
         at_scan_hash(slot_start, ScanHash::of(name))
     }
 
-    /// Returns the cursor at which the slot of a cursor begins.
+    /// Returns the cursor at the start of the slot that contains `cursor`.
     #[must_use]
     pub fn slot_start(self, cursor: u64) -> u64 {
         let inner_bits = CURSOR_BITS - u32::from(self.slot_bits);
         cursor >> inner_bits << inner_bits
     }
 
-    /// Returns a cursor as it is, or the start of its slot if it has no scan hash.
+    /// Normalizes a cursor: keeps it if it has a scan hash, and otherwise returns the start of its
+    /// slot.
     #[must_use]
     pub fn adopt(self, cursor: u64) -> u64 {
         match scan_hash_in(cursor) {
@@ -72,14 +74,15 @@ impl ScanOrder {
         }
     }
 
-    /// Returns a cursor just behind the keys of another.
+    /// Returns the first cursor after the keys at `cursor`.
     #[must_use]
     pub fn after(self, cursor: u64) -> u64 {
         (cursor | SCAN_HASH_MARK) + (1 << u8::BITS)
     }
 }
 
-/// Returns the cursor of a scan hash in the slot that another cursor begins, or has a scan hash of.
+/// Returns the cursor for `hash` in the slot of `cursor`. `cursor` must be the start of a slot, or
+/// have a scan hash.
 #[must_use]
 pub fn at_scan_hash(cursor: u64, hash: ScanHash) -> u64 {
     cursor & !INNER_MASK | u64::from(hash.0) << u8::BITS | SCAN_HASH_MARK

@@ -1,7 +1,7 @@
-//! Subtrees that were cut off a collection, and wait for the sweep (R64).
+//! Subtrees that were detached from a collection, and wait for the sweep to delete them (R64).
 //!
-//! A *cut* is stored as an anchor with an id of its own, which has no pages. Its value is no key's
-//! name:
+//! Such a set of subtrees is a *cut*. It is stored as an anchor with its own id, which has no
+//! pages. Unlike the value of other anchors, its value is not a key's name:
 //!
 //! ```text
 //! the reserved prefix 12 | p | id of the collection's pages 16 | { level 1 | page number 8 } …
@@ -13,7 +13,7 @@ use crate::varint::{take_len, take_number};
 /// A page with all pages below it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Subtree {
-    /// 0 if no page is below it.
+    /// The page's level: 0 for a leaf.
     pub level: u8,
     /// The number of the page.
     pub page: u64,
@@ -22,17 +22,17 @@ pub struct Subtree {
 /// Subtrees that no head reaches any more.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cut {
-    /// The id of their pages.
+    /// The id of the subtrees' pages.
     pub id: PagesId,
     /// The subtrees.
     pub subtrees: Vec<Subtree>,
 }
 
 impl Cut {
-    /// Most subtrees of a cut, which is then as large as a page.
+    /// The maximum number of subtrees in a cut, which is then as large as a page.
     pub const SUBTREE_COUNT_MAX: usize = 100;
 
-    /// Returns the cut that an anchor's value is, if it is one.
+    /// Parses an anchor's value as a cut. Returns `None` if it is not one.
     #[must_use]
     pub fn parse(value: &[u8]) -> Option<Self> {
         let id = PagesId::in_name(value)?;
@@ -42,7 +42,7 @@ impl Cut {
         Some(Self { id, subtrees: entries.iter().map(subtree).collect() })
     }
 
-    /// Returns the value of its anchor.
+    /// Encodes the cut as the value of its anchor.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = self.id.page(0);
@@ -55,8 +55,8 @@ impl Cut {
 }
 
 impl Subtree {
-    /// Returns its children, if `page` is an inner page of its level. `collections/tree/node.rs`
-    /// describes the bytes.
+    /// Returns the subtree's children, if `page` is an inner page of the subtree's level.
+    /// `collections/tree/node.rs` describes the format.
     #[must_use]
     pub fn children(self, page: &[u8]) -> Option<Vec<Self>> {
         let level = self.level.checked_sub(1)?;

@@ -1,4 +1,5 @@
-//! The stored form of a JSON document (R51): one record, with compact text behind a head.
+//! The storage format of a JSON document (R51): one record, with a head followed by compact JSON
+//! text.
 //!
 //! ```text
 //! the reserved prefix 12 | `j` | 16 zeros, where a collection has the id of its pages | text
@@ -8,13 +9,14 @@ use bitcask::reserved::{DOCUMENT, PREFIX, is_document};
 
 use crate::PagesId;
 
-/// What `TYPE` calls a document. It is the name in Redis, which clients look for.
+/// The type name that `TYPE` returns for a document. It is the same as in Redis, because clients
+/// look for it.
 pub const TYPE_NAME: &str = "ReJSON-RL";
 
-/// The bytes of a stored document before its text.
+/// The length of a stored document's head, which precedes the text.
 pub const HEAD_LEN: usize = PREFIX.len() + 1 + size_of::<PagesId>();
 
-/// Returns a head, with capacity for about so much text behind it.
+/// Returns a document's head, with spare capacity for about `text_len` bytes of text.
 #[must_use]
 pub fn head(text_len: usize) -> Vec<u8> {
     let mut head = Vec::with_capacity(HEAD_LEN + text_len);
@@ -24,7 +26,7 @@ pub fn head(text_len: usize) -> Vec<u8> {
     head
 }
 
-/// Returns the JSON text of a value, if that is a document.
+/// Returns the JSON text of a value, if the value is a document.
 #[must_use]
 #[inline]
 pub fn text_in(value: &[u8]) -> Option<&[u8]> {

@@ -1,19 +1,19 @@
-//! The end of the head of a hash that has expiring fields (R73). Other heads end with their roots.
-//! `collections/tree/head.rs` describes the bytes before it.
+//! The trailer in the head of a hash that has expiring fields (R73). Other heads end with their
+//! roots. `collections/tree/head.rs` describes the bytes before the trailer.
 //!
 //! ```text
 //! earliest deadline 8 | latest deadline, if all fields have one 8 | the key's own deadline 8
 //! ```
 //!
-//! These are Unix milliseconds with the highest byte first, and 0 for none. The head's record
-//! expires at the earlier of the last two, so the hash vanishes with its last field.
+//! The times are big-endian Unix milliseconds, and 0 means none. The head's record expires at the
+//! earlier of the last two, so the hash vanishes with its last field.
 
 use bitcask::reserved::{EXPIRING_HASH, PREFIX};
 
 use crate::PagesId;
 use crate::varint::{take_bytes, take_number};
 
-/// What the head of a hash says about its expiring fields. Times are Unix milliseconds.
+/// The summary of expiring fields in the head of a hash. Times are Unix milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FieldExpiry {
     /// The earliest deadline of a stored field. It may have passed.
@@ -27,14 +27,14 @@ pub struct FieldExpiry {
 /// When a stored value and its fields expire or have expired. Times are Unix milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Deadlines {
-    /// The deadline of its record.
+    /// The deadline of the value's record.
     pub value_ms: Option<u64>,
-    /// The earliest deadline of a stored field, if it is a hash.
+    /// The earliest deadline of a stored field, if the value is a hash.
     pub first_field_ms: Option<u64>,
 }
 
 impl Deadlines {
-    /// Returns those of a record that expires at `value_ms`, and has these expiring fields.
+    /// Returns the deadlines of a record that expires at `value_ms`, and has these expiring fields.
     #[must_use]
     pub fn new(value_ms: Option<u64>, fields: Option<FieldExpiry>) -> Self {
         Self { value_ms, first_field_ms: fields.map(|fields| fields.first_ms) }
@@ -42,7 +42,8 @@ impl Deadlines {
 }
 
 impl FieldExpiry {
-    /// Returns it if `value` is the head of a hash with expiring fields. It allocates nothing.
+    /// Returns the trailer if `value` is the head of a hash with expiring fields. Does not
+    /// allocate.
     #[must_use]
     pub fn in_head(value: &[u8]) -> Option<Self> {
         let hash = value.strip_prefix(&PREFIX)?.strip_prefix(&[EXPIRING_HASH])?;
@@ -54,7 +55,7 @@ impl FieldExpiry {
         Self::parse(rest)
     }
 
-    /// Returns it if `bytes` are one, and nothing else.
+    /// Parses a trailer. Returns `None` unless `bytes` are exactly one trailer.
     #[must_use]
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         let ([first, last, key], []) = bytes.as_chunks() else { return None };
@@ -65,7 +66,7 @@ impl FieldExpiry {
         Some(Self { first_ms: time(first)?, last_ms: time(last), key_ms: time(key) })
     }
 
-    /// Returns the end of the head.
+    /// Encodes the trailer.
     #[must_use]
     pub fn to_bytes(self) -> Vec<u8> {
         let times = [Some(self.first_ms), self.last_ms, self.key_ms];

@@ -1,9 +1,9 @@
-//! The two *forms* of a database (R105).
+//! The two placements of a database, *spread* and *pinned*, called *forms* in the code (R105).
 //!
-//! The keys of a *spread* database lie in all slots. Those of a *pinned* one lie in one slot, so
-//! any request over them is one atomic batch of one log. A key has another name in each form, and
-//! the name alone gives the slot. Only this file and [`key_in`] see the stored number of a pinned
-//! database. All other code has the user's.
+//! The keys of a *spread* database lie in all slots. The keys of a *pinned* database lie in one
+//! slot, so any request over them is one atomic batch of one log. A key has a different name in
+//! each placement, and the name alone determines the slot. Only this file and [`key_in`] see the
+//! number under which a pinned database is stored. All other code uses the user's number.
 
 use std::borrow::Cow;
 
@@ -12,7 +12,7 @@ use hashring::{SLOT_COUNT, SlotId};
 
 use crate::{DATABASE_COUNT, STORED_DATABASE_COUNT, key_in, of_key};
 
-/// Memory for a name that is needed only for a moment. A usual name needs no allocation.
+/// A buffer for a temporary name. A typical name needs no allocation.
 pub type NameBuffer = smallvec::SmallVec<u8, 120>;
 
 /// How the keys of a database are placed on the ring.
@@ -39,14 +39,14 @@ impl Pinned {
         database < STORED_DATABASE_COUNT && self.0 >> database & 1 == 1
     }
 
-    /// Returns the form of a database.
+    /// Returns the placement of a database.
     #[must_use]
     #[inline]
     pub fn form_of(self, database: u8) -> Form {
         if self.has(database) { Form::Pinned } else { Form::Spread }
     }
 
-    /// Returns the set in which a user's database has this form.
+    /// Returns a copy of the set in which a user's database has this placement.
     #[must_use]
     pub fn with(self, database: u8, form: Form) -> Self {
         let bit = 1_u64.checked_shl(database.into()).unwrap_or(0);
@@ -56,7 +56,8 @@ impl Pinned {
         }
     }
 
-    /// Returns the set under which the key of a stored name gets that name again.
+    /// Returns a copy of the set that agrees with the placement in the stored name `name`. Under
+    /// that set, the key gets the same name again.
     #[must_use]
     pub fn matching(self, name: &[u8]) -> Self {
         database_and_form(name).map_or(self, |(database, form)| self.with(database, form))
@@ -74,7 +75,7 @@ impl Pinned {
         if self.has(database) { pinned_name(database, key).into() } else { of_key(database, key) }
     }
 
-    /// Returns the same name, which lies in `buffer` unless it is the key itself.
+    /// Like `name`, but builds the name in `buffer`, unless the name is the key itself.
     #[inline]
     pub fn name_in<'k>(self, database: u8, key: &'k [u8], buffer: &'k mut NameBuffer) -> &'k [u8] {
         let stored = if self.has(database) { PINNED + database } else { database };
@@ -90,7 +91,7 @@ impl Pinned {
         buffer
     }
 
-    /// Returns the name that the key of a name has under this set.
+    /// Returns the name that the key stored as `name` has under this set of pinned databases.
     #[must_use]
     pub fn rename(self, name: &[u8]) -> Cow<'_, [u8]> {
         key_in(name).map_or(name.into(), |(database, key)| self.name(database, key))
@@ -103,7 +104,7 @@ impl FromIterator<u8> for Pinned {
     }
 }
 
-/// Returns the databases that have a bit in `mask`, in rising order. It visits no others.
+/// Returns the databases that have a bit in `mask`, in ascending order. Visits only the set bits.
 #[inline]
 pub fn databases_in(mut mask: u64) -> impl Iterator<Item = u8> + Clone {
     std::iter::from_fn(move || {
@@ -117,7 +118,7 @@ fn pinned_name(database: u8, key: &[u8]) -> Vec<u8> {
     [&PREFIX[..], &[DATABASE, PINNED + database], key].concat()
 }
 
-/// Returns the database of a name with the form that the name has, if it names a key.
+/// Returns the database and the placement that a name encodes, if it is the name of a key.
 #[must_use]
 #[inline]
 pub fn database_and_form(name: &[u8]) -> Option<(u8, Form)> {
@@ -131,7 +132,7 @@ pub fn database_and_form(name: &[u8]) -> Option<(u8, Form)> {
     }
 }
 
-/// Returns the name that a user's key has in the other form of its database.
+/// Returns the name that a user's key has in the other placement of its database.
 #[must_use]
 pub fn in_other_form(name: &[u8]) -> Option<Cow<'_, [u8]>> {
     match database_and_form(name)? {
@@ -141,8 +142,9 @@ pub fn in_other_form(name: &[u8]) -> Option<Cow<'_, [u8]>> {
     }
 }
 
-/// Returns the slot of a pinned database on a full ring. They lie as far apart as they can, so
-/// that they have different primaries. Those above 15 lie evenly between the first 16 (R120).
+/// Returns the slot of a pinned database on a full ring. These slots lie as far apart as possible,
+/// so that they have different primaries. The slots of databases above 15 lie evenly between those
+/// of the first 16 (R120).
 #[must_use]
 pub fn pinned_slot(database: u8) -> SlotId {
     let distance = SLOT_COUNT / u16::from(DATABASE_COUNT);

@@ -1,5 +1,5 @@
-//! What eviction must know of the head of a collection (R93). `collections/tree/head.rs` describes
-//! its bytes.
+//! Extracts what eviction needs to know from the head of a collection (R93).
+//! `collections/tree/head.rs` describes the head's format.
 
 use bitcask::HeadSummary;
 use bitcask::reserved::PREFIX;
@@ -7,7 +7,7 @@ use bitcask::reserved::PREFIX;
 use crate::varint::take_number;
 use crate::{FieldExpiry, PagesId};
 
-/// Returns the summary of a value, if that is the head of a collection with an anchor.
+/// Returns the summary of a value, if the value is the head of a collection with an anchor.
 #[must_use]
 pub fn summarize_head(value: &[u8]) -> Option<HeadSummary> {
     let PagesId(id) = PagesId::in_head(value)?;

@@ -1,6 +1,7 @@
-//! The *names* under which records are stored, and their places on the ring (R51).
+//! The *names* under which records are stored, and their positions on the ring (R51).
 //!
-//! A key of a spread database 0 is its own name, unless it is empty. All other names are [reserved](bitcask::reserved):
+//! If database 0 is spread, the name of a non-empty key in it is the key itself. All other names
+//! are [reserved](bitcask::reserved):
 //!
 //! | after the prefix | what it is | its slot is that of |
 //! |---|---|---|
@@ -10,9 +11,10 @@
 //! | `p`, an id 16, a number 1 to 8 | a page of a collection | the id's first 12 bits |
 //! | `a`, an id 16 | the *anchor* of these pages: its value is their owner's name, or a cut (R64) | the same |
 //!
-//! A collection's key has its *head* as value. A head begins with the same prefix, which no string may. Its
-//! type (1 byte) and the id of its pages follow. The id is zero if it has no anchor. A large string that
-//! has been edited or renewed has a head too (R91), and so has a [JSON document](document).
+//! The value of a collection's key is its *head*. A head begins with the same reserved prefix, with
+//! which no string may begin. The collection's type (1 byte) and the id of its pages follow. The id
+//! is zero if the collection has no anchor. A large string that has been edited or given a new
+//! expiry has a head too (R91), and so does a [JSON document](document).
 
 pub mod cursors;
 mod cut;
@@ -47,18 +49,19 @@ pub use self::{
     token_cache::{cached_token_of, slot_token_of},
 };
 
-/// A name that is kept for a while. That of a page, or of a usual key, needs no allocation.
+/// An owned name. The name of a page or of a typical key needs no allocation.
 pub type Name = smallvec::SmallVec<u8, 36>;
 
-/// The number of databases that one connection can see. Plain connections see the first ones.
+/// The number of databases that one connection can see. Clients without an application see the
+/// first stored databases.
 pub const DATABASE_COUNT: u8 = 16;
 
 /// The number of databases that servers store. Only applications use those from [`DATABASE_COUNT`]
 /// on (R120).
 ///
-/// Every set of databases is a mask of 64 bits. Between servers, a list by database has 16 entries,
-/// and then ends at the highest used one. A forwarded request names only the pinned databases that
-/// it can reach, and a message without a mask reaches only databases 0 to 15.
+/// Every set of databases is a mask of 64 bits. Between servers, a list by database has at least 16
+/// entries, and ends at the highest database in use. A forwarded request names only the pinned
+/// databases that it can reach, and a message without a mask reaches only databases 0 to 15.
 pub const STORED_DATABASE_COUNT: u8 = 64;
 
 /// Returns the name of a key in a spread database.
@@ -84,14 +87,14 @@ pub fn key_in(name: &[u8]) -> Option<(u8, &[u8])> {
     }
 }
 
-/// Returns the key in a name, or the name itself if it is that of no key.
+/// Returns the key in a name, or the whole name if it is not a key's name.
 #[must_use]
 #[inline]
 pub fn key_of(name: &[u8]) -> &[u8] {
     key_in(name).map_or(name, |(_, key)| key)
 }
 
-/// The key in [`SYSTEM_DATABASE`] that has the settings which all servers share.
+/// The key in [`SYSTEM_DATABASE`] that holds the settings which all servers share.
 pub const SETTINGS_KEY: &[u8] = b"e";
 
 /// Does the same as [`key_in`], except for the keys that servers keep in [`SYSTEM_DATABASE`].
@@ -108,7 +111,7 @@ pub fn is_head(value: &[u8]) -> bool {
     is_reserved(value)
 }
 
-/// Returns whether a name is that of a page or an anchor.
+/// Returns whether a name belongs to a page or an anchor.
 #[must_use]
 #[inline]
 pub fn is_page(name: &[u8]) -> bool {
@@ -122,7 +125,7 @@ pub fn token_of(name: &[u8]) -> Token {
     token_with(name, Token::of_key)
 }
 
-/// Does the same with a function for the MD5 of some bytes.
+/// Like `token_of`, with `md5_of` as the function that computes an MD5.
 #[inline]
 fn token_with(name: &[u8], md5_of: impl Fn(&[u8]) -> Token + Copy) -> Token {
     let token = slot_token_with(name, md5_of);
@@ -132,7 +135,8 @@ fn token_with(name: &[u8], md5_of: impl Fn(&[u8]) -> Token + Copy) -> Token {
     token
 }
 
-/// Returns a token in the slot of a name. It is the name's own, unless that is a key with a prefix.
+/// Returns a token in the slot of a name. This is the name's own token, unless the name is a key
+/// with the reserved prefix.
 #[inline]
 fn slot_token_with(name: &[u8], md5_of: impl Fn(&[u8]) -> Token) -> Token {
     if !is_reserved(name) {
@@ -147,18 +151,19 @@ fn slot_token_with(name: &[u8], md5_of: impl Fn(&[u8]) -> Token) -> Token {
     }
 }
 
-/// Returns the position in a slot that has the other bits of `bits`.
+/// Returns the position in `slot` whose remaining bits are taken from `bits`.
 fn in_slot(slot: SlotId, bits: u128) -> Token {
     Token(slot.first_token().0 | bits & SlotId::FIRST.last_token().0)
 }
 
-/// Returns what stands between a key's first `{` and the next `}`, unless that is nothing.
+/// Returns a key's hash tag: the bytes between its first `{` and the next `}`, unless there are
+/// none.
 fn tag_of(key: &[u8]) -> Option<&[u8]> {
     let rest = key.get(key.iter().position(|byte| *byte == b'{')? + 1..)?;
     rest.get(..rest.iter().position(|byte| *byte == b'}')?).filter(|tag| !tag.is_empty())
 }
 
-/// Most bytes of a page's name.
+/// The maximum length of a page's name.
 const PAGE_NAME_LEN_MAX: usize = PREFIX.len() + 1 + size_of::<u128>() + size_of::<u64>();
 
 /// The name of a page.
@@ -177,23 +182,23 @@ impl Deref for PageName {
     }
 }
 
-/// The last byte but one of the id of a cache's pages. The last is twice the database, and so it is
-/// even. The ids of all other collections are odd.
+/// The second to last byte in the id of a cache's pages. The last byte is twice the database's
+/// number, and so is even. The ids of all other collections are odd.
 const CACHE_MARK: u8 = 0xca;
 
-/// Names the pages of one collection. It is never used for another.
+/// Identifies the pages of one collection. An id is never reused for another collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PagesId(pub u128);
 
 impl PagesId {
-    /// Returns an id in the slot of `owner`, with the other bits of `random`.
+    /// Returns an id in the slot of `owner`, whose remaining bits are taken from `random`.
     #[must_use]
     pub fn new(owner: &[u8], random: u128) -> Self {
         Self(in_slot(token_of(owner).slot(), random).0)
     }
 
-    /// Returns this id with the mark of a cache's database, by which a history leaves its pages out.
-    /// Such pages never become another database's (R131).
+    /// Returns this id marked as belonging to a cache database, so that a history leaves its pages
+    /// out. Such pages never pass to another database (R131).
     #[must_use]
     pub fn of_cache(self, database: u8) -> Self {
         let mark = u16::from_be_bytes([CACHE_MARK, database << 1]);
@@ -215,7 +220,7 @@ impl PagesId {
         Some(Self(u128::from_be_bytes(*id.first_chunk()?)))
     }
 
-    /// Returns the id in a value, if that is the head of a collection with an anchor.
+    /// Returns the id in a value, if the value is the head of a collection with an anchor.
     #[must_use]
     #[inline]
     pub fn in_head(value: &[u8]) -> Option<Self> {
@@ -229,13 +234,14 @@ impl PagesId {
         Token(self.0).slot()
     }
 
-    /// Returns the name of a page. That of number 0, which no page has, begins all of them.
+    /// Returns the name of a page. No page has the number 0, and the name for 0 is the common
+    /// prefix of all page names with this id.
     #[must_use]
     pub fn page(self, number: u64) -> Vec<u8> {
         self.page_name(number).to_vec()
     }
 
-    /// Returns that name without an allocation.
+    /// Like `page`, without an allocation.
     #[must_use]
     #[inline]
     pub fn page_name(self, number: u64) -> PageName {
@@ -251,7 +257,7 @@ impl PagesId {
         PageName { bytes, len: PAGE_NAME_LEN_MAX - zero_count as usize }
     }
 
-    /// Returns the number in the name of one of its pages.
+    /// Returns the page number in `name`, if `name` belongs to a page with this id.
     #[must_use]
     pub fn number_in(self, name: &[u8]) -> Option<u64> {
         let digits = name.strip_prefix(&*self.page(0))?;

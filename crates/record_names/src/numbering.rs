@@ -3,19 +3,21 @@
 //! Every application calls its databases 0, 1 and so on, wherever they are stored. A number is
 //! translated where it enters the server and where it leaves. All other code has stored numbers.
 //!
-//! Numbers enter in `SELECT`, `MOVE`, `COPY`, `MULTI`, scripts and a move's checkpoint. They leave
-//! in the channels of events, `INFO keyspace`, `CLIENT LIST`, `MONITOR` and `CACHE HOTKEYS`. An
-//! operator's `CLIENT LIST` and `MONITOR` show the stored ones. For plain connections, `FLUSHALL`,
-//! events, tracking, hot keys and `INFO keyspace` stop at database 15.
+//! Numbers enter in `SELECT`, `MOVE`, `COPY`, `MULTI`, scripts and a migration's checkpoint. They
+//! leave in the channels of events, `INFO keyspace`, `CLIENT LIST`, `MONITOR` and `CACHE HOTKEYS`.
+//! An operator's `CLIENT LIST` and `MONITOR` show the stored numbers. For clients without an
+//! application, `FLUSHALL`, events, tracking, hot keys and `INFO keyspace` stop at database 15.
 
 use crate::{DATABASE_COUNT, STORED_DATABASE_COUNT};
 
 /// The stored databases that a connection calls 0, 1, and so on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Numbering {
-    /// Only the first `count` are used. The others are zero.
+    /// The stored number for each of the client's numbers. Only the first `count` are used, and the
+    /// others are zero.
     stored: [u8; DATABASE_COUNT as usize],
-    /// Zero for a plain connection, whose numbers are the stored ones.
+    /// The number of the application's databases. Zero for a client without an application, whose
+    /// numbers are the stored ones.
     count: u8,
 }
 
@@ -24,7 +26,7 @@ impl Numbering {
     pub const PLAIN: Self = Self { stored: [0; DATABASE_COUNT as usize], count: 0 };
 
     /// Returns the numbering of an application with these stored databases. Returns `None` if there
-    /// are none or too many, or if one does not exist.
+    /// are none or too many, or if a database does not exist.
     #[must_use]
     pub fn of_application(databases: &[u8]) -> Option<Self> {
         if databases.is_empty() || databases.iter().any(|it| *it >= STORED_DATABASE_COUNT) {
@@ -35,8 +37,8 @@ impl Numbering {
         Some(numbering)
     }
 
-    /// Returns an application's stored database 0, which identifies the application. Returns `None`
-    /// for a plain connection.
+    /// Returns the stored number of an application's database 0, which identifies the application.
+    /// Returns `None` for a client without an application.
     #[must_use]
     #[inline]
     pub fn home(&self) -> Option<u8> {
@@ -51,7 +53,8 @@ impl Numbering {
         if self.count == 0 { DATABASE_COUNT } else { self.count }
     }
 
-    /// Returns the stored database that the client calls `number`, if it has one.
+    /// Returns the stored database that the client calls `number`, if the client has such a
+    /// database.
     #[must_use]
     #[inline]
     pub fn stored(&self, number: u8) -> Option<u8> {
@@ -64,7 +67,7 @@ impl Numbering {
         }
     }
 
-    /// Returns what the client calls a stored database, if that is one of its own.
+    /// Returns the client's number for a stored database, if the database is one of the client's.
     #[must_use]
     pub fn number_of(&self, stored: u8) -> Option<u8> {
         (0..self.count()).find(|number| self.stored(*number) == Some(stored))

@@ -15,7 +15,8 @@ use bitcask::reserved::{PAGED_STRING, PREFIX};
 use crate::PagesId;
 use crate::varint::{take_bytes, take_len, take_number};
 
-/// Returns the first of these pages, if it can be read. The others will be wanted next.
+/// A callback that returns the first of the given pages, if it can be read. The other pages will be
+/// requested next.
 pub type ReadPage<'r> = &'r mut dyn FnMut(PagesId, &[u64]) -> Option<Vec<u8>>;
 
 /// How a string is divided into chunks.
@@ -23,7 +24,7 @@ pub type ReadPage<'r> = &'r mut dyn FnMut(PagesId, &[u64]) -> Option<Vec<u8>>;
 pub struct StringLayout {
     /// The length of the string, in bytes.
     pub len: usize,
-    /// The bytes of the string that each chunk stands for.
+    /// How many bytes of the string each chunk covers.
     pub chunk_len: usize,
 }
 
@@ -37,7 +38,7 @@ pub struct PagedString<'h> {
 }
 
 impl StringLayout {
-    /// Returns the layout in the meta bytes of a head, if it is a possible one.
+    /// Parses the layout in the meta bytes of a head. Returns `None` if the layout is impossible.
     #[must_use]
     pub fn parse(mut meta: &[u8]) -> Option<Self> {
         let len = take_len(&mut meta)?;
@@ -46,7 +47,7 @@ impl StringLayout {
         is_possible.then_some(Self { len, chunk_len })
     }
 
-    /// Copies a stored chunk into `part`, which has the string's bytes from `offset` on. Bytes of
+    /// Copies a stored chunk into `part`, which holds the string's bytes from `offset` on. Bytes of
     /// the chunk outside `part` are left out.
     pub fn copy_chunk(self, key: &[u8], chunk: &[u8], offset: usize, part: &mut [u8]) {
         let Ok(number) = key.try_into().map(u32::from_be_bytes) else { return };
@@ -59,7 +60,7 @@ impl StringLayout {
 }
 
 impl<'h> PagedString<'h> {
-    /// Returns the head that a value is, if it is that of a string.
+    /// Parses a value as the head of a paged string. Returns `None` if it is not one.
     #[must_use]
     #[inline]
     pub fn parse(value: &'h [u8]) -> Option<Self> {
@@ -74,8 +75,8 @@ impl<'h> PagedString<'h> {
         Some(Self { layout, id, root: take_bytes(&mut rest)? })
     }
 
-    /// Returns the whole string, unless a page is missing or malformed. The pages must be of the
-    /// same moment as the head.
+    /// Returns the whole string, unless a page is missing or malformed. The pages must be from the
+    /// same point in time as the head.
     pub fn read(&self, read_page: ReadPage<'_>) -> Option<Vec<u8>> {
         let mut string = vec![0; self.layout.len];
         self.read_node(self.root, read_page, &mut string)?;

@@ -1,7 +1,8 @@
-//! A string that lies whole in one page, so that a new expiry writes only its head (R91).
+//! A string that is stored entirely in one page, so that a new expiry writes only its head (R91).
 //!
-//! It is a [string in pages](crate::PagedString) with one chunk, so whatever reads those reads it
-//! too. This file knows its exact bytes, and finds the string without building a tree or a copy.
+//! Such a string is a [string in pages](crate::PagedString) with one chunk, so any code that reads
+//! paged strings reads it too. This file knows the exact format, and finds the string without
+//! building a tree or making a copy.
 //!
 //! ```text
 //! head   | the reserved prefix 12 | 7 | id 16 | 1 | 1 | layout | root with one child | empty root |
@@ -19,7 +20,8 @@ use crate::{PageName, PagedString, PagesId};
 /// The number of the page.
 const PAGE_NUMBER: u8 = 1;
 
-/// The root: level 1, a key of no bytes, and a value of two, which are the page and its one entry.
+/// The encoded root: level 1, an empty key, and a value of two bytes, which are the page's number
+/// and its count of one entry.
 const ROOT: [u8; 5] = [1, 0, 2, PAGE_NUMBER, 1];
 
 /// A tree without entries.
@@ -31,10 +33,10 @@ const PAGE_START: [u8; 2] = [0, 4];
 /// The key of the first chunk.
 const CHUNK_KEY: [u8; 4] = [0; 4];
 
-/// Most bytes of the page besides its string.
+/// The maximum size of the page besides its string, in bytes.
 const PAGE_EXTRA_LEN_MAX: usize = 16;
 
-/// Where a string lies that has one page.
+/// The location of a string that is stored in a single page.
 #[derive(Clone, Copy, Debug)]
 pub struct SinglePage {
     /// The id of the page and of its anchor.
@@ -61,8 +63,8 @@ impl SinglePage {
         self.id.page_name(PAGE_NUMBER.into())
     }
 
-    /// Returns the string in the page's bytes. `None`: they have another form, and only
-    /// [`PagedString::read`] can tell whether they are damaged.
+    /// Returns the string in the page's bytes. Returns `None` if the bytes have another format;
+    /// only [`PagedString::read`] can then tell whether they are damaged.
     #[must_use]
     pub fn string_in(self, page: &[u8]) -> Option<&[u8]> {
         let mut rest = page.strip_prefix(&PAGE_START)?;
@@ -86,7 +88,7 @@ impl SinglePage {
         head
     }
 
-    /// Returns the bytes of the page that has a string.
+    /// Encodes a string as a single page.
     #[must_use]
     pub fn page_of(string: &[u8]) -> Vec<u8> {
         let mut page = Vec::with_capacity(PAGE_EXTRA_LEN_MAX + string.len());

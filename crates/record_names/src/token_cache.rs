@@ -1,8 +1,9 @@
-//! Remembers the MD5s of the keys and tags that a thread has used last.
+//! A per-thread cache for the MD5s of recently used keys and tags.
 //!
-//! A script or a transaction needs a key's slot to be routed, for each read and for the write, and
-//! the next request often has the same queue or hash. The cache is set-associative, and replaces the
-//! least recently used entry of a set, so the keys of single jobs do not push a queue's keys out.
+//! A script or a transaction needs a key's slot several times: for routing, for each read and for
+//! the write. The next request often uses the same queue or hash. The cache is set-associative, and
+//! replaces the least recently used entry of a set, so the keys of single jobs do not push a
+//! queue's keys out.
 
 use std::cell::RefCell;
 use std::hash::BuildHasher as _;
@@ -12,11 +13,11 @@ use hashring::Token;
 
 use crate::{slot_token_with, token_with};
 
-/// The scripts of a job queue use about two dozen keys.
+/// The number of sets in the cache. The scripts of a job queue use about two dozen keys.
 const SET_COUNT: usize = 16;
 const WAY_COUNT: usize = 4;
 
-/// Longer names are not kept, so a thread has 20 KiB at most.
+/// Longer names are not cached, so a thread's cache takes 20 KiB at most.
 const NAME_LEN_MAX: usize = 256;
 
 #[derive(Default)]
@@ -25,7 +26,7 @@ struct Entry {
     hash: u64,
     name: Vec<u8>,
     md5: u128,
-    /// The number of the last look-up that has used it. 0: the entry is free.
+    /// The number of the last look-up that used this entry, or 0 if the entry is free.
     used_at: u64,
 }
 
@@ -38,14 +39,14 @@ thread_local! {
     static CACHE: RefCell<Cache> = const { RefCell::new(Cache { sets: Vec::new(), look_up_count: 0 }) };
 }
 
-/// Returns the same as [`token_of`](crate::token_of).
+/// Like [`token_of`](crate::token_of), but uses the cache.
 #[must_use]
 #[inline]
 pub fn cached_token_of(name: &[u8]) -> Token {
     token_with(name, cached_md5_of)
 }
 
-/// Returns some token in the slot of a name. It takes no MD5 in a pinned database, and only that of
+/// Returns some token in the slot of a name. Computes no MD5 in a pinned database, and hashes only
 /// the tag if the name has one.
 #[must_use]
 #[inline]

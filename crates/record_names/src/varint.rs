@@ -1,8 +1,8 @@
 //! Numbers of variable length (unsigned LEB128): seven bits in each byte, the lowest first. The high
 //! bit says that another byte follows.
 //!
-//! The heads and pages of collections, the votes of transactions, keyspace events and the files of a
-//! history have their numbers in this form. These bytes are stored, so they must never change.
+//! This encoding is used in the heads and pages of collections, the votes of transactions, keyspace
+//! events and the files of a history. These bytes are stored, so the encoding must never change.
 
 /// Appends a number.
 #[inline]
@@ -14,7 +14,7 @@ pub fn put_number(mut number: u64, out: &mut Vec<u8>) {
     out.push(number.to_le_bytes()[0]);
 }
 
-/// Overwrites `place` with a number that has just so many bytes.
+/// Overwrites `place` with a number whose encoding is exactly as long as `place`.
 #[inline]
 pub fn overwrite_number(number: usize, place: &mut [u8]) {
     let last = place.len().saturating_sub(1);
@@ -30,7 +30,8 @@ pub fn number_len(number: u64) -> usize {
     (number | 1).ilog2() as usize / 7 + 1
 }
 
-/// Takes a number from the front of `bytes`. Returns `None` if it is cut off or has over ten bytes.
+/// Takes a number from the front of `bytes`. Returns `None` if the number is truncated or longer
+/// than ten bytes.
 #[inline(always)]
 pub fn take_number(bytes: &mut &[u8]) -> Option<u64> {
     // Nearly all numbers in the nodes of a collection have one or two bytes.
@@ -56,7 +57,7 @@ fn long_number(bytes: &[u8]) -> Option<(u64, &[u8])> {
     None
 }
 
-/// Appends bytes behind their length.
+/// Appends bytes, prefixed with their length.
 #[inline]
 pub fn put_bytes(bytes: &[u8], out: &mut Vec<u8>) {
     put_number(bytes.len() as u64, out);

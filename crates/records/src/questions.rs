@@ -1,12 +1,14 @@
-//! The one table of the *questions* that servers send each other, besides forwarded requests.
+//! The table of all *questions*: the requests that servers send each other, other than forwarded
+//! client requests.
 //!
-//! A row has a question's first word, and the number of arguments that may follow. Rows are grouped
-//! by the code that answers them. That code matches on its group's enum, so the compiler finds a
-//! question without an answer, and a word that is used twice. The file that a group names describes
-//! its arguments and answers.
+//! A row holds a question's first word, and the number of arguments that may follow. Rows are
+//! grouped by the code that answers them. That code matches on its group's enum, so the compiler
+//! detects a question without an answer, and a word that is used twice. Each group names the file
+//! that describes its arguments and answers.
 //!
-//! A [`PrimaryQuestion`] is routed like a read. All others are broadcast, and a server that does
-//! not know one answers with an empty array. A new question waits for a format level (R48).
+//! A [`PrimaryQuestion`] is routed like a read. All other questions are broadcast, and a server
+//! that does not know a question answers with an empty array. A new question may be used only from
+//! a new format level on (R48).
 
 use resp::Arg;
 
@@ -71,7 +73,7 @@ macro_rules! questions {
 questions! {
     /// A question for the primary of a slot: `execution/servers/answers.rs`.
     Primary(PrimaryQuestion) {
-        /// Lists the keys of its slots between two cursors.
+        /// Lists the keys of the primary's slots between two cursors.
         KeysFrom = (b"keysfrom", 4..),
         /// Lists the keys of one arc.
         Scan = (b"scan", 2..),
@@ -79,9 +81,9 @@ questions! {
         AnyKey = (b"anykey", _),
         /// Counts the keys of each slot.
         SlotSizes = (b"slotsizes", _),
-        /// Waits until its early replies are committed.
+        /// Waits until the writes that the primary has answered early are committed.
         SyncedTerms = (b"syncedterms", 1),
-        /// Counts the fewest replicas of any slot.
+        /// Returns the smallest number of replicas that any slot has.
         ReplicaCount = (b"replicacount", 0),
         /// Searches an index.
         Search = (b"search", 1..),
@@ -91,8 +93,8 @@ questions! {
         LoadScript = (b"script|load", 1..=2),
     }
 
-    /// A question about a server's Redis clients: `redis/peers/exchange.rs` for the first three,
-    /// and `redis/peers/requests.rs`.
+    /// A question about a server's Redis clients. `redis/peers/exchange.rs` answers the first
+    /// three, and `redis/peers/requests.rs` the others.
     Clients(ClientsQuestion) {
         /// Delivers messages.
         Publish = (b"publish", _),
@@ -106,7 +108,7 @@ questions! {
         Subscriptions = (b"subscriptions", _),
         /// Describes the server as a master for Sentinel clients.
         Candidate = (b"candidate", _),
-        /// Says where clients reach the server.
+        /// Returns the addresses at which clients reach the server.
         Addresses = (b"addresses", _),
         /// Reports the sender's key counts.
         KeyCounts = (b"key-counts", _),
@@ -122,13 +124,14 @@ questions! {
         PasswordCounts = (b"password-counts", _),
         /// Reads the next page of an aggregation's cursor.
         CursorRead = (b"cursor-read", _),
-        /// Deletes such a cursor.
+        /// Deletes an aggregation's cursor.
         CursorDelete = (b"cursor-delete", _),
         /// Limits another question to the connections that its client may see.
         Within = (b"within", 2..),
     }
 
-    /// A question about the settings, which passes the fence: `execution/delivery/questions.rs`.
+    /// A question about the settings, which is answered even if the sender is behind the fence:
+    /// `execution/delivery/questions.rs`.
     Settings(SettingsQuestion) {
         /// Makes the server reread the settings.
         Changed = (b"eviction-changed", 0),
@@ -142,11 +145,11 @@ questions! {
     Cache(CacheQuestion) {
         /// Reports the server's data, disk and memory.
         Report = (b"eviction-report", 0),
-        /// Says how little some keys are used.
+        /// Reports the coldness of some keys: how little they are used.
         Coldness = (b"coldness", 1),
         /// Names the key that gets most requests.
         HotKey = (b"hot-key", 0),
-        /// Says whether a client has tracked keys recently.
+        /// Reports whether a client has tracked keys recently.
         TrackingUsed = (b"tracking-used", 0),
     }
 
@@ -168,7 +171,7 @@ questions! {
         Frame = (b"feed", 1),
         /// Exchanges the setting of keyspace events.
         Setting = (b"setting", 1),
-        /// Takes a step of a compaction.
+        /// Executes a step of a compaction.
         Compact = (b"compact", 1..=2),
     }
 }

@@ -1,16 +1,17 @@
-//! Records, and the states of a key that a request sees and makes.
+//! Records, and the states of a key that a request reads and writes.
 
 use std::sync::Arc;
 
 use bitcask::{Lsn, Request};
 
-/// Bytes that are shared between a record's uses in memory: for the disk and for each peer.
+/// Reference-counted bytes, which a record's uses in memory share: the write to disk, and the
+/// message to each peer.
 pub type Bytes = Arc<[u8]>;
 
 /// A record: the entry of a write in its slot's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// Its position in its slot's order.
+    /// The record's position in its slot's order.
     pub lsn: Lsn,
     /// The key. Empty if the record only carries a request id.
     pub key: Bytes,
@@ -23,7 +24,7 @@ pub struct Record {
 }
 
 impl Record {
-    /// Approximate bytes of a record besides its key and value: lsn, lengths, request id.
+    /// The approximate size of a record besides its key and value: lsn, lengths, request id.
     pub const HEAD_LEN: usize = 48;
 
     /// Returns a tombstone without a request id.
@@ -32,13 +33,13 @@ impl Record {
         Self { lsn, key, value: None, expires_at_ms: None, request: None }
     }
 
-    /// Returns its approximate number of bytes in memory and on the network.
+    /// Returns the record's approximate size in memory and on the network, in bytes.
     #[must_use]
     pub fn byte_len(&self) -> usize {
         Self::HEAD_LEN + self.key.len() + self.value.as_ref().map_or(0, |value| value.len())
     }
 
-    /// Returns whether it only carries a request id.
+    /// Returns whether the record only carries a request id.
     #[must_use]
     pub fn is_request_only(&self) -> bool {
         self.key.is_empty()
@@ -48,15 +49,16 @@ impl Record {
 /// The facts about a key's newest published record that are kept in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// Its lsn.
+    /// The record's lsn.
     pub lsn: Lsn,
-    /// Whether it is a value that can be read, and not a tombstone or an expired value.
+    /// Whether the record is a readable value, rather than a tombstone or an expired value.
     pub is_live: bool,
 }
 
 impl Entry {
-    /// Returns a key's version, given its newest record. Without a value it is at least the slot's
-    /// `horizon`: after a restart an old tombstone may stand for a newer one that has vanished (R45).
+    /// Returns a key's version, given its newest record. The version of a key without a value is at
+    /// least the slot's `horizon`, because after a restart an old tombstone may take the place of a
+    /// newer one that has vanished (R45).
     pub fn version(newest: Option<Self>, horizon: impl FnOnce() -> Lsn) -> Lsn {
         match newest {
             Some(it) if it.is_live || mutant!("an old tombstone taken for the last") => it.lsn,
@@ -66,27 +68,27 @@ impl Entry {
     }
 }
 
-/// The present value of a key.
+/// The current value of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Current<'a> {
     /// The value.
     pub value: &'a [u8],
-    /// When it expires, in milliseconds since 1970-01-01 UTC. `None` means never.
+    /// When the value expires, in milliseconds since 1970-01-01 UTC. `None` means never.
     pub expires_at_ms: Option<u64>,
-    /// The lsn of its record.
+    /// The lsn of the value's record.
     pub version: Lsn,
 }
 
 /// The new state of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NewState {
-    /// As before. Nothing is written.
+    /// The key is unchanged. Nothing is written.
     Same,
     /// A value.
     Value {
         /// The value.
         value: Vec<u8>,
-        /// When it expires, in milliseconds since 1970-01-01 UTC. `None` means never.
+        /// When the value expires, in milliseconds since 1970-01-01 UTC. `None` means never.
         expires_at_ms: Option<u64>,
     },
     /// No value.

@@ -21,7 +21,7 @@ pub enum Refusal {
     Failed,
     /// This server's disk has failed or cannot be read, and no other server has the slot.
     Broken,
-    /// The present values of the keys have too many bytes to be read together.
+    /// The keys' current values are too large to be read together.
     TooLarge,
     /// The client has already made a request with a higher number.
     OldRequest,
@@ -30,20 +30,24 @@ pub enum Refusal {
     /// The update uses keys of other slots or takes long, so it must run as a transaction. No earlier
     /// try of it has been executed, or will be.
     NeedsLocks,
-    /// The update uses keys of several slots, and its run cannot leave for a batch.
+    /// The update uses keys of several slots, and cannot be handed over to a batch.
     CrossSlot,
-    /// Long work that makes progress has a key, or a drain waits for a merge: try again until then.
+    /// A key is held by long work that is making progress, or a drain waits for a merge: keep
+    /// trying until that ends.
     Occupied,
-    /// The update's keys and the values that it reads have over 1 GiB.
+    /// The update's keys and the values that it reads exceed 1 GiB.
     TooMuchUsed,
     /// The update changes more than `CHANGES_LEN_MAX` bytes in one
     /// slot.
     SlotOverflow,
-    /// The update's keys and values do not fit into its coordinator's memory. It never travels.
+    /// The update's keys and values do not fit into its coordinator's memory. This refusal is never
+    /// sent between servers.
     NoMemory,
-    /// The same as [`NeedsLocks`](Self::NeedsLocks), with the reason why the run has left its way.
+    /// Like [`NeedsLocks`](Self::NeedsLocks), with the reason why the run has left its execution
+    /// path.
     Left(Exit),
-    /// An earlier write of the same pipeline has failed (R183). It never travels.
+    /// An earlier write of the same pipeline has failed (R183). This refusal is never sent between
+    /// servers.
     AfterFailure,
 }
 

@@ -41,13 +41,13 @@ const LONG_WAIT_MAX: Duration = Duration::from_secs(25);
 /// costs a system call, so a try that only waits for its turn is spared it.
 const WAIT_UNCHECKED_MAX: Duration = Duration::from_millis(5);
 
-/// The most writes that a step checks and leaves waiting.
+/// The maximum number of writes that a step checks and leaves waiting.
 const PASSED_COUNT_MAX: usize = 256;
 
 /// Where an operation joins the queue, if it must wait.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum QueueAt {
-    /// The operation was admitted before, so those that wait now came after it.
+    /// The operation was admitted before, so the operations that wait now arrived after it.
     Front,
     Back,
 }
@@ -71,7 +71,7 @@ impl Requests {
         self.places_awaiting_turn(since).filter(move |(of, _)| *of == slot).map(|(_, key)| key)
     }
 
-    /// Returns those keys for all slots, each with its slot.
+    /// Like `keys_awaiting_turn`, for all slots. Returns each key with its slot.
     pub(crate) fn places_awaiting_turn(
         &self,
         since: Time,
@@ -110,7 +110,7 @@ impl Server {
     fn begin_admitted(&mut self, waiting: Waiting, index: usize, cx: &mut Context<'_>) -> bool {
         let Waiting { slot, operation, since, sender, may_run_long, awaited } = waiting;
         let op = operation.op;
-        // Nobody would get the element of a pop whose client has gone while it waited (R57). The
+        // If a pop's client has gone while the pop waited, its element would be lost (R57). The
         // refusal is final, so that the router does not try again.
         let has_waited = awaited.is_some() || cx.now.since(since) > WAIT_UNCHECKED_MAX;
         if has_waited && operation.is_abandoned() {
@@ -222,7 +222,7 @@ impl Server {
                 continue;
             }
 
-            // Any other begins now, or is refused.
+            // Any other operation begins now, or is refused.
             let Some(waiting) = self.requests.credit_queue.remove(index) else { return };
             if begins {
                 let waits_again = self.begin_admitted(waiting, index, cx);

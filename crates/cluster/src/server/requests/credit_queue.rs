@@ -1,5 +1,5 @@
-//! Keeps waiting operations in the order of their arrival, and says which of them may not pass each
-//! other. They wait for credit, for a turn or for a locked key. The queue limits their number and
+//! The queue of operations that wait for credit, for a turn or for a locked key. It keeps them in
+//! order of arrival, determines which of them may not pass each other, and limits their number and
 //! their bytes.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -9,9 +9,10 @@ use crate::event::{Ask, OpId};
 use crate::server::txn::Awaited;
 use crate::types::{SlotId, Time};
 
-/// The most writes that may wait: a full batch from each of 512 clients.
+/// The maximum number of writes that may wait: a full batch from each of 512 clients.
 const COUNT_MAX: usize = 65_536;
-/// The most bytes of their keys and values: twice what the input buffers hold by default.
+/// The maximum bytes of the waiting writes' keys and values: twice what the input buffers hold by
+/// default.
 const LEN_MAX: usize = 512 << 20;
 
 /// An operation that has not begun, or must begin again.

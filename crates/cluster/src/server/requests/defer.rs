@@ -130,8 +130,8 @@ impl Server {
         }
     }
 
-    /// Resumes all operations whose wait is over. One that has timed out starts too, and is refused
-    /// if its slot is still not served.
+    /// Resumes all operations whose wait is over. An operation that has timed out starts too, and
+    /// is refused if its slot is still not served.
     pub(crate) fn end_waits(&mut self, cx: &mut Context<'_>) {
         for slot in
             [self.requests.deferred_writes.slots(), self.requests.deferred_reads.slots()].concat()

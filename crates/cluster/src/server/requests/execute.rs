@@ -43,7 +43,7 @@ struct RequestRecords {
 }
 
 impl Server {
-    /// Returns how many short writes have had this exit, and so must run in another way.
+    /// Returns how many short writes have left for another execution path for the reason `why`.
     #[must_use]
     pub fn exit_count(&self, why: Exit) -> u64 {
         self.requests.exit_counts.get(&why).copied().unwrap_or(0)
@@ -321,7 +321,8 @@ impl Server {
     }
 }
 
-/// Returns the head that stands for an update's reply, if that is the string in a single page.
+/// If an update replies with a string that lies in a single page, returns the string's head, which
+/// is kept instead of the reply.
 fn head_for_reply<'c>(compute: &dyn Compute, changes: &'c [KeyChange]) -> Option<&'c [u8]> {
     if !compute.replies_with_string() {
         return None;

@@ -17,8 +17,8 @@
 //! When a share is used up, merges usually free it again in a moment. So the refusal is at first
 //! one that routers retry, which slows the clients down to the pace of merges.
 //!
-//! Each lease renewal of a full server tells a primary how many bytes of drains it may send until
-//! the next renewal.
+//! Each lease renewal from a full server tells a primary how many bytes of drains that primary may
+//! send until the next renewal.
 
 use std::time::Duration;
 
@@ -40,14 +40,16 @@ const FORGOTTEN_AFTER: Duration = Duration::from_secs(60);
 /// server's lock for long.
 const COMPARED_COUNT_MAX: usize = 1024;
 
-/// A stored record that is this much longer than its replacement is not read for its exact length.
+/// If a stored record is this much longer than its replacement, it is not read to find its exact
+/// length.
 const CLEARLY_LONGER_LEN: usize = 4096;
 
 /// A disk's share for drains is divided among at most this many primaries. It is rare that more
-/// drain at once.
+/// primaries drain at once.
 const SHARING_COUNT_MAX: usize = 4;
 
-/// A period in which no drain of a slot has fitted into the share: its first and last refusal.
+/// A period in which no drain of a slot has fitted into the share for drains, with the times of its
+/// first and last refusal.
 #[derive(Debug)]
 pub(super) struct Shortage {
     since: Time,
@@ -90,7 +92,7 @@ impl Server {
         self.requests.can_evict = can_evict;
     }
 
-    /// Notes since when this server's disk, or that of any peer, has been full.
+    /// Records since when this server's disk, or any peer's disk, has been full.
     pub(crate) fn watch_full_disks(&mut self, now: Time, storage: &dyn Storage) {
         if storage.is_full() || self.has_full_peer() {
             self.requests.full_since.get_or_insert(now);
@@ -142,8 +144,8 @@ impl Server {
             let changes_only_settings =
                 changes.clone().map(|change| record_names::key_in(change.key)).eq([settings]);
             let len = (extra_len + changes.map(ChangeSize::record_len).sum::<usize>()) as u64;
-            // Full memory leaves drains no bytes. A new value of the settings takes no memory, and
-            // may be what lets an application's clients in again (R160).
+            // When memory is full, drains get no bytes. But a new value of the settings takes no
+            // memory, and may be the change that lets an application's clients in again (R160).
             let is_exempt = left_len == 0 && changes_only_settings;
             if len > left_len && !is_exempt {
                 return Err(self.note_shortage(slot));

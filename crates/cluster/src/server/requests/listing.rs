@@ -11,8 +11,9 @@
 //! lack a key whose value has expired while a write that renews it is pending (R76). The list
 //! judges expiry by the time of the mark, because no later write renews what had expired by then.
 //!
-//! A listing that is locked also waits for the pending writes of its keys. They have been executed,
-//! so they come before its transaction although nobody has been told (R193).
+//! A locked listing also waits for the pending writes of its keys. Those writes have been executed,
+//! so they are ordered before the listing's transaction, although they are not acknowledged yet
+//! (R193).
 //!
 //! A slot with a stuck vote (R42) is refused, and never listed without that vote.
 
@@ -23,7 +24,7 @@ use crate::server::server_machine::Server;
 use crate::storage::Storage;
 use crate::types::{Lsn, SlotId, Time};
 
-/// The beginning of a list of a slot's keys.
+/// Marks the point at which a listing of a slot's keys began.
 #[derive(Clone, Copy, Debug)]
 pub struct ListMark {
     /// The slot.

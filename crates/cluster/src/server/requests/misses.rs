@@ -18,7 +18,7 @@ use crate::server::txn::{Awaited, Intent};
 use crate::storage::Storage;
 use crate::types::{Bytes, Lsn, Record, SlotId};
 
-/// Returns whether a key's published value has expired so lately that it may still be renewed.
+/// Returns whether a key's published value has expired so recently that it may still be renewed.
 pub(crate) fn has_just_expired(slot: SlotId, key: &[u8], storage: &dyn Storage) -> bool {
     let deadline = storage.expires_at_ms(slot, key);
     deadline.is_some_and(|at_ms| expiry::has_just_expired(at_ms, storage.now_ms()))

@@ -2,8 +2,8 @@
 //! head and page is written once for all of them.
 //!
 //! An *open batch* is an overlay on its slot's records. Only the requests that join it see its
-//! changes, and none of them is answered before the batch is committed. So for everybody else the
-//! batch takes effect when it is *sealed*. `sealing` decides when that is.
+//! changes, and none of them is answered before the batch is committed. So for all other requests
+//! the batch takes effect when it is *sealed*. `sealing` decides when that is.
 
 use std::collections::BTreeMap;
 
@@ -20,8 +20,8 @@ use crate::types::{Bytes, Lsn, Record, Request, SlotId};
 use crate::update::{Current, NewState};
 use crate::write::Durability;
 
-/// The version of a key that an earlier request of the same batch has changed. It is above all that
-/// a client has seen, so `WATCH` fails also if the old value was restored.
+/// The version of a key that an earlier request of the same batch has changed. It is above every
+/// version that a client has seen, so `WATCH` fails even if the old value was restored.
 pub(crate) const UNCOMMITTED: Lsn = Lsn(u64::MAX);
 
 /// The bytes that each request counts besides its changes and its reply. This limits the number of
@@ -61,7 +61,7 @@ pub(crate) struct OpenBatch {
 pub(crate) enum OpenChange {
     /// A run has computed the state. It is copied into a record only if it is the key's last.
     Computed(NewState),
-    /// A put has brought the value, which its record will share.
+    /// A put has supplied the value, which the record will share without a copy.
     Put { value: Bytes, expires_at_ms: Option<u64> },
 }
 
@@ -152,7 +152,7 @@ impl OpenBatch {
         self.changes.keys()
     }
 
-    /// Returns whether the batch has this request, or a later one of its client.
+    /// Returns whether the batch contains this request, or a later request of the same client.
     pub(super) fn has_seen(&self, request: RequestId) -> bool {
         self.requests.get(&request.client).is_some_and(|(last, _)| last.number >= request.number)
     }
@@ -179,7 +179,7 @@ impl OpenBatch {
         self.set(&key, || key.clone(), OpenChange::Put { value, expires_at_ms });
     }
 
-    /// Makes a write the last of its client.
+    /// Records a write as the last of its client.
     pub(super) fn remember(&mut self, request: RequestId, entry: Request) {
         self.requests.insert(request.client, (request, entry));
     }

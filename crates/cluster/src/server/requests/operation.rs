@@ -17,7 +17,7 @@ pub(crate) struct ClientOperation {
     pub(crate) durability: Durability,
 }
 
-/// How an operation that was not refused goes on.
+/// The state of an operation that has begun without being refused.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Begun {
     /// The operation has ended, and this reply must be sent.

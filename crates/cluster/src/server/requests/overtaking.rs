@@ -1,8 +1,8 @@
 //! Keeps writes from overtaking one that was refused and will be tried again (R30, R46).
 //!
 //! A router cannot repeat a command once a later write of its slot may have been executed. So the
-//! writes behind a refused one are refused too. So are those behind an update that is refused for
-//! good, because the router may have to halt them (R183).
+//! writes behind a refused write are refused too. The same holds behind an update that is refused
+//! permanently, because the router may have to halt those writes (R183).
 //!
 //! A write that is refused in this way is *diverted*. A router sends a client's writes in *rounds*,
 //! and a request number divided by `REPLY_COUNT` names the round. A diverted write stops only the
@@ -15,9 +15,9 @@ use crate::server::server_machine::Server;
 use crate::txn::ledger::REPLY_COUNT;
 use crate::types::{SlotId, Time};
 
-/// For how many calls of `forget_old_diversions` the writes behind a diverted one are refused.
-/// There are ten calls a second. A time limit would not do: on a busy computer the step of the
-/// diverted script can itself take a second, and the next write waits for that step.
+/// The writes behind a diverted write are refused for this many calls of `forget_old_diversions`,
+/// which is called ten times a second. A time limit would not work: on a busy computer the step of
+/// the diverted script can itself take a second, and the next write waits for that step.
 const DIVERTED_CHECK_COUNT: u8 = 10;
 
 /// A client's write that was sent back to its router.
