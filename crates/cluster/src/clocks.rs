@@ -1,7 +1,8 @@
-//! The time of day by which values expire: one wrong clock must destroy nothing (R29).
+//! Derives the time of day by which values expire from the clocks of several servers, so that one
+//! wrong clock destroys no data (R29).
 //!
-//! Each clock is kept as its *offset* from this server's monotonic clock. An offset stays true when
-//! its server falls silent, and it does not follow a jump of this server's own time of day.
+//! Each clock is stored as its *offset* from this server's monotonic clock. An offset stays valid
+//! when its server falls silent, and it is not affected by a jump of this server's own time of day.
 //!
 //! | this server knows | reads, conditions and deadlines use | merges use |
 //! |---|---|---|
@@ -9,7 +10,8 @@
 //! | none, and has no peers | its own clock | its own clock, but a jump forward only after an hour |
 //! | none yet | its own clock | no clock for an hour: nothing expires |
 //!
-//! Of an even number of clocks the lower one is the median, because a late expiry loses nothing.
+//! With an even number of clocks, the lower of the two middle ones is the median, because a late
+//! expiry loses nothing.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,20 +25,20 @@ use crate::types::{ServerId, Time};
 /// clocks a hundred times closer.
 pub const SKEW_MAX_MS: u64 = 1000;
 
-/// How long merges distrust a clock that nobody confirms, and how long the clock of a silent peer
-/// counts. People notice a wrong clock in less time, and disks do not fill up in it.
+/// How long merges distrust a clock that no peer confirms, and how long the clock of a silent peer
+/// still counts. People notice a wrong clock in less time, and disks do not fill up in this time.
 const HOLD: Duration = Duration::from_secs(3600);
 
-/// How long a peer's clock must seem to have gone back before that is believed. A heartbeat that
-/// was delayed looks the same.
+/// How long a peer's clock must appear to have gone back before this server believes it, because a
+/// delayed heartbeat looks the same.
 const SETTLE: Duration = Duration::from_secs(2);
 
-/// The clocks that a server goes by, as offsets from its monotonic clock in milliseconds.
+/// The clocks that a server uses, as offsets from its monotonic clock in milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AgreedTime {
     /// The median of all clocks, if a peer's clock is known.
     pub median_ms: Option<i64>,
-    /// The clock that merges must not run ahead of. Without one they expire nothing.
+    /// The clock that merges must not run ahead of. If it is `None`, merges expire nothing.
     pub trusted_ms: Option<i64>,
 }
 
@@ -46,7 +48,8 @@ pub(crate) struct Clocks {
     peers: BTreeMap<ServerId, PeerClock>,
     own_ms: Option<i64>,
     agreed: AgreedTime,
-    /// Since when the own clock has been ahead of the trusted one, with no peer to judge it.
+    /// Since when this server's own clock has been ahead of the trusted clock, with no peer to
+    /// check it against.
     ahead_since: Option<Time>,
 }
 
@@ -54,7 +57,7 @@ pub(crate) struct Clocks {
 struct PeerClock {
     offset_ms: i64,
     heard_at: Time,
-    /// Since when all readings were lower, and the highest of them.
+    /// Since when all readings have been below `offset_ms`, and the highest of those readings.
     lower: Option<(Time, i64)>,
 }
 
@@ -63,7 +66,7 @@ fn offset_ms(now: Time, wall_ms: u64) -> i64 {
     wall_ms.cast_signed().saturating_sub((now.0 / 1_000_000).cast_signed())
 }
 
-/// Returns what the clock with this offset shows.
+/// Returns the time that the clock with this offset shows.
 fn shown_ms(now: Time, offset_ms: i64) -> u64 {
     (now.0 / 1_000_000).saturating_add_signed(offset_ms)
 }
@@ -78,7 +81,7 @@ impl AgreedTime {
         if agreed_time::uses_own_clock(is_near) { wall_ms } else { median_ms }
     }
 
-    /// Returns the time for merges, which remove expired values for good.
+    /// Returns the time for merges, which remove expired values permanently.
     #[must_use]
     pub fn merge_ms(self, now: Time, wall_ms: u64) -> u64 {
         let limit_ms = |trusted| shown_ms(now, trusted).saturating_add(SKEW_MAX_MS);
@@ -114,13 +117,13 @@ impl Clocks {
         self.own_ms = Some(offset_ms(now, wall_ms));
     }
 
-    /// Returns whether this server has a clock that no peer's clock has judged yet.
+    /// Returns whether this server's clock has not been checked against any peer's clock yet.
     pub(crate) fn is_unchecked(&self) -> bool {
         self.own_ms.is_some() && self.peers.is_empty()
     }
 
-    /// Returns the clocks to go by, if they have changed. A server `is_alone` if no other server
-    /// has copies of its data.
+    /// Returns the clocks to use, if they have changed. A server `is_alone` if no other server has
+    /// copies of its data.
     pub(crate) fn agree(&mut self, now: Time, is_alone: bool) -> Option<AgreedTime> {
         let own_ms = self.own_ms?;
         self.peers.retain(|_, clock| now.since(clock.heard_at) < HOLD);

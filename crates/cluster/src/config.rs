@@ -1,7 +1,8 @@
-//! The times and limits of a server, and the relations between them that keep leases safe.
+//! The timing settings and limits of a server, and the relations between them that keep leases
+//! safe. In the picture, P is a primary and B is one of its replicas.
 //!
 //! ```text
-//! P sends a beacon   t ─────────────── t+L          P may serve reads until here
+//! P sends a renewal  t ─────────────── t+L          P may serve reads until here
 //! B receives it        r ─────────────────── r+G    B asks for P's removal only after here; r ≥ t
 //! P's last grant of a read lease, at t+L at the latest, answers a message sent before: it ends before t+L+L'
 //! ```
@@ -9,29 +10,33 @@
 //! So with G ≥ L + L' + margin every lease ends before another server can serve. The margin covers clocks that run up to 1 % fast
 //! or slow, and the time between checking a lease and acting on it.
 //!
-//! B may ask sooner if P refuses connections or is stalled: after r + L + margin, where r is the last beacon that B answered with a
-//! grant (R27). P's read leases may then still run, but their holders stay members and learn of the new primary before it serves.
+//! B may ask sooner if P refuses connections or is stalled: after r + L + margin, where r is the
+//! last lease renewal that B answered with a grant (R27). P's read leases may then still run, but
+//! their holders stay members and learn of the new primary before it serves.
 
 use std::time::Duration;
 
 /// Settings of a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// Time between two beacons to a peer.
+    /// The time between two lease renewals to a peer.
     pub beacon_every: Duration,
-    /// L: how long a primary lease lasts after the beacon that it answers.
+    /// L: how long a primary's lease lasts, counted from the lease renewal that its grant answers.
     pub lease: Duration,
-    /// L': how long a read lease lasts after the beacon that it answers.
+    /// L': how long a read lease lasts, counted from the lease renewal that its grant answers.
     pub read_lease: Duration,
-    /// G, the grace: how long a primary may be silent before a backup requests its replacement.
+    /// G, the failure timeout: how long a primary may be silent before a replica requests its
+    /// replacement.
     pub grace: Duration,
-    /// How long a backup may be silent before its primary requests its removal.
+    /// How long a replica may be silent before its primary requests its removal.
     pub silence_max: Duration,
     /// How long a peer that sends heartbeats may make no progress before it is accused (R16).
     pub stall: Duration,
-    /// How long a backup without heartbeats may leave a record unacknowledged before it is accused.
+    /// How long a replica that sends no heartbeats may leave a record unacknowledged before it is
+    /// accused.
     pub prepare_max: Duration,
-    /// The bytes that may be on their way to a peer, however slow it is (R26).
+    /// The minimum send window: the bytes that may be in flight to a peer, however slow it is
+    /// (R26).
     pub window_len_min: usize,
     /// Whether data counts as durable when it is written, before any sync.
     pub is_durable_when_written: bool,
@@ -39,7 +44,8 @@ pub struct Config {
     pub is_standalone: bool,
     /// How long to wait before a connection or a request is tried again.
     pub retry_every: Duration,
-    /// How often the ECS is told the writes of this server's clients to pinned slots (R196).
+    /// How often this server reports to the ECS how many writes its clients have sent to pinned
+    /// slots (R196).
     pub write_report_every: Duration,
     /// Bytes a second that all transfers of this server send together.
     pub move_rate: u64,
@@ -47,25 +53,30 @@ pub struct Config {
     pub transfer_count_max: usize,
     /// Approximate bytes in one chunk of a transfer.
     pub chunk_len: usize,
-    /// The copy of a slot with more bytes sends chunks ahead, and reports its progress (R109).
+    /// The transfer of a slot with more bytes than this sends chunks ahead, and reports its
+    /// progress (R109).
     pub large_slot_len: u64,
     /// About how many records are in one part of a comparison of two copies (R81).
     pub compared_count_max: usize,
-    /// How many writes of one slot may wait for their commit; an atomic batch is one. Further ones are refused.
+    /// How many writes of one slot may wait for their commit. An atomic batch counts as one write.
+    /// Further writes are refused.
     pub pending_count_max: usize,
-    /// The most bytes of these writes. The last one may exceed it.
+    /// The maximum bytes of a slot's writes that wait for their commit. The last write may exceed
+    /// this limit.
     pub pending_len_max: usize,
     /// How long a client may be silent in a slot before its last request there is forgotten (R24).
     pub request_age: Duration,
-    /// So many clients of a slot are remembered for that long. The others' age is shorter.
+    /// How many clients of a slot are remembered for the full `request_age`. Further clients are
+    /// forgotten sooner.
     pub lasting_request_count: usize,
-    /// How long tombstones are kept after their commit, at least. While a copy is missing they are kept ten times as long.
+    /// The minimum time for which tombstones are kept after their commit. While a copy is missing
+    /// they are kept ten times as long.
     pub tombstone_age: Duration,
 }
 
 impl Config {
-    /// The smallest margin between the end of a lease and the moment when another server may act on it: a hundredth of the
-    /// longest interval for differing clocks, and the rest for scheduling.
+    /// The smallest margin between the end of a lease and the time when another server may act on
+    /// it. A hundredth of the longest interval allows for clock drift, and the rest for scheduling.
     pub const MARGIN_MIN: Duration = Duration::from_millis(50);
 
     /// Returns the margin that L, L' and G leave for clocks and scheduling.
@@ -82,7 +93,7 @@ impl Config {
     /// Checks the relations between the times that keep leases safe.
     ///
     /// # Errors
-    /// Names the relation that does not hold.
+    /// The relation that does not hold.
     pub fn check(&self) -> Result<(), ConfigError> {
         let margin_min = Self::MARGIN_MIN.max(self.grace / 20);
         if self.beacon_every.is_zero() || self.beacon_every * 2 > self.lease.min(self.read_lease) {
@@ -119,10 +130,10 @@ impl Default for Config {
             chunk_len: 64 << 10,
             large_slot_len: 1 << 20,
             pending_count_max: 16_384,
-            // Four values of the greatest length. All of them may be read at once for a learner.
+            // Four values of the maximum length. All of them may be read at once for a learner.
             pending_len_max: 64 << 20,
             request_age: Duration::from_secs(3600),
-            // They take 80 KiB.
+            // The entries of this many clients take 80 KiB.
             lasting_request_count: 1024,
             tombstone_age: Duration::from_secs(60),
         }
@@ -132,14 +143,14 @@ impl Default for Config {
 /// A relation between the times that does not hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConfigError {
-    /// Two beacons must fit into each lease.
+    /// Two lease renewals must fit into each lease.
     Beacon,
-    /// The grace must outlast both leases and a margin.
+    /// The failure timeout (`grace`) must outlast both leases and a margin.
     Grace {
         /// The required margin.
         margin_min: Duration,
     },
-    /// The silence before a backup's removal must outlast its read lease and a margin.
+    /// The silence before a replica's removal must outlast its read lease and a margin.
     Silence {
         /// The required margin.
         margin_min: Duration,

@@ -97,7 +97,7 @@ pub fn key_of(name: &[u8]) -> &[u8] {
 /// The key in [`SYSTEM_DATABASE`] that holds the settings which all servers share.
 pub const SETTINGS_KEY: &[u8] = b"e";
 
-/// Does the same as [`key_in`], except for the keys that servers keep in [`SYSTEM_DATABASE`].
+/// Like [`key_in`], but rejects the keys that servers keep in [`SYSTEM_DATABASE`].
 #[must_use]
 #[inline]
 pub fn users_key_in(name: &[u8]) -> Option<(u8, &[u8])> {

@@ -128,14 +128,14 @@ impl Server {
     fn reads_until(&self, slot: SlotId) -> Result<Time, Refusal> {
         let Some(local) = self.local_slot(slot) else { return Err(Refusal::NotResponsible) };
         // A server with a failed disk has asked to be removed, and its successor does not wait for
-        // its leases. If no other server has the slot, this one may continue to read, because
+        // its leases. If no other server has the slot, this server may continue to read, because
         // committed records are durable (P8).
         if self.disk.has_failed() && !self.is_only_member(slot) {
             return Err(Refusal::Failed);
         }
 
         // A copy serves nothing while this server has asked to drop it as damaged, or while it may
-        // lack records and awaits a comparison with another member's.
+        // lack records and awaits a comparison with another member's copy.
         let is_unverified = self.is_unverified(slot) && !mutant!("an unverified replica reads");
         if self.membership.is_resigning(slot) || is_unverified {
             return Err(match local.primary() {

@@ -1,11 +1,12 @@
-//! Answers a repeated request with its first result, so that it is done once (R24, R47).
+//! Answers a repeated request with its first result, so that the request is executed only once
+//! (R24, R47).
 //!
-//! A slot remembers each client's last request with its outcome. An update's reply is packed into
-//! that entry, or has a record of its own. The record of a `GETEX` may have only the head of its
-//! string, whose page is then read again.
+//! A slot remembers each client's last request, with its outcome, in a request entry. An update's
+//! reply is packed into that entry, or is kept in a record of its own. The record for a `GETEX` may
+//! hold only the head of its string, whose page is then read again.
 //!
-//! Of two entries of a client, the one with the higher lsn wins. Entries count as memory of keys,
-//! and a client can release its own with `forget`.
+//! If a client has two entries, the entry with the higher lsn wins. Entries count as memory of
+//! keys, and a client can release its own with `forget`.
 
 use record_names::SinglePage;
 
@@ -22,7 +23,7 @@ use crate::txn::ledger;
 use crate::types::{Bytes, Lsn, SlotId};
 use crate::update::Compute;
 
-/// The result of a request that has come before.
+/// The result of a request that the slot has seen before.
 pub(super) struct KnownOutcome {
     pub(super) reply: Reply,
     /// The record that must be committed before the reply is sent.

@@ -14,8 +14,9 @@
 //! | before a tick, a map, and any other event that is not a part of each write | the same, so nothing else needs to know of open batches |
 //! | at [`Budget::batch_len`] bytes in all slots | credit is charged only for what is sent (R26) |
 //!
-//! Only two questions come without an event, and must look at open batches: the beginning of a list
-//! of keys (`listing`), and the confirmation of a fence (`membership/fence_waits.rs`).
+//! Only two queries arrive without an event, and so must take open batches into account: the
+//! beginning of a listing of keys (`listing`), and the confirmation of a fence
+//! (`membership/fence_waits.rs`).
 
 use records::budget::Budget;
 
@@ -41,15 +42,15 @@ pub(super) enum Sharing {
 /// How many writes have shared their batches at a primary.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BatchCounts {
-    /// The sealed batches that have had several requests.
+    /// The number of sealed batches that contained several requests.
     pub shared_count: u64,
-    /// The requests of those batches.
+    /// The number of requests in those shared batches.
     pub member_count: u64,
     /// The requests in batches that are open now.
     pub waiting_count: u64,
 }
 
-/// Returns whether an event can be handled beside open batches. These are the events that each
+/// Returns whether an event can be handled while batches are open. These are the events that every
 /// write causes. None of them changes a role, or writes to a slot that this server leads, except
 /// through an operation.
 pub(crate) fn leaves_batches_open(event: &Event) -> bool {
@@ -88,14 +89,15 @@ impl Server {
         self.requests.open_batches.change(slot, change);
     }
 
-    /// Returns the lsn of the slot's last write that is not committed, be it open or pending.
+    /// Returns the lsn of the slot's last uncommitted write, which is either in the open batch or
+    /// pending.
     pub(crate) fn last_uncommitted(&self, slot: SlotId) -> Option<Lsn> {
         let open = self.open_batch(slot).map(|batch| batch.lsn);
         open.or_else(|| self.local_slot(slot)?.pending.last())
     }
 
-    /// Returns whether a write with this lsn is open or pending. The lsn of a batch that was
-    /// refused is neither, until the slot's next write gets it.
+    /// Returns whether a write with this lsn is in the open batch or pending. The lsn of a batch
+    /// that was refused is neither, until the slot's next write reuses it.
     pub(crate) fn awaits_commit_of(&self, slot: SlotId, lsn: Lsn) -> bool {
         !self.has_committed(slot, lsn) && self.last_uncommitted(slot) >= Some(lsn)
     }
@@ -108,8 +110,8 @@ impl Server {
         BatchCounts { waiting_count, ..self.requests.batch_counts }
     }
 
-    /// Decides whether a write may share a batch, and seals the slot's open batch unless the write
-    /// may join that one.
+    /// Decides whether a write may share a batch. Seals the slot's open batch unless the write may
+    /// join it.
     pub(super) fn prepare_batch(
         &mut self,
         slot: SlotId,
@@ -118,7 +120,8 @@ impl Server {
     ) -> Sharing {
         let sharing = self.sharing_of(slot, operation, cx.storage);
         if let Some(batch) = self.open_batch(slot) {
-            // Only appended records tell a repeated or a late request its outcome (R24).
+            // The outcome of a repeated or late request can be found only in appended records
+            // (R24).
             let is_repeated = operation.request().is_some_and(|request| batch.has_seen(request))
                 && !mutant!("a request executed again in its open batch");
             let has_same_durability = batch.durability == operation.durability
@@ -141,11 +144,12 @@ impl Server {
             Ask::Update { update, .. } => update.0.may_share_batch() && !update.0.is_retry(),
             // The events of a put depend on the record that it replaces.
             Ask::BlindPut { .. } => !self.has_notifications(),
-            // Their replies show or depend on the key's version.
+            // The replies of these operations show or depend on the key's version.
             Ask::Put { .. } | Ask::TimedPut { .. } | Ask::Delete { .. } => false,
             Ask::Get | Ask::Step(_) => false,
         };
-        // A standalone server commits at once. A full disk judges each request by itself (R65).
+        // A standalone server commits at once. On a full disk, each request is admitted separately
+        // (R65).
         let is_usual = !self.requests.open_batches.must_seal_at_once
             && !self.config.is_standalone
             && self.map.allows(Feature::SharedBatches)
@@ -169,8 +173,8 @@ impl Server {
         self.note_rest(slot);
     }
 
-    /// Seals the batch that a write has just joined if the write must be alone, and all batches if
-    /// they are large.
+    /// Seals the batch that a write has just joined, if the write may not share it. Seals all
+    /// batches if together they have grown too large.
     pub(super) fn seal_unless_shared(
         &mut self,
         slot: SlotId,
@@ -185,8 +189,9 @@ impl Server {
         }
     }
 
-    /// Returns whether the host must send [`Event::SealDue`]. It asks when it has given this state
-    /// machine all operations that have arrived, so that those share their batches.
+    /// Returns whether the host must send [`Event::SealDue`]. The host asks after it has given this
+    /// state machine all operations that have arrived, so that those operations share their
+    /// batches.
     #[must_use]
     #[inline]
     pub fn has_due_batch(&self) -> bool {
@@ -257,8 +262,8 @@ impl Server {
         self.reply_after_batch(slot, lsn, replies);
     }
 
-    /// Refuses the requests of a batch that could not be appended. Several requests are tried
-    /// again, so that each gets its own answer (R67).
+    /// Refuses the requests of a batch that could not be appended. If there are several requests,
+    /// they are retried, so that each gets its own answer (R67).
     fn refuse_batch(&mut self, batch: OpenBatch, refusal: Refusal, cx: &mut Context<'_>) {
         for request in batch.requests() {
             self.divert_request(Some(request));

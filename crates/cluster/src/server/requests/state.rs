@@ -57,7 +57,7 @@ pub(crate) struct Requests {
     pub(super) can_evict: bool,
     /// Since when a disk, here or at a peer, has been full at every tick.
     pub(super) full_since: Option<Time>,
-    /// How many short writes have had each exit.
+    /// How many short writes have left their execution path, by reason.
     pub(super) exit_counts: BTreeMap<Exit, u64>,
 }
 
@@ -105,7 +105,7 @@ impl Requests {
         self.has_turn = false;
     }
 
-    /// Records that the host makes the step that a waiting script has asked for.
+    /// Records that the host has granted the step that a waiting script asked for.
     pub(crate) fn note_turn_granted(&mut self) {
         self.wants_turn = false;
         self.wake_waiting();

@@ -123,7 +123,8 @@ impl Server {
         Some(done)
     }
 
-    /// Returns the slot's state if a write commits at once there, and `request` is no repetition.
+    /// Returns the slot's state if a write commits at once there, and `request` is not a
+    /// repetition.
     pub(super) fn unreplicated_slot(
         &mut self,
         slot: SlotId,

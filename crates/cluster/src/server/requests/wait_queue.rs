@@ -10,9 +10,10 @@ use crate::types::{Bytes, SlotId, Time};
 /// How long an operation may wait. This is shorter than the time after which clients look for
 /// another server.
 pub(super) const DEFER_MAX: Duration = Duration::from_millis(150);
-/// The most operations that may wait in one queue.
+/// The maximum number of operations that may wait in one queue.
 const COUNT_MAX: usize = 4096;
-/// The most bytes of their keys and values: one value of the greatest length, and some more.
+/// The maximum bytes of the waiting operations' keys and values: one value of the maximum length,
+/// and some more.
 const LEN_MAX: usize = 32 << 20;
 
 /// Waiting reads, or waiting writes, by slot and in the order of their arrival.
@@ -31,13 +32,13 @@ pub(super) struct WaitQueue {
 pub struct Waits {
     /// Operations that waited.
     pub count: u64,
-    /// The time that all of them waited together.
+    /// The sum of all waits.
     pub total: Duration,
-    /// The longest time.
+    /// The longest wait.
     pub longest: Duration,
-    /// The time that half of them did not exceed, rounded up to a millisecond.
+    /// The median wait, rounded up to a millisecond.
     pub median: Duration,
-    /// The time that 99 % of them did not exceed, rounded up to a millisecond.
+    /// The 99th percentile of the waits, rounded up to a millisecond.
     pub p99: Duration,
 }
 
@@ -164,8 +165,8 @@ impl WaitQueue {
 }
 
 impl UnservedSlots {
-    /// Records that a read has found a slot unreadable. Returns how long the slot has been so. That
-    /// time restarts if no read has asked for `DEFER_MAX`.
+    /// Records that a read has found a slot unreadable. Returns how long the slot has been
+    /// unreadable. That time restarts if no read has asked for `DEFER_MAX`.
     pub(super) fn note(&mut self, slot: SlotId, now: Time) -> Duration {
         let fresh = Unserved { since: now, asked_at: now };
         let unserved = self.0.entry(slot).or_insert(fresh);

@@ -65,8 +65,8 @@ impl Server {
         if begun == Err(Refusal::Stopped) {
             self.note_refused_update(slot, cx.now);
             if self.map.forms().closed.is_some() {
-                // The database is closed for a change of its form. It may reopen before the next
-                // write of this round arrives, which would then overtake this one (R30).
+                // The database is closed for a change of its placement. It may reopen before the
+                // next write of this round arrives, which would then overtake this write (R30).
                 self.divert_request(request);
             }
         }
@@ -148,9 +148,9 @@ impl Server {
         self.seal_unless_shared(slot, Sharing::Shared, &Budget::USUAL, cx);
     }
 
-    /// Checks that the database of a record's name is open, and has the form (pinned or spread) for
-    /// which the name was made. After a refusal the router makes the name again from its newest
-    /// map, and retries (R106).
+    /// Checks that the database of a record's name is open, and has the placement (pinned or
+    /// spread) for which the name was built. After a refusal the router builds the name again from
+    /// its newest map, and retries (R106).
     #[inline]
     pub(crate) fn check_form(&self, name: &[u8]) -> Result<(), Refusal> {
         if self.map.forms().admits(name) { Ok(()) } else { Err(Refusal::Stopped) }
@@ -182,8 +182,8 @@ impl Server {
 
     /// Returns how many complete copies a write needs (R150).
     ///
-    /// The need comes from the same map as the slot's members. Otherwise a primary could learn of a
-    /// removal first, and acknowledge a write alone.
+    /// The required number comes from the same map as the slot's members. Otherwise a primary could
+    /// learn of a removal first, and acknowledge a write alone.
     pub(crate) fn min_copies(&self) -> usize {
         self.map.min_copies(self.membership.chosen_min_copies())
     }

@@ -1,5 +1,5 @@
-//! Keeps a cluster's backup from holding half of a transaction, by cutting it at a moment without
-//! open votes (R49).
+//! Keeps a cluster's backup from containing half of a transaction, by cutting the backup at a time
+//! without open votes (R49).
 //!
 //! | step, finished at all servers before the next | needed for |
 //! |---|---|
@@ -8,12 +8,13 @@
 //! | each server seals its files | |
 //! | a copy is *whole* if it still may be read in the mark's epoch, and has had no vote since | safety |
 //!
-//! Only whole copies go into the backup. Suppose one has changes of a transaction. Then the
-//! transaction was committed before that copy was sealed, so its votes had reached all members of
-//! their slots before the last step. A whole copy has had no vote since its mark. So in every whole
-//! copy those votes are older than the mark, and resolved.
+//! Only whole copies go into the backup. Suppose a whole copy contains changes of a transaction.
+//! Then the transaction was committed before that copy was sealed, so its votes had reached all
+//! members of their slots before the last step. A whole copy has had no vote since its mark. So in
+//! every whole copy those votes are older than the mark, and resolved.
 //!
-//! A standalone server needs no pause: its one copy has the outcome of each of its votes (R69).
+//! A standalone server needs no pause, because its single copy contains the outcome of each of its
+//! votes (R69).
 
 use crate::server::replication::Newest;
 use crate::server::server_machine::Server;

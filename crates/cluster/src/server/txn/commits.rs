@@ -2,8 +2,8 @@
 //! whichever server fails. The home slot records the commit, and reports it to slots that ask (R41,
 //! R43).
 //!
-//! The home slot tells the others by itself only when its record is committed. Otherwise a failover
-//! could leave half of the transaction.
+//! The home slot notifies the other slots on its own initiative only after its record is committed.
+//! Otherwise a failover could leave half of the transaction.
 
 use super::ledger_records::{place_record, place_tombstone};
 use super::lock_table::{Committed, Holder};
@@ -67,22 +67,23 @@ impl Server {
         Ok(outcome)
     }
 
-    /// Ends an attempt's locks in its home slot. If it has voted there (R193), the vote keeps them
-    /// until it is resolved like any other.
+    /// Ends an attempt's locks in its home slot. If the attempt has voted there (R193), the locks
+    /// remain until that vote is resolved like any other.
     fn release_unvoted_locks(&mut self, home: SlotId, name: Name) {
         if self.transactions.tables.get(&home).is_none_or(|table| table.vote_of(name).is_none()) {
             self.release_locks(home, name);
         }
     }
 
-    /// Answers a commit that must not take effect any more, but may have done so before (R177).
+    /// Answers a commit that must no longer take effect, but may already have done so (R177).
     pub(super) fn recall_attempt(
         &mut self,
         slot: SlotId,
         commit: Commit,
         cx: &mut Context<'_>,
     ) -> Result<Outcome, Refusal> {
-        // Without its locks, or the right of its vote in this slot, an attempt cannot commit.
+        // An attempt cannot commit once it has lost its locks or, if it has voted in this slot, its
+        // right to commit.
         let table = self.transactions.tables.get_mut(&slot);
         match table.and_then(|table| table.vote_of_mut(commit.name)) {
             Some(open) => open.commit_right = None,
@@ -91,9 +92,9 @@ impl Server {
         self.commit_attempt(slot, commit, Purpose::Any, cx)
     }
 
-    /// Returns whether the other slots of a commit have voted, which in a cluster is taken for
-    /// granted. On a standalone server the first one stands for all: either all have voted or none,
-    /// and a vote is dropped only when its attempt can no longer commit.
+    /// Returns whether the other slots of a commit have voted. In a cluster this is assumed. On a
+    /// standalone server it is enough to check the first slot: either all have voted or none, and a
+    /// vote is dropped only when its attempt can no longer commit.
     fn has_votes_for(&self, commit: &Commit) -> bool {
         let vote_in = |slot| self.transactions.tables.get(slot)?.vote_of(commit.name);
         !self.config.is_standalone || commit.others.first().and_then(vote_in).is_some()
@@ -165,7 +166,8 @@ impl Server {
         cx: &mut Context<'_>,
     ) -> Result<Outcome, Refusal> {
         let Commit { name, request, others, edits, .. } = commit;
-        // Without other slots nobody will ask for the outcome, so no commit record is needed.
+        // If there are no other slots, none will ask for the outcome, so no commit record is
+        // needed.
         let place = if others.is_empty() { None } else { Some(self.place_for_commit(slot)?) };
         let mut proposals = Vec::with_capacity(edits.len() + 1);
         proposals.extend(edits.into_iter().map(|(_, edit)| Proposal::from(edit)));
@@ -192,7 +194,7 @@ impl Server {
     }
 
     /// Writes the changes of a standalone server as one atomic batch, and ends the locks in the
-    /// other slots. It needs no votes.
+    /// other slots. No votes are needed.
     fn commit_all_slots(
         &mut self,
         commit: Commit,
@@ -239,7 +241,7 @@ impl Server {
         Outcome::Reports(Answer::No)
     }
 
-    /// Returns the attempts whose commit records are committed, and not forgotten (R129).
+    /// Returns the attempts whose commit records are committed and not yet forgotten (R129).
     pub(crate) fn committed_attempts(&self) -> Vec<Name> {
         let mut names = Vec::new();
         for (slot, table) in self.transactions.tables.iter() {

@@ -1,11 +1,12 @@
-//! Gives a transaction two things that it cannot read from records. One is the latest time that
-//! `TIME` has *shown* to an earlier writer, so that time never runs backwards (R89). The other is
-//! what blocked clients wait for, so that they are served before a write takes their element (R90).
-//! A primary keeps both in memory only, and sends them with the locks that it grants.
+//! Gives a transaction two facts that it cannot read from records. The first is the latest time
+//! that `TIME` has *shown* to an earlier writer, so that time never runs backwards (R89). The
+//! second is what blocked clients wait for, so that they are served before a write takes their
+//! element (R90). A primary keeps both in memory only, and sends them with the locks that it
+//! grants.
 //!
-//! A primary keeps one time for all its slots. That time holds for the keys that a writing request
-//! locks before it runs, its declared and predicted ones (R60), and not for keys that it locks
-//! later.
+//! A primary keeps one such time for all its slots. The guarantee holds for the keys that a writing
+//! request locks before it runs, which are its declared and predicted keys (R60). It does not hold
+//! for keys that the request locks later.
 
 use super::steps::{Outcome, reply_without_record};
 use crate::clocks::SKEW_MAX_MS;
@@ -16,8 +17,8 @@ use crate::types::{Bytes, SlotId, Time};
 use crate::ways::KnownWaits;
 
 /// Returns whether a time is as near to this server's clock as two good clocks are to each other
-/// (R29). Other times are ignored: waiting for one that is far ahead would stop `TIME` for all
-/// scripts.
+/// (R29). Other times are ignored, because waiting for a time that is far ahead would stop `TIME`
+/// for all scripts.
 fn is_near(shown_us: u64, storage: &dyn Storage) -> bool {
     shown_us > 0 && (shown_us / 1000).abs_diff(storage.now_ms()) <= 2 * SKEW_MAX_MS
 }

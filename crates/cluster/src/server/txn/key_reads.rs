@@ -35,8 +35,8 @@ impl Server {
 
     /// Reads a collection's head and pages for a run at this server, when the slot has pending
     /// records or votes and so a permit is of no use. The run accepts the pages only if the head
-    /// still has the version that the run has read. The pages then match the head: a member that
-    /// has the head's atomic batch also has all earlier ones (R53).
+    /// still has the version that the run has read. The pages then match the head, because a member
+    /// that has the head's atomic batch also has all earlier batches (R53).
     ///
     /// A vote in parts changes pages before their head (R69). So while the slot has a vote, only a
     /// run that locks the head may read here.

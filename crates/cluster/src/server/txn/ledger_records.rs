@@ -1,6 +1,6 @@
-//! Lets votes, commits and replies survive a failover, as records of their slot. This file makes
-//! those records, and loads them for a new primary. Their format is in
-//! [`ledger`](crate::txn::ledger).
+//! Stores votes, commits and replies as records of their slot, so that they survive a failover.
+//! This file builds those records, and loads them for a new primary. [`ledger`](crate::txn::ledger)
+//! describes their format.
 
 use super::lock_table::{Committed, LockTable};
 use super::places::Places;
@@ -16,7 +16,7 @@ use crate::update::Extent;
 
 /// The records of a slot's numbered places (see `places`) for votes, or for commits.
 struct StoredPlaces {
-    /// The value of each place. One that cannot be read is empty, like that of a free place.
+    /// The value of each place. An unreadable value is empty, like the value of a free place.
     values: Vec<Bytes>,
     has_unreadable: bool,
 }
@@ -58,7 +58,7 @@ impl Server {
         !votes.has_unreadable && !commits.has_unreadable
     }
 
-    /// Reads places from zero on, until one has no record.
+    /// Reads the places from zero on, until a place has no record.
     fn read_places(
         &self,
         slot: SlotId,
@@ -82,7 +82,7 @@ impl Server {
     /// never treated as expired.
     ///
     /// # Errors
-    /// `Broken`, if it cannot be read.
+    /// `Broken`, if the value cannot be read.
     pub(crate) fn read_ledger(
         &self,
         slot: SlotId,

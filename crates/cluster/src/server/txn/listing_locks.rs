@@ -1,5 +1,6 @@
-//! Locks the keys that match a pattern, also those that do not exist, so that a transaction's
-//! listing stays true until it commits (R193). `txn/listings.rs` has the coordinator's side.
+//! Predicate locks: locks the keys that match a pattern, including keys that do not exist yet, so
+//! that a transaction's listing stays true until it commits (R193). `txn/listings.rs` has the
+//! coordinator's side.
 //!
 //! A listing's lock counts as a lock on each matching key, under wound-wait (R44). It covers many
 //! slots, and belongs to the attempt's locks in one of them, its *anchor*.
@@ -11,8 +12,8 @@
 //! The lock is in force before it is granted, so that busy writers cannot starve it. Open votes and
 //! pending records are left to the listing itself, which waits for them (`requests/listing.rs`).
 //!
-//! Listings in one database exclude each other, whatever their patterns. Otherwise overlapping ones
-//! could keep a key locked without a gap, and starve its plain writes.
+//! Listings in one database exclude each other, whatever their patterns. Otherwise overlapping
+//! listings could keep a key locked without a gap, and starve its plain writes.
 
 use super::lock_grants::must_yield;
 use super::lock_table::{Candidate, Holder};
@@ -30,14 +31,14 @@ pub(super) struct HolderId {
     pub(super) name: Name,
 }
 
-/// A listing's lock. It is in force while its holder in the anchor exists.
+/// A listing's lock. It is in force as long as its holder exists in the anchor slot.
 #[derive(Debug)]
 pub(super) struct LockedListing {
     holder: HolderId,
     lock: Box<ListingLock>,
 }
 
-/// How far a request for a listing's lock has come.
+/// The progress of a request for a listing's lock.
 #[derive(Debug)]
 pub(super) enum ListingRequest {
     Asked {
@@ -88,8 +89,8 @@ impl Server {
         }
     }
 
-    /// Takes a request for a listing's lock as far as it can go. Returns its answer, or `None` if
-    /// it must wait.
+    /// Advances a request for a listing's lock as far as possible. Returns the answer, or `None` if
+    /// the request must wait.
     pub(super) fn try_listing(
         &mut self,
         anchor: SlotId,
@@ -130,8 +131,8 @@ impl Server {
         pattern.covers(key) && !self.is_locked(slot, key, super::Intent::Write)
     }
 
-    /// Makes writes of matching keys wait. Returns the other attempts that have locked such keys,
-    /// without those that have had to yield.
+    /// Puts a listing's lock in force, so that writes of matching keys wait. Returns the other
+    /// attempts that hold locks on such keys, except those that had to yield.
     fn put_in_force(
         &mut self,
         anchor: SlotId,
@@ -171,7 +172,8 @@ impl Server {
     }
 
     /// Answers whether an attempt's listings with this anchor are still locked. Like a read, a yes
-    /// needs the leases of all their slots, or a successor may have taken writes there (R13).
+    /// needs the leases of all the listings' slots. Otherwise a successor may have accepted writes
+    /// there (R13).
     pub(super) fn check_listings(&self, holder: HolderId, now: Time) -> Result<Outcome, Refusal> {
         let mut is_locked = false;
         for listing in self.transactions.listings.iter().filter(|it| it.holder == holder) {
@@ -182,7 +184,7 @@ impl Server {
         Ok(Outcome::Immediate(reply_without_record(answer)))
     }
 
-    /// Forgets the listings whose holders have ended, and wakes what has waited for them.
+    /// Forgets the listings whose holders have ended, and wakes the requests that waited for them.
     pub(super) fn forget_ended_listings(&mut self) {
         let super::Transactions { listings, tables, grants_due, .. } = &mut self.transactions;
         let old_count = listings.len();

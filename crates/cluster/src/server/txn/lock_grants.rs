@@ -1,7 +1,8 @@
 //! Keeps transactions that use the same keys apart, by granting and ending their locks (R40, R44).
 //!
-//! Wound-wait: an older attempt takes the locks of a younger one that has not voted, and a younger
-//! one waits. So there are no deadlocks. A request gets all its locks or none.
+//! Wound-wait: an older attempt takes the locks of a younger attempt that has not voted, and a
+//! younger attempt waits for an older one. So there are no deadlocks. A request gets all its locks
+//! or none.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -52,7 +53,8 @@ impl Server {
                     cx.reply(candidate.op, reply);
                     return false;
                 }
-                // A listing waits for other slots, whose changes do not wake this one.
+                // A listing waits for other slots, whose changes do not wake this slot, so check it
+                // again.
                 if candidate.listing.is_some() {
                     due_again.push(slot);
                 }
@@ -67,7 +69,7 @@ impl Server {
 
     /// Returns the unlocked keys for which scripts or commands on collections await their turn.
     /// These keys are not granted yet. Like other writes, such commands run between two holders of
-    /// a lock (R44), but each needs a step of its own (R26). Those that arrive meanwhile are
+    /// a lock (R44), but each needs a step of its own (R26). Commands that arrive meanwhile are
     /// ignored, or they could starve the next holder.
     fn keys_left_to_scripts(&mut self, slot: SlotId, now: Time) -> BTreeSet<Bytes> {
         let Some(table) = self.transactions.tables.get_mut(&slot) else { return BTreeSet::new() };
@@ -85,7 +87,8 @@ impl Server {
         keys
     }
 
-    /// Grants or refuses a request for locks, and returns its reply. `None`: it goes on waiting.
+    /// Grants or refuses a request for locks, and returns its reply. Returns `None` if the request
+    /// keeps waiting.
     fn try_candidate(
         &mut self,
         slot: SlotId,
@@ -129,7 +132,8 @@ impl Server {
         others.filter_map(|id| self.holder(id)).any(|holder| self.is_occupying(holder, now))
     }
 
-    /// Returns the other attempts that have locked a key of the request, or a listing with one.
+    /// Returns the other attempts that have locked a key of the request, or a listing that covers
+    /// such a key.
     fn rivals_for_keys(&self, slot: SlotId, lock: &Lock) -> Vec<HolderId> {
         let table = self.transactions.tables.get(&slot);
         let mut rivals = Vec::new();
@@ -187,7 +191,7 @@ impl Server {
     }
 
     /// Wound-wait: revokes the locks of the rivals if all of them are younger or have expired.
-    /// Returns `false` if the request must wait for one.
+    /// Returns `false` if the request must wait for a rival.
     pub(super) fn wound(
         &mut self,
         rivals: &[HolderId],

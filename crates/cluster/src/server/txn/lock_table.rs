@@ -1,18 +1,19 @@
-//! Records who may change each key of a slot, so that no two transactions do. The table has a
-//! primary's locks, its open votes, and the commits that other slots may ask about. Locks are in
-//! memory only, so they end with the primary's term.
+//! The lock table of a slot, which records which transaction may change each key, so that no two
+//! transactions change the same key. The table holds a primary's locks, its open votes, and the
+//! commits that other slots may ask about. Locks are in memory only, so they end with the primary's
+//! term.
 //!
 //! The table asserts its invariants:
 //!
 //! * A key has one holder. Pages are exempt, because the lock of their head covers them (R52).
-//! * The index of owners has the holders' keys, and no others.
+//! * The index of owners contains exactly the holders' keys.
 //! * Each part of an open vote has one *place* (a numbered record, see `places`), and each place in
 //!   use names an open vote.
 //! * A lock with a vote ends only when the vote is resolved (R44).
 //!
-//! Steps are checked before they change the table, so no peer can break these. Stored votes can
-//! contradict each other after damage or a forced recovery. Such a table is used without the
-//! assertions, until it is empty.
+//! Steps are checked before they change the table, so no peer can break these invariants. But
+//! stored votes can contradict each other after damage or a forced recovery. Such a table is used
+//! without the assertions, until it is empty.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -30,8 +31,8 @@ use crate::txn::steps::{LOCK_LIFETIME, LONG_AGE, Lock, Name};
 use crate::txn::vote_parts;
 use crate::types::{Bytes, Lsn, SlotId, Time};
 
-/// A table with more keys is not walked to check its invariants, or each lock would cost a walk
-/// over all of them.
+/// The invariants of a table with more keys than this are not checked, because each lock would cost
+/// a walk over all the keys.
 const CHECKED_COUNT_MAX: usize = 256;
 
 /// An attempt that has locks.
@@ -69,12 +70,13 @@ pub(super) struct OpenVote {
     pub(super) prolonged_at: Option<Time>,
     /// When the home slot is asked next.
     pub(super) due_at: Time,
-    /// For a vote in the home slot itself (R193): when the right to commit expires unless it is
-    /// renewed. It stands in for the home's locks, so it is not stored, and `None` once it is lost.
+    /// For a vote in the home slot itself (R193): when the attempt's right to commit expires unless
+    /// it is renewed. This right takes the place of the locks in the home slot, so it is not
+    /// stored. It is `None` once it is lost.
     pub(super) commit_right: Option<Time>,
 }
 
-/// A commit that this slot, its home, must remember.
+/// A commit that this slot must remember, because it is the transaction's home slot.
 #[derive(Debug)]
 pub(super) struct Committed {
     pub(super) name: Name,
@@ -85,12 +87,12 @@ pub(super) struct Committed {
     pub(super) due_at: Time,
 }
 
-/// A request for locks that waits.
+/// A waiting request for locks.
 #[derive(Debug)]
 pub(super) struct Candidate {
     pub(super) op: OpId,
     pub(super) lock: Lock,
-    /// The listing that it asks to lock in place of keys.
+    /// The listing that the request asks to lock instead of keys, if any.
     pub(super) listing: Option<ListingRequest>,
     pub(super) since: Time,
     /// When the attempt's coordinator was last heard. The request is refused if the coordinator
@@ -165,7 +167,7 @@ impl OpenVote {
         self.prolonged_at.unwrap_or(self.since)
     }
 
-    /// Notes that the coordinator is at work, so the home slot need not be asked.
+    /// Notes that the coordinator is still working, so the home slot need not be asked.
     pub(super) fn prolong(&mut self, now: Time) {
         self.prolonged_at = Some(now);
         self.due_at = now + LOCK_LIFETIME;
@@ -239,7 +241,7 @@ impl LockTable {
     /// Adds keys to an attempt's locks. `were_live` says of each whether it has a value.
     ///
     /// # Panics
-    /// If another attempt holds one of them.
+    /// If another attempt holds one of the keys.
     pub(super) fn grant(&mut self, lock: &Lock, were_live: impl Iterator<Item = bool>, now: Time) {
         let is_exempt = self.is_exempt();
         let age = lock.age;
@@ -298,7 +300,8 @@ impl LockTable {
     /// Locks the keys of a vote until it is resolved.
     ///
     /// # Panics
-    /// If the attempt has voted, another holds one of the keys, or the place is not free.
+    /// If the attempt has already voted, another attempt holds one of the keys, or the place is not
+    /// free.
     pub(super) fn open(&mut self, open: OpenVote) {
         let name = open.vote.name;
         assert!(self.is_exempt() || self.vote_of(name).is_none(), "an attempt votes once");
@@ -322,7 +325,7 @@ impl LockTable {
             assert!(is_exempt || !is_shared, "a key has one holder");
         }
         self.votes.fill(open.place, name);
-        // Once it has voted, its age and its lifetime no longer matter.
+        // Once an attempt has voted, its age and its lifetime no longer matter.
         let holder = self.holders.get_or_insert_with(name, Holder::default);
         for key in open.vote.keys() {
             holder.keys.get_or_insert_with(key.clone(), Seen::default);
@@ -334,8 +337,8 @@ impl LockTable {
         self.check_invariants();
     }
 
-    /// Ends the vote, or the part of one, that is in `place`, and releases its locks. `lsn` is the
-    /// record that resolves it. The last part ends all locks of its attempt.
+    /// Ends the vote, or the part of a vote, that is in `place`, and releases its locks. `lsn` is
+    /// the record that resolves it. The last part ends all locks of its attempt.
     ///
     /// # Panics
     /// If the place has no open vote, or a part that is not the next.
@@ -363,7 +366,7 @@ impl LockTable {
     /// Ends an attempt's locks. Returns whether it had any.
     ///
     /// # Panics
-    /// If it has an open vote.
+    /// If the attempt has an open vote.
     pub(super) fn release(&mut self, name: Name) -> bool {
         let Some(holder) = self.remove_holder(name) else { return false };
         assert!(

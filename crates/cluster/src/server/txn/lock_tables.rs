@@ -1,6 +1,6 @@
-//! Keeps the cost of transactions away from slots that have none. Only a slot with a transaction
-//! has a lock table. A step finds its table by the slot's number, and a walk visits only the slots
-//! that have one.
+//! The lock tables of all slots, arranged so that slots without transactions cost nothing. Only a
+//! slot with a transaction has a lock table. A step finds its table by the slot's number, and an
+//! iteration visits only the slots that have a table.
 
 use super::lock_table::LockTable;
 use crate::map::slot_set::SlotSet;

@@ -15,8 +15,8 @@
 //! the end of a step that queue is served before new locks are granted. So waiting reads and writes
 //! run between two holders of a lock, and do not starve (R44).
 //!
-//! The writes of a standalone server have no request ids. So once one waits for a lock, all later
-//! ones of its connection wait behind it.
+//! The writes of a standalone server have no request ids. So once a write waits for a lock, all
+//! later writes of its connection wait behind it.
 //!
 //! A standalone server's writes also wait here for a key that a long attempt occupies, for up to
 //! 25 s (R61).
@@ -42,8 +42,8 @@ const STUCK_AFTER: Duration = Duration::from_secs(2);
 pub(crate) enum Intent {
     Read,
     Write,
-    /// A write by expiry, eviction or the sweep. These do not wait, so listings that follow each
-    /// other would starve them.
+    /// A write by expiry, eviction or the sweep. Such writes do not wait for locks, so they ignore
+    /// listings. Otherwise consecutive listings would starve them.
     Upkeep,
 }
 
@@ -179,9 +179,9 @@ impl Server {
         }
     }
 
-    /// Returns the refusal for a key that may stay locked for seconds; `None` if the operation
-    /// should wait. A command that waited so long would hold up all others on the link that has
-    /// brought it, so its router tries again instead.
+    /// Returns the refusal for a key that may stay locked for seconds, or `None` if the operation
+    /// should wait. A command that waited that long would hold up all other commands on the link on
+    /// which it arrived, so its router retries instead.
     pub(crate) fn refusal_for(&self, awaited: &Awaited, now: Time) -> Option<Refusal> {
         let (_, holder) = self.holder_of(awaited.slot, &awaited.key, awaited.intent)?;
         if self.is_stuck(holder, now) {

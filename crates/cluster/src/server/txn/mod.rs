@@ -1,5 +1,5 @@
-//! Changes keys of several slots together or not at all. This is the side of a slot's primary,
-//! which keeps the locks, votes and commit records of two-phase commit. [`crate::txn`] has the
+//! The participant's side of two-phase commit, which changes keys of several slots together or not
+//! at all. A slot's primary keeps the locks, votes and commit records. [`crate::txn`] has the
 //! protocol, and the coordinator's side.
 //!
 //! | file | what it does |

@@ -14,15 +14,16 @@ use crate::txn::settlement::Settlement;
 use crate::txn::steps::Edit;
 use crate::types::{Lsn, SlotId, Time};
 
-/// How often an old vote is asked about, and how often all tables are checked.
+/// How often the home slot is asked about an old vote, and how often all tables are checked.
 pub(super) const ASK_EVERY: Duration = Duration::from_millis(100);
 
 /// How long the home slot waits for the coordinator to report that a commit is resolved everywhere.
 /// After that the home slot resolves the other slots' votes itself (R43).
 pub(super) const TELL_EVERY: Duration = Duration::from_secs(1);
 
-/// Most votes that one check asks about, and most bytes of their changes. Resolutions wait for no
-/// credit, so those of a large transaction must not all come at once (R62).
+/// The maximum number of votes that one check asks about, and the maximum bytes of their changes.
+/// Resolutions wait for no credit, so the resolutions of a large transaction must not all come at
+/// once (R62).
 const ASKED_COUNT_MAX: usize = 512;
 const ASKED_LEN_MAX: usize = 4 << 20;
 
@@ -88,7 +89,7 @@ pub(super) fn time_to_tell(voters: &[SlotId]) -> Duration {
     TELL_EVERY * u32::try_from(1 + voters.len() / ASKED_COUNT_MAX).unwrap_or(1)
 }
 
-/// Ends the locks that expired long ago, and that nobody has wanted since.
+/// Ends the locks that expired long ago, and that no request has wanted since.
 fn end_abandoned_locks(table: &mut LockTable, now: Time) {
     let mut abandoned = Vec::new();
     for (name, holder) in table.holders() {

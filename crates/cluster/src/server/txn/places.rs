@@ -1,8 +1,8 @@
 //! Lets a new primary find a slot's votes and commits without listing its keys. They are kept in
 //! numbered *places*.
 //!
-//! Each place is a record. Places count from zero without a gap, because a new primary reads them
-//! until one is missing. So a free place keeps its record until all after it are free too.
+//! Each place is a record. Places are numbered from zero without a gap, because a new primary reads
+//! them until one is missing. So a free place keeps its record until all later places are free too.
 
 use std::ops::Range;
 
@@ -11,7 +11,7 @@ use smallvec::SmallVec;
 use crate::event::Refusal;
 use crate::txn::ledger::PLACE_COUNT_MAX;
 
-/// The places that have a record. `None` is free.
+/// The places that have a record. `None` marks a free place.
 #[derive(Debug)]
 pub(super) struct Places<T>(SmallVec<Option<T>, 1>);
 

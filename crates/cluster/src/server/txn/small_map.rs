@@ -6,7 +6,7 @@
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
 
-/// A map with the methods of a [`BTreeMap`]. One of its two parts is always empty.
+/// A map with the methods of a [`BTreeMap`]. At least one of `single` and `tree` is always empty.
 #[derive(Debug)]
 pub(super) struct SmallMap<K, V> {
     single: Option<(K, V)>,

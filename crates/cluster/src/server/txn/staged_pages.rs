@@ -20,7 +20,7 @@ impl Server {
     /// Appends one batch of pages for the collection at `collection_key`.
     ///
     /// Answers `No` if the attempt has lost that key's lock or has voted, or if the batch is empty
-    /// or has a record that is no page.
+    /// or contains a record that is not a page.
     pub(super) fn stage(
         &mut self,
         slot: SlotId,
@@ -42,8 +42,8 @@ impl Server {
         let sizes = pages.iter().map(|page| ChangeSize::of(slot, page));
         if self.claim_space(slot, sizes, 0, purpose, cx.storage).is_err() {
             // A drain (a pop, for example) may use part of a full disk's reserve, and is normally
-            // retried if it does not fit (R65). Here it fails for good: each retry would stage the
-            // pages again under new ids, and use up that space.
+            // retried if it does not fit (R65). Here it fails permanently, because each retry would
+            // stage the pages again under new ids, and use up that space.
             let is_drain = purpose == Purpose::Drain;
             return Err(if is_drain { Refusal::Full } else { self.refusal_of_growth() });
         }

@@ -33,7 +33,7 @@ pub(crate) struct Transactions {
     pub(super) counts: TransactionCounts,
 }
 
-/// What a server has counted of transactions, as the primary of their slots.
+/// A server's metrics for the transactions in the slots that it leads.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TransactionCounts {
@@ -45,7 +45,7 @@ pub struct TransactionCounts {
     pub vote_count: u64,
     /// Attempts whose locks stand now, with or without a vote.
     pub holder_count: usize,
-    /// Votes that are open now. Each part of one counts.
+    /// Votes that are open now. Each part of a vote counts separately.
     pub open_count: usize,
     /// The votes that are stuck: the slot of each, the home slot that it waits for, and for how
     /// long.
@@ -53,7 +53,7 @@ pub struct TransactionCounts {
 }
 
 impl Transactions {
-    /// Returns whether a long attempt has been at work since `at`.
+    /// Returns whether any long attempt has shown progress since `at`.
     pub(crate) fn was_prolonged_since(&self, at: Time) -> bool {
         self.prolonged_at >= Some(at)
     }
@@ -76,7 +76,7 @@ impl Transactions {
 }
 
 impl Server {
-    /// Returns what this server has counted of transactions.
+    /// Returns this server's metrics for transactions.
     #[must_use]
     pub fn transaction_counts(&self, now: Time) -> TransactionCounts {
         let mut counts = self.transactions.counts.clone();

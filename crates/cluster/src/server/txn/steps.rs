@@ -56,8 +56,8 @@ impl Server {
     ) -> Result<Begun, Refusal> {
         self.may_take_steps(slot)?;
         let retry = match step {
-            // Nobody would repeat these steps soon after a refusal. So if leases are missing for a
-            // moment, they wait and run again.
+            // No sender would repeat these steps soon after a refusal. So if leases are briefly
+            // missing, the steps wait and run again.
             Step::Decide(_) | Step::Resolve(_, true) => Some(step.clone()),
             _ => None,
         };
@@ -156,7 +156,7 @@ impl Server {
     }
 
     /// Sends an answer that reports what is stored, once the slot's pending records are committed.
-    /// If leases are missing for a moment, `retry` is executed when they have come.
+    /// If leases are briefly missing, `retry` is executed when they have arrived.
     fn tell(
         &mut self,
         slot: SlotId,

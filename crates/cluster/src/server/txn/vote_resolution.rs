@@ -1,8 +1,8 @@
 //! Resolves a vote when its attempt has ended: applies or drops its changes, and frees its place
 //! and its keys (R41).
 //!
-//! A vote is resolved also on a full disk and below `--min-copies`. Otherwise one slot's trouble
-//! would lock the keys of others.
+//! A vote is resolved even on a full disk and below `--min-copies`. Otherwise one slot's trouble
+//! would keep the keys of other slots locked.
 
 use super::ledger_records::{place_record, place_tombstone};
 use super::lock_table::LockTable;
@@ -23,9 +23,9 @@ pub(super) enum Decision {
 }
 
 impl Server {
-    /// Ends an attempt's locks and its vote in a slot. The answer is yes if it had either. Of a
-    /// vote in parts, only the next part is resolved, and the answer is `Undecided` while more
-    /// remain (R69).
+    /// Ends an attempt's locks and its vote in a slot. The answer is yes if the attempt had either.
+    /// If the vote has several parts, only the next part is resolved, and the answer is `Undecided`
+    /// while more remain (R69).
     pub(super) fn resolve(
         &mut self,
         slot: SlotId,

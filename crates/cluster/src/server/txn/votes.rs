@@ -101,11 +101,11 @@ impl Server {
         Ok((open, lsn))
     }
 
-    /// Returns whether an attempt may still make these changes in a slot. It must have their locks
-    /// and no vote there, and their database must still be open in the same form (R106). No value
-    /// that it changes may have expired since it was read, or readers could see the value vanish
-    /// and come back (R40). As an exception, a long attempt may delete an expired value whose
-    /// content it has not read (R61).
+    /// Returns whether an attempt may still make these changes in a slot. The attempt must hold
+    /// their locks and have no vote there, and their database must still be open with the same
+    /// placement (R106). No value that the attempt changes may have expired since it was read, or
+    /// readers could see the value vanish and come back (R40). As an exception, a long attempt may
+    /// delete an expired value whose content it has not read (R61).
     pub(super) fn still_holds<'e>(
         &self,
         slot: SlotId,
