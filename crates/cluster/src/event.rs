@@ -1,7 +1,8 @@
 //! The events that a server's state machine handles, and the actions that it returns.
 //!
-//! The host calls [`Server::step`](crate::Server::step) with an event and the time, and carries out the actions in order. Repeating
-//! an action does no harm. The host decides nothing. It is a process with threads and sockets, or the simulator.
+//! The host calls [`Server::step`](crate::Server::step) with an event and the time, and executes
+//! the actions in order. Repeating an action does no harm. The host, which is either a process with
+//! threads and sockets or the simulator, makes no decisions.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -24,7 +25,8 @@ use crate::types::{Bytes, Lsn, Request, ServerId, Session, SlotId, Time, Version
 use crate::update::Update;
 use crate::write::Durability;
 
-/// A client's operation. The host gives it a number, which is unique until the operation is answered.
+/// Identifies a client's operation. The host assigns the number, which is unique until the
+/// operation is answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OpId(pub u64);
 
@@ -46,21 +48,21 @@ impl Link {
     }
 }
 
-/// Why a peer is accused, and for how long that has been so.
+/// Why a peer is accused, and how long that cause has lasted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Cause {
-    /// Nothing was heard from it.
+    /// Nothing was heard from the peer.
     Silent(Duration),
-    /// Nothing was heard from it, and it refuses connections.
+    /// Nothing was heard from the peer, and it refuses connections.
     Gone(Duration),
-    /// It is heard, but does not hear this server.
+    /// This server hears the peer, but the peer does not hear this server.
     Deaf(Duration),
-    /// One of its syncs does not return.
+    /// One of the peer's syncs does not return.
     HungDisk(Duration),
-    /// It sends heartbeats, but its state machine sends no beacons.
+    /// The peer sends heartbeats, but its state machine sends no lease renewals.
     Stuck(Duration),
-    /// It owes answers on the data connection and gives none.
+    /// The peer owes answers on the data connection, and sends none.
     Unanswered(Duration),
 }
 
@@ -123,7 +125,7 @@ pub enum Ask {
     TimedPut {
         /// The value.
         value: Bytes,
-        /// Its time to live.
+        /// The value's time to live.
         ttl_ms: u64,
         /// The condition, if any.
         condition: Option<Condition>,
@@ -145,7 +147,7 @@ pub enum Ask {
         /// The client's id and number, for retries (R24).
         request: Option<(u64, u64)>,
     },
-    /// Changes the key, depending on its present value.
+    /// Changes the key, depending on its current value.
     Update {
         /// The change.
         update: Update,
@@ -171,18 +173,19 @@ pub enum Reply {
     Missing,
     /// The condition did not hold, so nothing was done. The lsn is that of the current value, if any.
     ConditionFailed(Option<Lsn>),
-    /// An update was carried out.
+    /// An update was executed.
     Updated {
-        /// The reply that it computed. A short one, such as a number, holds no memory while it waits.
+        /// The reply that the update computed. A short reply, such as a number, needs no allocation
+        /// while it waits.
         reply: SmallVec<u8, 16>,
-        /// Whether the key got another state. Otherwise the reply only reports what is stored.
+        /// Whether the update changed anything. Otherwise the reply only reports what is stored.
         has_written: bool,
     },
     /// A step of a transaction was executed.
     Answered {
-        /// Its answer.
+        /// The step's answer.
         answer: Box<Answer>,
-        /// Whether it has written records.
+        /// Whether the step has written records.
         has_written: bool,
     },
     /// The operation was refused, and nothing was done.
@@ -202,8 +205,9 @@ impl Reply {
         }
     }
 
-    /// Returns the reply if the server can no longer follow its record, or could not write it. A write's outcome is unknown. A
-    /// reply that reports no write becomes a refusal.
+    /// Returns what this reply becomes if the server can no longer track its record, or could not
+    /// write it. A write's outcome becomes unknown. A reply that reports no write becomes a
+    /// refusal.
     #[must_use]
     pub fn given_up(self) -> Self {
         match self {
@@ -235,7 +239,7 @@ impl Reply {
     }
 }
 
-/// Only the replies to steps travel in this form. Any other is sent as unknown.
+/// Only the replies to steps are sent in this encoding. Any other reply is sent as unknown.
 impl Wire for Reply {
     fn put(&self, out: &mut Vec<u8>) {
         match self {
@@ -269,14 +273,16 @@ wire!(enum Exit {
     7 => Listing, 8 => LongScript,
 });
 
-/// A read whose value is being fetched. When it arrives, the server checks whether the value may still be returned.
+/// A read whose value is being fetched. When the value arrives, the server checks whether it may
+/// still be returned.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadTicket {
     /// The operation.
     pub op: OpId,
     /// The slot.
     pub slot: SlotId,
-    /// The server's role when the read began. If it has changed, the value is not returned.
+    /// Identifies the server's role when the read began. If the role has changed, the value is not
+    /// returned.
     pub role_number: u64,
     /// The key, in case it must be read again.
     pub key: Bytes,
@@ -291,9 +297,9 @@ pub struct PageTicket {
     pub peer: ServerId,
     /// The number of the transfer.
     pub transfer: u64,
-    /// Where it begins: above this lsn.
+    /// The page begins above this lsn.
     pub above: Lsn,
-    /// Its approximate length in bytes.
+    /// The page's approximate length in bytes.
     pub len_max: usize,
 }
 
@@ -308,26 +314,27 @@ pub enum Event {
     Closed(Link),
     /// A connection could not be made because nothing listens at the address. This is a hint that the peer is gone (R27).
     Refused(Link),
-    /// A heartbeat or a beacon arrived on a heartbeat connection: see [`Heartbeats`](crate::Heartbeats).
+    /// A heartbeat or a lease renewal arrived on a heartbeat connection: see
+    /// [`Heartbeats`](crate::Heartbeats).
     Heard {
         /// The connection.
         link: Link,
-        /// What the peer has stated on it.
+        /// The peer's handshake on that connection.
         terms: Terms,
         /// When the message arrived.
         arrived_at: Time,
         /// The message.
         message: Message,
     },
-    /// What the host has measured. It sends this before each tick.
+    /// The host's measurements of this server's health. The host sends them before each tick.
     Vitals(Vitals),
-    /// A message arrived. The first one on an [`Link::In`] is a [`Message::Hello`].
+    /// A message arrived. The first message on a [`Link::In`] is a [`Message::Hello`].
     Received(Link, Message),
     /// The connection to the ECS is open.
     EcsConnected,
-    /// The connection to the coordinator ended.
+    /// The connection to the ECS ended.
     EcsClosed,
-    /// A message of the ECS arrived.
+    /// A message from the ECS arrived.
     FromEcs(FromEcs),
     /// A change of the map arrived by gossip.
     GossipedDelta(Delta),
@@ -342,28 +349,28 @@ pub enum Event {
     Written(Position),
     /// A write or sync failed. The storage accepts no more writes (R3).
     StorageFailed,
-    /// Whether the host accepts connections (R16). It does at the start.
+    /// Whether the host accepts connections (R16). At the start, it is assumed to.
     Accepting(bool),
     /// A client's operation.
     Client {
-        /// The operation.
+        /// The operation's id.
         op: OpId,
         /// The key's slot.
         slot: SlotId,
         /// The key.
         key: Bytes,
-        /// The operation.
+        /// What the operation does.
         ask: Ask,
     },
     /// A client's operation in a relaxed database (R137).
     RelaxedClient {
-        /// The operation.
+        /// The operation's id.
         op: OpId,
         /// The key's slot.
         slot: SlotId,
         /// The key.
         key: Bytes,
-        /// The operation.
+        /// What the operation does.
         ask: Ask,
         /// The stored database.
         database: u8,
@@ -382,7 +389,8 @@ pub enum Event {
     },
     /// The value that [`Action::Read`] asked for exists but cannot be read (R4).
     ReadFailed(ReadTicket),
-    /// A thread found no [permit](crate::Permits) for the slot. It gets one if the slot may be read now.
+    /// A thread found no [permit](crate::Permits) for the slot. The server grants one if the slot
+    /// may be read now.
     PermitWanted(SlotId),
     /// The page that [`Action::ReadPage`] asked for.
     PageDone(PageTicket, Page),
@@ -400,7 +408,8 @@ pub enum Event {
     SetAside(bool),
     /// A signal asks this server to leave the ring. [`Action::Stay`] follows if it cannot.
     Leave,
-    /// A signal asks this server to stop. It gives up its roles, and then sends [`Action::Stop`].
+    /// A signal asks this server to stop. The server gives up its roles, and then sends
+    /// [`Action::Stop`].
     Stop,
     /// The host has answered and disconnected its clients, after [`Action::Stop`].
     Drained,
@@ -418,7 +427,7 @@ impl Event {
     }
 }
 
-/// An action for the host to carry out.
+/// An action for the host to execute.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Open a connection to a peer. [`Event::Connected`] or [`Event::Closed`] reports the result.
@@ -428,25 +437,26 @@ pub enum Action {
         /// Where the peer listens.
         address: String,
     },
-    /// Open a heartbeat connection to a peer, and state [`Server::terms`](crate::Server::terms) on it. When the peer has
-    /// stated its own, add the connection to the host's [`Heartbeats`](crate::Heartbeats). Report its end as [`Event::Closed`].
+    /// Open a heartbeat connection to a peer, and send [`Server::terms`](crate::Server::terms) on
+    /// it as the handshake. When the peer's handshake has arrived, add the connection to the host's
+    /// [`Heartbeats`](crate::Heartbeats). Report the connection's end as [`Event::Closed`].
     ConnectHeartbeats {
         /// The connection to make.
         link: Link,
         /// Where the peer listens.
         address: String,
     },
-    /// Send a beacon on a heartbeat connection.
+    /// Send a lease renewal on a heartbeat connection.
     SendBeacon(Link, Beacon),
     /// Stop sending heartbeats because this server cannot work, or resume them (R16).
     Mute(bool),
-    /// Go by these clocks from now on (R29).
+    /// Use these clocks from now on (R29).
     SetTime(AgreedTime),
     /// Log that this server asks the ECS to remove a peer from slots.
     Accused {
         /// The peer.
         peer: ServerId,
-        /// Why.
+        /// Why the peer is accused.
         cause: Cause,
     },
     /// Log a finding about this server's copies.
@@ -463,14 +473,16 @@ pub enum Action {
     CloseEcs,
     /// Make this change of the map durable, and then report [`Event::MapPersisted`].
     PersistMap(Delta),
-    /// Sync the disk under every sync policy, and report no [`Event::Durable`] for this position or a later one until then.
+    /// Sync the disk whatever the sync policy. Until that sync has ended, report no
+    /// [`Event::Durable`] for this position or a later one.
     ForceSync(Position),
-    /// Scripts wait. Send [`Event::Turn`] when ticks and other servers' messages have had theirs.
+    /// Scripts are waiting. Send [`Event::Turn`] after ticks and other servers' messages have had
+    /// their turn.
     WantTurn,
     /// Send the steps of a settlement in the background, and those of the rounds that follow.
     Settle(Settlement),
-    /// These operations have run in this order, and share an atomic batch. Only builds for tests
-    /// report that, for the simulator's checks.
+    /// These operations have run in this order, and share an atomic batch. Only test builds emit
+    /// this action, for the simulator's checks.
     Sealed(Lsn, Vec<(OpId, Reply)>),
     /// Answer a client.
     Reply(OpId, Reply),
@@ -485,7 +497,7 @@ pub enum Action {
     ReadPage(PageTicket),
     /// A new map has been applied, with this version.
     MapChanged(Version),
-    /// This server has given up leaving the ring, and goes on as after [`Event::Stop`].
+    /// This server has given up leaving the ring, and continues as after [`Event::Stop`].
     Stay(crate::LeaveObstacle),
     /// Drain the clients, send [`Event::Drained`], and serve the peers until the server
     /// [has stopped](crate::Server::has_stopped).
@@ -495,13 +507,13 @@ pub enum Action {
 /// Why a server stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StopReason {
-    /// A newer life of the same server is registered.
+    /// A newer incarnation of the same server is registered.
     Superseded,
-    /// It left the ring and holds no more slots.
+    /// The server has left the ring, and holds no more slots.
     Left,
-    /// Its disk failed.
+    /// The server's disk has failed.
     Failed,
-    /// [`Event::Stop`] has asked for it. It keeps its place on the ring.
+    /// [`Event::Stop`] has asked for the stop. The server keeps its place on the ring.
     Asked,
     /// Older programs run the cluster at a format level that this version cannot serve (R155).
     OldCluster,
@@ -516,7 +528,7 @@ pub enum WriteOutcome {
     Replaced = 1,
     /// A value was deleted.
     Deleted = 2,
-    /// Unknown. The entry replaces one that was never committed.
+    /// The outcome is unknown. The entry replaces an entry that was never committed.
     Void = 3,
 }
 

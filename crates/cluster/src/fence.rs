@@ -1,10 +1,10 @@
-//! Shuts out a server that has missed a change of the applications, until it has caught up (R177).
+//! Shuts out a server that has missed a change to the applications, until it has caught up (R177).
 //!
-//! The settings have a *fence*: a revision that all members and learners of slots have confirmed.
-//! A server that has confirmed less may still have connections whose databases belong to another
-//! application by now. So each link between servers carries its sender's [`Stamp`], and the
-//! receiver compares that with its own fence. It is a fencing token for a whole server, so no kind
-//! of request can lack it.
+//! The settings have a *fence*: a revision that all members and learners of slots have confirmed. A
+//! server that has confirmed only an older revision is *behind the fence*. It may still have
+//! connections whose databases now belong to another application. So each link between servers
+//! carries its sender's [`Stamp`], and the receiver compares the stamp with its own fence. The
+//! stamp is a fencing token for a whole server, so no kind of request can lack it.
 //!
 //! | from a server that is behind the fence | the receiver |
 //! |---|---|
@@ -13,9 +13,9 @@
 //! | a commit, or a repeated write | only says whether it was executed before |
 //! | any other request, step or question | refuses it, and the sender's router tries again |
 //!
-//! A server that has never read any application has no such connections, and is never behind,
-//! except at a closed site (R213). There any client's connection counts, and a server that states
-//! no revision has not read the mark.
+//! A server that has never read any application has no such connections, and is never behind the
+//! fence. The exception is a closed site (R213). There every client's connection counts, and a
+//! server that states no revision has not yet read that the site is closed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,62 +27,62 @@ use crate::txn::codec::wire;
 use crate::txn::steps::Step;
 use crate::types::{ServerId, Time};
 
-/// How long a server behind the fence repeats a revoked connection's write to find its reply. Its
-/// other clients wait meanwhile.
+/// How long a server behind the fence retries a revoked connection's write in order to learn its
+/// reply. The server's other clients wait meanwhile.
 const SEARCH_MAX: Duration = Duration::from_secs(1);
 
-/// The same time at a closed site, where no other client waits. It covers a failover, and ends
-/// before the connection is cut (R213).
+/// Like `SEARCH_MAX`, at a closed site, where no other client waits. This time covers a failover,
+/// and ends before the connection is closed (R213).
 const CLOSED_SITE_SEARCH_MAX: Duration = Duration::from_secs(20);
 
-/// What a server states on its links. It holds for all requests that follow.
+/// The revisions that a server states on its links. A stamp applies to all requests that follow it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stamp {
-    /// The newest revision of the settings that none of its connections outlasts (R117); `None` if
-    /// it has no applications.
+    /// The newest revision of the settings for which the server has closed all revoked connections
+    /// (R117). `None` if the server has no applications.
     pub confirmed: Option<u64>,
-    /// The fence that it knows; `None` if it knows of no applications.
+    /// The fence that the server knows. `None` if the server knows of no applications.
     pub fence: Option<u64>,
 }
 
 wire!(struct Stamp { confirmed, fence });
 
 impl Stamp {
-    /// What holds for a link without a stamp. Its sender's map is from before the format level
-    /// that has fences, so it has confirmed no fence.
+    /// The stamp that is assumed for a link without one. The sender's map predates the format level
+    /// that has fences, so the sender has confirmed no fence.
     pub const UNSTATED: Self = Self { confirmed: Some(0), fence: None };
 
-    /// Returns whether its server is behind the fence that another server knows.
+    /// Returns whether this stamp's server is behind the fence in the stamp `other`.
     #[must_use]
     pub fn is_behind(self, other: Self) -> bool {
         self.confirmed.zip(other.fence).is_some_and(|(confirmed, fence)| confirmed < fence)
     }
 }
 
-/// What a server has found in one read of the settings.
+/// The result of one read of the settings.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SettingsRead {
     /// When the read began.
     pub begun_at: Time,
     /// The revision of the settings.
     pub revision: u64,
-    /// Their fence, or 0.
+    /// The fence in the settings, or 0.
     pub fence: u64,
-    /// Whether they have any application.
+    /// Whether the settings contain any application.
     pub has_applications: bool,
-    /// Whether they keep all clients out.
+    /// Whether the settings close the site to all clients.
     pub is_site_closed: bool,
 }
 
 impl SettingsRead {
-    /// Returns whether a connection can lose its access by these settings.
+    /// Returns whether these settings can revoke a connection's access.
     fn needs_fence(self) -> bool {
         self.has_applications || self.is_site_closed
     }
 }
 
-/// Proof that requests of another server were admitted. A fence that would have refused them is
-/// not confirmed until the pass is dropped (R179).
+/// Proof that requests of another server were admitted. Until the pass is dropped, this server does
+/// not confirm a fence that would have refused those requests (R179).
 #[derive(Clone, Debug, Default)]
 pub struct Pass(#[expect(dead_code, reason = "only its count is read")] Option<Arc<()>>);
 
@@ -94,26 +94,27 @@ pub struct Fence {
     is_site_closed: bool,
     /// The passes that were given out, by the revision that their senders had confirmed.
     passes: BTreeMap<u64, Arc<()>>,
-    /// The passes of senders that have stated no revision. Only a closed site waits for these,
-    /// because only there no new one is given out.
+    /// The passes of senders that have stated no revision. Only a closed site waits for these
+    /// passes, because only a closed site stops issuing new ones.
     unstated_passes: Arc<()>,
 }
 
 impl Fence {
-    /// Returns what this server states on its links.
+    /// Returns the stamp that this server sends on its links.
     #[must_use]
     pub fn stamp(&self) -> Stamp {
         self.stamp
     }
 
-    /// Takes the settings that the server has just read. The host calls this before any client
-    /// can log in by them.
+    /// Records the settings that the server has just read. The host calls this before any client
+    /// can log in with them.
     pub fn note_read(&mut self, read: SettingsRead) {
         self.last_read = Some(read);
         self.is_site_closed = read.is_site_closed;
         self.stamp.fence = (read.needs_fence() || read.fence > 0).then_some(read.fence);
         if read.is_site_closed {
-            // Its connections may be of any age, until the host confirms a revision.
+            // Until the host confirms a revision, this server's connections may date from any
+            // revision.
             self.stamp.confirmed.get_or_insert(0);
         } else if read.has_applications {
             self.stamp.confirmed.get_or_insert(read.revision);
@@ -121,53 +122,57 @@ impl Fence {
         self.passes.retain(|_, pass| Arc::strong_count(pass) > 1);
     }
 
-    /// Notes that the site was closed when this server stopped. That holds until its first read.
+    /// Notes that the site was closed when this server stopped. This is assumed until the server
+    /// first reads the settings.
     pub fn assume_closed_site(&mut self) {
         self.is_site_closed = true;
     }
 
-    /// Takes the newest revision that no connection of this server outlasts. Returns the revision
-    /// that the server confirms, which is lower while it executes requests from behind the fence.
+    /// Receives the newest revision for which this server has closed all revoked connections.
+    /// Returns the revision that the server confirms, which is lower while the server still
+    /// executes requests from behind the fence.
     pub fn confirm(&mut self, revision: u64) -> u64 {
         let Some(read) = self.last_read else { return 0 };
         let may_have_clients = read.needs_fence() || revision < read.revision;
         self.stamp.confirmed = may_have_clients.then_some(revision);
 
-        // The revision that has stored the fence is above it.
+        // The revision that stored the fence is higher than the fence itself, so capping the result
+        // at the fence leaves that revision unconfirmed.
         let mut earlier = self.passes.range(..read.fence);
         let has_open_request = earlier.any(|(_, pass)| Arc::strong_count(pass) > 1)
             || (self.is_site_closed && Arc::strong_count(&self.unstated_passes) > 1);
         if has_open_request { revision.min(read.fence) } else { revision }
     }
 
-    /// Returns whether this server has read a fence that it is behind.
+    /// Returns whether this server is behind the fence in the settings that it has read.
     #[must_use]
     pub fn is_behind(&self) -> bool {
         self.stamp.is_behind(self.stamp)
     }
 
-    /// Returns how long a revoked connection may search for the reply to a write.
+    /// Returns how long a revoked connection may keep retrying a write in order to learn its reply.
     #[must_use]
     pub fn search_max(&self) -> Duration {
         if self.is_site_closed { CLOSED_SITE_SEARCH_MAX } else { SEARCH_MAX }
     }
 
-    /// Returns a time at which this server was behind no fence; `None` if it has no applications.
+    /// Returns a time at which this server was not behind any fence, or `None` if it has no
+    /// applications.
     #[must_use]
     pub fn current_at(&self) -> Option<Time> {
         let read = self.stamp.confirmed.and(self.last_read)?;
         Some(if self.is_behind() { Time(0) } else { read.begun_at })
     }
 
-    /// Returns a pass for the requests that a server sends under a stamp; `None` if that server is
-    /// behind the fence.
+    /// Returns a pass that admits the requests which `sender` sends with `stamp`. Returns `None` if
+    /// the sender is behind the fence.
     pub fn admit(&mut self, sender: ServerId, stamp: Stamp, map: &Map) -> Option<Pass> {
         let Some(confirmed) = stamp.confirmed else {
             return (!self.is_site_closed).then(|| Pass(Some(Arc::clone(&self.unstated_passes))));
         };
 
         // A server that has just started does not know the fence, and the settings may be
-        // unreadable. It trusts the members of slots, because these have confirmed every fence.
+        // unreadable. It trusts the members of slots, because they have confirmed every fence.
         if self.stamp.fence.is_none() && map.allows(Feature::Fence) {
             if !map.slots().any(|(_, slot)| slot.is_member(sender)) {
                 return None;
@@ -184,8 +189,8 @@ impl Fence {
 }
 
 impl Step {
-    /// Returns what is executed in place of a step whose sender is behind the fence; `None` if the
-    /// step is refused.
+    /// Returns the step to execute instead of this one if the sender is behind the fence, or `None`
+    /// if the step is refused.
     #[must_use]
     pub fn behind_fence(self) -> Option<Self> {
         let is_settings = |name: &[u8]| {
@@ -195,7 +200,7 @@ impl Step {
         match self {
             Self::Resolve(..) | Self::Decide(_) | Self::Forget(_) | Self::EndWait(_) => Some(self),
             Self::Look(ref read) if read.keys.iter().all(|name| is_settings(name)) => Some(self),
-            // It may repeat a commit whose answer was lost.
+            // The sender may be repeating a commit whose answer was lost.
             Self::Commit(commit) | Self::RelaxedCommit(.., commit) => Some(Self::Recall(commit)),
             Self::Drain(step) | Self::Timed(_, _, step) => step.behind_fence(),
             _ => None,

@@ -5,11 +5,12 @@
 //! connections ──receive──▶ Heartbeats ──take_events──▶ Server, whenever it has a turn
 //! ```
 //!
-//! The host keeps this state under a small lock of its own. So heartbeats are sent and their arrival
-//! is noted while the [`Server`](crate::Server) waits for a disk or runs a script. All judgements
-//! and all leases stay with the `Server`: a heartbeat allows nothing.
+//! The host keeps this state under a small lock of its own. So heartbeats are sent and their
+//! arrival is noted even while the [`Server`](crate::Server) waits for a disk or runs a script. All
+//! decisions and all leases stay with the `Server`: a heartbeat grants nothing.
 //!
-//! Of each connection only the newest heartbeat and the newest beacon wait for the `Server`.
+//! For each connection, only the newest heartbeat and the newest lease renewal are kept for the
+//! `Server`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,19 +27,20 @@ pub struct Heartbeats {
     /// Bytes of large values that have arrived from each peer.
     received: BTreeMap<ServerId, Received>,
     is_muted: bool,
-    /// The time of the last beat, and the number of steps then.
+    /// The time of the last beat, and the state machine's step count at that time.
     last_beat: Option<(Time, u64)>,
     idle_for: Duration,
-    /// Beats at which the state machine was waiting for a sync.
+    /// The number of beats at which the state machine was waiting for a sync.
     busy_count: u64,
 }
 
 #[derive(Debug)]
 struct Connection {
     terms: Terms,
-    /// Whether this server opened it, and the state machine has yet to learn that it is open.
+    /// Whether this server opened the connection, and the state machine has yet to learn that it is
+    /// open.
     is_new: bool,
-    /// When the peer sent its newest heartbeat, by its clock.
+    /// When the peer sent its newest heartbeat, by the peer's clock.
     echo: Option<Time>,
     heartbeat: Option<(Time, Heartbeat)>,
     beacon: Option<(Time, Beacon)>,
@@ -46,9 +48,9 @@ struct Connection {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Received {
-    /// On connections that the peer opened.
+    /// The bytes received on connections that the peer opened.
     inward_len: u64,
-    /// On connections that this server opened.
+    /// The bytes received on connections that this server opened.
     outward_len: u64,
 }
 
@@ -67,7 +69,8 @@ impl Heartbeats {
         }
     }
 
-    /// Adds a connection on which the peer has stated its terms. Returns the first heartbeat for it.
+    /// Adds a connection on which the peer's handshake has arrived. Returns the first heartbeat to
+    /// send on it.
     pub fn open(&mut self, now: Time, link: Link, terms: Terms, own: Vitals) -> Option<Message> {
         let is_new = matches!(link, Link::Out(..));
         self.links
@@ -92,7 +95,8 @@ impl Heartbeats {
     pub fn beat(&mut self, now: Time, own: Vitals) -> Vec<(Link, Message)> {
         match self.last_beat.replace((now, own.step_count)) {
             Some((at, step_count)) if step_count == own.step_count => {
-                // A longer gap is a pause of the whole process.
+                // A gap of more than two intervals is a pause of the whole process, and is not
+                // counted in full.
                 self.idle_for += now.since(at).min(self.every * 2);
                 self.busy_count += u64::from(!own.syncs.running.is_zero());
             }
@@ -120,7 +124,7 @@ impl Heartbeats {
         }))
     }
 
-    /// Keeps a heartbeat or a beacon for the state machine. Other messages are ignored.
+    /// Keeps a heartbeat or a lease renewal for the state machine. Other messages are ignored.
     pub fn receive(&mut self, now: Time, link: Link, message: Message) {
         let Some(connection) = self.links.get_mut(&link) else { return };
         match message {
@@ -134,7 +138,7 @@ impl Heartbeats {
     }
 
     /// Counts bytes of a large value that have arrived on a data connection. Such a value can take
-    /// seconds, in which no answer is possible.
+    /// seconds to arrive, during which no answer is possible.
     pub fn count_received(&mut self, link: Link, len: u64) {
         let received = self.received.entry(link.peer()).or_default();
         let total = match link {
@@ -144,13 +148,13 @@ impl Heartbeats {
         *total = total.wrapping_add(len);
     }
 
-    /// Returns what has arrived since the last call, as events for the state machine.
+    /// Returns the messages that have arrived since the last call, as events for the state machine.
     pub fn take_events(&mut self) -> Vec<Event> {
         let mut events = Vec::new();
         for (link, connection) in &mut self.links {
             events
                 .extend(std::mem::take(&mut connection.is_new).then_some(Event::Connected(*link)));
-            // An answer that is still arriving is progress of the peer too.
+            // An answer that is still arriving also counts as progress of the peer.
             let outward_len = self.received.get(&link.peer()).map_or(0, |len| len.outward_len);
             let heartbeat = connection.heartbeat.take().map(|(at, heartbeat)| {
                 let progress = heartbeat.progress.wrapping_add(outward_len);

@@ -1,7 +1,8 @@
 //! Finds the leader of the ECS for a server (R35, R39, R84).
 //!
-//! The server keeps a connection, a *link*, to every node. A node announces on it when it leads, and
-//! closes it when that ends. So a link on which the server speaks belongs to one leadership.
+//! The server keeps a connection, a *link*, to every node. A node announces on the link when it
+//! becomes the leader, and closes the link when its leadership ends. So a link on which the server
+//! sends requests belongs to exactly one leadership.
 //!
 //! ```text
 //!            dial              "follows"               "leads", and no newer leader is known
@@ -10,11 +11,12 @@
 //!      └───────────────┴──────────── closed, too old, or a newer leader ───────────────────────────┘
 //! ```
 //!
-//! A node without `--join` that loses its folder founds a second cluster, which an empty server
-//! joins. Such a server is *contradicted* when the other nodes return: its ECS is a single node,
-//! and most of the addresses that it was given are of another cluster. It stops (R84).
+//! If a node without `--join` loses its folder, it founds a second cluster, which an empty server
+//! may join. When the other nodes return, that server is *contradicted*: its ECS is a single node,
+//! and most of the addresses that it was given belong to another cluster. The server then stops
+//! (R84).
 //!
-//! A server without a map joins the cluster that most of its addresses name (R84).
+//! A server without a map joins the cluster to which most of its addresses belong (R84).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -27,37 +29,40 @@ use crate::types::Time;
 /// Pause between two attempts to reach a node.
 pub const RETRY: Duration = Duration::from_millis(150);
 
-/// The same for a node that cannot be reached, while there is a leader.
+/// The pause between attempts to reach an unreachable node while there is a leader.
 const RETRY_SPARE: Duration = Duration::from_secs(1);
 
-/// The same after a refusal, which only a person can resolve, and which the node logs each time.
+/// The pause between attempts after a refusal, which only a person can resolve, and which the node
+/// logs each time.
 pub const RETRY_REFUSED: Duration = Duration::from_secs(2);
 
 /// How long a node may take from the dial to its first announcement.
 pub const OPENING_MAX: Duration = Duration::from_secs(5);
 
-/// The age at which a waiting link is replaced: before the node closes it as idle.
+/// The age at which a waiting link is replaced, before the node would close it as idle.
 const WAITING_MAX: Duration = Duration::from_secs(20);
 
-/// The same without a leader. A node whose machine has restarted cannot announce on its old link.
+/// The age at which a waiting link is replaced while there is no leader. A node whose computer has
+/// restarted cannot announce on its old link.
 const WAITING_LEADERLESS_MAX: Duration = Duration::from_millis(1500);
 
-/// Addresses from followers above which no more are taken: several times the largest group.
+/// No more addresses are accepted from non-leading nodes once there are this many: several times
+/// the size of the largest ECS.
 const HINT_COUNT_MAX: usize = 32;
 
 /// A connection to a node of the ECS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LinkId(pub u64);
 
-/// What a server stores of the ECS.
+/// The facts about the ECS that a server stores.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownGroup {
-    /// Groups of a lower generation are ignored.
+    /// An ECS of a lower generation is ignored.
     pub generation: u64,
-    /// The nodes that the leader named.
+    /// The addresses of the nodes that the leader named.
     pub addresses: Vec<String>,
-    /// The addresses of another cluster for which the server has stopped (R84). Without them a
-    /// restarted server would serve until those nodes have answered again.
+    /// The addresses that belong to another cluster, and made the server stop (R84). Without this
+    /// list a restarted server would serve until those nodes have answered again.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub contradicted_by: BTreeSet<String>,
 }
@@ -75,7 +80,7 @@ pub enum Event {
     Refused(LinkId),
     /// A node belongs to another cluster. The link has ended.
     OtherCluster(LinkId),
-    /// `ecs rebuild` makes a group of this generation.
+    /// `ecs rebuild` is creating an ECS of this generation.
     Promise(u64),
 }
 
@@ -86,14 +91,14 @@ pub enum Action {
     Dial {
         /// The new link.
         link: LinkId,
-        /// The node.
+        /// The node's address.
         address: String,
     },
     /// Close a link.
     Close(LinkId),
     /// Tell the node that its generation is over, and close the link.
     Dismiss(LinkId),
-    /// The server's state machine now has this link to the ECS, and no other.
+    /// The server's state machine now uses this link to the ECS, and no other.
     Follow(LinkId),
     /// The server's state machine has lost its link.
     Unfollow,
@@ -106,12 +111,12 @@ pub enum Action {
 /// The state of the search.
 #[derive(Clone, Debug)]
 pub struct LeaderSearch {
-    /// The addresses of the command line.
+    /// The addresses from the command line.
     given: Vec<String>,
     known: KnownGroup,
-    /// The nodes that followers have named while there was no leader.
+    /// The addresses that non-leading nodes have named while there was no leader.
     hinted: BTreeSet<String>,
-    /// The given addresses whose last welcome was that of another cluster.
+    /// The given addresses whose last welcome came from another cluster.
     foreign: BTreeSet<String>,
     has_stopped: bool,
     nodes: Vec<Node>,
@@ -127,7 +132,7 @@ pub struct LeaderSearch {
 struct Node {
     address: String,
     link: Option<Link>,
-    /// When it was last dialled, and the pause until the next time.
+    /// When the node was last dialled, and the pause until the next attempt.
     last_dial: Option<(Time, Duration)>,
 }
 
@@ -135,7 +140,7 @@ struct Node {
 struct Link {
     id: LinkId,
     dialled_at: Time,
-    /// The newest leader at that time.
+    /// The newest known leader when the link was dialled.
     newest: Leadership,
     has_announced: bool,
 }
@@ -177,7 +182,7 @@ impl LeaderSearch {
         self.followed
     }
 
-    /// Returns whether most of the given addresses are of another cluster.
+    /// Returns whether most of the given addresses belong to another cluster.
     #[must_use]
     pub fn is_mostly_foreign(&self) -> bool {
         let foreign = self.given.iter().filter(|address| self.foreign.contains(*address));
@@ -220,8 +225,9 @@ impl LeaderSearch {
         }
     }
 
-    /// Returns whether the given addresses contradict a single node. One address contradicts
-    /// nobody: that node may only lack its disk, and reads and writes go on without it (P4).
+    /// Returns whether the given addresses contradict an ECS that is a single node. A single
+    /// address is never a contradiction: that node may merely lack its disk, and reads and writes
+    /// continue without it (P4).
     fn is_contradicted(&self) -> bool {
         self.given.len() > 1
             && self.is_mostly_foreign()
@@ -256,7 +262,8 @@ impl LeaderSearch {
             return self.stop(actions);
         }
         if self.followed == Some(id) && (leadership != self.newest || !is_leader) {
-            // No node says that: it closes the link when its leadership ends.
+            // No node should announce this, because a node closes the link when its leadership
+            // ends.
             return self.close(id, actions);
         }
         if is_leader && self.may_turn_to(link, leadership, addresses.is_empty()) {
@@ -275,8 +282,9 @@ impl LeaderSearch {
         self.list_nodes(actions);
     }
 
-    /// A server never turns back to an older leader (R35). But a single node has no rival, and its
-    /// term goes back when its folder is restored from a copy.
+    /// Returns whether the server may follow this leader. A server never returns to an older leader
+    /// (R35). The exception is a single node, which has no rival, and whose term goes back when its
+    /// folder is restored from a copy.
     fn may_turn_to(&self, link: Link, leadership: Leadership, is_single: bool) -> bool {
         if mutant!("a server turns back to an older leader") {
             return self.followed != Some(link.id) && leadership != self.newest
@@ -304,7 +312,8 @@ impl LeaderSearch {
         }
     }
 
-    /// Makes the nodes those of the command line and of the nodes' lists. The followed one stays.
+    /// Updates the list of nodes from the command line and the lists that nodes have sent. The node
+    /// that is being followed stays in the list.
     fn list_nodes(&mut self, actions: &mut Vec<Action>) {
         let wanted = || self.given.iter().chain(&self.known.addresses).chain(&self.hinted);
         self.nodes.retain(|node| {
@@ -372,7 +381,7 @@ impl Node {
         self.link.is_some_and(|link| link.id == id)
     }
 
-    /// Returns whether its next dial was put off because there was a leader.
+    /// Returns whether the node's next dial was postponed because there was a leader.
     fn was_spare(&self) -> bool {
         self.last_dial.is_some_and(|(_, pause)| pause == RETRY_SPARE)
     }

@@ -13,10 +13,10 @@
 //!   Gossip::step(now, event, actions)                  one kvserver: live servers, newer maps, and loads
 //! ```
 //!
-//! * A [`Map`] says which servers hold each slot. Only the [`coordinator`] changes it. Servers request changes, and a request succeeds
-//!   only if it names the slot's present epoch.
-//! * A [`Server`] holds slots as primary, backup or learner. Replication follows PacificA (Lin et al., 2008), and reads at backups
-//!   follow CRAQ (Terrace and Freedman, 2009).
+//! * A [`Map`] says which servers hold each slot. Only the [`coordinator`] changes it. Servers
+//!   request changes, and a request succeeds only if it names the slot's current epoch.
+//! * A [`Server`] holds slots as primary, replica or learner. Replication follows PacificA (Lin et
+//!   al., 2008), and reads at replicas follow CRAQ (Terrace and Freedman, 2009).
 //! * [`gossip`] spreads hints between servers. Nothing depends on them for safety.
 //! * The rules that keep the promises of `docs/internals/promises.md` are small functions in `rules/`.
 //!

@@ -1,7 +1,8 @@
-//! Divides a server's memory, and decides when it is full (R78).
+//! Divides a server's memory among keys, cache and clients, and decides when the server is full
+//! (R78).
 //!
-//! The host takes a [`Reading`] now and then, and applies the [`Allowance`] that follows from it. No
-//! request counts anything. The *room* is the limit without what the program itself needs:
+//! The host periodically takes a [`Reading`], and applies the resulting [`Allowance`]. Requests do
+//! no accounting for this. The *room* is the memory limit minus what the program itself needs:
 //!
 //! ```text
 //! room ├── keys, and the cache in what they leave ──┤ full
@@ -10,82 +11,86 @@
 //!      ├── requests, replies, merges, and what the allocator wastes ─────────────────┤ limit
 //! ```
 //!
-//! Keys are counted, because the allocator seldom gives freed memory back: by the size of the process
-//! alone an emptied server would stay full. That size is the second guard. When it nears the limit,
-//! the cache goes. Keys may then have what keys and cache have had before, because the allocator has
-//! probably kept that memory. They stop as soon as the process grows with them.
+//! The memory of keys is counted explicitly, because the allocator seldom returns freed memory:
+//! judged by the size of the process alone, an emptied server would stay full. The size of the
+//! process is a second guard. When it nears the limit, the cache is dropped. Keys may then use as
+//! much as keys and cache used together before, because the allocator has probably kept that
+//! memory. Keys stop growing as soon as the process grows with them.
 
 use bitcask::MemoryPressure;
 
-/// Keys may take so many hundredths of the room.
+/// The percentage of the room that keys may take.
 const KEYS_PERCENT: u64 = 60;
 
-/// Drains may add this part to the keys of a full server. Copies may add twice as much, because a
-/// server must regain all that it held.
+/// On a full server, drains may exceed the limit for keys by that limit divided by this. Copies may
+/// exceed it by twice as much, because a server must regain all the data that it held.
 const SHARE_PART: u64 = 16;
 
-/// A full server takes keys again when this part of them is gone, so that it does not flap.
+/// A full server accepts keys again when they have fallen below the limit by the limit divided by
+/// this, so that the state does not flap.
 const RESUME_PART: u64 = 64;
 
-/// The allocator and the tables' spare capacity add this part to keys and cache.
+/// The overhead of the allocator and of the tables' spare capacity is the size of keys and cache
+/// divided by this.
 const WASTE_PART: u64 = 3;
 
-/// From so many hundredths of the limit on, the size of the process decides.
+/// From this percentage of the limit on, the size of the process decides.
 const TIGHT_PERCENT: u64 = 90;
 
-/// New connections are taken until the process has so many hundredths of the limit.
+/// New connections are accepted until the process reaches this percentage of the limit.
 const CONNECTIONS_PERCENT: u64 = 96;
 
-/// Keys and connections together leave so many hundredths of the room to requests.
+/// The percentage of the room that keys and connections together leave to requests.
 const REQUESTS_PERCENT: u64 = 10;
 
-/// Connections may take so many hundredths of the room, so that some is left for keys.
+/// The percentage of the room that connections may take, so that some is left for keys.
 const ALLOWANCES_PERCENT: u64 = 50;
 
-/// Growth of the process by less than this part of the limit is noise.
+/// Growth of the process by less than the limit divided by this is treated as noise.
 const NOISE_PART: u64 = 128;
 
-/// A request may count this part of the spare memory, because it needs up to three times as much.
+/// A request may count the spare memory divided by this, because it really needs up to three times
+/// what it counts.
 const REQUEST_PART: u64 = 3;
 
-/// Requests of this size always run, so that keys can be listed and deleted.
+/// Requests of up to this size always run, so that keys can be listed and deleted.
 const REQUEST_LEN_MIN: u64 = 4 << 20;
 
-/// What the host has measured, in bytes.
+/// The host's measurements of memory, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Reading {
-    /// What the program needs without keys and requests.
+    /// The memory that the program needs without keys and requests.
     pub program_len: u64,
-    /// What the store has counted for its keys.
+    /// The memory that the store has counted for its keys.
     pub keys_len: u64,
-    /// What the indexes hold. Like the cache, they get what the keys leave (R175).
+    /// The memory of the search indexes. Like the cache, they get what the keys leave free (R175).
     pub indexes_len: u64,
-    /// What the cache holds.
+    /// The memory of the cache.
     pub cache_len: u64,
     /// The size of the process.
     pub process_len: u64,
-    /// The allowances of the connections that the program's own memory does not cover.
+    /// The memory allowed to connections, as far as the program's own memory does not cover it.
     pub connections_len: u64,
 }
 
-/// What the server may use until the next reading, in bytes.
+/// The limits that apply to the server until the next reading, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Allowance {
-    /// What may still add keys.
+    /// Which kinds of writes may still add keys.
     pub pressure: MemoryPressure,
-    /// The keys at which the server is full.
+    /// The memory of keys at which the server is full.
     pub keys_len_max: u64,
-    /// The cache of records.
+    /// The limit for the cache of records.
     pub cache_len_max: u64,
-    /// What all clients may hold together.
+    /// The memory that all clients together may hold.
     pub spare_len: u64,
-    /// What one request may read, change and reply together.
+    /// The total bytes that one request may read, change and return.
     pub request_len_max: u64,
     /// By how much the process may grow for new connections.
     pub connections_len_max: u64,
-    /// The allowances that further connections may get together.
+    /// The total memory that may be allowed to further connections.
     pub allowances_len_max: u64,
-    /// How much keys may grow before the next reading could decide otherwise.
+    /// How much the keys may grow before a new reading could give a different result.
     pub margin_len: u64,
 }
 
@@ -93,21 +98,21 @@ pub struct Allowance {
 #[derive(Clone, Debug)]
 pub struct MemoryLimit {
     len_max: u64,
-    /// The most that the cache may have, however few the keys are.
+    /// The maximum size of the cache, however few keys there are.
     cache_len_max: u64,
     is_full: bool,
     last_keys_len: u64,
-    /// The most that keys, indexes and cache have had together.
+    /// The most memory that keys, indexes and cache have ever used together.
     fitted_len: u64,
     /// `None` unless the process is near its limit.
     peak: Option<Peak>,
 }
 
-/// The last time that a process near its limit has grown or shrunk.
+/// The state when a process near its limit last grew or shrank.
 #[derive(Clone, Copy, Debug)]
 struct Peak {
     process_len: u64,
-    /// The keys that are known to fit.
+    /// The memory of keys that is known to fit.
     keys_len: u64,
 }
 
@@ -122,13 +127,13 @@ pub fn headroom_len(len_max: u64, process_len: u64) -> u64 {
 }
 
 impl MemoryLimit {
-    /// Returns the limit of a process that may have `len_max` bytes.
+    /// Returns the state machine for a process that may use `len_max` bytes.
     #[must_use]
     pub fn new(len_max: u64, cache_len_max: u64) -> Self {
         Self { len_max, cache_len_max, is_full: false, last_keys_len: 0, fitted_len: 0, peak: None }
     }
 
-    /// Takes a reading, and returns what the server may use now.
+    /// Handles a reading, and returns the limits that now apply to the server.
     pub fn step(&mut self, mut reading: Reading) -> Allowance {
         if mutant!("the size of the process ignored") {
             reading.process_len = 0;
@@ -136,7 +141,7 @@ impl MemoryLimit {
         let Reading { program_len, keys_len, process_len, connections_len, .. } = reading;
         self.note_process(reading);
         let room_len = self.len_max.saturating_sub(program_len);
-        // Keys and connections each get what the other leaves.
+        // Keys get what connections leave free, and connections get what keys leave free.
         let shared_len = percent(room_len, 100 - REQUESTS_PERCENT).saturating_sub(connections_len);
         let fitting_len = shared_len / (WASTE_PART + 1) * WASTE_PART;
         let mut keys_len_max = percent(room_len, KEYS_PERCENT).min(fitting_len);
@@ -194,7 +199,7 @@ impl MemoryLimit {
     fn pressure(&self, reading: Reading, keys_len_max: u64) -> MemoryPressure {
         let share_len = keys_len_max / SHARE_PART;
         let resume_len = if self.is_full { keys_len_max / RESUME_PART } else { 0 };
-        // An emptied process at its limit has memory that it can use again.
+        // A process at its limit whose keys were mostly deleted has memory that it can reuse.
         let is_at_limit =
             reading.process_len >= self.len_max && reading.keys_len >= self.fitted_len / 2;
         if is_at_limit || reading.keys_len > keys_len_max + 2 * share_len {

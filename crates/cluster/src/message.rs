@@ -1,11 +1,12 @@
 //! The messages between servers, and between servers and the coordinator.
 //!
-//! A server opens one connection to each peer with which it shares a slot. On it the opener sends its messages as **primary**.
-//! The other side answers on the same connection, as backup or learner. So two servers that share slots have two
-//! connections, one opened by each.
+//! A server opens one connection to each peer with which it shares a slot. On that connection the
+//! opener sends its messages as **primary**. The other side, the *acceptor*, answers on the same
+//! connection, as replica or learner. So two servers that share slots have two connections, one
+//! opened by each.
 //!
 //! ```text
-//!  opener (primary of the slots in its messages)          acceptor (backup, learner)
+//!  opener (primary of the slots in its messages)          acceptor (replica, learner)
 //!   Hello ───────────────────────────────────────────────▶
 //!   Slot(Open) ──────────────────────────────────────────▶
 //!                               ◀─────────────────────────  Slot(State): a part; if not `is_last`, Open asks for the next
@@ -16,7 +17,8 @@
 //!  Commits: for many slots, a few bytes each ───────────▶
 //! ```
 //!
-//! Beside each of these *data connections* is a *heartbeat connection*. Without one, beacons use the data connection.
+//! Each of these *data connections* is accompanied by a *heartbeat connection*. If there is none,
+//! lease renewals (`Beacon`) use the data connection.
 //!
 //! ```text
 //!   Terms ◀──────────────────────────────────────────────▶ Terms
@@ -28,7 +30,8 @@
 //! it, except those that the acceptor has refused. A refusal names the message, and is sent before any acknowledgement of a later
 //! position.
 //!
-//! Every message about a slot carries the slot's epoch (R9). The sender's incarnation is that of the connection.
+//! Every message about a slot carries the slot's epoch (R9). The sender's incarnation is that of
+//! its connection.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -47,19 +50,19 @@ use crate::types::{
 pub enum Message {
     /// The first message on a connection. It says which server opened it, and which of its sessions this is.
     Hello {
-        /// The session. It ends all earlier ones of the same server.
+        /// The session, which ends all earlier sessions of the same server.
         session: Session,
         /// The version of the opener's map.
         version: Version,
     },
-    /// A sign of life with a grant.
+    /// A lease renewal: a sign of life that may grant leases.
     Beacon(Beacon),
-    /// The first message of each side of a heartbeat connection.
+    /// The handshake: the first message of each side of a heartbeat connection.
     Terms(Terms),
     /// A sign of life that needs no turn of the sender's state machine.
     Heartbeat(Heartbeat),
-    /// Asks for the changes of the map since a version. The first one on a connection says instead that the acceptor knows groups of
-    /// records.
+    /// Asks for the changes of the map since a version. The first `Pull` on a connection has
+    /// another meaning: it says that the acceptor supports atomic batches.
     Pull {
         /// The version that the sender has.
         version: Version,
@@ -70,24 +73,25 @@ pub enum Message {
     Slot {
         /// The slot.
         slot: SlotId,
-        /// Its epoch, as the sender knows it.
+        /// The slot's epoch, as the sender knows it.
         epoch: Epoch,
         /// The message.
         body: SlotMessage,
     },
-    /// From the primary to a backup: publish records up to here, in many slots. This is for slots in which nothing else has
-    /// changed since the last [`Commit`](SlotMessage::Commit) of this epoch on this connection.
+    /// From the primary to a replica: publish the records up to these commit points, in many slots.
+    /// This is for slots in which nothing else has changed since the last
+    /// [`Commit`](SlotMessage::Commit) of this epoch on this connection.
     Commits(Vec<CommitPoint>),
-    /// From the acceptor: everything up to this position of the opener's messages is durable, except what was refused. So is
-    /// everything that the acceptor has reported.
+    /// From the acceptor: everything up to this position of the opener's messages is durable,
+    /// except what was refused. Everything that the acceptor has reported is durable too.
     Ack {
         /// The position.
         upto: u64,
     },
     /// From the primary, after relaxed records: answer with [`Written`](Self::Written).
     AskWritten {
-        /// Whether nothing waits for the acknowledgement of the messages so far, so that their sync
-        /// may be delayed (R170). `false` also ends a delay.
+        /// Whether the acceptor may delay the sync of the messages so far, because nothing waits
+        /// for their acknowledgement (R170). `false` also ends a delay.
         may_delay_sync: bool,
     },
     /// From the acceptor: its kernel has everything up to this position of the opener's messages,
@@ -103,14 +107,14 @@ pub enum Message {
 pub struct CommitPoint {
     /// The slot.
     pub slot: SlotId,
-    /// Its epoch, as the primary knows it.
+    /// The slot's epoch, as the primary knows it.
     pub epoch: Epoch,
     /// The commit point.
     pub commit: Lsn,
 }
 
 impl Message {
-    /// Returns about how many bytes it takes in memory.
+    /// Returns the message's approximate size in memory, in bytes.
     pub(crate) fn byte_len(&self) -> usize {
         /// The memory that every message needs.
         const HEAD_LEN: usize = 64;
@@ -130,7 +134,8 @@ impl Message {
         HEAD_LEN + records.iter().map(Record::byte_len).sum::<usize>()
     }
 
-    /// Returns whether it names an lsn of a later epoch than its own, which is impossible.
+    /// Returns whether the message names an lsn of a later epoch than its own, which no valid
+    /// message does.
     pub(crate) fn is_nonsense(&self) -> bool {
         match self {
             Self::Slot { epoch, body, .. } => body.newest().epoch() > epoch.0,
@@ -167,7 +172,7 @@ pub enum SlotMessage {
         /// The record.
         record: Record,
     },
-    /// Records of one lsn, of which the receiver keeps all or none (T12).
+    /// An atomic batch: records with one lsn, of which the receiver keeps all or none (T12).
     Group {
         /// As in `Prepare`.
         commit: Option<Lsn>,
@@ -178,27 +183,29 @@ pub enum SlotMessage {
     Chunk {
         /// The records.
         records: Vec<Record>,
-        /// All committed records up to this lsn have now been sent, or newer ones of the same keys.
+        /// All committed records up to this lsn have now been sent, or newer records of the same
+        /// keys.
         upto: Lsn,
     },
     /// To a learner: your copy cannot be continued. Drop it, and begin with an empty one.
     Fresh,
-    /// Publish up to here.
+    /// Publish the records up to the commit point.
     Commit {
         /// The commit point.
         commit: Lsn,
         /// The slot's tombstone floor (R5). It is never above the commit point.
         floor: Lsn,
-        /// Requests below this are forgotten: their clients have been silent for too long (R24).
+        /// Requests below this lsn are forgotten, because their clients have been silent for too
+        /// long (R24).
         request_floor: Lsn,
         /// Whether the receiver may serve reads in this epoch, once it holds a read lease.
         has_reads: bool,
     },
-    /// To a backup that is about to be removed: stop serving reads (R21).
+    /// To a replica that is about to be removed: stop serving reads (R21).
     StopReads,
     /// From the acceptor: a part of the report on the records that it holds above the lower of both commit points.
     State(State),
-    /// From the acceptor: it no longer reads, and will not begin again in this epoch.
+    /// From the acceptor: it has stopped serving reads, and will not start again in this epoch.
     ReadsStopped,
     /// From the acceptor: it refuses the message, because the slot has another epoch there.
     Refused {
@@ -216,7 +223,8 @@ impl From<RepairMessage> for SlotMessage {
 }
 
 impl SlotMessage {
-    /// Returns the highest lsn that it names. None is of a later epoch than the message.
+    /// Returns the highest lsn that the message names. In a valid message, no lsn is of a later
+    /// epoch than the message itself.
     pub(crate) fn newest(&self) -> Lsn {
         let last = |records: &[Record]| records.iter().map(|record| record.lsn).max();
         let named = match self {
@@ -235,13 +243,14 @@ impl SlotMessage {
     }
 }
 
-/// A part of a follower's report on a slot.
+/// A part of a secondary's report on the records that it holds of a slot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct State {
-    /// Its commit point.
+    /// The secondary's commit point.
     pub commit: Lsn,
-    /// Up to this lsn, it holds every committed record or a newer one of the same key. This is at least the commit point, and may
-    /// be higher for a learner whose copy was interrupted.
+    /// Up to this lsn, the secondary holds every committed record or a newer record of the same
+    /// key. This is at least the commit point, and may be higher for a learner whose copy was
+    /// interrupted.
     pub held: Lsn,
     /// Whether this is a learner with an empty copy.
     pub is_empty: bool,
@@ -251,52 +260,57 @@ pub struct State {
     pub is_last: bool,
 }
 
-/// A sign of life, and a grant of leases (R13 to R15).
+/// A lease renewal: a sign of life, and a grant of leases (R13 to R15).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Beacon {
-    /// When it was sent, by the sender's clock. Only the sender can use this, when it is echoed.
+    /// When the renewal was sent, by the sender's clock. Only the sender can use this time, when it
+    /// is echoed.
     pub sent_at: Time,
-    /// The receiver's newest beacon: its incarnation, and when it was sent.
+    /// Echoes the receiver's newest lease renewal: the receiver's incarnation, and when that
+    /// renewal was sent.
     pub echo: Option<(Incarnation, Time)>,
-    /// Whether the sender grants a primary lease: as a backup, it will not accuse the receiver while the lease lasts.
+    /// Whether the sender grants a primary lease: as a replica, it will not accuse the receiver
+    /// while the lease lasts.
     pub is_grant: bool,
-    /// Whether the sender grants a read lease: the receiver may read slots as the sender's backup.
+    /// Whether the sender grants a read lease: the receiver may read slots as the sender's replica.
     pub is_read_grant: bool,
     /// The version of the sender's map, which decides for which slots the leases count.
     pub version: Version,
-    /// The servers from which the sender holds primary leases, with the map version for which each counts. A backup reads a
-    /// slot only if all its other backups are among them (R14).
+    /// The servers from which the sender holds primary leases, with the map version for which each
+    /// lease counts. A replica reads a slot only if all the slot's other replicas are in this list
+    /// (R14).
     pub leases: BTreeMap<ServerId, Version>,
     /// Whether the sender's disk is full.
     pub is_full: bool,
-    /// If so, how many bytes of drains it takes from the receiver until its next beacon (R65).
+    /// If the sender is full, how many bytes of drains it accepts from the receiver until its next
+    /// lease renewal (R65).
     pub drain_len: Option<u64>,
 }
 
-/// What a server states about itself when a heartbeat connection opens.
+/// The handshake of a heartbeat connection, in which a server describes itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Terms {
-    /// The random number that its process drew at its start.
+    /// The run id: the random number that the server's process drew at its start.
     pub life: u64,
-    /// How long it reads as a primary on a lease that it is granted.
+    /// How long the server reads as a primary on a lease that it is granted.
     pub lease: Duration,
-    /// How long it reads as a backup on a lease that it is granted.
+    /// How long the server reads as a replica on a lease that it is granted.
     pub read_lease: Duration,
 }
 
-/// A sign of life, with what tells a slow server from a stalled one (R16, R28).
+/// A sign of life, with the facts that distinguish a slow server from a stalled server (R16, R28).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Heartbeat {
-    /// When it was sent, by the sender's clock.
+    /// When the heartbeat was sent, by the sender's clock.
     pub sent_at: Time,
     /// When the receiver sent its newest heartbeat on this connection.
     pub echo: Option<Time>,
     /// The sender's own time of day, in milliseconds since 1970-01-01 UTC (R29).
     pub wall_ms: u64,
-    /// How long the sender's disk takes.
+    /// How long the sender's syncs take.
     pub syncs: SyncTimes,
-    /// A number that changes while the sender cannot answer yet but works: it is receiving a large value from the receiver, or its
-    /// state machine is waiting for a sync.
+    /// A number that changes while the sender is working but cannot answer yet: it is receiving a
+    /// large value from the receiver, or its state machine is waiting for a sync.
     pub progress: u64,
 }
 
@@ -317,35 +331,37 @@ impl SyncTimes {
     }
 }
 
-/// What a host measures of its own server.
+/// A host's measurements of its own server's health.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Vitals {
     /// A number that rises with each step of the server's state machine.
     pub step_count: u64,
-    /// How long the disk takes.
+    /// How long the disk's syncs take.
     pub syncs: SyncTimes,
-    /// The machine's own time of day, in milliseconds since 1970-01-01 UTC.
+    /// The computer's own time of day, in milliseconds since 1970-01-01 UTC.
     pub wall_ms: u64,
 }
 
 /// A message from a server to the ECS.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ToEcs {
-    /// Asks for an incarnation. It is repeated until it is answered, and `life` shows that it is the same process.
+    /// Asks for an incarnation. The message is repeated until it is answered, and `life` shows that
+    /// the repetitions come from the same process.
     Register {
         /// The server.
         server: ServerId,
-        /// Where it listens.
+        /// The address on which the server listens.
         address: String,
-        /// A random number that the process draws at its start.
+        /// The run id: a random number that the process draws at its start.
         life: u64,
-        /// Whether it certainly has everything that it ever acknowledged.
+        /// Whether the server certainly has everything that it ever acknowledged.
         is_complete: bool,
-        /// Whether it stays on standby until it is needed.
+        /// Whether the server stays on standby until it is needed.
         is_standby: bool,
-        /// The version of the map in its folder.
+        /// The version of the map in the server's folder.
         version: Version,
-        /// The highest epoch in data that it had before it joined this cluster; 0 if it had none.
+        /// The highest epoch in data that the server had before it joined this cluster; 0 if it had
+        /// none.
         brings: Epoch,
         /// The databases that are pinned in that data.
         pinned: record_names::Pinned,
@@ -355,56 +371,57 @@ pub enum ToEcs {
     UnanimousSuspects {
         /// The server.
         server: ServerId,
-        /// Its incarnation.
+        /// The server's incarnation.
         incarnation: Incarnation,
         /// The suspected servers.
         suspects: BTreeSet<ServerId>,
     },
-    /// The keys of the closed database in the slots that the server leads (R106). It needs no answer.
+    /// Reports the number of keys of the closed database in the slots that the server leads (R106).
+    /// Needs no answer.
     Counted {
         /// The server.
         server: ServerId,
-        /// Its incarnation.
+        /// The server's incarnation.
         incarnation: Incarnation,
-        /// The version of its map, in which the database is closed.
+        /// The version of the server's map, in which the database is closed.
         version: Version,
         /// The number of keys.
         key_count: u64,
     },
-    /// The writes of a server's own clients since its last report (R196). It needs no answer.
+    /// Reports the writes of a server's own clients since its last report (R196). Needs no answer.
     Writes {
         /// The server.
         server: ServerId,
-        /// The pinned slots that had writes, each with their number.
+        /// The pinned slots that had writes, each with its number of writes.
         counts: Vec<(SlotId, u32)>,
     },
-    /// A large slot's learner has stored more of its copy (R109). It needs no answer.
+    /// Reports that a large slot's learner has stored more of its copy (R109). Needs no answer.
     Copying {
         /// The slot's primary.
         server: ServerId,
         /// The slot.
         slot: SlotId,
-        /// Its epoch, which names the learner.
+        /// The slot's epoch, which identifies the learner.
         epoch: Epoch,
     },
-    /// Requests changes. It also serves as a sign of life.
+    /// Requests changes of the map. The message also serves as a sign of life.
     Request {
         /// The server.
         server: ServerId,
-        /// Its incarnation.
+        /// The server's incarnation.
         incarnation: Incarnation,
-        /// Rises within an incarnation.
+        /// The request's number, which rises within an incarnation.
         number: Number,
-        /// The version of its map.
+        /// The version of the server's map.
         version: Version,
-        /// Whether its disk is full.
+        /// Whether the server's disk is full.
         is_full: bool,
-        /// The changes that it requests. Each is made only if the slot still has the epoch that the request names. If there are
-        /// none, the answer settles earlier requests.
+        /// The requested changes. Each is made only if the slot still has the epoch that the change
+        /// names. If the list is empty, the answer only settles earlier requests.
         changes: Vec<Change>,
-        /// The loads of slots of which it is primary, if they are due.
+        /// The loads of the slots that the server leads, if a report is due.
         loads: Vec<(SlotId, SlotLoad)>,
-        /// All slots in which it waits, if they have changed.
+        /// All slots in which the server's copy waits, if that list has changed.
         waits: Option<Vec<WaitReport>>,
     },
 }
@@ -413,23 +430,25 @@ pub enum ToEcs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Wait {
-    /// A restarted member waits for the slot's other copies, for the rejoin grace at most.
+    /// A restarted member waits for the slot's other copies, at most for the rejoin timeout
+    /// (`--rejoin-grace-ms`).
     RejoinGrace,
-    /// A member's copy is unfinished. It waits without a limit, until the servers of the other
-    /// copies return or are told to leave.
+    /// A member's copy is unfinished. The member waits without a time limit, until the servers of
+    /// the other copies return or are told to leave.
     WholeCopy,
-    /// A restarted primary waits to give way to a better copy.
+    /// A restarted primary waits to yield to a better copy.
     BetterCopy,
-    /// A copy that is no member's is replaced only when its server has set its files aside.
+    /// A copy on a server that is not a member is replaced only after that server has set its files
+    /// aside.
     SetAside,
 }
 
-/// A server's word that it waits in a slot (R114).
+/// A server's report that its copy of a slot waits (R114).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WaitReport {
     /// The slot.
     pub slot: SlotId,
-    /// Its term, as the sender knows it. The report says nothing about a later one.
+    /// The slot's term, as the sender knows it. The report says nothing about a later term.
     pub term: Epoch,
     /// What the sender waits for.
     pub wait: Wait,
@@ -453,82 +472,82 @@ impl ToEcs {
 /// A change that a server requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// From a backup: the primary is silent. Make the sender primary in its place.
+    /// From a replica: the primary is silent. Make the sender primary in its place.
     Depose {
         /// The slot.
         slot: SlotId,
-        /// Its epoch, as the sender knows it.
+        /// The slot's epoch, as the sender knows it.
         epoch: Epoch,
     },
-    /// From the primary: remove this backup.
+    /// From the primary: remove this replica.
     Remove {
         /// The slot.
         slot: SlotId,
-        /// Its epoch, as the sender knows it.
+        /// The slot's epoch, as the sender knows it.
         epoch: Epoch,
-        /// The backup.
+        /// The replica.
         member: ServerId,
     },
-    /// From a primary that has not served since its start: remove this backup, and remember its copy
-    /// even if the slot has enough others (R101).
+    /// From a primary that has not served since its start: remove this replica, and remember its
+    /// copy even if the slot has enough other copies (R101).
     Exclude {
         /// The slot.
         slot: SlotId,
-        /// Its epoch, as the sender knows it.
+        /// The slot's epoch, as the sender knows it.
         epoch: Epoch,
-        /// The backup.
+        /// The replica.
         member: ServerId,
     },
-    /// From the primary: the learner's copy is complete. Make it a backup.
+    /// From the primary: the learner's copy is complete. Make the learner a replica.
     Promote {
         /// The slot.
         slot: SlotId,
-        /// Its epoch, as the sender knows it.
+        /// The slot's epoch, as the sender knows it.
         epoch: Epoch,
         /// The learner, with the incarnation whose copy is complete.
         learner: (ServerId, Incarnation),
     },
-    /// From the primary, which has stopped serving the slot: make this backup the primary.
+    /// From the primary, which has stopped serving the slot: make this replica the primary.
     HandOver {
         /// The slot.
         slot: SlotId,
-        /// Its epoch, as the sender knows it.
+        /// The slot's epoch, as the sender knows it.
         epoch: Epoch,
-        /// The backup.
+        /// The replica.
         to: ServerId,
     },
-    /// From a member: its copy is damaged. Remove it, if there are other members (R4).
+    /// From a member: its copy is damaged. Remove the sender, if there are other members (R4).
     Resign {
         /// The slot.
         slot: SlotId,
-        /// Its epoch, as the sender knows it.
+        /// The slot's epoch, as the sender knows it.
         epoch: Epoch,
     },
-    /// From a primary that has not served since its start: have the copies that the slot has lost
-    /// checked for records that it lacks (R101).
+    /// From a primary that has not served since its start: ask the servers with the slot's lost
+    /// copies to check them for records that the sender lacks (R101).
     AskForChecks {
         /// The slot.
         slot: SlotId,
-        /// Its epoch, as the sender knows it.
+        /// The slot's epoch, as the sender knows it.
         epoch: Epoch,
         /// Where the sender's log ends.
         log_end: LogEnd,
     },
-    /// From any server: what it has found out about its own copy.
+    /// From any server: a finding about its own copy.
     Report {
         /// The slot.
         slot: SlotId,
-        /// Its epoch, as the sender knows it.
+        /// The slot's epoch, as the sender knows it.
         epoch: Epoch,
         /// The finding.
         report: CopyReport,
     },
-    /// From the primary, which has stopped serving the slot: give it to a server with another
-    /// history (R101, R103).
+    /// From the primary, which has stopped serving the slot: give the slot to a server whose copy
+    /// has another history (R101, R103).
     GiveWay {
         /// The slot.
         slot: SlotId,
-        /// Its epoch, as the sender knows it.
+        /// The slot's epoch, as the sender knows it.
         epoch: Epoch,
     },
     /// From a serving primary: forget the absent copies that the slot no longer needs, so that their
@@ -536,32 +555,34 @@ pub enum Change {
     ForgetCopies {
         /// The slot.
         slot: SlotId,
-        /// Its epoch, as the sender knows it.
+        /// The slot's epoch, as the sender knows it.
         epoch: Epoch,
     },
     /// The sender's disk has failed. Remove it from all slots that have other members.
     Fail,
     /// The sender wants to leave the ring, if enough servers remain. It stops when it holds no more
-    /// slots. Together with `Stop`, the sender has given up a leave that it had asked for (R149).
+    /// slots. Sent together with `Stop`, this means that the sender has given up a leave that it
+    /// had requested (R149).
     Leave,
     /// The sender is stopping. Mark it in the map, until it registers again (R58).
     Stop,
 }
 
-/// What a server has found out about its copy of a slot.
+/// A server's finding about its copy of a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CopyReport {
     /// The copy has no committed record beyond the primary's log.
     Behind,
-    /// The copy has such records, and all before them.
+    /// The copy has committed records beyond the primary's log, and all records before them.
     Ahead,
-    /// The copy has such records, but may lack others.
+    /// The copy has committed records beyond the primary's log, but may lack other records.
     AheadWithHoles,
-    /// The copy has all of that log, and a *tail* of pending records that begins in this epoch. It
-    /// is set aside, and can take the slot over (R181).
+    /// The copy has all of the primary's log, and a *tail* of pending records that begins in this
+    /// epoch. The copy is set aside, and can take the slot over (R181).
     Tail(Epoch),
-    /// From the primary: its copy stays, so the copies that offer their tails catch up with it.
+    /// From the primary: its own copy stays, so the copies that offer their tails must catch up
+    /// with it.
     DeclinesTails,
     /// The replica differs from its primary.
     Differs,
@@ -576,32 +597,33 @@ pub enum CopyReport {
 pub enum FromEcs {
     /// Answers a registration.
     Registered {
-        /// The random number from the registration.
+        /// The run id from the registration.
         life: u64,
-        /// Its new incarnation.
+        /// The server's new incarnation.
         incarnation: Incarnation,
         /// The changes since the server's version.
         delta: Delta,
-        /// The ECS's `--min-copies`. Without it, the map says how many copies a write needs.
+        /// The ECS's `--min-copies`. If it is `None`, the map says how many copies a write needs.
         min_copies: Option<usize>,
     },
     /// Answers a request. The map shows which changes were made, because a changed slot has a new epoch.
     Answer {
-        /// The request's number. It and all earlier ones are settled.
+        /// The request's number. That request and all earlier requests are settled.
         number: Number,
         /// The changes since the server's version.
         delta: Delta,
-        /// The ECS's `--min-copies`. Without it, the map says how many copies a write needs.
+        /// The ECS's `--min-copies`. If it is `None`, the map says how many copies a write needs.
         min_copies: Option<usize>,
     },
     /// The map changed.
     Push(Delta),
-    /// The request came from an earlier life of the server. The server must stop or register again.
+    /// The request came from an earlier incarnation of the server. The server must stop or register
+    /// again.
     Superseded,
-    /// How long absent servers may take to return. It comes before `Registered`.
+    /// How long absent servers may take to return. This message precedes `Registered`.
     RejoinGrace(Duration),
-    /// The server has no room to finish its copies of these slots. It drops each, if the slot still
-    /// has this epoch (R115).
+    /// The server lacks the free space to finish its copies of these slots. It must drop each copy,
+    /// if the slot still has this epoch (R115).
     DropUnfinished(Vec<(SlotId, Epoch)>),
 }
 
@@ -610,11 +632,12 @@ pub enum FromEcs {
 pub struct RequestEntry {
     /// The client's id, its request's number, and the outcome.
     pub request: Request,
-    /// The lsn of the record that carried it.
+    /// The lsn of the record that carried the request id.
     pub lsn: Lsn,
 }
 
-/// What names a record in its slot. All copies with one name have the same content (R19).
+/// Identifies a record within its slot. All copies of a record with the same name have the same
+/// content (R19).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RecordName {
     /// The record's lsn.
@@ -626,7 +649,7 @@ pub struct RecordName {
 /// A message by which the holders of a slot repair and compare their copies (R80, R81).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RepairMessage {
-    /// To any server that may have a record which the sender cannot read: send it.
+    /// To any server that may have a record which the sender cannot read: send that record.
     Fetch(RecordName),
     /// The answer to `Fetch`.
     Fetched {
@@ -651,18 +674,18 @@ pub enum RepairMessage {
 pub struct ListRequest {
     /// The part begins above this lsn.
     pub above: Lsn,
-    /// The asker's tombstone floor.
+    /// The requester's tombstone floor.
     pub floor: Lsn,
     /// Whether the records' names are wanted, because the digests have differed.
     pub wants_names: bool,
-    /// Whether the asker's copy is unverified.
+    /// Whether the requester's copy is unverified.
     pub is_unverified: bool,
 }
 
 /// A part of a copy at one commit point: its published records above `above` and up to `upto`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listing {
-    /// The commit point. Only a copy at the same one can be compared.
+    /// The commit point. Only copies at the same commit point can be compared.
     pub commit: Lsn,
     /// The part begins above this lsn.
     pub above: Lsn,
@@ -674,17 +697,17 @@ pub struct Listing {
     pub now_ms: u64,
     /// The digest of the names of the records that count.
     pub digest: u64,
-    /// Whether `records` has these records.
+    /// Whether `records` lists the records that count.
     pub has_names: bool,
     /// Whether the sender's copy is unverified.
     pub is_unverified: bool,
-    /// Records whose values are left empty. For an unverified asker, the first part also has the
-    /// clients' last requests and the slot's clearing.
+    /// The records, with empty values. For a requester whose copy is unverified, the first part
+    /// also includes the clients' last requests and the slot's clearing.
     pub records: Vec<Record>,
 }
 
 impl RepairMessage {
-    /// Returns the records that it carries.
+    /// Returns the records that the message carries.
     pub(crate) fn records(&self) -> &[Record] {
         match self {
             Self::Fetched { records, .. } | Self::Listing(Listing { records, .. }) => records,
@@ -692,7 +715,7 @@ impl RepairMessage {
         }
     }
 
-    /// Returns the place for those records, if it can carry any.
+    /// Returns the message's list of records for changing, if the message can carry any.
     pub(crate) fn records_mut(&mut self) -> Option<&mut Vec<Record>> {
         match self {
             Self::Fetched { records, .. } | Self::Listing(Listing { records, .. }) => Some(records),
@@ -700,7 +723,7 @@ impl RepairMessage {
         }
     }
 
-    /// Returns the highest lsn that it names.
+    /// Returns the highest lsn that the message names.
     pub(crate) fn newest(&self) -> Lsn {
         let named = match self {
             Self::Fetch(name) | Self::Fetched { name, .. } => name.lsn,

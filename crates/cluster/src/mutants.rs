@@ -1,5 +1,5 @@
-//! The defects that tests can plant in a cluster. Each breaks one rule of the design, mostly in a
-//! function of `rules/`, to prove that the simulator finds it.
+//! The defects (*mutants*) that tests can plant in a cluster. Each breaks one rule of the design,
+//! mostly in a function of `rules/`, to prove that the simulator detects the violation.
 
 /// Every defect that can be planted, by name, with the rule that it breaks.
 pub const MUTANTS: &[(&str, &str)] = &[
@@ -131,7 +131,7 @@ pub const MUTANTS: &[(&str, &str)] = &[
     ("merges follow a jump of the only clock", "R29"),
 ];
 
-/// Every defect of the locks of listings that can be planted, with the rule that it breaks.
+/// The defects that can be planted in the locks of listings, each with the rule that it breaks.
 pub const LISTING_MUTANTS: &[(&str, &str)] = &[
     ("a write passes a listing", "R193"),
     ("a key locked under a listing", "R193"),
@@ -143,7 +143,7 @@ pub const LISTING_MUTANTS: &[(&str, &str)] = &[
     ("a home's vote commits after a no", "R193"),
 ];
 
-/// Every defect of transactions that can be planted, with the rule that it breaks.
+/// The defects that can be planted in transactions, each with the rule that it breaks.
 pub const TRANSACTION_MUTANTS: &[(&str, &str)] = &[
     ("no probe while a lock is held", "R16"),
     ("an attempt goes on without its locks", "R40"),
@@ -196,7 +196,7 @@ pub const TRANSACTION_MUTANTS: &[(&str, &str)] = &[
     ("a stored collection staged", "R63"),
 ];
 
-/// Every defect of collections that can be planted, with the rule that it breaks. Some stand in
+/// The defects that can be planted in collections, each with the rule that it breaks. Some are in
 /// `bitcask`, `redis` and `node`, and a few in the simulator's host of the sweep.
 pub const COLLECTION_MUTANTS: &[(&str, &str)] = &[
     ("a string that begins like a head", "R51"),
@@ -245,7 +245,7 @@ pub const COLLECTION_MUTANTS: &[(&str, &str)] = &[
     ("merges wait for their trigger on a full disk", "R65"),
 ];
 
-/// Every defect of gossip that can be planted, with the rule that it breaks, for the gossip simulation.
+/// The defects that the gossip simulation can plant, each with the rule that it breaks.
 pub const GOSSIP_MUTANTS: &[(&str, &str)] = &[
     ("no refutation", "SWIM: a suspect that lives says so"),
     ("a suspect not told so", "Lifeguard: a suspect hears of it first"),
@@ -262,8 +262,8 @@ pub const GOSSIP_MUTANTS: &[(&str, &str)] = &[
     ("a newer map kept to oneself", "a map change is told at once"),
 ];
 
-/// Every defect of growing and shrinking that can be planted, with the rule that it breaks. Table tests and simulated days find
-/// them.
+/// The defects that can be planted in autoscaling, each with the rule that it breaks. Table tests
+/// and simulated days find them.
 pub const ELASTIC_MUTANTS: &[(&str, &str)] = &[
     ("decides while servers are unseen", "who is silent comes back or goes"),
     ("decides while copies are made", "one thing at a time"),
@@ -283,7 +283,7 @@ pub const ELASTIC_MUTANTS: &[(&str, &str)] = &[
     ("ends a process that holds slots", "each slot has its copies"),
 ];
 
-/// Every defect of the ECS's group that can be planted, with the rule that it breaks.
+/// The defects that can be planted in the ECS's consensus group, each with the rule that it breaks.
 pub const GROUP_MUTANTS: &[(&str, &str)] = &[
     ("told before it is committed", "R32"),
     ("an answer passes a decision", "R32"),
@@ -306,8 +306,8 @@ pub const GROUP_MUTANTS: &[(&str, &str)] = &[
     ("the old leader kept after a promise", "R39"),
 ];
 
-/// Every defect around lost folders that can be planted, with the rule that it breaks. The tests of
-/// `consensus`, of the search for the leader and of the coordinator find them.
+/// The defects that can be planted in the handling of lost folders, each with the rule that it
+/// breaks. The tests of `consensus`, of the search for the leader and of the coordinator find them.
 const LOST_FOLDER_MUTANTS: &[(&str, &str)] = &[
     ("a founding without word from all nodes", "R83"),
     ("a founding by any node of the list", "R83"),
@@ -322,7 +322,7 @@ const LOST_FOLDER_MUTANTS: &[(&str, &str)] = &[
     ("a replaced server forgotten while copies are missing", "R85"),
 ];
 
-/// Every defect of a standalone server that can be planted, with the rule that it breaks.
+/// The defects that can be planted in a standalone server, each with the rule that it breaks.
 pub const STANDALONE_MUTANTS: &[(&str, &str)] = &[
     ("a reply before its sync", "R3"),
     ("a read of a write that is not synced", "R3"),
@@ -338,7 +338,7 @@ pub const STANDALONE_MUTANTS: &[(&str, &str)] = &[
     ("a vote settled by its first part", "R69"),
 ];
 
-/// Every defect of repairs and comparisons that can be planted, with the rule that it breaks.
+/// The defects that can be planted in repairs and comparisons, each with the rule that it breaks.
 pub const REPAIR_MUTANTS: &[(&str, &str)] = &[
     ("a record fetched from members only", "R80"),
     ("a late repair stored", "R80"),
@@ -354,7 +354,7 @@ pub const REPAIR_MUTANTS: &[(&str, &str)] = &[
     ("a value that may be deleted not named", "R81"),
 ];
 
-/// Every defect of the defence against old images and differing copies that can be planted.
+/// The defects that can be planted in the defence against old disk images and differing copies.
 pub const LINEAGE_MUTANTS: &[(&str, &str)] = &[
     ("an outdated member stays", "R100"),
     ("an image of an unfinished copy taken for whole", "R100"),
@@ -406,7 +406,7 @@ pub const LINEAGE_MUTANTS: &[(&str, &str)] = &[
     ("a tail takes over a slot that was writable", "R181"),
 ];
 
-/// Every defect of the scrub's schedule that can be planted. The unit tests of `node` find them.
+/// The defects that can be planted in the scrub's schedule. The unit tests of `node` find them.
 const SCRUB_MUTANTS: &[(&str, &str)] =
     &[("a scrub timed from the last start", "R82"), ("a scrub forgets what it has read", "R82")];
 
@@ -450,7 +450,7 @@ pub const APPLICATION_MUTANTS: &[(&str, &str)] = &[
     ("a learner that has not read the settings again", "R178"),
 ];
 
-/// Every defect of group commit that can be planted, with the rule that it breaks.
+/// The defects that can be planted in group commit, each with the rule that it breaks.
 pub const GROUP_COMMIT_MUTANTS: &[(&str, &str)] = &[
     ("a member that leaves without the later ones of its connection", "R67"),
     ("a member that leaves is not undone", "R67"),
@@ -481,7 +481,7 @@ pub const OPEN_BATCH_MUTANTS: &[(&str, &str)] = &[
     ("keys listed before an open renewal", "R198"),
 ];
 
-/// Defects of the ways of execution. Tests of single state machines and simulated queues find them.
+/// Defects of the execution paths. Tests of single state machines and simulated queues find them.
 const EXECUTION_MUTANTS: &[(&str, &str)] = &[
     ("a read of several keys that is not validated", "R87"),
     ("an exit that is not remembered", "R87"),
@@ -495,7 +495,7 @@ const EXECUTION_MUTANTS: &[(&str, &str)] = &[
     ("a pop repeated after it is forgotten", "R57"),
 ];
 
-/// Every defect of the feed of events that can be planted, with the rule that it breaks.
+/// The defects that can be planted in the feed of events, each with the rule that it breaks.
 pub const FEED_MUTANTS: &[(&str, &str)] = &[
     ("an event sent before its commit", "R70"),
     ("a lost frame unnoticed", "R70"),
@@ -507,7 +507,8 @@ pub const FEED_MUTANTS: &[(&str, &str)] = &[
     ("a value expired without a second look", "R71"),
 ];
 
-/// Every defect of eviction and of clients' caches that can be planted, with the rule that it breaks.
+/// The defects that can be planted in eviction and in clients' caches, each with the rule that it
+/// breaks.
 pub const CACHE_MUTANTS: &[(&str, &str)] = &[
     ("a database's own policy ignored", "R93"),
     ("a key evicted without a second look", "R93"),
@@ -516,11 +517,12 @@ pub const CACHE_MUTANTS: &[(&str, &str)] = &[
     ("caches miss the records that were pending", "R95"),
 ];
 
-/// Every defect of the limit of data that can be planted. The tests of `sim::limits` find them.
+/// The defects that can be planted in the data limit. The tests of `sim::limits` find them.
 const LIMIT_MUTANTS: &[(&str, &str)] =
     &[("reports of different maps added", "R93"), ("no write refused over the limit", "R93")];
 
-/// Every defect of expiry and of lists of keys that can be planted, with the rule that it breaks.
+/// The defects that can be planted in expiry and in listings of keys, each with the rule that it
+/// breaks.
 pub const EXPIRY_MUTANTS: &[(&str, &str)] = &[
     ("an expiry told by a permit", "R76"),
     ("an expiry told by a replica", "R76"),
@@ -540,7 +542,7 @@ pub const EXPIRY_MUTANTS: &[(&str, &str)] = &[
     ("keys listed across a change of the role", "R77"),
 ];
 
-/// Every defect of the limit of memory that can be planted, with the rule that it breaks.
+/// The defects that can be planted in the memory limit, each with the rule that it breaks.
 pub const MEMORY_MUTANTS: &[(&str, &str)] = &[
     ("full memory refuses nothing", "R78"),
     ("the cache keeps its memory", "R78"),
@@ -553,7 +555,8 @@ pub const MEMORY_MUTANTS: &[(&str, &str)] = &[
     ("no filler behind the last deletes", "R79"),
 ];
 
-/// Every defect of moments and histories that can be planted, with the rule that it breaks.
+/// The defects that can be planted in restore points and histories, each with the rule that it
+/// breaks.
 pub const HISTORY_MUTANTS: &[(&str, &str)] = &[
     ("a release before all have answered", "R128"),
     ("a slot that counts after its pause", "R128"),
@@ -582,7 +585,7 @@ pub const HISTORY_MUTANTS: &[(&str, &str)] = &[
     ("a reader that skips a gap", "R135"),
 ];
 
-/// Every defect of a standby site that can be planted, with the rule that it breaks.
+/// The defects that can be planted in a standby site, each with the rule that it breaks.
 pub const STANDBY_MUTANTS: &[(&str, &str)] = &[
     ("a follower that skips a gap", "R205"),
     ("a promotion in the middle of a step", "R205"),
@@ -595,7 +598,7 @@ pub const STANDBY_MUTANTS: &[(&str, &str)] = &[
     ("queues copied in the order of their slots", "R211"),
 ];
 
-/// Every defect of relaxed databases that can be planted, with the rule that it breaks.
+/// The defects that can be planted in relaxed databases, each with the rule that it breaks.
 pub const RELAXED_MUTANTS: &[(&str, &str)] = &[
     ("a relaxed change of another database", "R138"),
     ("a staged record reported as written", "R139"),

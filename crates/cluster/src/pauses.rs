@@ -1,14 +1,15 @@
 //! Records when this server was paused, so that it does not blame others for silence during a pause (R15).
 //!
 //! ```text
-//! ticks   | | | | |          | | | |        a gap longer than one beacon interval is a pause:
+//! ticks   | | | | |          | | | |        a gap longer than one renewal interval is a pause:
 //!                 └──────────┘              the time beyond that interval does not count as silence
 //! ```
 //!
-//! After a pause, the beacons of other servers are still waiting in the sockets. So silence is measured only while ticks arrive. A
-//! server that is often paused waits longer by the length of its pauses, and still finds the servers that are gone.
+//! After a pause, the lease renewals of other servers are still waiting in the sockets. So silence
+//! is measured only while ticks arrive. A server that is often paused waits longer by the length of
+//! its pauses, but still detects the servers that are gone.
 //!
-//! Leases ignore pauses: they run by the clock.
+//! Leases ignore pauses, and expire by the clock.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -31,7 +32,8 @@ impl Pauses {
         if pause.is_zero() {
             return;
         }
-        // At least one beacon interval before each pause counts as silence. So after this many pauses any silence is long enough.
+        // At least one renewal interval before each pause counts as silence. So after this many
+        // pauses any silence is long enough.
         let longest =
             config.grace.max(config.silence_max).max(config.prepare_max).max(config.stall);
         let count_max = longest.as_nanos() / config.beacon_every.as_nanos().max(1) + 1;

@@ -1,8 +1,8 @@
 //! Tells threads without the state machine's lock which keys may have a pending record.
 //!
-//! The set is a counting Bloom filter: each pending record raises two counters that its key's hash
-//! selects. A key with a counter of zero has no pending record. A false positive only sends a read
-//! to the primary.
+//! The set is a counting Bloom filter: each pending record increments two counters that its key's
+//! hash selects. A key with a counter of zero has no pending record. A false positive only sends a
+//! read to the primary.
 
 use std::hash::BuildHasher as _;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -15,7 +15,7 @@ const COUNTERS_PER_SLOT: usize = 32;
 /// The keys of a server's pending records.
 #[derive(Debug)]
 pub(crate) struct PendingKeys {
-    /// Their number is a power of two.
+    /// The filter's counters. Their number is a power of two.
     counters: Box<[AtomicU32]>,
 }
 
@@ -45,7 +45,7 @@ impl PendingKeys {
     }
 
     fn counters_of(&self, name: &[u8]) -> impl Iterator<Item = &AtomicU32> {
-        // The hash is fixed, so that a simulation's seed repeats.
+        // The hash is fixed, so that a simulation can be repeated from its seed.
         let hash = FixedState::default().hash_one(name);
         let mask = self.counters.len() as u64 - 1;
         let indexes = [hash & mask, (hash >> u32::BITS) & mask];

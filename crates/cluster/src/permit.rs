@@ -5,15 +5,17 @@
 //! any thread:                  snapshot: now < T? ─▶ read the committed value ─▶ confirm: now < T, and not withdrawn since?
 //! ```
 //!
-//! A permit says that this server may read the slot, and when its leases end (R13, R14). The state machine withdraws it *before*
-//! anything changes that it depends on: the server's role, the servers whose leases it needs, or a vote. A
-//! thread returns a value only if the permit is still valid after reading. So a thread that is delayed in between returns no old
-//! value. A thread that finds no permit asks the state machine, which grants a new one if it can.
+//! A permit says that this server may read the slot, and when its leases end (R13, R14). The state
+//! machine withdraws the permit *before* anything changes that it depends on: the server's role,
+//! the servers whose leases are needed, or a vote. A thread returns a value only if the permit is
+//! still valid after the read. So a thread that is delayed in between returns no stale value. A
+//! thread that finds no permit asks the state machine, which grants a new one if it can.
 //!
-//! A permit reads only published records. So where a pending record may have been acknowledged, the
-//! permit does not [cover](Permits::covers) that record's key: always at a replica (R14), and at a
-//! primary that has answered relaxed writes before their commit (R141). A thread checks that
-//! *before* it reads the key, because the record may be published right after the read.
+//! A read by a permit sees only published records. So where a pending record may have been
+//! acknowledged, the permit does not [cover](Permits::covers) that record's key. This is always so
+//! at a replica (R14), and at a primary that has answered relaxed writes before their commit
+//! (R141). A thread checks the coverage *before* it reads the key, because the record may be
+//! published right after the read.
 //!
 //! Threads never wait for a permit. The simulator uses permits without threads.
 
@@ -30,18 +32,19 @@ use crate::types::{SlotId, Time};
 /// How long a permit is renewed after its last use.
 const USED_FOR: Duration = Duration::from_secs(2);
 
-/// The slots in one word of a set.
+/// The number of slots in one word of a bit set.
 const WORD_LEN: usize = u64::BITS as usize;
 
 /// The permits of all slots of a server.
 #[derive(Debug)]
 pub struct Permits {
     slots: Box<[Permit]>,
-    /// Whether clients are blocked on keys of each slot. Each put asks, so this is kept compact.
+    /// For each slot, whether clients are blocked on its keys. Every put checks this, so it is kept
+    /// compact.
     are_awaited: Box<[AtomicBool]>,
-    /// A bit for each slot that was read since the state machine last looked.
+    /// A bit for each slot that was read since the state machine last checked.
     were_read: Box<[AtomicU64]>,
-    /// The forms of the databases in the state machine's map.
+    /// The placement of the databases in the state machine's map.
     forms: SharedForms,
     pending_keys: PendingKeys,
     write_counts: WriteCounts,
@@ -49,12 +52,13 @@ pub struct Permits {
 
 #[derive(Debug, Default)]
 struct Permit {
-    /// When the permit ends, in nanoseconds of the machine's clock; zero if there is none.
+    /// When the permit ends, in nanoseconds of the state machine's clock. Zero if there is no
+    /// permit.
     until: AtomicU64,
     withdrawn_count: AtomicU64,
     /// Whether a pending record of the slot may have been acknowledged to a client.
     excludes_pending_keys: AtomicBool,
-    /// Reads with this permit. The machine does not see them in any other way.
+    /// The number of reads by this permit. The state machine learns of them in no other way.
     read_count: AtomicU64,
 }
 
@@ -78,8 +82,8 @@ impl Permits {
         }
     }
 
-    /// Returns the forms of the databases. A permit covers only the names that these admit after
-    /// the read (R106).
+    /// Returns the placement of the databases. A permit covers only the names that this placement
+    /// admits after the read (R106).
     #[must_use]
     #[inline]
     pub fn forms(&self) -> &SharedForms {
@@ -114,7 +118,7 @@ impl Permits {
     #[must_use]
     pub fn confirm(&self, snapshot: PermitSnapshot, now: Time) -> bool {
         let Some(permit) = self.slot(snapshot.slot) else { return false };
-        // The value is read before the permit is checked again.
+        // The fence orders the read of the value before the second check of the permit.
         fence(Ordering::Acquire);
         let is_same = permit.withdrawn_count.load(Ordering::Relaxed) == snapshot.withdrawn_count;
         let is_confirmed = is_same && now.0 < permit.until.load(Ordering::Relaxed);
@@ -141,14 +145,14 @@ impl Permits {
     pub(crate) fn withdraw(&self, slot: SlotId) {
         if let Some(permit) = self.slot(slot) {
             permit.until.store(0, Ordering::Relaxed);
-            // A thread that sees the new count does not see the old end.
+            // A thread that sees the new count does not see the old end time.
             permit.withdrawn_count.fetch_add(1, Ordering::Release);
             // A thread that sees any later change also sees the withdrawal.
             fence(Ordering::Release);
         }
     }
 
-    /// Withdraws a permit while `change` runs, and then gives it back. No read spans the change.
+    /// Withdraws a permit while `change` runs, and then restores it. No read spans the change.
     pub(crate) fn suspend(&self, slot: SlotId, change: impl FnOnce()) {
         let until = self.until(slot);
         self.withdraw(slot);
@@ -168,8 +172,8 @@ impl Permits {
         !(excludes_pending_keys && self.pending_keys.may_contain(name))
     }
 
-    /// Sets whether a slot's permit leaves out the keys with pending records. Set it before such a
-    /// record can be acknowledged, and clear it only after all of those are published.
+    /// Sets whether a slot's permit excludes the keys with pending records. Set this before such a
+    /// record can be acknowledged, and clear it only after all such records are published.
     pub(crate) fn exclude_pending_keys(&self, slot: SlotId, are_excluded: bool) {
         if let Some(permit) = self.slot(slot) {
             permit.excludes_pending_keys.store(are_excluded, Ordering::Release);
@@ -180,8 +184,8 @@ impl Permits {
         &self.pending_keys
     }
 
-    /// Returns whether a value of the slot may be replaced unread. It may not while blocked clients
-    /// could be waiting for its elements (R90).
+    /// Returns whether a value of the slot may be replaced without being read. That is forbidden
+    /// while blocked clients could be waiting for its elements (R90).
     #[must_use]
     #[inline]
     pub fn allows_blind_puts(&self, slot: SlotId) -> bool {
@@ -218,19 +222,21 @@ impl Permits {
     }
 }
 
-/// Which permits are in use. The machine checks some of them at each tick, so that no tick takes long.
+/// Tracks which permits are in use. The state machine checks some of them at each tick, so that no
+/// tick takes long.
 #[derive(Debug, Default)]
 pub(crate) struct UsedPermits {
     /// When each slot was last read, if it is in `in_use`.
     used_at: Vec<Time>,
-    /// A bit for each slot that was read lately.
+    /// A bit for each slot that was read recently.
     in_use: Vec<u64>,
     checked_at: Option<Time>,
     /// The slots that were checked last.
     part: Range<usize>,
 }
 
-/// Returns the words of a set that have these slots, each with a mask of their bits.
+/// Returns the indexes of the words of a bit set that contain these slots, each with a mask of the
+/// slots' bits.
 fn words_of(slots: Range<usize>) -> impl Iterator<Item = (usize, u64)> {
     let words =
         if slots.is_empty() { 0..0 } else { slots.start / WORD_LEN..slots.end.div_ceil(WORD_LEN) };
@@ -252,7 +258,7 @@ fn indexes_in(word: usize, mut bits: u64) -> impl Iterator<Item = usize> {
 }
 
 impl UsedPermits {
-    /// Records that a slot was read through the machine.
+    /// Records that a slot was read through the state machine.
     pub(crate) fn note(&mut self, slot: SlotId, now: Time) {
         self.note_at(usize::from(slot.index()), now);
     }
@@ -265,14 +271,14 @@ impl UsedPermits {
         }
     }
 
-    /// Checks the next slots, so that all have had their turn within the time `every`.
+    /// Checks the next few slots, so that all slots are checked within the time `every`.
     pub(crate) fn check_next(&mut self, permits: &Permits, now: Time, every: Duration) {
         let count = permits.slots.len();
         self.used_at.resize(count, Time(0));
         self.in_use.resize(permits.were_read.len(), 0);
         let since = self.checked_at.map_or(every, |at| now.since(at)).min(every);
         self.checked_at = Some(now);
-        // Rounded up, so that short times count too.
+        // Round up, so that even a short time checks a slot.
         let len = (count as u128 * since.as_nanos()).div_ceil(every.as_nanos().max(1));
         let begin = if self.part.end >= count { 0 } else { self.part.end };
         self.part = begin..begin.saturating_add(usize::try_from(len).unwrap_or(count)).min(count);
@@ -290,14 +296,15 @@ impl UsedPermits {
         }
     }
 
-    /// Returns the slots that were read lately.
+    /// Returns the slots that were read recently.
     pub(crate) fn slots(&self) -> impl Iterator<Item = SlotId> {
         let words = self.in_use.iter().enumerate();
         let indexes = words.flat_map(|(word, bits)| indexes_in(word, *bits));
         indexes.filter_map(|index| SlotId::new(index.try_into().ok()?))
     }
 
-    /// Returns the slots, of those just checked, that are in use and whose permits end within `rest`.
+    /// Of the slots that were just checked, returns those that are in use and whose permits end
+    /// within `rest`.
     pub(crate) fn ending<'a>(
         &'a self,
         permits: &'a Permits,

@@ -3,16 +3,16 @@
 use crate::event::WriteOutcome;
 use crate::types::Request;
 
-/// Names a write. Public types have it as the pair `(client, number)`.
+/// Identifies a write. Public types represent it as the pair `(client, number)`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RequestId {
     pub(crate) client: u64,
-    /// Rises with each write of the client.
+    /// The request's number, which rises with each write of the client.
     pub(crate) number: u64,
 }
 
 impl RequestId {
-    /// Returns the entry by which a slot remembers that this write had an outcome.
+    /// Returns the entry by which a slot remembers this write and its outcome.
     pub(crate) fn entry(self, outcome: WriteOutcome) -> Request {
         outcome.request(self.into())
     }
@@ -22,7 +22,7 @@ impl RequestId {
         Self { number: self.number.saturating_add(1), ..self }.entry(WriteOutcome::Void)
     }
 
-    /// Returns the entry that says that no write of a client is remembered.
+    /// Returns the entry that says that no write of `client` is remembered.
     pub(crate) fn blank_entry(client: u64) -> Request {
         Self { client, number: 0 }.entry(WriteOutcome::Void)
     }

@@ -1,7 +1,8 @@
 //! The copies of slots in a server's storage, whether the server is a member or not.
 //!
-//! A disk may have more slots than the map lists: one that has moved away, an unfinished copy whose primary died, or one that lost
-//! its last writes. It is not read while the slot has members. If all members lose their disks, only such copies are left.
+//! A disk may hold more slots than the map lists for its server: a slot that has moved away, an
+//! unfinished copy whose primary died, or a copy that lost its last writes. Such a copy is not read
+//! while the slot has members. If all members lose their disks, only such copies are left.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,11 +13,11 @@ pub struct SlotCopy {
     pub slot: u16,
     /// The commit point: the copy has every committed record up to it, or a newer one of its key.
     pub commit: u64,
-    /// The last lsn that it may have.
+    /// The highest lsn that the copy may contain.
     pub last: u64,
     /// Stored bytes.
     pub bytes: u64,
-    /// Whether part of it cannot be read.
+    /// Whether part of the copy cannot be read.
     #[serde(default)]
     pub is_damaged: bool,
 }

@@ -13,19 +13,18 @@ use super::server_machine::{Context, Server};
 use crate::storage_types::Position;
 use crate::types::{SlotId, Time};
 
-/// What the host has reported of this server's disk.
+/// The state of this server's disk, as the host has reported it.
 #[derive(Debug, Default)]
 pub(super) struct Disk {
     durable: Position,
-    /// The slots with this server as primary that wait for a sync, in the order of the positions
-    /// that it must reach.
+    /// The slots that this server leads and that wait for a sync, ordered by the position that the
+    /// sync must reach.
     unsynced: VecDeque<(Position, SlotId)>,
     /// The position up to which the kernel has the log, as far as the host has reported it.
     written: Position,
     /// The highest position whose write is awaited, for a relaxed record.
     awaited_write: Position,
-    /// The slots with this server as primary that wait for a write, in the order of their
-    /// positions.
+    /// The slots that this server leads and that wait for a write, ordered by position.
     unwritten: VecDeque<(Position, SlotId)>,
     /// The oldest sync that has not finished.
     awaited: Option<AwaitedSync>,
@@ -93,7 +92,7 @@ impl Disk {
 
 impl Server {
     /// Returns whether the host must send [`Event::Written`](crate::Event::Written), now that its
-    /// kernel has the log up to `written`. It asks after each write.
+    /// kernel has the log up to `written`. The host asks after each write.
     #[must_use]
     #[inline]
     pub fn awaits_write(&self, written: Position) -> bool {

@@ -6,8 +6,8 @@
 //! that the write replaces.
 //!
 //! The host takes the committed events, and sends them in *frames*. A *gap* in a frame says that
-//! events are missing. If it is known which classes of which databases these are, the gap names
-//! them, and other subscribers stay connected (R164).
+//! events are missing. If the missing events are known to belong to certain classes and databases,
+//! the gap names those, and other subscribers stay connected (R164).
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -37,7 +37,7 @@ pub(super) struct EventLog {
     sending_slots: SlotSet,
     /// The slots whose hand-over waits until their events are sent.
     waiting_slots: SlotSet,
-    /// The version of the newest map whose roles this server has taken.
+    /// The version of the newest map whose roles this server has adopted.
     map_version: Version,
     /// The version of the last map in which this server became a primary.
     begun_version: Version,
@@ -82,7 +82,7 @@ impl EventLog {
     }
 
     /// Returns whether a slot's hand-over must wait, so that the next primary's events do not
-    /// overtake those of this one.
+    /// overtake this primary's.
     pub(super) fn delays_hand_over(&mut self, slot: SlotId) -> bool {
         let has_unsent = self.committed_slots.contains(slot) || self.sending_slots.contains(slot);
         if has_unsent {
@@ -96,10 +96,10 @@ impl EventLog {
     }
 }
 
-/// Whose deadline has ended a value.
+/// Which deadline has made a value expire.
 enum Expired {
     Key,
-    /// That of a hash's last field.
+    /// The deadline of a hash's last field.
     LastField,
 }
 
@@ -114,7 +114,7 @@ impl Expired {
     }
 }
 
-/// Returns the events that tell clients' caches of changes of these records.
+/// Returns the events that invalidate these records in clients' caches.
 fn invalidations_of<'n>(names: impl Iterator<Item = &'n Bytes>, classes: Classes) -> Events {
     let mut events = Events::default();
     for name in names.filter(|name| record_names::key_in(name).is_some() || is_clearing(name)) {
@@ -145,7 +145,7 @@ impl Server {
         self.events.hold(slot, last, events);
     }
 
-    /// Notes the primaries of the present map, whose roles this server has taken.
+    /// Notes the primaries of the current map, whose roles this server has adopted.
     pub(super) fn note_primaries(&mut self) {
         if !self.membership.is_registered() {
             return;
@@ -179,7 +179,7 @@ impl Server {
         !self.events.classes.is_empty()
     }
 
-    /// Returns the events that a put or a delete has if it is written now.
+    /// Returns the events that a put or a delete produces if it is written now.
     #[inline]
     pub(super) fn events_of_write(
         &self,
@@ -205,8 +205,8 @@ impl Server {
         events
     }
 
-    /// Returns the events that changes of these records have if they are written now.
-    /// `announcement` has the events that the update itself noted when it ran.
+    /// Returns the events that changes of these records produce if they are written now.
+    /// `announcement` holds the events that the update itself noted when it ran.
     pub(crate) fn events_of_changes<'n>(
         &self,
         slot: SlotId,
@@ -219,7 +219,7 @@ impl Server {
         }
         let mut events = self.find_events(slot, names.clone(), announcement, storage);
         if events.has_gap() {
-            // The changes have too many events. Those of other databases are not concerned.
+            // The changes have too many events, so report a gap. Other databases are not affected.
             events = Events::default();
             events.gaps.add_for_names(names, Classes::ALL);
         }
@@ -252,7 +252,8 @@ impl Server {
         if keys.is_empty() {
             return events;
         }
-        // An update that ran with an older setting lacks some classes. The others are complete.
+        // An update that ran with an older setting lacks some classes. The other classes are
+        // complete.
         let announced = announcement.map_or(Classes::default(), |it| it.classes);
         let lacking = classes.with(Classes::CHANGED, false).without(announced);
         if !lacking.is_empty() && !mutant!("changes without an announcement leave no gap") {
@@ -295,8 +296,8 @@ impl Server {
         events.push(Event::changed(key, b""), self.events.classes);
     }
 
-    /// Returns what has ended a key's newest value by `now_ms`, if anything has. That value may be
-    /// open or pending, as that of a busy counter always is.
+    /// Returns which deadline has made a key's newest value expire by `now_ms`, if any has. That
+    /// value may be in the open batch or pending, as the value of a busy counter always is.
     fn expiry_of(
         &self,
         slot: SlotId,
@@ -348,7 +349,7 @@ impl Server {
             setting.classes().has(Classes::CHANGED) && !log.classes.has(Classes::CHANGED);
         log.classes = setting.classes();
         // This server became a primary after the setting changed, so the change was acknowledged
-        // without it. Its writes since then may lack events.
+        // without this server's confirmation. Its writes since then may lack events.
         if log.begun_version > setting.map_version {
             log.committed.gaps.add_everywhere(lacked);
         }
@@ -363,7 +364,7 @@ impl Server {
         self.note_primaries();
     }
 
-    /// Returns what belongs into the next frame. The host must report when the frame is
+    /// Returns the contents of the next frame. The host must report when the frame is
     /// [sent](Self::note_events_sent).
     pub fn take_events(&mut self) -> Collected {
         let source = (self.me(), self.incarnation());

@@ -1,5 +1,6 @@
-//! One server of a cluster. It must keep every acknowledged write while disks, connections and
-//! other servers fail. So that the simulator can test this, it is a state machine without I/O.
+//! The state machine of one server in a cluster. A server must keep every acknowledged write while
+//! disks, connections and other servers fail. It does no I/O here, so that the simulator can test
+//! this.
 //!
 //! [`Server::step`] takes an event and returns actions for the host to execute.
 //!

@@ -1,5 +1,5 @@
-//! What a server knows about one other server. Replication and liveness both keep state for each
-//! peer, and find it here.
+//! The state that a server keeps about one other server. Replication and liveness both store their
+//! state for each peer here.
 
 use super::liveness::{Health, Lease};
 use super::replication::Sessions;

@@ -1,10 +1,10 @@
 //! Answers questions about all 4,096 slots without visiting each, by finding the *quiet* ones
 //! (R98).
 //!
-//! A quiet slot may be read here. At its primary it also has no pending record, lock, vote or
-//! learner, so its published keys are complete (R77: a listing of keys must otherwise wait for open
-//! votes, and for pending records that may renew an expired value). A question about all slots
-//! treats the quiet ones alike, and visits only the others.
+//! A slot is quiet if this server may read it. At its primary, a quiet slot also has no pending
+//! record, lock, vote or learner, so its published keys are complete (R77: a listing of keys must
+//! otherwise wait for open votes, and for pending records that may renew an expired value). A
+//! question about all slots treats the quiet slots alike, and visits only the others.
 //!
 //! ```text
 //! quiet = leased (by replica set) ∩ at rest (noted when a slot changes) − resigning − unverified − in a transaction
@@ -12,9 +12,9 @@
 //!
 //! A slot that is wrongly left out only costs a visit.
 //!
-//! A list or a count skips only the empty slots that are quiet before and after it, in one version
-//! of the map. On a standalone server their writes must be synced too. Otherwise it could miss a
-//! key whose vote is still open, or one that a successor has stored.
+//! A listing or a count skips only those empty slots that are quiet both before and after it, under
+//! one version of the map. On a standalone server their writes must be synced too. Otherwise the
+//! listing could miss a key whose vote is still open, or a key that a successor has stored.
 //!
 //! All slots are visited when the map or the way of measuring changes, and while a peer is unwell.
 //! Upkeep visits them every ten seconds, and more often while memory or the cache is full.

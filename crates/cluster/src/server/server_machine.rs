@@ -30,7 +30,7 @@ use crate::storage::Storage;
 use crate::types::{Epoch, ServerId, SlotId, Time, Version};
 use crate::write::Durability;
 
-/// What identifies a server, and this start of its process.
+/// Identifies a server, and this start of its process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// The server's id, which is kept in its folder.
