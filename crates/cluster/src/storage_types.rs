@@ -1,4 +1,4 @@
-//! The arguments and results of the storage engine, except records.
+//! The argument and result types of the storage interface, except records.
 
 #[doc(inline)]
 pub use records::Entry;
@@ -33,22 +33,22 @@ pub enum Refused {
 /// A pending record without its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PendingInfo {
-    /// Its lsn.
+    /// The record's lsn.
     pub lsn: Lsn,
-    /// Its key; empty if it only carries a request id.
+    /// The record's key. Empty if the record only carries a request id.
     pub key: Bytes,
-    /// Whether it is a value rather than a tombstone.
+    /// Whether the record is a value rather than a tombstone.
     pub is_live: bool,
     /// When the value expires, in milliseconds since 1970-01-01 UTC.
     pub expires_at_ms: Option<u64>,
-    /// Its request id.
+    /// The record's request id.
     pub request: Option<Request>,
     /// Approximate bytes of the whole record.
     pub record_len: usize,
 }
 
 impl PendingInfo {
-    /// Returns whether it is a value that has not expired by `now_ms`.
+    /// Returns whether the record is a value that has not expired by `now_ms`.
     pub(crate) fn is_live_at(&self, now_ms: u64) -> bool {
         self.is_live && !expiry::has_expired(self.expires_at_ms, now_ms)
     }

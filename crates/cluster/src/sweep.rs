@@ -1,21 +1,21 @@
-//! Deletes the pages of a collection that is gone (R54).
+//! The *sweep*, which deletes the pages of a collection that no longer exists (R54).
 //!
-//! `DEL`, expiry and `SET` touch only a collection's head. The slot's primary then runs these updates
-//! for its pages, each after the one before is [done](Sweep::is_done):
+//! `DEL`, expiry and `SET` touch only a collection's head. The slot's primary then runs these
+//! updates for the pages, each after the previous one is [done](Sweep::is_done):
 //!
-//! 1. One without pages. When it is done, the head's end is committed, and so are all pages,
-//!    staged ones too.
-//! 2. One for each batch of pages that a listing finds, which began after step 1.
-//! 3. One that also deletes the anchor, when that listing has ended.
+//! 1. An update without pages. When it is done, the removal of the head is committed, and so are
+//!    all pages, including staged ones.
+//! 2. An update for each batch of pages that a listing finds. That listing must begin after step 1.
+//! 3. An update that also deletes the anchor, when the listing has ended.
 //!
-//! An id is never used again, so a sweep may stop anywhere, and begin anew at any primary.
+//! An id of pages is never reused, so a sweep may stop anywhere, and start again at any primary.
 //!
-//! A large trim leaves a *cut*, which names the subtrees that it has cut off (R64). The primary
-//! repeats one update for it, until the cut is gone. That needs no look at the head: a page's
-//! number is never used again either.
+//! A large trim leaves a *cut*, a record that names the subtrees which the trim has detached (R64).
+//! The primary repeats one update for the cut until the cut is gone. That update need not read the
+//! head, because a page's number is never reused either.
 //!
 //! Each batch of tombstones reads the anchor and its owner in the same step. Otherwise a `RENAME`
-//! or a voted `PERSIST` could come between, and a live collection would lose its pages.
+//! or a voted `PERSIST` could come in between, and a live collection would lose its pages.
 
 use record_names::{Cut, PagesId, Subtree};
 
@@ -27,22 +27,22 @@ use crate::update::{Compute, NewState, Records};
 /// The reply of an update that found the collection gone, and made its changes.
 const DONE: &[u8] = b"done";
 
-/// What an anchor's owner says about the pages.
+/// Whether the key that an anchor names still owns the pages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
-    /// It is their head, until this time in milliseconds since 1970.
+    /// The key's value is the head of the pages, until this time in milliseconds since 1970.
     Live {
         /// `u64::MAX` means for ever.
         until_ms: u64,
     },
-    /// It is their head, and has expired.
+    /// The key's value is the head of the pages, but has expired.
     Expired,
-    /// It is something else, or nothing.
+    /// The key has another value, or none.
     Gone,
 }
 
 impl Owner {
-    /// Judges the owner's stored value.
+    /// Classifies the owner's stored value.
     #[must_use]
     pub fn of(id: PagesId, value: Option<&[u8]>, expires_at_ms: Option<u64>, now_ms: u64) -> Self {
         match expires_at_ms.unwrap_or(u64::MAX) {
@@ -53,14 +53,14 @@ impl Owner {
     }
 }
 
-/// One update of a sweep. It changes nothing if the collection lives, or is locked or unreadable.
+/// One update of a sweep. It changes nothing if the collection is live, locked or unreadable.
 #[derive(Clone, Debug)]
 pub struct Sweep {
-    /// The collection's pages.
+    /// The id of the collection's pages.
     pub id: PagesId,
-    /// The names of those to delete.
+    /// The names of the pages to delete.
     pub pages: Vec<Vec<u8>>,
-    /// Whether there are no others, so that the anchor goes too.
+    /// Whether these are the last pages, so that the anchor is deleted too.
     pub is_last: bool,
     /// The time, in milliseconds since 1970.
     pub now_ms: u64,
@@ -87,7 +87,8 @@ impl Sweep {
         match Owner::of(self.id, value.as_deref(), expires_at_ms, self.now_ms) {
             Owner::Live { .. } => return Ok(false),
             Owner::Expired if mutant!("a sweep leaves an expired head") => {}
-            // Otherwise a copy with a slower clock has a head without pages.
+            // Delete the expired head too. Otherwise a copy with a slower clock would have a head
+            // without pages.
             Owner::Expired => {
                 records.write(slot, &name, NewState::Absent);
                 records.announce(slot, Announcement::of_expiry(self.now_ms));
@@ -113,13 +114,13 @@ impl Compute for Sweep {
     }
 }
 
-/// Deletes the next pages of a cut, and after the last one the cut itself. It writes only
+/// Deletes the next pages of a cut, and after the last page the cut itself. It writes only
 /// tombstones, so it works on a full disk.
 #[derive(Clone, Debug)]
 pub struct CutSweep {
     /// The id of the cut's anchor.
     pub id: PagesId,
-    /// Most records to delete.
+    /// The maximum number of records to delete.
     pub count_max: usize,
 }
 
@@ -150,7 +151,8 @@ impl CutSweep {
                     found.push(name);
                 }
             } else if let Some(page) = records.peek(slot, &name)?.and_then(|page| page.value) {
-                // The page goes after its children, because the next update finds them through it.
+                // Delete a page after its children, because the next update finds the children
+                // through it.
                 if mutant!("a page swept before its children") {
                     found.push(name);
                 } else {

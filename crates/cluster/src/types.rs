@@ -11,15 +11,16 @@ pub use hashring::{ServerId, SlotId};
 #[doc(inline)]
 pub use records::{Bytes, Record};
 
-/// A moment of one machine's clock, in nanoseconds from an arbitrary start. The clock never goes back and counts suspension
-/// (`CLOCK_BOOTTIME`). Moments of different machines cannot be compared.
+/// A point in time on one computer's clock, in nanoseconds from an arbitrary start. The clock never
+/// goes back, and keeps running during suspension (`CLOCK_BOOTTIME`). Times of different computers
+/// cannot be compared.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Time(pub u64);
 
 impl Time {
-    /// Later than any moment.
+    /// A time later than all others.
     pub(crate) const FOR_EVER: Self = Self(u64::MAX);
 
     /// Returns the time since `earlier`, or zero if `earlier` is later.
@@ -90,7 +91,7 @@ counter! {
     Epoch, u32
 }
 counter! {
-    /// One life of a server's process, numbered by the coordinator. Zero means not registered.
+    /// One lifetime of a server's process, numbered by the coordinator. Zero means not registered.
     Incarnation, u64
 }
 counter! {
@@ -106,12 +107,13 @@ impl Epoch {
     }
 }
 
-/// One connection from a server to a peer, numbered by the server that opened it. A later one ends every earlier one.
+/// One connection from a server to a peer, numbered by the server that opened it. A later session
+/// ends every earlier session.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Session {
-    /// The incarnation of the server that opened it.
+    /// The incarnation of the server that opened the connection.
     pub incarnation: Incarnation,
-    /// Rises within that incarnation.
+    /// A number that rises within that incarnation.
     pub number: u64,
 }
 

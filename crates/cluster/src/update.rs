@@ -2,8 +2,8 @@
 //! transaction or a script.
 //!
 //! The slot's primary runs an update under its lock, on the newest records, even those that are not
-//! committed or not appended yet. So nothing comes between reading and writing, and nobody has to try
-//! again, however many clients change a key.
+//! committed or not appended yet. So nothing comes between reading and writing, and no request has
+//! to retry, however many clients change a key.
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,25 +16,25 @@ pub use records::{Current, Extent, NewState, Records};
 use crate::storage::Storage;
 use crate::types::{Lsn, Record, SlotId};
 
-/// What changes are for. It matters only on a full disk (R65).
+/// The purpose of changes, which matters only on a full disk (R65).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Purpose {
-    /// Anything.
+    /// Any purpose.
     #[default]
     Any,
-    /// They work a backlog off, so they may use a share of the reserve.
+    /// The changes reduce a backlog, so they may use a share of the reserve.
     Drain,
 }
 
 /// An update. It has no side effects, because it may run more than once for a request.
 pub trait Compute: fmt::Debug + Send + Sync {
-    /// Returns how many bytes it takes in memory.
+    /// Returns how many bytes the update takes in memory.
     fn byte_len(&self) -> usize;
 
     /// Runs the update of the operation for `key` in `slot`, and returns the reply to the client.
     fn run(&self, slot: SlotId, key: &[u8], records: &mut dyn Records) -> Vec<u8>;
 
-    /// Returns the thresholds of its runs.
+    /// Returns the thresholds for the update's runs.
     fn budget(&self) -> &Budget {
         &Budget::USUAL
     }
@@ -44,8 +44,8 @@ pub trait Compute: fmt::Debug + Send + Sync {
         false
     }
 
-    /// Returns whether the update may run on an open batch, and join it (R197). It must then only
-    /// read and write values, and show no version.
+    /// Returns whether the update may run on an open batch, and join it (R197). Such an update must
+    /// only read and write values, and must show no version.
     fn may_share_batch(&self) -> bool {
         false
     }
@@ -55,40 +55,41 @@ pub trait Compute: fmt::Debug + Send + Sync {
         false
     }
 
-    /// Returns whether an earlier try of its request may still arrive (R24).
+    /// Returns whether an earlier try of the update's request may still arrive (R24).
     fn is_retry(&self) -> bool {
         false
     }
 
-    /// Returns until when its reply must be kept for a repetition, in milliseconds since 1970 (R47).
-    /// `None` if the reply follows from the fact that it has changed something.
+    /// Returns until when the reply must be kept for a repetition, in milliseconds since 1970
+    /// (R47). Returns `None` if the reply can be derived from the fact that the update changed
+    /// something.
     fn reply_until_ms(&self) -> Option<u64> {
         None
     }
 
-    /// Returns a number that stands for a reply, if there is one. A small one needs no record of its own.
+    /// Encodes a reply as a number, if that is possible. A small number needs no record of its own.
     fn code_of(&self, _reply: &[u8]) -> Option<i64> {
         None
     }
 
-    /// Returns the reply that a [number](Self::code_of) stands for.
+    /// Decodes a reply from its [number](Self::code_of).
     fn reply_of(&self, _code: i64) -> Vec<u8> {
         Vec::new()
     }
 
-    /// Returns whether its reply is the string that it leaves under its key. If that lies in a
-    /// single page, the short head is kept in place of the reply (R47).
+    /// Returns whether the reply is the string that the update leaves under its key. If that string
+    /// lies in a single page, its short head is kept instead of the reply (R47).
     fn replies_with_string(&self) -> bool {
         false
     }
 
-    /// Returns the reply that [such a string](Self::replies_with_string) stands for.
+    /// Builds the reply from [such a string](Self::replies_with_string).
     fn reply_with_string(&self, _string: &[u8]) -> Vec<u8> {
         Vec::new()
     }
 }
 
-/// A shared [`Compute`]. Two are equal if they are the same object.
+/// A shared [`Compute`]. Two updates are equal if they are the same object.
 #[derive(Clone, Debug)]
 pub struct Update(pub Arc<dyn Compute>);
 
@@ -100,7 +101,7 @@ impl PartialEq for Update {
 
 impl Eq for Update {}
 
-/// Gives so much of a key's published value to `look`, as [`Storage::look_at`] does.
+/// Calls `look` with the given extent of a key's published value, as [`Storage::look_at`] does.
 #[inline]
 pub(crate) fn look_at_extent(
     storage: &mut dyn Storage,
@@ -115,7 +116,7 @@ pub(crate) fn look_at_extent(
     }
 }
 
-/// Returns so much of a pending record.
+/// Returns a pending record with the given extent of its value.
 pub(crate) fn read_pending_extent(
     storage: &dyn Storage,
     extent: Extent,

@@ -23,15 +23,16 @@ pub struct Write<'a> {
 /// When a write may be answered. The client's server decides that (R137).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Durability {
-    /// When all members have synced it.
+    /// When all members have synced the write.
     #[default]
     Synced,
-    /// When all members have given it to their kernels, if it changes only this stored database.
+    /// When all members have handed the write to their kernels, provided that it changes only this
+    /// stored database.
     Relaxed(u8),
 }
 
 impl Durability {
-    /// Returns the durability of a commit that contains the writes of both.
+    /// Returns the durability of a commit that contains writes with both durabilities.
     #[must_use]
     pub fn shared_with(self, other: Self) -> Self {
         if self == other { self } else { Self::Synced }
@@ -40,14 +41,14 @@ impl Durability {
 
 /// What a write does.
 pub(crate) enum Effect {
-    /// It needs a record.
+    /// The write needs a record.
     Writes(WriteOutcome),
-    /// It changes nothing, and its reply tells what is stored.
+    /// The write changes nothing, and its reply reports what is stored.
     Reports(Reply),
 }
 
 impl Write<'_> {
-    /// Returns it with a value that expires `ttl_ms` from now.
+    /// Returns the write with a value that expires `ttl_ms` from now.
     #[must_use]
     pub fn with_ttl(self, ttl_ms: u64, storage: &dyn Storage) -> Self {
         Self { expires_at_ms: Some(storage.now_ms().saturating_add(ttl_ms)), ..self }
@@ -57,7 +58,8 @@ impl Write<'_> {
         self.request.map(RequestId::from)
     }
 
-    /// Returns what the write does if the key has a live value with the lsn `live`, or none.
+    /// Returns what the write does, given `live`: the lsn of the key's live value, or `None` if it
+    /// has none.
     pub(crate) fn effect(&self, live: Option<Lsn>) -> Effect {
         let is_met = match self.condition {
             None => self.value.is_some() || live.is_some(),

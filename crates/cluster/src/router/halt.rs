@@ -1,7 +1,8 @@
 //! Refuses the later writes of a pipeline once one of its writes has failed (R183).
 //!
-//! A single Redis takes every write of a pipeline, or has one reason to refuse them all. Here one
-//! slot can refuse while the others work, so a pointer could be stored without its data.
+//! A single Redis either accepts every write of a pipeline, or refuses them all for one reason.
+//! Here one slot can refuse while the others work, so a pointer could be stored without the data
+//! that it points to.
 //!
 //! | a write ends with | later writes | their refusal |
 //! |---|---|---|
@@ -9,8 +10,8 @@
 //! | `FewCopies` | are refused | the same |
 //! | any other refusal, or an unknown outcome | are refused | `AfterFailure` |
 //!
-//! An error of the command itself, such as `WRONGTYPE`, halts nothing. Reads go on until the
-//! pipeline's time is over.
+//! An error of the command itself, such as `WRONGTYPE`, halts nothing. Reads continue until the
+//! pipeline times out.
 
 use super::event::{Access, Route};
 use super::routed::{RouteState, Routed};
@@ -30,7 +31,7 @@ pub enum Halt {
 }
 
 impl Halt {
-    /// Takes the reply to the next command into account.
+    /// Updates the halt with the reply to the pipeline's next command.
     #[inline]
     pub fn note(&mut self, command: &Route, reply: &Reply) {
         let caused = match reply {
@@ -46,14 +47,14 @@ impl Halt {
         }
     }
 
-    /// Also refuses what `other` refuses.
+    /// Widens this halt so that it also refuses what `other` refuses.
     pub(super) fn widen(&mut self, other: Self) {
         if matches!((*self, other), (Self::None, _) | (Self::Growth(_), Self::Writes(_))) {
             *self = other;
         }
     }
 
-    /// Returns the refusal of a later write, if it gets one.
+    /// Returns the refusal for a later write, if this halt refuses it.
     #[must_use]
     #[inline]
     pub fn refusal_of_write(self, may_grow: bool) -> Option<Refusal> {
@@ -73,8 +74,8 @@ impl Halt {
         }
     }
 
-    /// Ends the writes among `commands` that this halt refuses, and those behind a failed one. No
-    /// try of them is under way.
+    /// Ends the writes among `commands` that this halt refuses, and the writes behind a failed
+    /// write. None of the commands may have a try in flight.
     pub(super) fn apply_in_order(mut self, commands: &mut [Routed]) {
         for routed in commands {
             self.apply_to(routed);

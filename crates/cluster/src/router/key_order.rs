@@ -1,9 +1,10 @@
-//! Keeps the order of each slot's commands after a round in which some have failed (R30).
+//! Preserves the order of each slot's commands after a round in which some of them have failed
+//! (R30).
 //!
-//! A read that came before an earlier command's second try is repeated, or refused if a later write
-//! may have been executed. Reads of one slot that are tried together go to one server. Otherwise
-//! the first could wait at the primary and see a new value, while a replica gives the second an old
-//! one.
+//! If a read was answered before the retry of an earlier command, the read is repeated. It is
+//! refused instead if a later write may have been executed. Reads of one slot that are tried
+//! together go to one server. Otherwise the first could wait at the primary and see a new value,
+//! while a replica gives the second an old value.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +17,8 @@ use crate::rules::pipelines;
 pub(super) fn is_overtaken(failed: &Routed, later: &[Routed], settings: Settings) -> bool {
     let mut ordered =
         later.iter().filter(|other| must_keep_order(&other.route, &failed.route, settings));
-    // Two lost writes keep their order, because a slot takes no lower number after a higher one.
+    // Two lost writes keep their order, because a slot accepts no lower request number after a
+    // higher one.
     ordered.any(|other| other.may_have_written() && (other.is_ended() || !failed.is_lost))
 }
 
@@ -37,7 +39,7 @@ pub(super) fn repeat_early_reads(failed: &Route, later: &mut [Routed], settings:
         let has_read = matches!(&read.state, RouteState::Ended(reply) if reply.is_reading());
         if has_read && must_keep_order(&read.route, failed, settings) {
             read.reopen();
-            // Its second try would come too late if a write behind it has been executed.
+            // The read's second try would come too late if a later write has been executed.
             let overtakes =
                 |other: &Routed| other.may_have_written() && other.route.slot == read.route.slot;
             if pipelines::is_given_up(behind.iter().any(overtakes)) {
@@ -48,8 +50,8 @@ pub(super) fn repeat_early_reads(failed: &Route, later: &mut [Routed], settings:
     }
 }
 
-/// Sends all reads of a slot to the primary if the replica has refused one of them. At two places
-/// they would have no order, and the later read could see the older state.
+/// Sends all reads of a slot to the primary if the replica has refused one of them. At two servers
+/// the reads would have no order, and the later read could see the older state.
 pub(super) fn keep_reads_together(round: &mut [Routed]) {
     let missed = round.iter().filter(|routed| routed.has_missed);
     let missed_slots: BTreeSet<_> = missed.map(|routed| routed.route.slot).collect();
@@ -59,7 +61,7 @@ pub(super) fn keep_reads_together(round: &mut [Routed]) {
 }
 
 /// Returns whether two commands of a series must take effect in order. On a standalone server all
-/// must.
+/// commands must.
 fn must_keep_order(a: &Route, b: &Route, settings: Settings) -> bool {
     settings.is_standalone || a.slot == b.slot
 }

@@ -1,11 +1,11 @@
 //! The router's state machine: rounds of tries, request ids, and time limits.
 //!
-//! A time limit that is over makes a write's outcome *unknown*. That is right when a server has
-//! failed and nobody replaces it. It is wrong when the cluster is only slow, because the outcome
-//! will come. So the limit counts from the last moment at which this server and its peers made
-//! progress.
+//! When a time limit expires, a write's outcome becomes *unknown*. That is right when a server has
+//! failed and no other server replaces it. It is wrong when the cluster is only slow, because the
+//! outcome will arrive. So the limit counts from the last time at which this server and its peers
+//! made progress.
 //!
-//! A try that asks for a batch or for memory has not failed, so its time limit begins anew.
+//! A try that asks for a batch or for memory has not failed, so its time limit restarts.
 
 use std::time::Duration;
 
@@ -27,18 +27,19 @@ use crate::txn::ledger::REPLY_COUNT;
 use crate::types::Time;
 use crate::write::Durability;
 
-/// How long commands wait for keys that long transactions have (R61). One that follows another
-/// without end could otherwise keep a client that has long gone.
+/// How long commands wait for keys that long transactions hold (R61). Without this limit, an
+/// endless succession of long transactions could keep the commands of a client that left long ago.
 const OCCUPIED_MAX: Duration = Duration::from_secs(60);
 
-/// How long a write lets blocked clients go first (R90). A client whose hint is lost polls by then.
+/// How long a write lets blocked clients go first (R90). A blocked client whose hint was lost has
+/// polled by then.
 const HOLD_MAX: Duration = Duration::from_secs(1);
 
-/// How often the map is checked while tries are under way. A machine that has lost its power does
+/// How often the map is checked while tries are in flight. A computer that has lost its power does
 /// not even close its connections.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 
-/// A script whose try fails after this time is not tried again. It may be what has stalled its
+/// A script whose try fails after this time is not retried. The script may be what stalled its
 /// server, and would stall each successor too. A killed or frozen server is replaced sooner.
 const SCRIPT_TRY_MAX: Duration = Duration::from_millis(2500);
 
@@ -46,84 +47,86 @@ const SCRIPT_TRY_MAX: Duration = Duration::from_millis(2500);
 #[derive(Debug)]
 pub struct Router {
     settings: Settings,
-    /// The id of its last write. All its writes have this client (R24).
+    /// The id of the router's last write. All its writes have the same client id (R24).
     last_request: RequestId,
     series: Series,
     commands: Vec<Routed>,
-    /// How many of them are answered.
+    /// How many of `commands` are answered.
     answered_count: usize,
     phase: RouterPhase,
     round: u64,
     /// Since when the first open series has waited, and since when its tries have failed.
     waiting_since: Time,
     failing_since: Option<Time>,
-    /// Since when it has waited for long transactions.
+    /// Since when the first open series has waited for long transactions.
     occupied_since: Option<Time>,
     /// Whether any write of this pipeline was or may have been executed.
     has_written: bool,
-    /// Whether the pipeline's time is over. The rest of it is refused.
+    /// Whether the pipeline has timed out. Its remaining commands are refused.
     is_late: bool,
-    /// When the host first said that no further try can be executed. Its connection then ends.
+    /// When the host first reported that no further try can be executed. The connection then ends.
     shut_out_since: Option<Time>,
-    /// Whether its commands are the tries of a blocked client.
+    /// Whether the commands are the tries of a blocked client.
     is_brief: bool,
     order: Order,
     /// Which writes the rest of the pipeline refuses (R183), and since when.
     halt: Halt,
     halted_since: Option<Time>,
-    /// The halt that the parts of the present command have caused. Their command may still succeed.
+    /// The halt that the parts of the current command have caused. The command itself may still
+    /// succeed.
     halt_of_parts: Halt,
-    /// When all commands end, however well the cluster is.
+    /// The time at which all commands end, even if the cluster is making progress.
     deadline: Option<Time>,
 }
 
-/// Memory for a router's commands. Routers can share it, because an idle one needs none.
+/// Memory for a router's commands. Routers can share it, because an idle router needs none.
 #[derive(Debug, Default)]
 pub struct Memory(Vec<Routed>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RouterPhase {
     Idle,
-    /// A round is under way. It has progress if the next one may follow without a pause.
+    /// A round is in flight. `has_progress` says whether the next round may follow without a pause.
     Trying {
         since: Time,
         left_count: usize,
         has_progress: bool,
     },
-    /// The last round has brought nothing.
+    /// The last round made no progress, so the router pauses.
     Paused {
         until: Time,
     },
-    /// The host claims memory for a large reply.
+    /// The host is claiming memory for a large reply.
     Claiming,
-    /// The next commands, so many, may be running in a group.
+    /// The next `count` commands may be running in a group.
     Grouping {
         count: usize,
     },
 }
 
 impl Router {
-    /// How long commands are tried again: longer than a failover takes, shorter than clients wait.
+    /// How long commands are retried: longer than a failover takes, and shorter than clients wait.
     pub const RETRY_MAX: Duration = Duration::from_secs(4);
 
     /// The time limit of a blocked client's try. With a check of the map and a second try, the wait
     /// still ends within a second of its time-out (R57).
     pub(crate) const BRIEF_RETRY_MAX: Duration = Duration::from_millis(400);
 
-    /// The longest wait of all, in case a server that is no peer has failed. Hardly any client
-    /// waits longer, unless it is blocked.
+    /// The overall limit on a wait, in case a server that is not a peer of this server has failed.
+    /// Hardly any client waits longer, unless it is blocked.
     const WAIT_MAX: Duration = Duration::from_secs(30);
 
     /// How long after its first try a write may be repeated. A slot remembers a request and its
-    /// reply for two minutes (R24, R47). The rest of that time is for the last try's way, and for
-    /// clocks that differ. The outcome of a blocked client's pop is sought for all of this time,
-    /// because only its reply has the element (R57).
+    /// reply for two minutes (R24, R47). The rest of those two minutes allows for the last try's
+    /// transit time, and for clock differences. The router seeks the outcome of a blocked client's
+    /// pop for all of this time, because only the reply contains the element (R57).
     const REPEAT_MAX: Duration = Duration::from_secs(110);
 
-    /// The pause after a round that has brought nothing.
+    /// The pause after a round that made no progress.
     pub const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
-    /// Returns a router whose writes have this client id, and numbers above this one.
+    /// Returns a router. `ids` holds the client id for its writes, and the last request number used
+    /// under that id.
     #[must_use]
     pub fn new(settings: Settings, ids: (u64, u64)) -> Self {
         Self {
@@ -149,7 +152,8 @@ impl Router {
         }
     }
 
-    /// Returns its client id and last number, with which another router can go on.
+    /// Returns the router's client id and last request number, with which another router can
+    /// continue.
     #[must_use]
     pub fn ids(&self) -> (u64, u64) {
         self.last_request.into()
@@ -161,43 +165,44 @@ impl Router {
         self.commands.is_empty()
     }
 
-    /// Exchanges its memory for `memory`.
+    /// Swaps the router's memory with `memory`.
     ///
     /// # Panics
-    /// If it is not idle.
+    /// If the router is not idle.
     pub fn swap_memory(&mut self, memory: &mut Memory) {
         assert!(self.is_idle(), "a router keeps its commands");
         std::mem::swap(&mut self.commands, &mut memory.0);
     }
 
-    /// Returns whether it refuses all commands until the pipeline has ended.
+    /// Returns whether the router has timed out, and so refuses all commands until the pipeline has
+    /// ended.
     #[must_use]
     pub fn is_late(&self) -> bool {
         self.is_late
     }
 
-    /// Gives the commands that are submitted next a short time limit, because their client tries
-    /// again by itself. A write that may have been executed still runs to its outcome.
+    /// Gives the commands that are submitted next a short time limit, because their client retries
+    /// by itself. A write that may have been executed is still pursued until its outcome is known.
     pub fn shorten_time_limit(&mut self) {
         self.is_brief = true;
     }
 
-    /// Ends the pipeline's time now, because no further try can be executed (R177). A write that
-    /// may have been executed before is still repeated for up to `search_max`, to find its reply.
+    /// Times the pipeline out now, because no further try can be executed (R177). A write that may
+    /// have been executed before is still repeated for up to `search_max`, to find its reply.
     pub fn give_up(&mut self, now: Time, search_max: Duration) {
         let has_lost_write = self.commands.iter().any(|it| it.is_lost && !it.is_ended());
         let is_overdue = now.since(*self.shut_out_since.get_or_insert(now)) >= search_max;
         self.is_late |= !has_lost_write || is_overdue;
     }
 
-    /// Makes the commands that are submitted next the parts of one command. Those of different
+    /// Treats the commands that are submitted next as the parts of one command. Parts for different
     /// slots may then overlap.
     pub fn order_by_slot(&mut self) {
         self.order = Order::BySlot;
     }
 
     /// Makes a standalone server try the commands that are submitted next one by one, unless they
-    /// are parts.
+    /// are parts of one command.
     pub fn order_one_by_one(&mut self) {
         if self.order == Order::Total {
             self.order = Order::OneByOne;
@@ -209,19 +214,20 @@ impl Router {
         self.deadline = Some(deadline);
     }
 
-    /// Returns which writes it refuses until the pipeline has ended (R183).
+    /// Returns which writes the router refuses until the pipeline has ended (R183).
     #[must_use]
     pub fn halt(&self) -> Halt {
         self.halt
     }
 
-    /// Replaces the halt, for a host that executes some of the pipeline's commands in another way.
+    /// Replaces the halt, for a host that executes some of the pipeline's commands outside the
+    /// router.
     pub fn set_halt(&mut self, halt: Halt) {
         self.halt = halt;
     }
 
-    /// Notes the end of a command that may have had parts. If it has failed, their failures halt
-    /// the pipeline.
+    /// Notes the end of a command that may have had parts. If the command has failed, the failures
+    /// of its parts halt the pipeline.
     pub fn end_command(&mut self, has_failed: bool) {
         let halt_of_parts = std::mem::take(&mut self.halt_of_parts);
         if has_failed {
@@ -229,7 +235,8 @@ impl Router {
         }
     }
 
-    /// Restarts the pipeline's time limit, for a client that is willing to wait. A halt stays.
+    /// Restarts the pipeline's time limit, for a client that is willing to wait. A halt stays in
+    /// force.
     pub fn resume(&mut self) {
         self.is_late = false;
         self.halted_since = None;
@@ -255,12 +262,13 @@ impl Router {
         })
     }
 
-    /// Returns how long the present commands are tried, unless they are an open pop.
+    /// Returns how long the current commands are retried. This limit does not apply to a pop that
+    /// may have been executed.
     fn time_limit(&self) -> Duration {
         if self.is_brief { Self::BRIEF_RETRY_MAX } else { Self::RETRY_MAX }
     }
 
-    /// Returns whether the present commands have waited for too long.
+    /// Returns whether the current commands have timed out.
     fn is_time_over(&self, now: Time, view: RouterView<'_>) -> bool {
         if let Some(pop) = self.open_pop() {
             return Self::may_be_forgotten(now, pop.sent_at);
@@ -300,7 +308,7 @@ impl Router {
                 self.enqueue(route, grouping, durability)
             }
 
-            // The driver reports on what it was asked to do.
+            // The host reports on what it was asked to do.
             (RouterEvent::Grouped(grouped), RouterPhase::Grouping { count }) => {
                 self.end_grouping(now, count, grouped, view, actions);
             }
@@ -351,8 +359,8 @@ impl Router {
         self.commands.push(Routed::new(route, series, grouping, durability));
     }
 
-    /// Gives a command its new route, in a series of its own: which commands may overlap was
-    /// decided by their old slots.
+    /// Gives a command its new route, in a series of its own, because the old series were formed by
+    /// the commands' old slots.
     fn reroute(&mut self, index: usize, route: Route) {
         let Some(routed) = self.commands.get_mut(index) else { return };
         self.series.end();
@@ -360,12 +368,12 @@ impl Router {
         if !routed.is_lost {
             routed.route = route;
         } else if routed.is_open() && route.slot != routed.route.slot {
-            // Only its old slot could tell whether it was executed (R24).
+            // Only the write's old slot could tell whether it was executed (R24).
             routed.give_up();
         }
     }
 
-    /// Returns whether it waits before it tries again.
+    /// Returns whether the router is pausing before a retry.
     #[must_use]
     pub fn is_paused(&self) -> bool {
         matches!(self.phase, RouterPhase::Paused { .. })
@@ -377,8 +385,8 @@ impl Router {
         self.occupied_since = None;
     }
 
-    /// Returns the pause before the next round. While a long transaction has a key, that grows and
-    /// the time limit does not run.
+    /// Returns the pause before the next round. While a long transaction holds a key, the pause
+    /// grows and the time limit does not run.
     fn begin_pause(&mut self, now: Time) -> Duration {
         let series = first_series(&mut self.commands, self.answered_count);
         let is_occupied =
@@ -394,8 +402,8 @@ impl Router {
         (waited / 8).clamp(Self::RETRY_PAUSE, CHECK_EVERY)
     }
 
-    /// Begins the next round. If this server has stood still, the pause may have lasted for minutes,
-    /// and a lost write would now be executed twice (R24).
+    /// Begins the next round. If this server's process was paused, the pause may have lasted for
+    /// minutes, and repeating a lost write could now execute it twice (R24).
     fn end_pause(&mut self, now: Time, view: RouterView<'_>, actions: &mut Vec<RouterAction>) {
         let series = first_series(&mut self.commands, self.answered_count);
         let mut lost = series.iter().filter(|routed| routed.is_lost && !routed.is_ended());
@@ -403,7 +411,7 @@ impl Router {
         self.begin_round(now, view, actions);
     }
 
-    /// Takes the outcome of a command's try, if one is under way.
+    /// Handles the outcome of a command's try, if the command has a try in flight.
     fn end_try(&mut self, index: usize, outcome: TryOutcome) {
         let RouterPhase::Trying { left_count, has_progress, .. } = &mut self.phase else { return };
         let Some(routed) = self.commands.get_mut(index) else { return };
@@ -411,7 +419,8 @@ impl Router {
             return;
         }
         let outcome = match outcome {
-            // No refusal ends the search for a pop's outcome: its first try may still commit.
+            // A refusal does not end the search for a pop's outcome, because the first try may
+            // still commit.
             TryOutcome::Replied(Reply::Refused(refusal))
                 if self.is_brief && routed.is_lost && !refusal.needs_batch() =>
             {
@@ -425,7 +434,8 @@ impl Router {
         self.has_written |= routed.may_have_written();
         let Route { way, may_run_long, shape, .. } = routed.route;
         if way == Way::Batch && may_run_long {
-            // The same script will probably need a transaction again, and each would cost a round.
+            // Later calls of the same script will probably need a transaction too, and finding that
+            // out would cost each a round.
             for later in self.commands.iter_mut().skip(index) {
                 if later.route.shape == shape && later.is_open() && !later.is_lost {
                     later.route.way = Way::Batch;
@@ -434,7 +444,8 @@ impl Router {
         }
     }
 
-    /// Stops waiting for a server that has been replaced, and for all when the time is over.
+    /// Stops waiting for a server that has been replaced, or for all servers if the commands have
+    /// timed out.
     fn abandon_tries(&mut self, now: Time, view: RouterView<'_>) {
         // A transaction has time limits of its own.
         let has_transaction = self
@@ -446,7 +457,7 @@ impl Router {
             RouteState::Trying(Place::Primary(id)) => Some(id),
             _ => None,
         };
-        // A server that still leads the slot of one try will answer the others too.
+        // A server that still leads the slot of one try will answer its other tries too.
         let mut leading = vec![self.settings.own];
         for routed in &self.commands {
             if let Some(id) = awaited_server(routed)
@@ -465,7 +476,7 @@ impl Router {
         }
     }
 
-    /// Ends the round if all tries have ended, and otherwise has it checked again later.
+    /// Ends the round if all tries have ended, and otherwise schedules another check.
     fn await_round(&mut self, now: Time, view: RouterView<'_>, actions: &mut Vec<RouterAction>) {
         if let RouterPhase::Trying { left_count: 0, .. } = self.phase {
             self.end_round_if_complete(now, view, actions);
@@ -486,7 +497,7 @@ impl Router {
         let RouterPhase::Trying { since, left_count: 0, has_progress } = self.phase else { return };
         let transaction = self.commands.get(self.answered_count).filter(|first| first.is_batch());
         let has_transaction_ended = transaction.is_some_and(Routed::is_ended);
-        // A transaction stalls no server, however long it takes, and a blocked pop is no script.
+        // A transaction stalls no server, however long it takes, and a blocked pop is not a script.
         let may_stall = transaction.is_none() && !self.is_brief;
         let stalled_for = if may_stall { now.since(since) } else { Duration::ZERO };
         let has_run_ended = self.settle_failures(stalled_for);
@@ -500,7 +511,7 @@ impl Router {
         self.retry(now, next_round, view, actions);
     }
 
-    /// Goes on after tries have failed, and checks the pipeline's time limit.
+    /// Continues after tries have failed, and checks the pipeline's time limit.
     fn retry(
         &mut self,
         now: Time,
@@ -509,7 +520,7 @@ impl Router {
         actions: &mut Vec<RouterAction>,
     ) {
         let pause = self.begin_pause(now);
-        // A try may take long and then fail, such as one at a server whose disk hangs.
+        // A try may take long and then fail, for example at a server whose disk hangs.
         let failing_since = *self.failing_since.get_or_insert(now);
         let fails_too_long =
             now.since(failing_since) >= self.time_limit() && self.open_pop().is_none();
@@ -522,7 +533,7 @@ impl Router {
         actions.push(RouterAction::WakeAt(until));
     }
 
-    /// Takes what has become of the `count` commands that were candidates for a group.
+    /// Handles the outcome of the `count` commands that were candidates for a group.
     fn end_grouping(
         &mut self,
         now: Time,
@@ -554,7 +565,8 @@ impl Router {
     /// series has ended.
     fn settle_failures(&mut self, stalled_for: Duration) -> bool {
         let series = first_series(&mut self.commands, self.answered_count);
-        // From the last to the first, because a write that is given up overtakes those before it.
+        // Go from the last command to the first, because a write that is given up overtakes the
+        // commands before it.
         for index in (0..series.len()).rev() {
             let (earlier, [routed, later @ ..]) = series.split_at_mut(index) else { continue };
             if routed.is_ended() {
@@ -576,7 +588,7 @@ impl Router {
         series.iter().all(Routed::is_ended)
     }
 
-    /// Answers the first commands as far as they have ended.
+    /// Answers the leading commands that have ended.
     fn answer(&mut self, actions: &mut Vec<RouterAction>) {
         let may_repeat = self.is_late && pipelines::may_repeat(self.has_written);
         for routed in self.commands.iter_mut().skip(self.answered_count) {
@@ -604,9 +616,9 @@ impl Router {
         self.order = Order::Total;
     }
 
-    /// Ends a halted pipeline that goes on for too long, as if its time were over. A connection
-    /// that many threads share may never run out of input while its reads are served, and would
-    /// then never write again.
+    /// Times out a halted pipeline that continues for too long. A connection that many threads
+    /// share may never run out of input while its reads are served, and would then never write
+    /// again.
     fn limit_halt(&mut self, now: Time) {
         let is_halted = self.halt != Halt::None && self.order != Order::BySlot;
         if !is_halted || now.since(*self.halted_since.get_or_insert(now)) < Self::RETRY_MAX {
@@ -621,7 +633,7 @@ impl Router {
         }
     }
 
-    /// Refuses the writes that a failed one has halted, before the next round could take them along.
+    /// Refuses the writes that a failed write has halted, before the next round could send them.
     fn refuse_halted_writes(&mut self) {
         if self.halt == Halt::None {
             // Only the first series has had tries. The parts of one command do not halt each other.
@@ -652,7 +664,7 @@ impl Router {
         let Some(mut candidates) = chosen else { return self.begin_tries(now, view, actions) };
         candidates.is_blocked = self.is_brief;
         if !self.settings.is_standalone && !candidates.is_snapshot {
-            // It is numbered like a round of one write.
+            // The group's commit is numbered like a round of one write.
             self.last_request.number = (self.last_request.number + 1) | (REPLY_COUNT - 1);
             candidates.request = Some(self.last_request.into());
         }
@@ -671,7 +683,8 @@ impl Router {
         self.await_round(now, view, actions);
     }
 
-    /// Sends a try for each open command of the round whose slot has a primary. Returns how many.
+    /// Sends a try for each open command of the round whose slot has a primary. Returns how many
+    /// tries were sent.
     fn send_tries(
         &mut self,
         now: Time,
@@ -686,8 +699,8 @@ impl Router {
         if !has_write && !mutant!("reads of one key tried at two places") {
             key_order::keep_reads_together(round);
         }
-        // A number's remainder is its place among the round's writes to its slot, and names its
-        // reply (R47).
+        // The remainder of a request number is the write's position among the round's writes to its
+        // slot, and identifies its stored reply (R47).
         let last_number = (self.last_request.number + round.len() as u64) | (REPLY_COUNT - 1);
         let mut sent_count = 0;
         for position in 0..round.len() {
@@ -738,8 +751,8 @@ fn first_series(commands: &mut [Routed], answered_count: usize) -> &mut [Routed]
     rest.chunk_by_mut(|a, b| a.series == b.series).next().unwrap_or_default()
 }
 
-/// Returns the first commands of a series that can be tried together. A transaction has a round of
-/// its own. So has a large value, so that one at most is in memory.
+/// Returns the first commands of a series that can be tried together. A transaction gets a round of
+/// its own. So does a large value, so that at most one large value is in memory.
 fn first_round(series: &mut [Routed]) -> &mut [Routed] {
     let is_apart =
         |routed: &Routed| matches!(routed.state, RouteState::Large(_)) || routed.is_batch();

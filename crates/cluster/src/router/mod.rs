@@ -1,4 +1,5 @@
-//! The router: brings one connection's commands to the servers of their keys, in order, and once.
+//! The router, which delivers one connection's commands to the servers of their keys, so that they
+//! are executed in order and only once.
 //!
 //! ```text
 //! Enqueue, Tick ─▶ a round: one try for each open command of the first series ─▶ Try

@@ -1,4 +1,5 @@
-//! One command on its way: where its next try goes, and what the outcome of a try means for it.
+//! The routing state of one command: where its next try goes, and what the outcome of a try means
+//! for it.
 
 use records::budget::Way;
 
@@ -9,36 +10,36 @@ use crate::request_id::RequestId;
 use crate::types::Time;
 use crate::write::Durability;
 
-/// A command on its way.
+/// A command that the router has not answered yet.
 #[derive(Debug)]
 pub(super) struct Routed {
     pub(super) route: Route,
     pub(super) series: u64,
     pub(super) state: RouteState,
     pub(super) request: Option<RequestId>,
-    /// When it was first sent with its present request id.
+    /// When the command was first sent with its current request id.
     pub(super) sent_at: Time,
-    /// Whether it is a write that an earlier try may have executed.
+    /// Whether the command is a *lost* write: one that an earlier try may have executed.
     pub(super) is_lost: bool,
-    /// Whether this server's replica could not answer it.
+    /// Whether this server's replica could not answer the command.
     pub(super) has_missed: bool,
     pub(super) claimed_len: Option<usize>,
-    /// Whether it may run in a group.
+    /// Whether the command may run in a group.
     pub(super) may_join: bool,
     pub(super) grouping: Grouping,
     pub(super) durability: Durability,
-    /// Whether a run of it has left its way.
+    /// Whether a run of the command has left its execution path.
     pub(super) has_left: bool,
-    /// Whether its last try has asked for a batch or for more memory. That is no failure.
+    /// Whether the last try has asked for a batch or for more memory. That is not a failure.
     pub(super) has_advanced: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum RouteState {
-    /// It needs a try. This is the reply if it gets none.
+    /// The command needs a try. The refusal is its reply if it gets no further try.
     Open(Refusal),
     Trying(Place),
-    /// Its reply needs so many bytes of memory claimed.
+    /// The command's reply needs a claim of this many bytes of memory.
     Large(usize),
     Ended(Reply),
 }
@@ -47,7 +48,7 @@ pub(super) enum RouteState {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum NextRound {
     AtOnce,
-    /// The same try would fail again now.
+    /// After a pause, because the same try would fail again now.
     AfterPause,
 }
 
@@ -91,8 +92,8 @@ impl Routed {
         self.route.way == Way::Batch
     }
 
-    /// Returns whether its reply waits for a sync. That of a relaxed write does only if the write
-    /// needs votes (R138).
+    /// Returns whether the command's reply waits for a sync. A relaxed write's reply does so only
+    /// if the write needs votes (R138).
     pub(super) fn waits_for_sync(&self) -> bool {
         self.is_write() && (self.durability == Durability::Synced || self.is_batch())
     }
@@ -104,12 +105,12 @@ impl Routed {
         }
     }
 
-    /// Makes it need another try.
+    /// Marks the command as needing another try.
     pub(super) fn reopen(&mut self) {
         self.state = RouteState::Open(Refusal::Stopped);
     }
 
-    /// Ends it without another try.
+    /// Ends the command without another try.
     pub(super) fn give_up(&mut self) {
         let reply = if self.is_lost {
             // A write that may have reached a log is never refused (R11).
@@ -122,20 +123,21 @@ impl Routed {
         self.state = RouteState::Ended(reply);
     }
 
-    /// Returns where it is executed in order with writes, or `None` if its slot has no primary.
+    /// Returns where the command is executed in order with writes, or `None` if its slot has no
+    /// primary.
     pub(super) fn place_for_update(&self, map: &Map, settings: Settings) -> Option<Place> {
         if self.is_batch() {
             Some(Place::Coordinator)
         } else if settings.is_standalone {
-            // This spares a look at the map, which is too large for the processor's cache.
+            // This avoids reading the map, which is too large for the processor's cache.
             Some(Place::Primary(settings.own))
         } else {
             map.slot(self.route.slot).primary_id().map(Place::Primary)
         }
     }
 
-    /// Chooses where it goes in a round of reads: to this server's replica, unless that has refused
-    /// the last try.
+    /// Chooses where the command goes in a round of reads: to this server's replica, unless that
+    /// replica has refused the last try.
     pub(super) fn choose_place_for_read(&mut self, map: &Map, settings: Settings) -> Option<Place> {
         let has_missed = std::mem::take(&mut self.has_missed);
         let place = self.place_for_update(map, settings)?;
@@ -146,7 +148,7 @@ impl Routed {
         Some(place)
     }
 
-    /// Takes the outcome of its try.
+    /// Handles the outcome of the command's try.
     pub(super) fn end_try(&mut self, outcome: TryOutcome, settings: Settings) -> NextRound {
         let was_at_replica = self.state == RouteState::Trying(Place::Replica);
         let was_coordinated = self.state == RouteState::Trying(Place::Coordinator);
@@ -154,8 +156,9 @@ impl Routed {
         self.has_advanced = false;
         match outcome {
             TryOutcome::Large(len) => {
-                // A transaction finds the pages that it needs one by one, and may need more again.
-                // A request that was only put off to the next round may have grown since.
+                // A transaction finds the pages that it needs one by one, and may need a larger
+                // claim again. A request that was only postponed to the next round may have grown
+                // since.
                 if self.claimed_len.is_some_and(|claimed| len <= claimed) {
                     return NextRound::AfterPause;
                 }
@@ -187,8 +190,8 @@ impl Routed {
                 if !settings.is_standalone && !was_coordinated {
                     return NextRound::AfterPause;
                 }
-                // A standalone server has no request id to recognize a second try by, and a
-                // transaction has made its own tries.
+                // A standalone server has no request id by which to recognize a second try, and a
+                // transaction has already made its own retries.
                 self.give_up();
             }
             TryOutcome::Replied(reply) => {

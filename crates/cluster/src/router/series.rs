@@ -1,9 +1,10 @@
-//! Divides a connection's commands into *series*. A series begins when the one before it has ended,
-//! and only the commands of one series are sent together (R30).
+//! Divides a connection's commands into *series*. Only the commands of one series are sent
+//! together, and a series begins when the previous one has ended (R30).
 //!
-//! A series has one slot, whose primary executes it in order. It repeats a command, with follow-ups
-//! on the key of the command before them. All reads count as the same command. A read has no
-//! request id, so a primary orders it with a write only by their key.
+//! All commands of a series are in one slot, whose primary executes them in order. A series
+//! consists of repetitions of one command, each of which may be followed by other commands on the
+//! same key. All reads count as the same command. A read has no request id, so a primary orders a
+//! read with a write only if they have the same key.
 //!
 //! | pipeline | series, if all keys have one slot |
 //! |---|---|
@@ -23,17 +24,17 @@ use crate::rules::pipelines;
 #[derive(Debug, Default)]
 pub(super) struct Series {
     number: u64,
-    /// The shape of its first command.
+    /// The shape of the series' first command.
     shape: Shape,
-    /// Its last command, unless no command can follow that.
+    /// The series' last command, or `None` if no command may follow it in this series.
     last: Option<Route>,
     has_write: bool,
-    /// Whether it has a script that only reads. That may have to run again as a transaction, and
-    /// has no number by which the writes behind it could be held back.
+    /// Whether the series contains a script that only reads. Such a script may have to run again as
+    /// a transaction, and has no request number by which the writes behind it could be held back.
     has_reading_script: bool,
 }
 
-/// What makes two commands the same.
+/// Decides whether two commands count as the same command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Shape {
     #[default]
@@ -56,7 +57,7 @@ impl Series {
         self.last = None;
     }
 
-    /// Returns the number of the next command's series.
+    /// Adds the next command, and returns the number of its series.
     pub(super) fn add(&mut self, command: &Route, order: Order, settings: Settings) -> u64 {
         if settings.is_standalone {
             self.number += u64::from(order == Order::OneByOne);

@@ -1,4 +1,4 @@
-//! Chooses the way of a request, before anything runs (R87).
+//! Chooses a request's execution path, before anything runs (R87).
 
 use records::budget::{Budget, Exit, Way};
 
@@ -11,7 +11,7 @@ pub enum Nature {
     Read,
     /// The request may write, or compares versions that only primaries have.
     Write,
-    /// Only its primary's state machine can execute the request: `WATCH`, or clearing a slot.
+    /// Only the state machine of the request's primary can execute it: `WATCH`, or clearing a slot.
     Internal,
 }
 
@@ -20,32 +20,32 @@ pub enum Nature {
 pub struct Profile {
     /// What the request does with its keys.
     pub nature: Nature,
-    /// Whether its keys, or its user's permissions, rule out any single primary.
+    /// Whether the request's keys, or its user's permissions, rule out any single primary.
     pub needs_batch: bool,
-    /// Why it will probably not fit into a short write.
+    /// Why the request will probably not fit into a short write.
     pub expected_exit: Option<Exit>,
 }
 
 /// How a request is executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Choice {
-    /// The way that is tried first.
+    /// The execution path that is tried first.
     pub way: Way,
-    /// The way that follows if no permit answers a read. A batch that only reads takes no locks
-    /// (R45).
+    /// The execution path that follows if no permit answers a read. A batch that only reads takes
+    /// no locks (R45).
     pub fallback: Way,
     /// Whether the request may share a batch with others, where that saves syncs (R66, R68).
     pub may_share: bool,
 }
 
-/// Chooses the way of a request.
+/// Chooses the execution path of a request.
 #[must_use]
 #[inline(always)]
 pub fn choose(profile: Profile, settings: Settings, budget: &Budget) -> Choice {
     if profile.nature == Nature::Internal {
         return Choice { way: Way::ShortWrite, fallback: Way::ShortWrite, may_share: false };
     }
-    // The exit of the last call predicts that of this one.
+    // The reason why the last call left its path predicts whether this call will.
     let would_leave_primary = match profile.expected_exit {
         None | Some(Exit::Expiry | Exit::Held | Exit::UndeclaredKey) => false,
         Some(Exit::OtherSlot | Exit::Subscribers) => !settings.is_standalone,

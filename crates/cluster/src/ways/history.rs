@@ -13,11 +13,12 @@ use records::budget::Exit;
 
 use crate::types::Bytes;
 
-/// Most kinds of calls that are remembered, and most keys of each.
+/// The maximum number of kinds of calls that are remembered, and the maximum number of keys for
+/// each kind.
 const KIND_COUNT_MAX: usize = 1024;
 const KEY_COUNT_MAX: usize = 32;
 
-/// Names the requests that have the same commands, scripts and declared keys.
+/// Identifies the requests that have the same commands, scripts and declared keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CallKind {
     shape: u64,

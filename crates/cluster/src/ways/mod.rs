@@ -1,4 +1,4 @@
-//! The three ways to execute a request, and the choice among them (R87).
+//! The three execution paths of a request (*ways* in the code), and the choice among them (R87).
 //!
 //! ```text
 //! choose ─┬─▶ read ───────── no permit ─▶ at the primary, in order with the writes
@@ -16,7 +16,7 @@
 //! | `batch/` | runs one or more requests at their own server, as one transaction |
 //! | `waits` | tells primaries what blocked clients wait for (R90) |
 //!
-//! `docs/internals/execution.md` says what goes where.
+//! `docs/internals/execution.md` says which request takes which path.
 //!
 //! **Owns** the runs of requests, until their changes are ready to be committed.
 //!

@@ -1,8 +1,9 @@
-//! The way of a read: it runs on this server's copies, without any lock (R87).
+//! The read path: a request runs on this server's copies, without any lock (R87).
 //!
-//! Each slot's permit must stand from the first record to the end of the run. A change of several
-//! records withdraws it (R53), so a collection is read at one moment. If the run reads several
-//! keys, it checks afterwards that none has a new version or has become pending (R45).
+//! Each slot's permit must remain valid from the first record to the end of the run. A change of
+//! several records withdraws the permit (R53), so a collection is read at a single point in time.
+//! If the run reads several keys, it checks afterwards that none has a new version or has become
+//! pending (R45).
 
 use hashring::Ring;
 use record_names::{is_page, slot_token_of};
@@ -16,7 +17,7 @@ use crate::storage_types::Entry;
 use crate::types::{SlotId, Time};
 use crate::update::{Compute, Current, Extent, Look, NewState, Records};
 
-/// Keys of up to so many bytes are noted without an allocation.
+/// Keys of up to this many bytes are noted without an allocation.
 const SHORT_KEY_LEN: usize = 64;
 
 /// Why a read has no reply.
@@ -30,7 +31,7 @@ pub enum Unanswered {
 
 /// A server's published records. They may change between any two calls.
 pub trait Copies {
-    /// Returns the time of leases.
+    /// Returns the time of the lease clock.
     fn now(&self) -> Time;
 
     /// Returns the time by which values expire.
@@ -39,7 +40,7 @@ pub trait Copies {
     /// Returns a record's live value.
     ///
     /// # Errors
-    /// The record has over `len_max` bytes, or cannot be read.
+    /// The record has more than `len_max` bytes, or cannot be read.
     fn value(
         &mut self,
         slot: SlotId,
@@ -47,7 +48,8 @@ pub trait Copies {
         len_max: usize,
     ) -> Result<Option<Current<'_>>, Unanswered>;
 
-    /// Does the same, but may return the [outline](record_names::outlined_len) of a long string.
+    /// Like `value`, but may return only the [outline](record_names::outlined_len) of a long
+    /// string.
     ///
     /// # Errors
     /// As [`value`](Self::value).
@@ -70,13 +72,13 @@ pub trait Copies {
     fn is_durable(&self, slot: SlotId) -> bool;
 }
 
-/// What a read runs on.
+/// The environment in which a read runs.
 pub struct Reader<'a> {
     /// The records.
     pub copies: &'a mut dyn Copies,
     /// The server's permits.
     pub permits: &'a Permits,
-    /// The ring of its map.
+    /// The ring of the server's map.
     pub ring: &'a Ring,
     /// What the run may spend.
     pub allowance: Allowance,
@@ -94,7 +96,7 @@ struct ReadRun<'a> {
     first_slot: SlotId,
     first_key: &'a [u8],
     begun_at: Time,
-    /// A slot is here again if the run has come back to it.
+    /// The permits that the run has used. A slot appears again if the run has returned to it.
     permits: SmallVec<(SlotId, PermitSnapshot), 1>,
     seen: SmallVec<Seen, 1>,
     spent: Spent,
@@ -105,7 +107,7 @@ impl<'a> Reader<'a> {
     /// Runs a request whose first key is `key` in `slot`, and returns its reply.
     ///
     /// # Errors
-    /// The run counts for nothing.
+    /// The run has no result, and must be discarded.
     pub fn run(
         self,
         slot: SlotId,
@@ -131,7 +133,7 @@ impl<'a> Reader<'a> {
 }
 
 impl ReadRun<'_> {
-    /// Returns whether all that the run has read was the state of one moment.
+    /// Returns whether everything that the run has read was the state at a single point in time.
     fn is_valid(&self) -> bool {
         let Reader { copies, permits, .. } = &self.reader;
         let is_same = |seen: &Seen| {
@@ -156,7 +158,8 @@ impl ReadRun<'_> {
             .all(|(slot, permit)| copies.is_durable(*slot) && permits.confirm(*permit, now))
     }
 
-    /// Does `work` on a record under its slot's permit. After a failure all further work fails too.
+    /// Calls `work` for a record under its slot's permit. After a failure all further calls fail
+    /// too.
     fn in_slot<T>(
         &mut self,
         slot: SlotId,
@@ -216,7 +219,8 @@ impl ReadRun<'_> {
         self.note(slot, key, entry)
     }
 
-    /// Keeps a key's state for the validation. These notes need memory like the reply.
+    /// Records a key's state for the validation. These notes count against the memory limit, like
+    /// the reply.
     fn note(&mut self, slot: SlotId, key: &[u8], entry: Entry) -> Result<(), Unanswered> {
         if size_of_val(&self.seen[..]) > self.reader.allowance.memory_len {
             return Err(Unanswered::NotNow);
@@ -232,14 +236,14 @@ impl ReadRun<'_> {
         look: &mut dyn FnMut(Option<Current<'_>>),
     ) -> Result<(), Unanswered> {
         let Reader { copies, allowance, .. } = &mut self.reader;
-        // A sweep may have taken the page since its head was read.
+        // A sweep may have deleted the page since its head was read.
         let page = copies.value(slot, name, allowance.memory_len)?.ok_or(Unanswered::NotNow)?;
         self.spent.add_page(page.value.len());
         look(Some(page));
         Ok(())
     }
 
-    /// Gives so much of a record's value to `look`.
+    /// Calls `look` with the given extent of a record's value.
     #[inline]
     fn read_to(
         &mut self,

@@ -1,8 +1,9 @@
-//! The way of a short write: the primary runs an update under its state machine's lock, on the
-//! newest records, pending ones and those of the slot's open batch included (R87).
+//! The short-write path: the primary runs an update under its state machine's lock. The update sees
+//! the newest records, including pending records and those of the slot's open batch (R87).
 //!
 //! This file only collects the changes, and `server/requests/execute.rs` commits them. A run that
-//! does not fit has one exit, which sends the request back to its router for a batch (R46).
+//! exceeds the limits of this path is always sent back to its router, which runs the request as a
+//! batch (R46).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,14 +24,15 @@ use crate::types::{Bytes, Lsn, Record, SlotId};
 use crate::update::{Compute, Current, Extent, Look, NewState, Purpose, Records};
 use crate::write::Write;
 
-/// Shorter values do not count against [`READ_LEN_MAX`]: all keys of an update have 4 MiB of them.
+/// Values shorter than this do not count against [`READ_LEN_MAX`], because together they take at
+/// most 4 MiB for all keys of an update.
 const COUNTED_LEN_MIN: usize = 4096;
 
-/// An update with several changes usually has the paths of one collection. So many fit into the
-/// largest of glibc's quick blocks.
+/// An update with several changes usually changes the paths of one collection. This many changes
+/// fit into the largest of glibc's fast blocks.
 const USUAL_CHANGE_COUNT: usize = 9;
 
-/// Something for each change of a usual update, without an allocation.
+/// A list with an item for each change, which needs no allocation for a typical update.
 pub(crate) type PerChange<T> = SmallVec<T, USUAL_CHANGE_COUNT>;
 
 /// A change of one key.
@@ -42,29 +44,29 @@ pub(crate) struct KeyChange {
     pub(crate) state: NewState,
 }
 
-/// What a run of an update has brought.
+/// The result of one run of an update.
 #[derive(Debug, Default)]
 pub(crate) struct RunResult {
-    /// Most updates change one key.
+    /// The changes. Most updates change one key.
     pub(crate) changes: SmallVec<KeyChange, 1>,
     pub(crate) purpose: Purpose,
     pub(crate) reply: Vec<u8>,
-    /// The events of its changes, by slot.
+    /// The keyspace events of the changes, by slot.
     pub(crate) events: Vec<(SlotId, Events)>,
-    /// The newest pending record that it has read.
+    /// The newest pending record that the run has read.
     pub(crate) pending: Option<Lsn>,
-    /// Whether it has read a change of its slot's open batch.
+    /// Whether the run has read a change in its slot's open batch.
     pub(crate) has_read_open_batch: bool,
-    /// Whether its caller goes on with the published records, as a sweep does. An early reply would
-    /// not do then (R140).
+    /// Whether the caller continues with the published records, as a sweep does. A reply before the
+    /// commit is then not enough (R140).
     pub(crate) needs_commit: bool,
-    /// The locked key that it has met. The run then counts for nothing.
+    /// The locked key that the run has met, if any. The run is then discarded.
     pub(crate) locked: Option<Awaited>,
-    /// The latest time that it may have shown (R89).
+    /// The latest time that the run may have shown to its client (R89).
     shown_us: u64,
 }
 
-/// The newest records, while an update runs.
+/// Gives an update access to the newest records while it runs.
 struct ShortWriteRun<'a> {
     server: &'a Server,
     storage: &'a mut dyn Storage,
@@ -75,9 +77,11 @@ struct ShortWriteRun<'a> {
     ran: RunResult,
     announcements: BTreeMap<SlotId, Announcement>,
     refusal: Option<Refusal>,
-    /// What the run's writes count as. Only upkeep peeks, or asks whether it may expire or evict.
+    /// Whether the run's writes count as ordinary writes or as upkeep. A run is upkeep if it peeks,
+    /// or asks whether it may expire or evict.
     write_intent: Intent,
-    /// The keys whose values count against [`READ_LEN_MAX`], and the bytes of these.
+    /// The keys whose values count against [`READ_LEN_MAX`]. `counted_len` is the total size of
+    /// those values.
     counted: BTreeSet<Bytes>,
     counted_len: usize,
     allowance: &'a Allowance,
@@ -113,7 +117,7 @@ impl RunResult {
         })
     }
 
-    /// Returns the bytes of its changes, as [`CHANGES_LEN_MAX`] counts them.
+    /// Returns the size of the changes in bytes, as [`CHANGES_LEN_MAX`] counts them.
     pub(crate) fn changes_len(&self, own_key: &[u8]) -> usize {
         let writes = self.changes.iter().map(|change| change.as_write(own_key));
         writes
@@ -123,12 +127,12 @@ impl RunResult {
 }
 
 impl<'a> ShortWriteRun<'a> {
-    /// Fails the run. Its first refusal counts, even if the update goes on.
+    /// Fails the run. The first refusal counts, even if the update continues.
     fn refuse<T>(&mut self, refusal: Refusal) -> Result<T, Refusal> {
         Err(*self.refusal.get_or_insert(refusal))
     }
 
-    /// Checks that a key is in reach, and not locked.
+    /// Checks that this run may use the key's slot, and that the key is not locked.
     #[inline]
     fn check(&mut self, slot: SlotId, key: &[u8], intent: Intent) -> Result<(), Refusal> {
         if slot != self.own_slot && !self.server.is_standalone() {
@@ -141,20 +145,22 @@ impl<'a> ShortWriteRun<'a> {
         Ok(())
     }
 
-    /// Notes that the run is upkeep, and returns whether it must leave a key alone.
+    /// Marks the run as upkeep, and returns whether a lock forbids it to change the key.
     fn is_locked_for_upkeep(&mut self, slot: SlotId, key: &[u8]) -> bool {
         self.write_intent = Intent::Upkeep;
         self.server.is_locked(slot, key, Intent::Upkeep)
     }
 
     /// Checks that a client may use a key (R106). Sweeps only peek and delete, so they never come
-    /// here, and also remove what a closed database or an earlier form has left.
+    /// here. They can therefore also remove the keys of a closed database or of an earlier
+    /// placement.
     #[inline]
     fn check_form(&mut self, key: &[u8]) -> Result<(), Refusal> {
         self.server.check_form(key).or_else(|refusal| self.refuse(refusal))
     }
 
-    /// Returns the key's state if the open batch has changed it: its value, or `Some(None)`.
+    /// Returns the key's state if the open batch has changed it: its value, or `Some(None)` if the
+    /// batch deletes it.
     #[inline]
     fn uncommitted(
         &mut self,
@@ -217,12 +223,12 @@ impl<'a> ShortWriteRun<'a> {
             key,
         ) {
             Some(record) => Ok(Some(record)),
-            // It exists and cannot be read (R4).
+            // The record exists, but cannot be read (R4).
             None => self.refuse(Refusal::Broken),
         }
     }
 
-    /// Finds the events of its changes.
+    /// Finds the keyspace events of the run's changes.
     fn find_events(&mut self) {
         let mut names = BTreeMap::<SlotId, Vec<&[u8]>>::new();
         for change in &self.ran.changes {
@@ -236,7 +242,7 @@ impl<'a> ShortWriteRun<'a> {
         }
     }
 
-    /// Counts a record that was read. After too many, the update must run in a batch (R53).
+    /// Counts a record that was read. After too many reads, the update must run in a batch (R53).
     fn count_read(&mut self, name: &[u8], len: usize) -> Result<(), Refusal> {
         if is_page(name) {
             self.spent.add_page(len);
@@ -253,8 +259,8 @@ impl<'a> ShortWriteRun<'a> {
         Ok(())
     }
 
-    /// Ends a run that has more bytes than a primary takes. A batch reads in pieces and stages new
-    /// collections.
+    /// Ends a run that uses more bytes than a primary accepts. The request then runs as a batch,
+    /// which reads in pieces and stages new collections.
     fn end_too_large(&mut self) -> Refusal {
         *self.refusal.get_or_insert(Refusal::Left(Exit::Size))
     }
@@ -285,7 +291,7 @@ impl<'a> ShortWriteRun<'a> {
         if self.counted_len > READ_LEN_MAX { Err(self.end_too_large()) } else { Ok(()) }
     }
 
-    /// Gives so much of a record's value to `look`.
+    /// Calls `look` with the given extent of a record's value.
     #[inline]
     fn read_to(
         &mut self,
@@ -299,7 +305,8 @@ impl<'a> ShortWriteRun<'a> {
         }
         self.check_form(key)?;
         let mut len = 0;
-        // The holder of the lock may have run before a field expired, and renew it (R76).
+        // The holder of the lock may have run before a field expired, and may be about to renew
+        // that field (R76).
         let locked_at_ms =
             self.server.is_locked(slot, key, Intent::Write).then(|| self.storage.now_ms());
         let mut must_await_lock = false;
@@ -453,7 +460,7 @@ impl Records for ShortWriteRun<'_> {
 
     fn awaited(&self, key: &[u8]) -> Vec<Bytes> {
         let waits = self.server.known_waits();
-        // This spares most writes the hash of their keys.
+        // This check saves most writes from hashing their keys.
         if waits.is_empty() { Vec::new() } else { waits.conditions(self.slot_of(key), key) }
     }
 
@@ -499,7 +506,7 @@ impl Server {
             run.find_events();
         }
 
-        // A run that has met a lock is no failure: its result names the key to wait for.
+        // A run that has met a lock has not failed: its result names the key to wait for.
         let ShortWriteRun { ran, refusal, .. } = run;
         self.note_shown_time(ran.shown_us, storage);
         match refusal {

@@ -1,7 +1,9 @@
-//! What blocked clients wait for, as their own server reports it and as a primary knows it (R90).
+//! Tracks what blocked clients wait for: their own server reports the waits, and the keys'
+//! primaries keep them (R90).
 //!
-//! This is soft state. A server repeats its reports each second, and a primary forgets those that
-//! are not repeated. So nothing is replicated, and a failover costs the clients only their turn.
+//! This is soft state. A server repeats its reports each second, and a primary forgets the reports
+//! that are not repeated. So nothing is replicated, and a failover costs the clients only their
+//! turn.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -10,20 +12,22 @@ use std::time::Duration;
 use crate::txn::{Step, WaitReport};
 use crate::types::{Bytes, SlotId, Time};
 
-/// How often a server repeats its reports, and how often a primary looks for old ones.
+/// How often a server repeats its reports, and how often a primary checks for expired reports.
 const RENEW_EVERY: Duration = Duration::from_secs(1);
 
-/// How long a primary keeps a report, so one renewal may be lost.
+/// How long a primary keeps a report. This allows for one lost renewal.
 const LIFETIME: Duration = Duration::from_secs(3);
 
-/// How long a wait stays reported when its last client has left. A worker usually waits again
-/// sooner, and then its job costs no report. A write is held for so long at most in vain.
+/// How long a wait stays reported after its last client has left. A worker usually waits again
+/// sooner, and then its job costs no report. This is also the longest time for which a write is
+/// held back needlessly.
 const LINGER: Duration = Duration::from_millis(5);
 
-/// Most different waits that a server reports, since it repeats them all at once.
+/// The maximum number of distinct waits that a server reports, because it repeats them all at once.
 const REPORTED_COUNT_MAX: usize = 16_384;
 
-/// Most reports that a primary keeps for a key, since each write of the key goes through them.
+/// The maximum number of reports that a primary keeps for a key, because each write of the key
+/// checks them all.
 const KEY_REPORT_COUNT_MAX: usize = 256;
 
 /// What one or more blocked clients wait for.
@@ -33,18 +37,18 @@ pub struct ClientWait {
     pub slot: SlotId,
     /// The key.
     pub key: Bytes,
-    /// What the key must have. Only the front end understands these bytes.
+    /// The condition that the key must meet. Only the front end understands these bytes.
     pub condition: Bytes,
 }
 
 /// The waits of one server's clients. The host sends the returned steps in order.
 #[derive(Debug)]
 pub struct WaitReporter {
-    /// The random number of this process.
+    /// The run id of this process.
     run: u64,
     /// The waits that are reported.
     clients: BTreeMap<ClientWait, Clients>,
-    /// Whether some of them may have no client.
+    /// Whether some of the reported waits may have no client any more.
     has_ended_waits: bool,
     renewed_at: Time,
 }
@@ -53,18 +57,19 @@ pub struct WaitReporter {
 #[derive(Debug)]
 struct Clients {
     count: usize,
-    /// When the last one has left.
+    /// When a client last ended this wait.
     left_at: Time,
 }
 
 impl WaitReporter {
-    /// Returns the reporter of the process with this random number.
+    /// Returns the reporter of the process with this run id.
     #[must_use]
     pub fn new(run: u64) -> Self {
         Self { run, clients: BTreeMap::new(), has_ended_waits: false, renewed_at: Time(0) }
     }
 
-    /// Notes that a client begins these waits. Those that it has no space for are taken out.
+    /// Notes that a client begins these waits. Waits beyond the reporter's limit are removed from
+    /// `waits`.
     pub fn begin(&mut self, waits: &mut Vec<ClientWait>) -> Vec<(SlotId, Step)> {
         let mut steps = Vec::new();
         waits.retain(|wait| {
@@ -82,7 +87,7 @@ impl WaitReporter {
         steps
     }
 
-    /// Notes that a client ends the waits that it has begun. A later tick reports that.
+    /// Notes that a client ends the waits that it has begun. A later tick reports their end.
     pub fn end(&mut self, now: Time, waits: &[ClientWait]) {
         for wait in waits {
             let Some(clients) = self.clients.get_mut(wait) else { unreachable!("it has begun") };
@@ -123,10 +128,10 @@ impl ClientWait {
 /// When each condition of a key was last reported by each process.
 type Reports = BTreeMap<(Bytes, u64), Time>;
 
-/// The waits that a primary has been told of.
+/// The waits that have been reported to a primary.
 #[derive(Clone, Debug, Default)]
 pub struct KnownWaits {
-    /// No map in it is empty.
+    /// The reports by slot and key. None of the inner maps is empty.
     slots: BTreeMap<SlotId, BTreeMap<Bytes, Reports>>,
     checked_at: Time,
 }
@@ -154,7 +159,7 @@ impl KnownWaits {
         }
     }
 
-    /// Forgets the waits that were not renewed, and returns the slots that have lost their last.
+    /// Forgets the waits that were not renewed, and returns the slots that have no waits left.
     pub fn tick(&mut self, now: Time) -> Vec<SlotId> {
         let mut emptied = Vec::new();
         if now.since(self.checked_at) < RENEW_EVERY {
@@ -174,7 +179,7 @@ impl KnownWaits {
         emptied
     }
 
-    /// Returns what clients want of a key.
+    /// Returns the conditions for which clients wait on a key.
     #[must_use]
     pub fn conditions(&self, slot: SlotId, key: &[u8]) -> Vec<Bytes> {
         let Some(reports) = self.slots.get(&slot).and_then(|keys| keys.get(key)) else {

@@ -1,4 +1,5 @@
-//! A group at its leader: runs the members, decides who leaves, and divides the outcome (R67).
+//! A group as its leader sees it. The leader runs the members, decides which of them leave, and
+//! divides the outcome among their connections (R67).
 //!
 //! | a member leaves because | and then |
 //! |---|---|
@@ -9,14 +10,15 @@
 //! | a slot of its keys refuses for good | goes without a group, and gets its own answer |
 //! | its blocked client has gone | is not executed |
 //!
-//! A group of one slot is a transaction too, without votes. So its replies and its users'
-//! permissions stay at their server, and R47 sets it no limit. Nobody is answered before the
-//! commit, and nobody leaves once the commit is sent. The commit has the leader's request id (R24),
-//! and an unknown outcome is unknown for all.
+//! A group in a single slot is a transaction too, without votes. So its replies and its users'
+//! permissions stay at their own server, and the limits of R47 do not apply to it. No member is
+//! answered before the commit, and no member leaves once the commit is sent. The commit has the
+//! leader's request id (R24), and an unknown outcome is unknown for all members.
 //!
-//! `TIME` rises from one request to the next, but one time decides expiry for all (R40). A key that
-//! an earlier request has written has a version above all others, so `WATCH` fails. Requests of the
-//! line protocol stay outside groups, as do those that show versions or list keys.
+//! `TIME` rises from one request to the next, but a single time decides expiry for all of them
+//! (R40). A key that an earlier request has written has a version above all others, so `WATCH`
+//! fails. Requests of the line protocol stay outside groups, as do requests that show versions or
+//! list keys.
 
 use std::time::Duration;
 
@@ -34,23 +36,24 @@ use crate::update::Records;
 use crate::ways::CallHistory;
 use crate::write::Durability;
 
-/// No member begins when a run has taken this long, because other servers wait for its keys.
+/// No further member starts once a run has taken this long, because other servers wait for the
+/// group's keys.
 const RUN_MAX: Duration = Duration::from_millis(250);
 
-/// A group that is refused after this time does not go on without some members. Each further try
-/// could wait as long, and the members have time limits of their own (R31).
+/// A group that is refused after this time ends, instead of retrying with fewer members. Each
+/// further try could wait as long, and the members have their own time limits (R31).
 const TRIES_FOR: Duration = Duration::from_secs(2);
 
-/// What follows a transaction of a group.
+/// What happens after a group's transaction has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
-    /// Another transaction, for the members that are left.
+    /// Another transaction follows, for the remaining members.
     TryAgain,
-    /// [`Group::finish`].
+    /// The group has ended. Call [`Group::finish`].
     Ended,
 }
 
-/// The members of a group. The host reaches a connection by a `C`.
+/// The members of a group. `C` is the host's handle for a connection.
 #[derive(Debug)]
 pub struct Group<C> {
     hot_key: Option<Bytes>,
@@ -63,7 +66,7 @@ pub struct Group<C> {
 }
 
 impl<C> Group<C> {
-    /// Returns a group whose members come later.
+    /// Returns an empty group. Its members are admitted later.
     #[must_use]
     pub fn new(hot_key: Option<Bytes>, budget: Budget, now: Time) -> Self {
         Self {
@@ -77,14 +80,15 @@ impl<C> Group<C> {
         }
     }
 
-    /// Returns its next transaction. `plan` has what the leader's server and connection add.
+    /// Returns the group's next transaction. `plan` holds the settings of the leader's server and
+    /// connection.
     #[must_use]
     pub fn transaction(&self, plan: &Plan) -> Transaction {
         let keys = self.hot_key.iter().cloned().collect();
         Transaction::of_group(Plan { keys, ..plan.clone() }, self.budget)
     }
 
-    /// Takes the members from [`Registry::close`](super::Registry::close).
+    /// Admits the members that [`Registry::close`](super::Registry::close) has returned.
     pub fn admit(&mut self, connections: Vec<ConnectionMembers<C>>) {
         assert!(connections.is_empty() || !self.has_run, "nobody joins after the first run");
         assert!(
@@ -94,7 +98,7 @@ impl<C> Group<C> {
         self.connections.extend(connections);
     }
 
-    /// Returns whether it has gone on without some members, after a refusal.
+    /// Returns whether the group has continued without some members after a refusal.
     #[must_use]
     pub fn was_refused_before(&self) -> bool {
         self.was_refused_before
@@ -119,7 +123,7 @@ impl<C> Group<C> {
         self.members().map(|state| &state.last_run.reply[..])
     }
 
-    /// Removes each connection's members, from the first for which `must_leave` holds.
+    /// Removes each connection's members from the first for which `must_leave` holds onwards.
     fn remove_members(&mut self, rest: Rest, mut must_leave: impl FnMut(&MemberState) -> bool) {
         for joined in &mut self.connections {
             if let Some(index) = joined.members.iter().position(&mut must_leave) {
@@ -128,7 +132,7 @@ impl<C> Group<C> {
         }
     }
 
-    /// Returns the keys that its transaction locks after the hot one.
+    /// Returns the keys that the group's transaction locks after the hot key.
     pub fn gather(&mut self) -> Gathered {
         if !mutant!("a member whose blocked client has gone") {
             self.remove_members(Rest::Abandoned, |state| state.member.is_abandoned());
@@ -155,7 +159,7 @@ impl<C> Group<C> {
         all
     }
 
-    /// Gives the members the time of the runs, in their order.
+    /// Sets the time of the runs in each member, in the members' order.
     pub fn fix_time(&mut self, time: BatchTime) {
         let mut states: Vec<_> =
             self.connections.iter_mut().flat_map(|it| &mut it.members).collect();
@@ -196,7 +200,7 @@ impl<C> Group<C> {
         overlay.write();
     }
 
-    /// Takes the outcome of its transaction. All its members must have been admitted.
+    /// Handles the outcome of the group's transaction. All members must have been admitted.
     pub fn take_outcome(
         &mut self,
         now: Time,
@@ -238,12 +242,12 @@ impl<C> Group<C> {
             let is_to_blame = needs_any(state, failed_slots, ring)
                 || mutant!("a slot that refuses the members of others");
             if is_to_blame {
-                // It may have been refused for a key that it no longer needs.
+                // The member may have been refused for a predicted key that it no longer needs.
                 history.forget(state.footprint.kind);
             }
             is_to_blame
         });
-        // The others try again, if that can help.
+        // The other members try again, if that can help.
         let is_smaller = (1..old_count).contains(&self.member_count());
         if !is_smaller || now.since(self.begun_at) >= TRIES_FOR {
             self.remove_members(rest, |_| true);
@@ -261,7 +265,7 @@ impl<C> Group<C> {
         Progress::TryAgain
     }
 
-    /// Returns what each connection's router must be told.
+    /// Returns the outcome for each connection's router.
     pub fn finish(self) -> impl Iterator<Item = (C, Grouped)> {
         let is_unknown = self.is_unknown;
         let reply_to = move |MemberState { last_run, .. }: MemberState| {

@@ -1,4 +1,4 @@
-//! The requests that a connection brings into a group.
+//! The *members* of a group: the requests that each connection contributes.
 
 use std::fmt;
 
@@ -14,28 +14,30 @@ use crate::write::Durability;
 /// The time of an attempt's runs, in microseconds since 1970.
 #[derive(Clone, Copy, Debug)]
 pub struct BatchTime {
-    /// The clock, which decides expiry.
+    /// The wall-clock time, which decides expiry.
     pub now_us: u64,
-    /// What earlier writers of the keys have shown. `TIME` must be later (R89).
+    /// The latest time that `TIME` has shown to earlier writers of the keys. `TIME` must return a
+    /// later time (R89).
     pub shown_us: u64,
 }
 
-/// A request in a batch. It brings its own user, database and limits.
+/// A request in a batch. Each request has its own user, database and limits.
 pub trait BatchMember: fmt::Debug {
-    /// Returns about how many bytes it has.
+    /// Returns the request's approximate size in bytes.
     fn byte_len(&self) -> usize;
 
-    /// Returns whether it is the try of a blocked client that has gone (R57).
+    /// Returns whether the request is the try of a blocked client that has gone (R57).
     fn is_abandoned(&self) -> bool;
 
-    /// Fixes the time of its runs. What it shows of the time is later
-    /// than what the members before it show.
+    /// Fixes the time of the request's runs. The times that the request shows are later than those
+    /// that earlier members show.
     fn fix_time(&mut self, time: BatchTime);
 
-    /// Gives its next runs the long time limit (R61). Only the request of a batch of one gets that.
+    /// Gives the request's next runs the long time limit (R61). This is called only if the request
+    /// is alone in its batch.
     fn make_long(&mut self) {}
 
-    /// Runs it, and returns its reply. It has no other effect, and may run again.
+    /// Runs the request, and returns its reply. A run has no other effect, and may be repeated.
     fn run(&self, records: &mut dyn Records) -> Vec<u8>;
 }
 
@@ -43,19 +45,19 @@ pub trait BatchMember: fmt::Debug {
 #[derive(Clone, Debug)]
 pub struct Footprint {
     pub(super) kind: CallKind,
-    /// Sorted, and each once.
+    /// The keys that the request names, sorted and without duplicates.
     pub(super) declared: Vec<Bytes>,
-    /// Those that the last calls of its kind have read without naming them (R60).
+    /// The keys that the last calls of the same kind have read without naming them (R60).
     predicted: Vec<Bytes>,
-    /// The declared keys for which an outline will probably do, sorted.
+    /// The declared keys for which an outline is probably enough, sorted.
     pub(super) outlined: Vec<Bytes>,
-    /// Whether it needs no values.
+    /// Whether the request needs no values.
     pub(super) is_blind: bool,
     pub(super) durability: Durability,
 }
 
 impl Footprint {
-    /// Returns that of a request of this kind.
+    /// Returns the footprint of a request of this kind.
     #[must_use]
     pub fn new(kind: CallKind, plan: Plan, history: &CallHistory) -> Self {
         let mut declared = plan.keys;
@@ -77,7 +79,7 @@ impl Footprint {
     }
 }
 
-/// A member, and what its group knows of it.
+/// A member, with its footprint and the result of its last run.
 #[derive(Debug)]
 pub(super) struct MemberState {
     pub(super) member: Box<dyn BatchMember + Send>,
@@ -85,24 +87,26 @@ pub(super) struct MemberState {
     pub(super) last_run: MemberRun,
 }
 
-/// What a run of a member has brought, besides its changes.
+/// The result of a member's run, besides its changes.
 #[derive(Debug, Default)]
 pub(super) struct MemberRun {
     pub(super) reply: Vec<u8>,
     pub(super) has_written: bool,
-    /// The slots of the undeclared keys that it has used, and those of the keys that it has read.
+    /// The slots of the undeclared keys that the run has used. `undeclared_reads` lists the
+    /// undeclared keys that it has read.
     pub(super) undeclared_slots: Vec<SlotId>,
     pub(super) undeclared_reads: Vec<Bytes>,
-    /// Why it would not have fitted into a short write.
+    /// Why the run would not have fitted into a short write.
     pub(super) exit: Option<Exit>,
 }
 
-/// The members of one connection, in its order. The host reaches the connection by a `C`.
+/// The members of one connection, in the connection's order. `C` is the host's handle for a
+/// connection.
 #[derive(Debug)]
 pub struct ConnectionMembers<C> {
     pub(super) connection: C,
     pub(super) members: Vec<MemberState>,
-    /// What becomes of the members that have left.
+    /// What happens to the members that have left.
     pub(super) rest: Rest,
     /// The bytes of replies for which the connection has memory (R78).
     pub(super) quota_len: usize,
@@ -122,8 +126,8 @@ impl<C> ConnectionMembers<C> {
         }
     }
 
-    /// Limits the members' replies. Those behind the first that passes `quota_len` bytes in all wait
-    /// for the next group.
+    /// Limits the total size of the members' replies. Once the total exceeds `quota_len` bytes, the
+    /// later members wait for the next group.
     pub fn limit_replies(&mut self, quota_len: usize) {
         self.quota_len = quota_len;
     }
@@ -138,12 +142,13 @@ impl<C> ConnectionMembers<C> {
         self.members.push(MemberState { member, footprint, last_run: MemberRun::default() });
     }
 
-    /// Returns the keys of its members. They may repeat.
+    /// Returns the keys of all members, possibly with duplicates.
     pub(super) fn keys(&self) -> impl Iterator<Item = &Bytes> {
         self.members.iter().flat_map(|state| state.footprint.keys())
     }
 
-    /// Takes out the member at `index` and all later ones, which must not overtake it (R30).
+    /// Removes the member at `index`, and all later members, because they must not overtake it
+    /// (R30).
     pub(super) fn leave_from(&mut self, index: usize, rest: Rest) {
         if index >= self.members.len() {
             return;

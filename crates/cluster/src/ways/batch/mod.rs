@@ -1,8 +1,8 @@
-//! The way of a batch: one or more requests run at their own server, outside the state machine's
+//! The batch path: one or more requests run at their client's server, outside the state machine's
 //! lock, as one [transaction](crate::txn) (R87).
 //!
-//! A request that no primary can execute is a batch of one. Requests that would wait for the same
-//! keys share a batch, and are a *group*:
+//! A request that no single primary can execute runs in a batch of its own. Requests that would
+//! wait for the same keys share a batch, and form a *group*:
 //!
 //! ```text
 //! a router has candidates ─▶ does anything at this server use their keys?
@@ -14,8 +14,8 @@
 //!             ─▶ run the members in order ─▶ one commit ─▶ the replies
 //! ```
 //!
-//! A *member* is a request in a group. The reads of one connection may be a group too, which nobody
-//! joins, and whose transaction is a snapshot without locks (R151).
+//! A *member* is a request in a group. The reads of one connection may form a group too. No other
+//! connection joins such a group, and its transaction is a snapshot without locks (R151).
 //!
 //! | file | what it does |
 //! |---|---|

@@ -1,8 +1,9 @@
-//! The records as a member sees them: the stored ones, under the changes of the members before it.
+//! The records as a member of a group sees them: the stored records, overlaid with the changes of
+//! the earlier members.
 //!
-//! A member's own changes are added only when it has ended within its limits. So one that leaves
-//! is undone alone (R67). The request of a batch of one has no such limits, and its changes go
-//! straight to the transaction.
+//! A member's own changes are added to the overlay only when the member has ended within its
+//! limits. So a member that leaves can be undone without affecting the others (R67). A request that
+//! is alone in its batch has no such limits, and its changes go straight to the transaction.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,7 +31,7 @@ struct MemberChange {
 pub(super) enum Verdict {
     Stays,
     Leaves(Exit),
-    /// A stored record could not be read, so the whole run counts for nothing.
+    /// A stored record could not be read, so the group's whole run is discarded.
     RunFailed,
 }
 
@@ -40,7 +41,8 @@ pub(super) struct GroupOverlay<'a> {
     budget: &'a Budget,
     changes: BTreeMap<Vec<u8>, MemberChange>,
     announcements: BTreeMap<SlotId, Announcement>,
-    /// Whether a member has changed keys without announcing it, because it had an older setting.
+    /// Whether a member has changed keys without announcing their events, because it ran with an
+    /// older notification setting.
     has_unannounced: bool,
     /// Bytes of the changes and the replies.
     len: usize,
@@ -92,15 +94,15 @@ impl<'a> GroupOverlay<'a> {
         }
     }
 
-    /// Runs the request of a batch of one.
+    /// Runs a request that is alone in its batch.
     pub(super) fn run_only(mut self, member: &dyn BatchMember) -> MemberRun {
         let mut records = self.records_for(None);
         let reply = member.run(&mut records);
         MemberRun { reply, ..records.run }
     }
 
-    /// Runs a member of a group, and keeps its changes if it stays. It leaves if its reply alone
-    /// passes its connection's quota.
+    /// Runs a member of a group, and keeps its changes if it stays in the group. The member leaves
+    /// if its reply alone exceeds its connection's quota.
     pub(super) fn run(&mut self, state: &mut MemberState, quota_len: usize) -> Verdict {
         let mut records = self.records_for(Some(&state.footprint.declared));
         let reply = state.member.run(&mut records);
@@ -150,7 +152,7 @@ impl<'a> GroupOverlay<'a> {
 }
 
 impl MemberRecords<'_, '_> {
-    /// Fails if the member's run no longer counts. The kind of refusal is never shown.
+    /// Fails if the member's run will be discarded. No client ever sees this refusal.
     fn check(&self) -> Result<(), Refusal> {
         if self.verdict == Verdict::Stays { Ok(()) } else { Err(Refusal::NeedsLocks) }
     }
@@ -191,7 +193,8 @@ impl MemberRecords<'_, '_> {
         self.check_spent()
     }
 
-    /// Notes the slot of a key that the request does not name. Returns whether it is such a key.
+    /// If the request does not name `key`, notes the key's slot. Returns whether the key is
+    /// undeclared.
     fn note_if_undeclared(&mut self, slot: SlotId, key: &[u8]) -> bool {
         let Some(declared) = self.declared else { return false };
         let is_undeclared =
@@ -202,8 +205,8 @@ impl MemberRecords<'_, '_> {
         is_undeclared
     }
 
-    /// Notes that the request waits for other servers, and makes it leave if it may not do so in a
-    /// group.
+    /// Notes that the request waits for other servers, and makes the request leave its group if
+    /// `why` needs a batch of its own.
     fn exit_unless_alone(&mut self, why: Exit) {
         self.note_exit(why);
         // A listing would miss the uncommitted writes of the requests before it (R88).
@@ -212,7 +215,7 @@ impl MemberRecords<'_, '_> {
         }
     }
 
-    /// Uses the stored records, and notes their failure.
+    /// Calls `work` with the stored records, and notes if it fails.
     fn use_stored<T>(
         &mut self,
         work: impl FnOnce(&mut dyn Records) -> Result<T, Refusal>,
@@ -221,7 +224,7 @@ impl MemberRecords<'_, '_> {
         work(self.overlay.stored).inspect_err(|_| self.verdict = Verdict::RunFailed)
     }
 
-    /// Gives so much of a record's value to `look`.
+    /// Calls `look` with the given extent of a record's value.
     #[inline]
     fn read_to(
         &mut self,
@@ -231,7 +234,8 @@ impl MemberRecords<'_, '_> {
         look: Look<'_>,
     ) -> Result<(), Refusal> {
         self.check()?;
-        // The next call would fetch the whole value of a key that is noted as read.
+        // Do not note a read of an outline, because the next call would fetch the whole value of a
+        // key that is noted as read.
         if self.note_if_undeclared(slot, key)
             && extent == Extent::Whole
             && !self.run.undeclared_reads.iter().any(|known| **known == *key)
@@ -305,7 +309,7 @@ impl Records for MemberRecords<'_, '_> {
     }
 
     fn mark_as_drain(&mut self) {
-        // A full disk judges each request by itself (R65).
+        // On a full disk, each request is admitted separately (R65).
         if !self.is_shared() {
             self.overlay.stored.mark_as_drain();
         }
@@ -351,7 +355,7 @@ impl Records for MemberRecords<'_, '_> {
     }
 
     fn lock_listing(&mut self, database: u8, needle: &[u8]) -> Result<Option<u64>, Refusal> {
-        // A request that leaves its group must lock nothing for it.
+        // A request that leaves its group must not take a lock on the group's behalf.
         self.exit_unless_alone(Exit::Listing);
         self.use_stored(|stored| stored.lock_listing(database, needle))
     }
