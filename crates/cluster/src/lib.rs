@@ -23,11 +23,11 @@
 //! | folder | what it has |
 //! |---|---|
 //! | `server/` | one server: requests, replication, liveness, membership, locks and votes |
-//! | `router/` | one connection's commands, on their way to their primaries |
+//! | `router/` | routes one connection's commands to their primaries |
 //! | `txn/` | the coordinator of a transaction, its steps and its records |
-//! | `ways/` | the three ways to execute a request, and the choice among them |
-//! | `feed/` | the events of keyspace notifications, on their way to all servers |
-//! | `history/` | moments, and the requests of a recorder |
+//! | `ways/` | the three execution paths of a request, and the choice among them |
+//! | `feed/` | delivers the events of keyspace notifications to all servers |
+//! | `history/` | restore points, and the requests of a recorder |
 //! | `coordinator/` | the decisions of the ECS |
 //! | `gossip/` | hints between servers |
 //! | `map/` | the map and its changes |

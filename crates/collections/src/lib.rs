@@ -9,7 +9,7 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `keys`, `value`, `failure` | the records that a command gives; one of them; the errors |
+//! | `keys`, `value`, `failure` | a command's access to records; a key's value; the errors |
 //! | `collection` | opens a key's head, and saves it with the changed pages |
 //! | `source` | reads pages for a command, and counts its memory |
 //! | `spares` | the memory that a thread keeps for its next command |

@@ -12,8 +12,8 @@
 //! |---|---|
 //! | `policy`, `rules` | Redis's policies; the pools of databases, each with its limit and policy |
 //! | `report` | what a server tells the others about its data, disk and memory |
-//! | `planner` | decides how much this server evicts, and what becomes of writes |
-//! | `victims` | decides how many keys are sampled, and which of them go |
+//! | `planner` | decides how much this server evicts, and which writes are refused or wait |
+//! | `victims` | decides how many keys are sampled, and which of them are evicted |
 //! | `coldest` | lets a primary keep its keys while others have colder ones |
 
 #[macro_use]

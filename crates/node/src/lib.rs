@@ -16,10 +16,10 @@
 //! | `peer/` | the connections with other servers |
 //! | `ecs/` | the connections to the ECS, and the ECS of a standalone server |
 //! | `storage/` | the storage engine, syncs, metadata and backups |
-//! | `history/` | takes moments, and reads records for a recorder |
+//! | `history/` | takes restore points, and reads records for a recorder |
 //! | `scrub/` | reads all files now and then, and logs damage |
 //! | `compaction/` | erases from the files what was deleted, when an operator asks |
-//! | `feed/` | keyspace notifications: their setting, their way to all servers, and expiry |
+//! | `feed/` | keyspace notifications: their setting, their delivery to all servers, and expiry |
 //! | `cache/` | evicts keys, holds up writes at a limit, and finds hot keys |
 //! | `metrics/` | counts and times, and what operators can ask |
 //!

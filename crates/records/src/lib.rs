@@ -8,7 +8,7 @@
 //! a command of `redis`, `txn` of the line protocol, a sweep
 //!                  │ Records
 //!     ┌────────────┼──────────────┐
-//!   a read    a short write    a batch         the three ways, in `cluster`
+//!   a read    a short write    a batch         the three execution paths, in `cluster`
 //! ```
 //!
 //! | file | what it has |

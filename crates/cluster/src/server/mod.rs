@@ -14,7 +14,7 @@
 //! | `liveness/` | leases, heartbeats and failure detection |
 //! | `membership/` | maps, requests to the ECS, changes of members, and the stop |
 //! | `txn/` | locks, votes and commits of transactions |
-//! | `history/` | moments, and what is kept for a recorder |
+//! | `history/` | restore points, and what is kept for a recorder |
 //! | `events` | the events of writes, until they are sent |
 //! | `disk` | what is durable, and whether the disk has failed |
 //! | `peer` | another server |

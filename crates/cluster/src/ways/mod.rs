@@ -10,7 +10,7 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `choice`, `history` | choose a way; what the last calls of a script have needed |
+//! | `choice`, `history` | choose an execution path; remember what a script's last calls have needed |
 //! | `read` | runs a request on this server's copies, by permits |
 //! | `short_write` | runs a request at its primary, under the state machine's lock |
 //! | `batch/` | runs one or more requests at their own server, as one transaction |

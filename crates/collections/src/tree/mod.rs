@@ -15,9 +15,9 @@
 //! | `shared_node` | shares a node, and reuses its memory |
 //! | `node_cache` | keeps inner nodes ready for a search |
 //! | `head` | the bytes of a collection's head, which has the roots |
-//! | `buffers` | the bytes of the elements that a list's head has besides |
+//! | `buffers` | the format of the outermost elements in a list's head |
 //! | `pages` | loads pages, and collects their changes |
-//! | `page_map` | finds them by their numbers |
+//! | `page_map` | finds pages by their numbers |
 //!
 //! **No function returns an error.** If a page cannot be read, or memory is refused, the `Source`
 //! records the failure. No page is loaded from then on, so each function returns at once, and the

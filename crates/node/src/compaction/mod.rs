@@ -5,7 +5,7 @@
 //! | file | what it does |
 //! |---|---|
 //! | `mod` | takes requests, and reports the progress |
-//! | `stages` | the thread `compact`, which waits for each kind of remains, and has the store merge |
+//! | `stages` | the thread `compact`, which waits until deleted data may go, and then starts the merges |
 //! | `peers` | what a compaction asks of the other servers, and their answers |
 //! | `folder` | finds the files that a merge does not free |
 //!

@@ -8,7 +8,7 @@
 //! | `address`, `outage` | where the ECS is, and why it cannot be reached |
 //! | `standalone` | the ECS inside a standalone server |
 //! | `layout` | finds the number of slots and the pinned databases in such a server's folder |
-//! | `promotion` | tells a standby folder from a promoted one, and reads the forms of that |
+//! | `promotion` | distinguishes a standby folder from a promoted one, and reads the latter's placements |
 //!
 //! **Owns** the connections to the ECS, and the search for its leader.
 //!

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | this one | gives each request to its state machine |
 //! | `jobs` | reads pages and votes from the storage engine |
-//! | `moments` | runs the state machine that takes a moment |
+//! | `moments` | runs the state machine that takes a restore point |
 //!
 //! **Owns** nothing that outlasts a request.
 //!

@@ -7,7 +7,7 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `stepping` | the ways to step the state machine |
+//! | `stepping` | the entry points that step the state machine |
 //! | `machine`, `effects` | execute its actions under the lock, and after it |
 //! | `lock`, `turns` | decide who gets the lock next |
 //! | `submit`, `inbox`, `open_operations` | give it clients' operations, and collect their outcomes |

@@ -19,7 +19,7 @@
 //! and the fence.
 //!
 //! **May call** `host/` to step the server's state machine, `request/` to deliver outcomes and
-//! steps, and `history/` to pause for a moment.
+//! steps, and `history/` to pause for a restore point.
 
 pub(crate) mod accept;
 pub mod audience;

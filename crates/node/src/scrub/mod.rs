@@ -5,9 +5,9 @@
 //! |---|---|
 //! | `schedule` | decides when a pass begins and where it goes on, and stores that |
 //! | `passes` | the thread `scrub`, which reads the files |
-//! | `findings` | logs the damage that anybody has met, and its repair |
+//! | `findings` | logs the damage that any thread has found, and its repair |
 //! | `notices` | logs what the state machine finds out about copies |
-//! | `report` | the figures for `info` and `cluster verify` |
+//! | `report` | the metrics for `info` and `cluster verify` |
 //!
 //! **Owns** the file `scrub` in the data folder, and the progress of the running pass.
 //!

@@ -17,7 +17,7 @@
 //! | `vote_resolution` | resolves a vote |
 //! | `overdue` | finishes transactions without their coordinator |
 //! | `ledger_records` | loads votes and commits for a new primary |
-//! | `backup_cuts` | the moment of a cluster's backup |
+//! | `backup_cuts` | cuts a cluster's backup at a time without open votes |
 //! | `state`, `lock_tables`, `lock_table`, `places`, `small_map` | the state, and its invariants |
 //!
 //! **Owns** `Transactions`: the locks, open votes and commits of each slot.

@@ -7,7 +7,7 @@
 //! | it is long, lists keys, or must let a blocked client go first | runs in a batch of its own |
 //! | the group has enough to do, or its connection's replies have used their quota | joins the next group |
 //! | a slot of its keys refuses for now | is tried again, within its own time limit |
-//! | a slot of its keys refuses for good | goes without a group, and gets its own answer |
+//! | a slot of its keys refuses permanently | goes without a group, and gets its own answer |
 //! | its blocked client has gone | is not executed |
 //!
 //! A group in a single slot is a transaction too, without votes. So its replies and its users'

@@ -21,8 +21,8 @@
 //! |---|---|
 //! | `machine` | steps the transaction, runs the requests, and learns from them |
 //! | `member` | a member, and the members of one connection |
-//! | `registry` | decides who joins whom, and which key a group locks first (R66) |
-//! | `group` | runs the members, and decides who leaves (R67) |
+//! | `registry` | decides which requests form a group, and which key it locks first (R66) |
+//! | `group` | runs the members, and decides which of them leave (R67) |
 //! | `overlay` | the changes of the earlier members, as the next one sees them |
 //!
 //! **Owns** a server's groups, and the members' changes until they are given to the transaction.
