@@ -1,4 +1,5 @@
-//! When a server asks for the removal of another, and what it then no longer takes from it or grants it (R12, R15, R21).
+//! Tests when a server asks for the removal of a peer, and which messages and leases it then
+//! refuses that peer (R12, R15, R21).
 
 use std::time::Duration;
 
@@ -8,18 +9,18 @@ use crate::heard::{Heard, accused_after, assert_caught};
 use crate::host::{B, C, Host, ME, held, record, slot};
 use crate::repairs::commit;
 
-/// How a backup behaves from the beginning on.
+/// How a replica behaves throughout a test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Backup {
-    /// It hears and is heard.
+    /// The replica receives and sends messages.
     Well,
-    /// It is heard once, and never again.
+    /// The replica sends one message, and then stays silent.
     Silent,
-    /// It sends beacons, which show that it hears nothing.
+    /// The replica sends lease renewals, which show that it receives nothing.
     Deaf,
 }
 
-/// Returns how long after it was listed a backup's removal is asked for, and whose.
+/// Returns how long the primary takes to ask for a replica's removal, and which replica that is.
 fn removal(b: Backup, c: Backup) -> Option<(Duration, cluster::ServerId)> {
     let mut host = Host::new(vec![(slot(0), held(1, ME, &[B, C], None))]);
     let begin = host.now;
@@ -31,7 +32,7 @@ fn removal(b: Backup, c: Backup) -> Option<(Duration, cluster::ServerId)> {
         host.echo(link);
         host.tell(out, 1, SlotMessage::State(State { is_last: true, ..State::default() }));
     }
-    // A primary that has not served yet would wait for the rejoin grace (R100).
+    // A primary that has not served yet would wait for the rejoin timeout (R100).
     outs.into_iter().for_each(|out| host.ack(out));
     assert!(host.machine.slot_status(host.now, slot(0)).can_write);
     for _ in 0..30 {
@@ -66,7 +67,7 @@ fn a_backup_that_is_silent_or_does_not_hear_its_primary_is_to_be_removed_r15() {
         let (after, who) = removal(Backup::Well, ill).unwrap();
         assert_eq!(who, C);
         assert!(after < grace + silence_max, "{ill:?}: {after:?}");
-        // Where all others are ill it is this server that is: it waits for what they say.
+        // If all peers seem faulty, the fault is probably at this server, so it waits longer.
         let (after, _) = removal(ill, ill).unwrap();
         assert!(after >= grace + silence_max, "{ill:?}, all: {after:?}");
     }
@@ -75,7 +76,7 @@ fn a_backup_that_is_silent_or_does_not_hear_its_primary_is_to_be_removed_r15() {
 #[test]
 fn a_server_that_has_just_started_waits_a_full_grace_for_its_primary_r15() {
     assert_caught(&["no grace after a restart", "grace shorter than the leases"], || {
-        // Without a third member it would wait for the rejoin grace (R100).
+        // Without a third member, the server would wait for the rejoin timeout (R100).
         let mut host = Host::new(vec![(slot(0), held(1, B, &[ME, C], None))]);
         let after =
             accused_after(&mut host, Duration::from_secs(5), |host| Heard::of(C).both(host));
@@ -113,7 +114,7 @@ fn a_backup_whose_disk_hangs_is_not_removed_before_its_read_lease_is_over_r21() 
     });
 }
 
-/// Returns a backup of `B` that is connected to it, and whose copy `B` has accepted.
+/// Returns a replica that is connected to its primary `B`, and whose copy `B` has accepted.
 fn backup_of_b() -> (Host, cluster::Link) {
     let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
     host.wait(Duration::from_millis(20));

@@ -1,4 +1,4 @@
-//! What waits, and how long and how much.
+//! Tests the limits on how long requests and records may wait, and on how many.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ fn nothing(commit: Lsn) -> SlotMessage {
     SlotMessage::State(State { commit, held, is_empty, records, is_last })
 }
 
-/// Returns a primary with a backup that states nothing and acknowledges nothing, but the reconciliation.
+/// Returns a primary whose replica has acknowledged the reconciliation, and nothing after it.
 fn primary(config: Config) -> Host {
     let mut host = Host::with(config, Standing::Serving, vec![(slot(0), held(1, ME, &[B], None))]);
     host.connect_all();
@@ -66,7 +66,8 @@ fn a_learner_that_is_counted_holds_up_commits_for_half_a_second_at_most() {
     host.connect_all();
     let link = host.out(B);
     host.tell(link, 2, nothing(Lsn(0)));
-    // It gets everything, acknowledges it, and knows that it is level; it has not acknowledged the next write.
+    // The learner receives and acknowledges everything, and knows that it has caught up. It has not
+    // acknowledged the next write.
     for _ in 0..10 {
         let pages: Vec<_> = host
             .actions
@@ -84,12 +85,13 @@ fn a_learner_that_is_counted_holds_up_commits_for_half_a_second_at_most() {
         host.ack(link);
         host.wait(Duration::from_millis(50));
     }
-    // Without a lease of its own it is counted, and not asked for.
+    // Without a lease of its own, the learner counts for commits, but its promotion is not
+    // requested.
     assert_eq!(host.asked(), []);
     let mut longest = Duration::ZERO;
     let mut taken = 0;
     for round in 0..10 {
-        // It acknowledges steadily, one of forty every 90 ms.
+        // The peer acknowledges steadily: one of the forty messages every 90 ms.
         let (begun, before) = (host.now, host.count(link));
         for index in 0..39 {
             host.ask(&format!("k{round}-{index}"), put(b"v"));
@@ -212,7 +214,8 @@ fn a_table_of_clients_goes_in_chunks_of_the_usual_length() {
     assert_eq!(lens.collect::<Vec<_>>(), [30, 30, 30, 10]);
 }
 
-/// Returns what a condition is told that waited for a pending record, when its primary had no lease.
+/// Returns the reply to a conditional write that waited for a pending record while its primary had
+/// no lease.
 fn told_of_what_was_pending() -> Option<Reply> {
     let absent = Ask::Put {
         value: (*b"w").into(),
@@ -230,8 +233,8 @@ fn told_of_what_was_pending() -> Option<Reply> {
     host.reply(second)
 }
 
-/// The acknowledgement of a record may be older than who waits for it: it proves that the record is committed, and not that
-/// this server is still the primary.
+/// A record's acknowledgement may be older than a request that waits for the record. It proves that
+/// the record is committed, but not that this server is still the primary.
 #[test]
 fn what_a_pending_record_leads_to_is_told_only_with_the_leases_of_a_read_r13() {
     assert_eq!(told_of_what_was_pending(), Some(Reply::Refused(Refusal::Stopped)));
@@ -240,7 +243,8 @@ fn what_a_pending_record_leads_to_is_told_only_with_the_leases_of_a_read_r13() {
     assert!(matches!(told, Some(Reply::ConditionFailed(_))), "the planted defect shows: {told:?}");
 }
 
-/// Returns what a write is told whose backup is lost before it has the record, where two copies are asked for.
+/// Returns the reply to a write that needs two copies, if the replica is lost before it has the
+/// record.
 fn told_when_a_copy_is_lost() -> Option<Reply> {
     let mut host = primary(Config::default());
     host.answer(Number(0), Some(2));

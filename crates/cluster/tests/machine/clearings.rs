@@ -1,4 +1,4 @@
-//! Clearings of a slot, in cases that simulated clusters do not meet (R50).
+//! Tests the clearing of a slot, in cases that simulated clusters do not reach (R50).
 
 use bitcask::reserved::CLEARING;
 use cluster::txn::{Lock, Name, Read, Step};
@@ -45,7 +45,8 @@ fn keys_under_a_members_leftover_clearing_are_written_again_and_the_clearing_is_
     }
 }
 
-/// Returns whether a clearing is appended while an attempt has a lock, and after it has voted, and after its end.
+/// Returns whether a clearing has been appended at three points: while an attempt holds a lock,
+/// after the attempt has voted, and after it has ended.
 fn is_appended_by_then() -> [bool; 3] {
     let (mut host, link) = crate::reads::unleased();
     host.echo(link);

@@ -1,4 +1,4 @@
-//! The time of day by which values expire (R29).
+//! Tests the wall-clock time that decides when values expire (R29).
 
 use std::time::Duration;
 
@@ -15,7 +15,8 @@ fn backup() -> Host {
     Host::new(vec![(slot(0), held(1, B, &[ME, C], None))])
 }
 
-/// Returns how far the times for reads and for merges are ahead of the true one, if the own clock is `ahead_ms`.
+/// Returns how far the times for reads and for merges are ahead of the true time, if this server's
+/// clock is ahead by `ahead_ms`.
 fn errors_ms(host: &mut Host, ahead_ms: i64) -> [i64; 2] {
     report(host, SyncTimes::default(), ahead_ms);
     let agreed = host.actions.iter().rev().find_map(|action| match action {

@@ -1,4 +1,4 @@
-//! Writes wait until their followers have room for them (R26).
+//! Tests flow control: writes wait until the secondaries have room for them (R26).
 
 use std::sync::Arc;
 
@@ -17,7 +17,8 @@ fn large() -> Ask {
     put(&vec![b'v'; Config::default().window_len_min])
 }
 
-/// Returns a primary with backup B, whose window one write has filled, and the connection to B.
+/// Returns a primary that has filled the window of its replica B with one write, and the connection
+/// to B.
 fn filled() -> (Host, Link) {
     let mut host = Host::new(vec![(slot(0), held(1, ME, &[B], None))]);
     host.connect_all();

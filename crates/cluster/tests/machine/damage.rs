@@ -1,4 +1,4 @@
-//! Copies that cannot be read whole, or were half sent (R4, R80).
+//! Tests copies that are partly unreadable, or whose transfer is incomplete (R4, R80).
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ struct Links {
     outward: Link,
 }
 
-/// Lets tenths of a second pass, in which `B` and the ECS stay in touch and answer no question.
+/// Lets `count` tenths of a second pass. `B` and the ECS stay in contact, but answer no request.
 fn wait_tenths(host: &mut Host, links: Links, count: usize) {
     for _ in 0..count {
         host.echo(links.inward);
@@ -40,7 +40,8 @@ fn pending_record() -> Record {
     record(1, 3, "c", 9)
 }
 
-/// Returns a replica that cannot read its pending record, and has been asked for it by its primary.
+/// Returns a replica that cannot read its pending record, and whose primary has asked for that
+/// record.
 fn asked_for_damaged_record() -> (Host, Links) {
     let (mut host, inward) = replica(held(1, B, &[ME, C], None));
     let links = Links { inward, outward: host.out(B) };
@@ -50,7 +51,8 @@ fn asked_for_damaged_record() -> (Host, Links) {
     (host, links)
 }
 
-/// `B` asks for the records above its commit point. Returns those that the server reports.
+/// Lets `B` ask for the records above its commit point. Returns the records that the server
+/// reports.
 fn reported(host: &mut Host, links: Links, epoch: u32) -> Option<Vec<Record>> {
     let is_learner = !host.machine.map().slot(slot(0)).is_member(ME);
     let open = SlotMessage::Open { commit: Epoch(1).lsn(2), is_learner, above: Lsn(0) };
@@ -161,7 +163,7 @@ fn a_primary_that_gets_no_repair_serves_no_more_until_its_resignation_is_settled
     assert_eq!(host.ask("other", Ask::Get), Some(Reply::Refused(Refusal::Stopped)));
     assert_eq!(host.ask("other", put(b"v")), Some(Reply::Refused(Refusal::Stopped)));
 
-    // The ECS refuses, so this copy is the best there is.
+    // The ECS refuses, so no better copy than this one exists.
     host.settle();
     assert_eq!(host.ask("other", put(b"v")), None, "it waits for the replica");
     host.ack(links.outward);
@@ -192,7 +194,7 @@ fn a_statement_is_made_in_parts_and_all_of_it_by_the_end() {
     const COUNT: u64 = 40;
     let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
     let link = host.greet(B);
-    // Records before a reconciliation would be those of an unfinished copy (R100).
+    // Records that arrive before a reconciliation would count as part of an unfinished copy (R100).
     host.tell(link, 1, open(false));
     for counter in 1..=COUNT {
         host.tell(link, 1, prepare(counter, &format!("k{counter}"), 5_000));
@@ -236,7 +238,8 @@ fn a_primary_asks_for_each_part_and_adopts_what_it_lacks() {
     let pending: Vec<_> = host.storage.pending(slot(0)).iter().map(|info| info.lsn).collect();
     assert_eq!(pending, [lsn(1), lsn(2)]);
     assert_eq!(host.sent(), [], "it stated all there is");
-    // A part that leads nowhere would be asked for for ever: the statement begins anew.
+    // A part that makes no progress would be requested forever, so the report of the copy's state
+    // starts again.
     let mut host = Host::new(vec![(slot(0), held(1, ME, &[B], None))]);
     host.wait(Duration::from_millis(20));
     host.connect_all();

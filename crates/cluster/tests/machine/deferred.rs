@@ -1,4 +1,4 @@
-//! Writes that come while their slot changes hands wait, and lose nothing by it.
+//! Tests that writes wait while their slot changes its primary, and are not harmed by the wait.
 
 use std::time::Duration;
 
@@ -11,12 +11,12 @@ use crate::moves::{follow, state};
 /// Longer than any write waits.
 const LONG: Duration = Duration::from_millis(200);
 
-/// Slot 0 as one epoch after the other has it.
+/// Returns the map's entry for slot 0 in this epoch.
 pub fn led(epoch: u32, primary: ServerId, backup: ServerId) -> Vec<(SlotId, Slot)> {
     vec![(slot(0), held(epoch, primary, &[backup], None))]
 }
 
-/// Returns a host that is about to hand slot 0 over to B: it has asked for that.
+/// Returns a host that has asked the ECS to hand slot 0 over to B.
 pub fn handing_over() -> Host {
     let mut host = Host::new(led(1, ME, B));
     host.change_ring(Ring::from_tokens(4, vec![(slot(3), B)]).unwrap(), vec![]);
@@ -84,7 +84,7 @@ fn nobody_waits_for_a_slot_whose_coordinator_does_not_answer_p4() {
         assert_eq!(host.ask("k", put(b"v")), refused, "behind it all of its connection would wait");
         host.wait(LONG);
     }
-    // The same where a new primary's members keep silent.
+    // The write also waits if the members do not answer a new primary.
     let mut host = Host::new(led(1, B, ME));
     host.change(vec![], led(2, ME, B));
     host.wait(LONG);

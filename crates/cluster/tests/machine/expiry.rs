@@ -1,5 +1,5 @@
-//! Nobody sees a value or a field expire while its renewal is under way, and lists of keys wait
-//! until they are complete.
+//! Tests that no client sees a value or a field expire while its deadline is being extended, and
+//! that key listings wait until they are complete.
 
 use std::sync::Arc;
 
@@ -46,7 +46,7 @@ fn head() -> Vec<u8> {
     head
 }
 
-/// Reports that the reads which the state machine has asked for have found nothing.
+/// Reports an empty result for every read that the state machine has asked for.
 fn find_nothing(host: &mut Host) {
     let reads = host.actions.extract_if(.., |action| matches!(action, Action::Read { .. }));
     for action in reads.collect::<Vec<_>>() {
@@ -99,7 +99,8 @@ fn a_get_of_an_expired_value_waits_for_a_vote_that_is_still_pending_r76() {
     assert_caught(&["an expiry told before a pending vote"], || {
         let mut host = with_lease();
         take(&mut host, [lock(1, "k")]);
-        // The get begins before the deadline and the vote, and its host reads after them.
+        // The get begins before the deadline and the vote, but the host executes the read after
+        // both.
         host.ask("k", Ask::Get);
         let op = host.last_op();
         take(&mut host, [vote(1, "k")]);

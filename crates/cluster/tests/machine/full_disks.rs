@@ -1,4 +1,4 @@
-//! A full disk takes drains as far as its share goes, and nothing that grows (R65).
+//! Tests that a full disk accepts drains up to a quota, and refuses writes that add data (R65).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,11 +11,11 @@ use crate::host::{B, Host, put};
 use crate::reads::unleased;
 
 const VALUE_LEN: usize = 1000;
-/// Enough for one change.
+/// A quota that is enough for one change.
 const SHARE: Option<u64> = Some(1500);
 const DRAIN: Change = Change { len: VALUE_LEN + 1, purpose: Purpose::Drain };
 
-/// Gives its key a value of a length.
+/// An update that sets its key to a value of `len` bytes.
 #[derive(Clone, Copy, Debug)]
 struct Change {
     len: usize,
@@ -169,7 +169,7 @@ fn a_delete_does_not_overtake_a_put_that_waits_for_eviction_r30() {
     assert!(matches!(host.last_reply(), Some(Reply::Refused(it)) if it.is_transient()));
 }
 
-/// Lets tenths of a second pass, in which the replica stays in touch.
+/// Lets `count` tenths of a second pass. The replica stays in contact.
 fn wait_tenths(host: &mut Host, link: Link, count: usize) {
     for _ in 0..count {
         host.wait(Duration::from_millis(100));
@@ -184,7 +184,7 @@ fn writes_wait_for_eviction_in_the_first_ten_seconds_of_each_full_disk_r93() {
     host.machine.note_evictable(true);
     for _ in 0..2 {
         fill(&mut host);
-        // The time runs although no write has been refused yet.
+        // The timer runs although no write has been refused yet.
         wait_tenths(&mut host, link, 99);
         assert_eq!(refusals_of_growth(&mut host), [Some(Refusal::Occupied); 2]);
         wait_tenths(&mut host, link, 2);

@@ -1,4 +1,5 @@
-//! Who joins a group, who leaves it, and what a router offers (R66 to R68).
+//! Tests which requests join a commit group, which leave it, and which a router offers for grouping
+//! (R66 to R68).
 
 use cluster::Durability;
 use cluster::router::{
@@ -17,13 +18,13 @@ use hashring::Ring;
 use crate::heard::assert_caught;
 use crate::host::{B, Host, ME, held, slot};
 
-/// A member of `len` bytes that writes so many values of that length.
+/// A group member of `len` bytes that writes `count` values of that length.
 #[derive(Clone, Copy, Debug, Default)]
 struct Writer {
     count: usize,
     len: usize,
     reply_len: usize,
-    /// Why it asks the servers, if it does.
+    /// The reason why the member sends a request to the servers, if it sends one.
     asks: Option<Exit>,
 }
 
@@ -94,7 +95,7 @@ impl Records for Counted {
     }
 }
 
-/// Each letter is a key.
+/// Returns a footprint with one key for each letter of `keys`.
 fn footprint(keys: &str) -> Footprint {
     let plan = Plan { keys: keys.bytes().map(|key| [key].into()).collect(), ..Plan::default() };
     Footprint::new(CallKind::of(0, &plan.keys), plan, &CallHistory::default())
@@ -130,7 +131,7 @@ fn requests_wait_only_for_those_that_share_a_key_and_then_form_one_group_r66() {
     assert_eq!(registry.close(lead.id).len(), 3);
     registry.end(lead.id, |_| unreachable!());
 
-    // The key that all have shared is hot, until a group has it to itself.
+    // The key that all members have shared stays hot until only one group uses it.
     assert_eq!(registry.try_ungrouped(&TRANSACTION, &[b"a", b"q"]), None);
     let lead = registry.join(party("aq", SMALL), wakes_nobody).unwrap();
     assert_eq!((lead.hot_key.as_deref(), lead.must_wait), (Some(&b"q"[..]), false));
@@ -183,7 +184,8 @@ fn a_group_takes_512_members_or_a_mebibyte_and_not_one_more_r66() {
     }
 }
 
-/// Returns a group that has run. It has written its key once, however many members have.
+/// Returns a group that has run. The group writes its key once, however many members have written
+/// it.
 fn ran(parties: Vec<ConnectionMembers<&'static str>>) -> Group<&'static str> {
     let mut group = Group::new(None, Budget::USUAL, Time(0));
     group.admit(parties);
@@ -193,7 +195,8 @@ fn ran(parties: Vec<ConnectionMembers<&'static str>>) -> Group<&'static str> {
     group
 }
 
-/// Returns why each party of one member has left; `None` if it has a reply.
+/// Returns why each connection's only member has left the group, or `None` if the member has a
+/// reply.
 fn exits(group: Group<&str>) -> Vec<Option<Rest>> {
     group.finish().map(|(_, it)| it.replies.is_empty().then_some(it.rest)).collect()
 }
@@ -207,7 +210,7 @@ fn a_member_stays_up_to_each_limit_and_leaves_alone_one_past_it_r67() {
         (Writer { count: access_count + 1, ..SMALL }, [Some(Rest::NeverGrouped), None]),
         (Writer { reply_len, ..SMALL }, [None, None]),
         (Writer { reply_len: reply_len + 1, ..SMALL }, [Some(Rest::NeverGrouped), None]),
-        // Its key and its reply have a byte each.
+        // The member's key and reply take one byte each.
         (Writer { len: group_len - 2, ..SMALL }, [None, None]),
         (Writer { len: member_len - 1, ..SMALL }, [None, Some(Rest::NextGroup)]),
         (Writer { len: member_len, ..SMALL }, [Some(Rest::NeverGrouped), None]),
@@ -257,7 +260,8 @@ fn a_batch_remembers_whether_the_last_call_would_have_fitted_into_a_short_write_
     });
 }
 
-/// Ends the transaction of a writer with the key `a` and a reader, because of that key's slot.
+/// Ends the transaction of a group with `reply`, which comes from the slot of the key `a`. The
+/// group consists of a writer of that key and a reader.
 fn ended_by(reply: Reply) -> (Progress, Group<&'static str>) {
     let mut group = ran(vec![party("aq", SMALL), party("q", Writer { count: 0, ..SMALL })]);
     let host = Host::new(Vec::new());
@@ -387,7 +391,7 @@ fn relaxed_writes_share_no_commit_that_needs_votes_r68() {
         ("APPEND a, APPEND b, APPEND a, APPEND b, APPEND a", None),
         ("APPEND a, APPEND a, APPEND a, APPEND a, SET b", Some(4)),
         ("SET a, DEL c, SET b", Some(2)),
-        // These wait for votes anyway.
+        // These commands wait for votes anyway.
         ("SET a, MULTI b, MULTI c", Some(3)),
     ] {
         let mut it = Offering::with_durability(pipeline, Durability::Relaxed(0));
@@ -421,7 +425,7 @@ fn reads_are_a_snapshot_if_that_saves_round_trips_r151() {
 #[test]
 fn a_lost_write_goes_back_to_its_primary_r68() {
     assert_caught(&["a lost write in a group"], || {
-        // These two writes are worth a group, also after the first is lost.
+        // These two writes are worth grouping, even after the first is lost.
         let mut it = Offering::new("SET a, DEL c");
         it.step(RouterEvent::Tick);
         let alone = RouterEvent::Grouped(Grouped { replies: Vec::new(), rest: Rest::Ungrouped });

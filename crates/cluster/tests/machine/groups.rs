@@ -1,4 +1,4 @@
-//! Groups: updates of several keys happen as a whole or not at all (R25).
+//! Tests atomic batches: an update of several keys takes effect completely or not at all (R25).
 
 use std::sync::Arc;
 
@@ -57,7 +57,7 @@ fn both(value: &str) -> [Option<String>; 2] {
     [(); 2].map(|()| Some(value.to_owned()))
 }
 
-/// Returns the groups that were sent, by the keys of their records.
+/// Returns the keys of each atomic batch that was sent.
 fn sent_groups(host: &mut Host) -> Vec<Vec<String>> {
     let key = |record: &Record| String::from_utf8(record.key.to_vec()).unwrap();
     let group = |message| match message {
@@ -80,7 +80,7 @@ fn several_keys_change_together_when_every_member_has_them_r25() {
     assert_eq!(values(&host), both("xy"));
     let lsns = ["a", "b"].map(|key| host.storage.newest(slot(0), key.as_bytes()).unwrap().lsn);
     assert_eq!(lsns[0], lsns[1]);
-    // A backup that is lost between two messages would keep half of it.
+    // A replica that is lost between two messages would keep half of the batch.
     let _planted = Planted::new("a group sent record by record");
     host.ask("a", append("z"));
     assert!(sent_groups(&mut host).is_empty());
@@ -95,7 +95,7 @@ fn a_report_on_several_keys_waits_for_the_last_that_is_pending_r11() {
     assert_eq!(host.last_reply(), updated(false));
 }
 
-/// A backup, with the link on which its primary speaks.
+/// Returns a replica, and the connection from its primary.
 fn backup() -> (Host, Link) {
     let mut host = Host::new(vec![(slot(0), held(3, B, &[crate::host::ME, C], None))]);
     let link = host.greet(B);
@@ -115,7 +115,7 @@ fn a_backup_keeps_all_of_a_group_or_nothing_r25() {
     assert_eq!(pending(&host), 2);
     host.tell(link, 3, SlotMessage::Group { commit: None, records: group() });
     assert_eq!(pending(&host), 2, "it has them already");
-    // Appended one after the other, the second would find no room.
+    // If the records were appended one by one, the second would find no room.
     let _planted = Planted::new("a group appended record by record");
     let (mut host, link) = backup();
     host.storage.room = 1;
@@ -143,7 +143,7 @@ fn nobody_reads_by_a_permit_while_a_group_is_published_r25() {
     let may_read_on = |host: &mut Host| {
         host.ask("a", append("x"));
         let permits = host.machine.permits();
-        // A thread has a value and is about to return it.
+        // A thread has read a value and is about to return it.
         let read = permits.snapshot(slot(0), host.now).expect("it may read");
         host.ack(host.out(B));
         permits.confirm(read, host.now)

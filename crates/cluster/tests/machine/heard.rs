@@ -1,4 +1,4 @@
-//! Peers that send heartbeats, played by hand.
+//! Scripted peers that send heartbeats.
 
 use std::time::Duration;
 
@@ -10,16 +10,16 @@ use cluster::{
 use crate::host::Host;
 use crate::reads::ms;
 
-/// The true time of day is this much more than the host's monotonic time.
+/// The offset from the host's monotonic time to the true wall-clock time.
 pub const EPOCH_MS: u64 = 1_800_000_000_000;
 
-/// A peer, and what it says in its heartbeats.
+/// A peer, and the contents of its heartbeats.
 #[derive(Clone, Copy, Debug)]
 pub struct Heard {
     pub id: ServerId,
     pub lease: Duration,
     pub syncs: SyncTimes,
-    /// How far its time of day is ahead.
+    /// How far the peer's wall clock is ahead.
     pub ahead_ms: i64,
 }
 
@@ -29,7 +29,7 @@ impl Heard {
         Self { id, lease: ms(400), syncs: SyncTimes::default(), ahead_ms: 0 }
     }
 
-    /// Its heartbeat arrives.
+    /// Delivers a heartbeat from the peer.
     pub fn heartbeat(self, host: &mut Host) {
         let wall_ms = true_ms(host).saturating_add_signed(self.ahead_ms);
         let (sent_at, echo) = (host.now, Some(host.now));
@@ -37,7 +37,7 @@ impl Heard {
         self.say(host, Message::Heartbeat(heartbeat));
     }
 
-    /// Its heartbeat arrives, and a beacon that grants leases.
+    /// Delivers a heartbeat and a lease renewal from the peer.
     pub fn both(self, host: &mut Host) {
         self.heartbeat(host);
         let beacon = Beacon {
@@ -60,18 +60,19 @@ impl Heard {
     }
 }
 
-/// Returns the true time of day.
+/// Returns the true wall-clock time.
 pub fn true_ms(host: &Host) -> u64 {
     EPOCH_MS + host.now.0 / 1_000_000
 }
 
-/// The host reports its own syncs, and a clock that is ahead by so much.
+/// Reports the host's own sync times, and a wall clock that is ahead by `ahead_ms`.
 pub fn report(host: &mut Host, syncs: SyncTimes, ahead_ms: i64) {
     let wall_ms = true_ms(host).saturating_add_signed(ahead_ms);
     host.step(Event::Vitals(Vitals { step_count: 0, syncs, wall_ms }));
 }
 
-/// Lets time pass, with `meanwhile` every 50 ms, until the machine accuses a peer. Returns how long that took.
+/// Lets time pass, and calls `meanwhile` every 50 ms, until the state machine accuses a peer.
+/// Returns how long that took.
 pub fn accused_after(
     host: &mut Host,
     limit: Duration,
@@ -92,7 +93,7 @@ pub fn accused_after(
     None
 }
 
-/// Asserts that `holds` is true, and false with each of the planted defects.
+/// Asserts that `holds` returns true without defects, and false with each of the planted defects.
 pub fn assert_caught(defects: &[&'static str], holds: impl Fn() -> bool) {
     assert!(holds(), "it does not hold without {defects:?}");
     for name in defects {

@@ -1,4 +1,4 @@
-//! A slot may be large and busy (R55).
+//! Tests slots that are large and busy (R55).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use cluster::{
 
 use crate::host::{B, Host, ME, held, put, record, slot};
 
-/// Deletes so many keys, in the reverse of their order.
+/// Deletes this number of keys, in descending order.
 #[derive(Debug)]
 struct Deletes(u32);
 
@@ -70,7 +70,7 @@ fn the_copy_of_a_slot_ends_although_its_writes_go_on_r55() {
         host.ask("busy", put(b"v"));
         if let Some(ticket) = ticket {
             let mut page = host.storage.page(ticket.slot, ticket.above, ticket.len_max);
-            // The engine ends only with an empty page.
+            // The engine signals the end only by an empty page.
             page.next = page.records.last().map(|record| record.lsn);
             host.step(Event::PageDone(ticket, page));
             page_count += 1;
@@ -88,7 +88,8 @@ fn a_learner_starts_anew_with_more_than_10_000_leftovers_r55() {
         let leftovers = (0..count).map(|key| record(1, 2, &key.to_string(), 1));
         let report = state(leftovers.collect());
         host.tell(link, 2, report.clone());
-        // Before an old copy is dropped, the primary reads its own through, and asks again (R80).
+        // Before an old copy is dropped, the primary reads all of its own copy, and asks again
+        // (R80).
         let own_page = host.actions.iter().find_map(|action| match action {
             Action::ReadPage(ticket) if ticket.peer == ME => Some(*ticket),
             _ => None,

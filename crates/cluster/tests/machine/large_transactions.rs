@@ -1,4 +1,4 @@
-//! Transactions with many keys, undeclared ones and pages: their runs and steps are counted.
+//! Counts the runs and steps of transactions that use many keys, undeclared keys or pages.
 
 use std::fmt;
 use std::sync::Arc;
@@ -54,7 +54,8 @@ fn set(records: &mut dyn Records, key: &[u8], value: &[u8]) {
 }
 
 impl Rounds {
-    /// Executes a function that declares only the first key of slot 0, and lets it be settled.
+    /// Executes a function that declares only the first key of slot 0, and lets its transaction
+    /// settle.
     fn execute(&mut self, function: impl Fn(&mut dyn Records) + Send + Sync + 'static) -> Reply {
         let plan = Plan { keys: vec![key_of(0)], is_write: true, ..Plan::default() };
         assert_eq!(self.begin_with(0, plan, Arc::new(Function(function))), None);
@@ -125,7 +126,7 @@ fn write_keys(count: usize) -> impl Fn(&mut dyn Records) {
 fn a_run_whose_guesses_are_right_is_the_only_one_r60() {
     let mut rounds = Rounds::new();
     assert_eq!(refusal_in(&rounds.execute(write_keys(2000))), None);
-    // Locks, validation, votes, commit.
+    // The four waves are locks, validation, votes and commit.
     assert_eq!((rounds.run_count, rounds.waves.len()), (1, 4));
 }
 
@@ -182,7 +183,7 @@ fn a_chain_of_keys_takes_three_runs_and_a_round_trip_for_each_key_r60() {
 
 #[test]
 fn a_run_waits_for_pages_and_those_that_it_announces_come_together_r53() {
-    // Pages of 100 KB come ten at a time, each time after an answer that tells their size.
+    // Pages of 100 KB are fetched ten at a time, each time after an answer that gives their size.
     for (page_count, page_len, read_count) in [(40, 100, 1), (400, 100, 10), (40, 100_000, 10)] {
         let mut rounds = Rounds::new();
         rounds.store_collection(page_count, page_len);
@@ -298,7 +299,7 @@ fn a_blocked_client_waits_only_briefly_for_the_locks_of_a_silent_server_r57() {
     }
 }
 
-/// A run's host that reads its server's busy copy, and cannot wait.
+/// A `RunHost` that reads its server's busy copy, and cannot wait.
 struct BusyCopy<'a>(&'a mut Host);
 
 impl RunHost for BusyCopy<'_> {
@@ -312,7 +313,7 @@ impl RunHost for BusyCopy<'_> {
     }
 }
 
-/// A run's host whose copy has a head of some version, and pages of one length.
+/// A `RunHost` whose copy has a head of the given version, and pages of equal length.
 struct CountedCopy {
     head_version: Lsn,
     page_len: usize,
@@ -341,7 +342,7 @@ impl RunHost for CountedCopy {
 #[test]
 fn short_pages_that_are_announced_are_read_together_from_a_copy_with_the_same_head_r53() {
     let numbers: Vec<u64> = (1..=23).collect();
-    // With the head, pages of 2 KiB just reach the limit.
+    // Together with the head, pages of 2 KiB just reach the limit.
     for (page_len, is_same_head, read_count) in
         [(2048, true, 1), (2049, true, 1 + 23), (100, false, 3)]
     {

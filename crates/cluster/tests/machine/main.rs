@@ -1,5 +1,5 @@
-//! One server's machine, its peers and its coordinator played by hand: what a whole simulated cluster meets too rarely, or
-//! cannot see.
+//! Tests one server's state machine against scripted peers and a scripted coordinator. These cases
+//! are too rare in a whole simulated cluster, or cannot be observed there.
 
 #![cfg(test)]
 #![allow(

@@ -1,4 +1,5 @@
-//! Moves of many slots: what costs a sync, or a change of the map at every server, is done for many of them at once.
+//! Tests moves of many slots. Work that costs a sync, or a map change at every server, is batched
+//! over many slots.
 
 use std::time::Duration;
 
@@ -39,7 +40,7 @@ fn a_joiner_makes_room_for_all_its_slots_when_it_learns_of_the_ring_and_not_with
 fn slots_that_leave_one_by_one_are_dropped_together_but_for_one_that_came_back_r6() {
     let mut host = Host::new(all(1, B, &[C, ME]));
     host.change_ring(ring(&[(1, B), (3, C)]), vec![]);
-    // Its first look is over, and the next half a second away.
+    // The server's first check is over, and the next is due in half a second.
     host.wait(Duration::from_millis(500));
     host.storage.calls.clear();
     for index in 0..4 {
@@ -52,13 +53,14 @@ fn slots_that_leave_one_by_one_are_dropped_together_but_for_one_that_came_back_r
     assert_eq!(host.storage.calls, [("drop", 3)]);
 }
 
-/// The peer states that it holds nothing of the slots it is asked about, and has what was sent to it.
+/// Lets the peer report an empty copy of each slot that it is asked about, and acknowledge all that
+/// was sent to it.
 pub fn follow(host: &mut Host, peer: ServerId) {
     state(host, peer);
     host.ack(host.out(peer));
 }
 
-/// The peer states that it holds nothing of the slots it is asked about.
+/// Lets the peer report an empty copy of each slot that it is asked about.
 pub fn state(host: &mut Host, peer: ServerId) {
     let link = host.out(peer);
     let sent = std::mem::take(&mut host.actions);

@@ -1,4 +1,5 @@
-//! A replica's permit stands while records are pending, and leaves out what they may change.
+//! Tests that a replica's read permit stays valid while records are pending, but excludes the keys
+//! that they may change.
 
 use bitcask::reserved::CLEARING;
 use cluster::txn::FIRST_VOTE;
@@ -103,7 +104,8 @@ impl Compute for ReadBoth {
     }
 }
 
-/// Published records that never change, at a replica that gets a record of `a` while `b` is read.
+/// Published records that never change. The replica receives a record of `a` while `b` is being
+/// read.
 struct Interrupted(Host, Link);
 
 impl Copies for Interrupted {

@@ -1,4 +1,5 @@
-//! Reads that come while their slot is not served for a moment wait, and are judged when they are served.
+//! Tests that reads wait while their slot is briefly unavailable, and are checked when they are
+//! served.
 
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ pub fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
 }
 
-/// Makes the reads that the machine asks for.
+/// Executes the reads that the state machine asks for.
 pub fn read(host: &mut Host) {
     for action in std::mem::take(&mut host.actions) {
         if let Action::Read { ticket, key } = action {
@@ -28,14 +29,15 @@ pub fn read(host: &mut Host) {
     }
 }
 
-/// Asks for the key's value; returns what is told at once.
+/// Asks for the value of `k`, and returns the immediate reply, if there is one.
 pub fn get(host: &mut Host) -> Option<Reply> {
     host.ask("k", Ask::Get);
     read(host);
     host.last_reply()
 }
 
-/// Returns a primary whose only backup is B, in touch with it and without a lease; and B's session.
+/// Returns a primary that is in contact with its only replica B but has no lease, and the
+/// connection to B.
 pub fn unleased() -> (Host, Link) {
     let mut host = Host::new(led(1, ME, B));
     host.wait(ms(20));
@@ -105,7 +107,7 @@ fn a_read_does_not_wait_for_the_lease_of_a_peer_that_is_probably_dead() {
 fn a_server_that_stood_still_lets_reads_wait_for_new_leases() {
     let (mut host, link) = unleased();
     host.echo(link);
-    // Nobody is told that time has passed.
+    // The state machine is not told that time has passed.
     host.now = host.now + ms(3000);
     assert_eq!(
         get(&mut host),
@@ -146,7 +148,7 @@ fn a_read_waits_for_the_reconciliation_of_a_new_primary_r18() {
     assert_eq!(host.last_reply(), Some(Reply::Value(None)));
 }
 
-/// Returns a backup of B that has been one for long, in an epoch that has just begun; and B's session.
+/// Returns a long-standing replica of B in an epoch that has just begun, and the connection to B.
 pub fn backup_in_new_epoch() -> (Host, Link) {
     let mut host = Host::new(led(1, B, ME));
     let link = host.greet(B);

@@ -1,5 +1,6 @@
-//! Repairs and comparisons in orders that whole clusters rarely meet (R80, R81). Each scenario says
-//! whether the rule held, and must say no with its defect.
+//! Tests repairs and comparisons, in orders of events that simulated clusters rarely reach (R80,
+//! R81). Each scenario returns whether its rule held, and must return false when its defect is
+//! planted.
 
 use std::time::Duration;
 
@@ -154,7 +155,8 @@ pub fn unverified(listed: Slot) -> Host {
     })
 }
 
-/// Returns the replica of [`replica`] after it was killed, `while_down` has run, and it has started.
+/// Returns the replica of [`replica`] after it was killed and restarted. `while_down` runs in
+/// between.
 pub fn restarted(listed: Slot, while_down: fn(&mut Host)) -> Host {
     let (mut host, _) = replica(listed);
     let position = host.storage.appended();
@@ -179,7 +181,7 @@ fn the_checker_counts_a_hidden_record_as_the_newest_of_an_unverified_copy_r81() 
 fn an_unverified_replica_does_not_replace_the_only_other_member_r81() {
     assert_holds_unless_planted("an unverified copy removes the last other member", || {
         let mut host = unverified(held(1, B, &[ME], None));
-        // Longer than the rejoin grace, for which any restarted server waits (R100).
+        // This is longer than the rejoin timeout, for which any restarted server waits (R100).
         for _ in 0..130 {
             host.hear_ecs();
             host.wait(Duration::from_millis(100));
@@ -264,7 +266,8 @@ fn a_compared_primary_takes_the_tombstone_floor_of_the_other_member_r81() {
         host.tell(host.out(B), 2, SlotMessage::State(state));
         host.echo(link);
         host.wait(Duration::from_millis(100));
-        // `B` has dropped its tombstones, so nobody can tell a returning server of those deletes.
+        // `B` has dropped its tombstones, so no member can tell a returning server about those
+        // deletes.
         host.tell(link, 2, empty_listing(Epoch(2).lsn(0), false));
         assert_eq!(host.machine.unverified_primary_count(), 0);
         host.storage.tombstone_floor(slot(0)) == Epoch(2).lsn(0)

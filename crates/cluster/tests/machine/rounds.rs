@@ -1,4 +1,5 @@
-//! Coordinators and one server with four slots, which exchange their steps in rounds.
+//! A test harness: coordinators and one server with four slots exchange transaction steps in
+//! rounds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use sim::workloads::client::slot_of;
 use crate::host::{Host, ME, held, slot};
 use crate::reads::ms;
 
-/// Reads its keys, and gives the first ones values of these lengths.
+/// A script that reads its keys, and sets the first of them to values of the given lengths.
 #[derive(Debug)]
 pub struct Script(pub Vec<Bytes>, pub Vec<usize>);
 
@@ -46,7 +47,7 @@ pub fn key_of(index: u16) -> Bytes {
     keys_of(index).next().unwrap()
 }
 
-/// In a round all steps reach the server, it syncs once, and the replies come back.
+/// In one round, all steps reach the server, the server syncs once, and the replies come back.
 pub struct Rounds {
     pub host: Host,
     /// Each client has a server of its own, and so its own clock.
@@ -57,14 +58,15 @@ pub struct Rounds {
     replies: BTreeMap<OpId, Reply>,
     /// The attempts that have asked for locks.
     pub attempts: BTreeSet<Name>,
-    /// What coordinators get in place of the next replies to commits, the last one first.
+    /// Replies that coordinators receive instead of the next replies to commits. The last entry is
+    /// used first.
     pub mishaps: Vec<Reply>,
     /// Whether the resolutions that coordinators wait for get lost.
     pub loses_resolutions: bool,
     pub budget: Budget,
-    /// What coordinators guess.
+    /// The values that coordinators guess from their own copies.
     pub own_copy: BTreeMap<Bytes, Found>,
-    /// Whether their servers are members of the slots.
+    /// Whether the coordinators' servers are members of the slots.
     pub has_copies: bool,
     supplies: Vec<Option<Supply>>,
     /// The steps that coordinators have sent together and waited for.
@@ -198,7 +200,7 @@ impl Rounds {
         self.deliver()
     }
 
-    /// Does that without a sync.
+    /// Plays a round without a sync, and returns the clients that it has answered.
     pub fn deliver(&mut self) -> Vec<(usize, Reply)> {
         let mut ended = Vec::new();
         for action in std::mem::take(&mut self.host.actions) {
@@ -234,7 +236,7 @@ pub fn refusal_in(reply: &Reply) -> Option<Refusal> {
     }
 }
 
-/// A run's host. While the run waits, no other transaction may end.
+/// A `RunHost`. While its run waits, no other transaction may end.
 struct Waiting<'a> {
     rounds: &'a mut Rounds,
     client: usize,

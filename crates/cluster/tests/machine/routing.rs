@@ -1,4 +1,4 @@
-//! The router of a connection, with its tries answered by hand.
+//! Tests the router of a connection, with scripted answers to its tries.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +20,7 @@ struct Played {
     host: Host,
     router: Router,
     now: Time,
-    /// The tries that are not answered, and the replies with their `may_repeat`.
+    /// The unanswered tries. The next field holds the replies, each with its `may_repeat`.
     tries: Vec<Try>,
     replies: Vec<(Reply, bool)>,
 }
@@ -141,7 +141,8 @@ fn a_refused_write_is_not_tried_again_after_a_later_write_of_its_slot_r30() {
     });
 }
 
-/// Returns `.` for each reply that is no failure, `?` for an unknown one, and the others' refusals.
+/// Returns `.` for each successful reply, `?` for each unknown outcome, and the reason of each
+/// refusal.
 fn failures(played: &Played) -> String {
     let word = |(reply, _): &(Reply, bool)| match reply {
         Reply::Refused(refusal) => format!("{refusal:?}"),
@@ -374,7 +375,7 @@ fn a_pop_is_repeated_through_any_refusal_for_as_long_as_it_is_remembered_r57() {
             |refusal| {
                 let mut played = Played::new("POP a");
                 played.router.shorten_time_limit();
-                // The time counts from the first try, however late that is found to be lost.
+                // The time counts from the first try, however late the loss of that try is noticed.
                 played.now = played.now + Duration::from_secs(25);
                 played.round(|_| Reply::Unknown);
                 played.finish(|_| Reply::Refused(refusal));

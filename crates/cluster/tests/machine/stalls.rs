@@ -1,4 +1,5 @@
-//! Peers that are killed, stalled or only slow: when they are accused, and when they come back (R27, R28).
+//! Tests peers that are killed, stalled or only slow: when they are accused, and when they come
+//! back (R27, R28).
 
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ fn hung(peer: Heard) -> Heard {
     Heard { syncs: SyncTimes { running: ms(3000), slowest: ms(1) }, ..peer }
 }
 
-/// Returns a backup that B has accepted, and that has heard B for two seconds.
+/// Returns a replica that B has accepted, and that has heard from B for two seconds.
 fn backup_of(primary: Heard) -> Host {
     let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
     host.connect_all();
@@ -29,7 +30,7 @@ fn backup_of(primary: Heard) -> Host {
     host
 }
 
-/// The data connection to B ends, and each attempt to connect is refused.
+/// Ends the data connection to B, and refuses each attempt to reconnect.
 fn refuse(host: &mut Host) {
     let links = host.actions.iter().rev().filter_map(|action| match action {
         Action::Connect { link, .. }
@@ -67,7 +68,7 @@ fn a_stalled_primary_gets_no_more_leases_and_is_accused_when_the_last_has_ended_
 #[test]
 fn a_server_that_has_just_started_waits_a_grace_before_it_accuses_a_stalled_primary_r27() {
     assert_caught(&["grants of the life before forgotten"], || {
-        // Without a third member it would wait for the rejoin grace (R100).
+        // Without a third member, the server would wait for the rejoin timeout (R100).
         let mut host = Host::new(vec![(slot(0), held(1, B, &[ME, C], None))]);
         let after = accused_after(&mut host, MINUTE, |host| {
             hung(Heard::of(B)).heartbeat(host);
@@ -89,7 +90,8 @@ fn a_peer_s_sync_may_take_four_times_as_long_as_the_accuser_s_own_r28() {
     });
 }
 
-/// Makes C the learner of slot 0 and lets it copy, with `meanwhile` every 50 ms. Returns after how long its promotion is requested.
+/// Makes C the learner of slot 0, lets it copy the slot, and calls `meanwhile` every 50 ms. Returns
+/// the time until its promotion is requested.
 pub fn promoted_after(host: &mut Host, mut meanwhile: impl FnMut(&mut Host)) -> Option<Duration> {
     host.actions.clear();
     host.change(vec![], vec![(slot(0), held(3, ME, &[], Some(C)))]);
@@ -113,7 +115,7 @@ pub fn promoted_after(host: &mut Host, mut meanwhile: impl FnMut(&mut Host)) -> 
     None
 }
 
-/// Returns a primary whose backup C is in touch, and the connection to C.
+/// Returns a primary that is in contact with its replica C, and the connection to C.
 pub fn primary() -> (Host, Link) {
     let mut host = Host::new(vec![(slot(0), held(1, ME, &[C], None))]);
     host.connect_all();
@@ -157,7 +159,8 @@ fn a_write_that_has_waited_for_a_lock_does_not_wait_anew_for_a_dead_data_connect
         host.ack(link);
         take(&mut host, [lock(1, "k")]);
         host.ask("k", put(b"v"));
-        // The lock's holder is stuck at another primary, until that has found C stalled.
+        // The lock's holder is blocked at another primary, until that primary finds that C has
+        // stalled.
         for _ in 0..11 {
             assert_eq!(accused_after(&mut host, ms(300), |host| Heard::of(C).both(host)), None);
             take(&mut host, [Step::Renew(name(1))]);
@@ -191,7 +194,7 @@ fn a_learner_on_a_slow_disk_joins_a_slot_that_is_written_all_the_time_r28() {
         let after = promoted_after(&mut host, |host| {
             slow.both(host);
             host.ask("k", put(b"v"));
-            // It acknowledges each message 1.2 s after it was sent.
+            // The peer acknowledges each message 1.2 s after it was sent.
             counts.push(host.count(link));
             host.ack_upto(link, counts.len().checked_sub(25).map_or(0, |index| counts[index]));
         });

@@ -1,4 +1,5 @@
-//! A machine that stood still and whose clock did not notice: beacons of its peers tell it not to trust its leases.
+//! Tests a machine that was paused together with its clock. The lease renewals of its peers show
+//! the server that it must not trust its leases.
 
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use crate::reads::{get, ms, read, unleased};
 
 const FOUND: Option<Reply> = Some(Reply::Value(None));
 
-/// Returns a primary that has had leases of B for a while, and B's session.
+/// Returns a primary that has held leases from B for a while, and the connection to B.
 fn leased() -> (Host, Link) {
     let (mut host, link) = unleased();
     for _ in 0..60 {
@@ -21,7 +22,7 @@ fn leased() -> (Host, Link) {
     (host, link)
 }
 
-/// The machine stands still, and its clock with it.
+/// Simulates a pause of the machine and of its clock.
 fn stand_still(host: &mut Host, time: Duration) {
     host.peers_ahead += time;
 }
@@ -81,14 +82,14 @@ fn beacons_that_are_late_and_clocks_that_differ_are_no_standstill() {
         host.peers_ahead += sent_before;
     }
     assert_eq!(host.machine.standstill_count(), 0);
-    // A clock that runs a thousandth faster.
+    // The peer's clock runs a thousandth faster.
     for _ in 0..1000 {
         host.wait(ms(100));
         host.peers_ahead += Duration::from_micros(100);
         host.echo(link);
     }
     assert_eq!(host.machine.standstill_count(), 0);
-    // Silence for an hour, in which the clocks drift apart.
+    // No message arrives for an hour, and the clocks drift apart meanwhile.
     host.now = host.now + Duration::from_secs(3600);
     stand_still(&mut host, ms(1800));
     host.beacon(link);

@@ -1,4 +1,4 @@
-//! A sweep deletes the pages of a collection that is gone, and no others (R54).
+//! Tests that a sweep deletes the pages of a collection that is gone, and no other pages (R54).
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ fn head(id: PagesId, expires_at_ms: Option<u64>) -> Ask {
     Ask::Put { value, expires_at_ms, condition: None, request: None }
 }
 
-/// Returns a primary with the collection `k`, whose replica acknowledges only when it is told to.
+/// Returns a primary with the collection `k`. Its replica acknowledges only when the test says so.
 fn primary() -> Host {
     let (mut host, link) = crate::reads::unleased();
     host.echo(link);
@@ -35,7 +35,8 @@ fn begin(host: &mut Host, pages: Vec<Vec<u8>>, is_last: bool) {
     host.send(slot(0), &ID.anchor(), Ask::Update { update, request: None });
 }
 
-/// Sweeps the page, and returns whether that was done, and whether `k`, page and anchor have values.
+/// Sweeps the page. Returns whether the sweep was done, and whether `k`, the page and the anchor
+/// have values.
 fn sweep(host: &mut Host, is_last: bool) -> (bool, [bool; 3]) {
     begin(host, vec![ID.page(1)], is_last);
     host.ack(host.out(B));

@@ -1,4 +1,5 @@
-//! Coordinators and one server with four slots, in rounds: limits, and fairness by counts.
+//! Tests the limits and the fairness of transactions, by counting rounds between coordinators and
+//! one server with four slots.
 
 use std::sync::Arc;
 
@@ -143,7 +144,8 @@ fn a_lost_commit_is_not_repeated_after_its_server_has_stood_still_for_110_second
     }
 }
 
-/// Lets clients change two of four keys again and again. Returns the commits of each, and all attempts.
+/// Lets clients repeatedly change two of four keys. Returns the number of commits of each client,
+/// and the total number of attempts.
 fn contend(client_count: usize) -> (Vec<usize>, usize) {
     let (mut rounds, mut rng) = (Rounds::new(), fastrand::Rng::with_seed(1));
     let mut begin = |rounds: &mut Rounds, client| {

@@ -1,4 +1,4 @@
-//! Updates: the primary computes a key's new value from its newest one.
+//! Tests updates, in which the primary computes a key's new value from its newest value.
 
 use std::sync::Arc;
 
@@ -38,7 +38,7 @@ fn updated(reply: &str, has_written: bool) -> Option<Reply> {
     Some(Reply::Updated { reply: reply.as_bytes().into(), has_written })
 }
 
-/// Returns a primary with one backup that has acknowledged nothing yet.
+/// Returns a primary with one replica, which has acknowledged nothing yet.
 fn primary() -> Host {
     let (mut host, link) = crate::reads::unleased();
     host.echo(link);
@@ -78,7 +78,7 @@ fn an_update_that_is_sent_again_counts_once_r24() {
     host.ask("n", add(5, Some((1, 1))));
     host.ask("n", add(5, Some((1, 1))));
     host.ack(host.out(B));
-    // The sum is no longer known, but that it was stored.
+    // The primary no longer knows the sum, only that it was stored.
     assert!(matches!(host.last_reply(), Some(Reply::Replaced(_))), "{:?}", host.last_reply());
     assert_eq!(stored(&host, slot(0)), Some(b"5".to_vec()));
 }

@@ -1,4 +1,5 @@
-//! The steps of transactions at one primary, and who waits for their locks and votes.
+//! Tests the steps of transactions at one primary, and which requests wait for their locks and
+//! votes.
 
 use std::sync::Arc;
 
@@ -22,7 +23,7 @@ pub fn alone() -> Host {
     Host::new(vec![(slot(0), held(1, ME, &[], None))])
 }
 
-/// Returns a primary with leases, whose replica acknowledges only when it is told to.
+/// Returns a primary with leases. Its replica acknowledges only when the test says so.
 pub fn replicated() -> Host {
     let (mut host, link) = unleased();
     host.echo(link);
@@ -360,8 +361,8 @@ fn a_request_for_locks_waits_only_while_its_coordinator_renews_it_r44() {
     });
 }
 
-/// A script that must run as a transaction if the first field says so, and else writes its key. The
-/// second says whether this is a retry.
+/// A script that must run as a transaction if the first field is true, and otherwise writes its
+/// key. The second field says whether this is a retry.
 #[derive(Debug)]
 struct Script(bool, bool);
 
@@ -444,7 +445,8 @@ fn a_put_does_not_overtake_a_script_that_was_sent_away_in_a_slow_step_r46() {
         let Ask::Put { request, .. } = &mut behind else { unreachable!() };
         *request = Some((7, 129));
         assert_eq!(host.ask("k", behind.clone()), Some(Reply::Refused(Refusal::Stopped)));
-        // A try whose reply was lost comes again with the same number, and must not be refused for ever.
+        // A try whose reply was lost is repeated with the same number, and must not be refused
+        // forever.
         host.wait(ms(200));
         host.ask("k", behind);
         assert!(matches!(get(&mut host), Some(Reply::Value(Some(_)))));
@@ -482,14 +484,15 @@ fn a_slot_keeps_1024_votes_and_as_many_commits_and_not_one_more() {
     }
 }
 
-/// Checks that a value survives its bytes, and that no other bytes near them make the decoder panic.
+/// Checks that a value survives encoding and decoding, and that no similar bytes make the decoder
+/// panic.
 fn assert_decoded<T: Wire + PartialEq + std::fmt::Debug>(value: T) {
     let bytes = value.to_bytes();
     assert_eq!(T::from_bytes(&bytes), Some(value));
     assert_eq!(T::from_bytes(&[&bytes[..], &[0]].concat()), None);
     for at in 0..bytes.len() {
         assert_eq!(T::from_bytes(&bytes[..at]), None, "cut at {at}");
-        // The longest numbers stand for lengths and counts that must not be allocated.
+        // The largest numbers test lengths and counts for which no memory must be allocated.
         let huge = [u64::MAX, 1 << 40].map(|number| number.to_bytes());
         for other in (0..=u8::MAX).map(|byte| vec![byte]).chain(huge) {
             let decoded = T::from_bytes(&[&bytes[..at], &other, &bytes[at + 1..]].concat());

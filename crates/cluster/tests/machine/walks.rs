@@ -1,4 +1,5 @@
-//! Transfers to learners that are broken off, or cannot go on, and a server that must not say that it lives.
+//! Tests transfers to learners that are interrupted or cannot continue, and a server that must not
+//! report itself as alive.
 
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use crate::host::{B, C, Host, ME, held, record, slot};
 
 const OPEN: SlotMessage = SlotMessage::Open { commit: Lsn(0), is_learner: true, above: Lsn(0) };
 
-/// Returns up to where the learner states that it has been sent everything.
+/// Returns the LSN up to which the learner reports that it has received everything.
 fn stated(host: &mut Host, link: Link, epoch: u32) -> Lsn {
     host.sent();
     host.tell(link, epoch, OPEN);
@@ -147,7 +148,7 @@ fn no_beacon_is_sent_and_nobody_accused_while_no_connection_is_taken_r16() {
 #[test]
 fn the_copy_of_a_large_slot_fills_its_window_and_tells_the_ecs_of_its_progress_r109() {
     const CHUNK_LEN: usize = 64 << 10;
-    // The window is what the rate sends in a fiftieth of a second.
+    // The window holds as many bytes as the move rate allows in a fiftieth of a second.
     for (slot_len, on_way_count) in [(1 << 20, 1), ((1 << 20) + 1, 4)] {
         let config = Config { move_rate: 50 * 4 * CHUNK_LEN as u64, ..Config::default() };
         let mut host =

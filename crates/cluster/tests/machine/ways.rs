@@ -1,4 +1,5 @@
-//! The choice of a way, the validation of a read, and what a grant tells (R87 to R90).
+//! Tests the choice of an execution path, the validation of a read, and the contents of a lock
+//! grant (R87 to R90).
 
 use cluster::router::Settings;
 use cluster::txn::{Answer, Grant, Step, Wire as _};
@@ -84,7 +85,7 @@ fn a_read_of_two_keys_counts_only_if_neither_has_changed_r87() {
     });
 }
 
-/// Locks a key for a moment, and returns what has come with the lock.
+/// Locks and releases a key, and returns the grant that came with the lock.
 fn grant_of(host: &mut Host, key: &str) -> Grant {
     let answer = ask(host, lock(9, key)).unwrap();
     ask(host, Step::Resolve(name(9), false));

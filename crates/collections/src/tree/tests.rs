@@ -1,4 +1,5 @@
-//! The tree against the standard collections, and what its operations cost.
+//! Compares the tree with the standard library's collections, and checks the cost of its
+//! operations.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -82,7 +83,7 @@ impl Stored {
 
 fn bytes(rng: &mut Rng) -> Vec<u8> {
     let len = if rng.u8(..20) == 0 { rng.usize(..300) } else { rng.usize(..6) };
-    // Long keys share their beginnings.
+    // Long keys have a common prefix.
     (0..len).map(|at| if len - at > 4 { 7 } else { rng.u8(..6) }).collect()
 }
 
@@ -265,7 +266,7 @@ fn a_large_element_is_not_written_again_for_its_neighbours() {
 
 #[test]
 fn a_count_and_a_leaf_change_in_place_unless_another_command_reads_the_node() {
-    // No other test's pages have the same places in the cache of nodes.
+    // This id keeps the pages apart from those of other tests in the node cache.
     let stored = Stored { id: 1500, ..list_of(2005, &[0; 100]) };
     stored.with(|tree| {
         let shared = tree.root.clone();
@@ -292,7 +293,7 @@ fn the_next_command_decodes_its_leaf_in_the_memory_of_the_last_one() {
         })
     };
     let first = address_at(0);
-    // These would take that memory, if it had been freed.
+    // These allocations would reuse that memory, if it had been freed.
     let _others: Vec<_> = (1000..1040).map(Vec::<u8>::with_capacity).collect();
     assert_eq!(address_at(50), first);
 }

@@ -1,18 +1,18 @@
-//! Plans of rounds, from given reports.
+//! Tests the plans that the planner makes for a round from given reports.
 
 use bitcask::{Lsn, Sampled};
 
 use super::*;
 use crate::{Holdings, Rule, Space};
 
-/// Database 0 is protected, and all others have this rule.
+/// Returns rules that protect database 0, and give all other databases this limit and policy.
 fn rules(len_max: u64, policy: Policy) -> Rules {
     let protected = Pool { databases: Databases(1), rule: Rule::default() };
     let others = Pool { databases: Databases(!1), rule: Rule { len_max, policy } };
     Rules { pools: vec![protected, others], ..Rules::default() }
 }
 
-/// Returns keys of 100 bytes in databases 0 and 1. None expires.
+/// Returns the amounts for these numbers of 100-byte keys in databases 0 and 1. No key expires.
 fn amounts(key_counts: [u64; 2]) -> Amounts {
     let mut amounts = Amounts::default();
     for (amount, count) in amounts.0.iter_mut().zip(key_counts) {
@@ -195,7 +195,7 @@ fn an_application_over_its_share_at_any_server_is_refused_or_evicted_r123() {
     assert_eq!((lens(&plan), plan.admissions.refused.0), (vec![200], 0b01));
     assert_eq!(plan.tasks[0].pool.databases, Databases(0b10));
 
-    // A silent server cannot say that it has space again.
+    // A server that does not report cannot announce that it has free space again.
     let plan = planner.step(0, &rules, own, vec![], &[1, 2, 3]);
     assert_eq!((lens(&plan), plan.admissions.refused.0), (vec![], 0));
 }

@@ -1,4 +1,4 @@
-//! When a server delays the sync of relaxed records, and what ends the delay (R170).
+//! Tests when a server delays the sync of relaxed records, and what ends the delay (R170).
 
 use cluster::history::{MomentId, Request};
 use cluster::{Action, Ask, Durability, Event, Link, Message, OpId, SlotMessage, Storage as _};

@@ -1,4 +1,4 @@
-//! When a primary answers a relaxed write before its commit (R139 to R146).
+//! Tests when a primary answers a relaxed write before the write commits (R139 to R146).
 
 use cluster::history::{Answer, MomentId, Reply as HistoryReply, Request, Take};
 use cluster::txn::Step;
@@ -14,7 +14,7 @@ use crate::votes::{lock, name, replicated, take, vote};
 
 const TAKE: Take = Take { id: MomentId(1), recorder: None, pause_max_ms: 50 };
 
-/// Returns a primary that syncs only when it is told to, and the connection to its replica.
+/// Returns a primary that syncs only when the test says so, and the connection to its replica.
 pub fn unsynced() -> (Host, Link) {
     let mut host = replicated();
     let link = host.out(B);
@@ -23,7 +23,7 @@ pub fn unsynced() -> (Host, Link) {
     (host, link)
 }
 
-/// A client sends a relaxed put, which the primary's kernel gets at once.
+/// Sends a relaxed put as a client. The primary writes the record to the kernel at once.
 pub fn write(host: &mut Host) -> OpId {
     let op = OpId(1000 + host.storage.appended().0);
     host.step(Event::of_client(op, slot(0), (*b"k").into(), put(b"v"), Durability::Relaxed(0)));
@@ -106,7 +106,7 @@ fn a_learner_joins_only_when_it_has_every_write_that_was_answered_r142() {
         let (mut host, link) = primary();
         host.syncs = false;
         let mut is_counted = false;
-        // The learner has all that is committed, and never the last write that was answered.
+        // The learner has every committed record, but never the last write that was answered.
         let after = promoted_after(&mut host, |host| {
             Heard::of(C).both(host);
             if is_counted {

@@ -1,4 +1,5 @@
-//! A compaction shortens the tombstones' age, but never the wait for those who need them (R188).
+//! Tests that a compaction shortens the minimum age of tombstones, but still waits for the servers
+//! that need them (R188).
 
 use std::time::Duration;
 
@@ -30,7 +31,7 @@ fn only_member() -> Host {
     host
 }
 
-/// Hurries for a third of the usual age, and returns the floor.
+/// Hurries the tombstone floor for a third of the usual minimum age, and returns the floor.
 fn hurried_floor(host: &mut Host, replicas: &[ServerId]) -> Lsn {
     let links: Vec<_> = replicas.iter().map(|replica| host.out(*replica)).collect();
     let peers: Vec<_> = replicas.iter().map(|replica| host.greet(*replica)).collect();

@@ -1,4 +1,5 @@
-//! The locks of listings at one primary, and the order of a coordinator's steps (R193).
+//! Tests the locks that key listings take at one primary, and the order of a coordinator's steps
+//! (R193).
 
 use std::sync::Arc;
 

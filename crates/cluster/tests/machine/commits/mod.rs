@@ -1,4 +1,5 @@
-//! How backups learn what is committed, how commits pause for a moment, and which replies come first.
+//! Tests how replicas learn what is committed, how commits pause for a restore point, and which
+//! replies come first.
 
 mod delayed_syncs;
 mod early_replies;
@@ -21,7 +22,8 @@ fn point(index: u16, epoch: u32, counter: u64) -> CommitPoint {
     CommitPoint { slot: slot(index), epoch, commit: epoch.lsn(counter) }
 }
 
-/// Returns what the primary said of commit points, those of single slots first, and forgets all else.
+/// Returns the commit points that the primary has sent: first those sent for single slots, then
+/// those sent together. Discards all other messages.
 fn told(host: &mut Host) -> (Vec<SlotId>, Vec<Vec<CommitPoint>>) {
     let (mut single, mut together) = (Vec::new(), Vec::new());
     for action in std::mem::take(&mut host.actions) {
@@ -82,7 +84,7 @@ fn commit_points_do_not_overtake_the_records_that_wait_for_a_map_r9() {
     host.change(vec![], vec![(slot(1), held(2, B, &[ME], None))]);
     assert_eq!(host.storage.commit_point(slot(0)), Epoch(1).lsn(1));
     assert!(host.storage.newest(slot(0), b"k").is_some(), "it is published");
-    // Those of an epoch that is over are left aside, and what makes no sense ends the connection.
+    // Commit points of a past epoch are ignored, and invalid ones close the connection.
     host.step(prepare(0, 1));
     host.change(vec![], vec![(slot(0), held(3, B, &[ME], None))]);
     host.step(Event::Received(link, Message::Commits(vec![point(0, 1, 9)])));
@@ -93,12 +95,13 @@ fn commit_points_do_not_overtake_the_records_that_wait_for_a_map_r9() {
     assert_eq!(host.actions, [Action::Close(link)]);
 }
 
-/// Has a slot with these backups commit one record, and returns the tombstone floor that they were told after so many ages.
+/// Commits one record in a slot with these replicas. Returns the tombstone floor that they have
+/// been sent after `age_count` times the minimum age of tombstones.
 fn floor_told(backups: &[ServerId], age_count: u32) -> Lsn {
     floor_told_after(backups, age_count, |_| {})
 }
 
-/// The same, with something that happens after the commit.
+/// Like `floor_told`, but calls `then` after the commit.
 fn floor_told_after(backups: &[ServerId], age_count: u32, then: fn(&mut Host)) -> Lsn {
     let age = Duration::from_secs(60);
     let config = Config { tombstone_age: age, ..Config::default() };

@@ -1,4 +1,4 @@
-//! Moments, and what a primary does for a recorder (R128, R132, R133).
+//! Tests restore points, and what a primary does for a recorder (R128, R132, R133).
 
 use std::time::Duration;
 
@@ -142,7 +142,7 @@ fn a_standalone_server_refuses_the_chain_of_another_incarnation_r133() {
     assert_holds_unless_planted("a chain that goes on after a standalone server's restart", || {
         let mut host = alone(Config { is_standalone: true, ..Config::default() });
         let own = host.machine.history_source(CLUSTER).unwrap();
-        // The host's process has drawn the number 9.
+        // The host's process has drawn the random number 9.
         let [of_own, of_other] = [9, 8].map(|life| {
             let source = SourceId { life, ..own };
             let read = Read { source, moment: None, left_out: 0, len_max: 1, ranges: Vec::new() };
@@ -219,7 +219,7 @@ fn a_position_from_before_a_loss_or_of_another_cluster_is_refused_r133() {
 
 #[test]
 fn a_position_beyond_the_log_of_a_restarted_primary_is_refused_r133() {
-    // The ECS has noted no loss, and the disk has the records up to 1.2.
+    // The ECS has recorded no loss, and the disk holds the records up to 1.2.
     let (mut host, _) = crate::repairs::replica(held(1, B, &[ME], None));
     host.restart_as_image(vec![(slot(0), Slot { term: Epoch(3), ..held(3, ME, &[], None) })]);
     host.wait(ms(20));

@@ -1,4 +1,4 @@
-//! Which writes of a slot share an atomic batch, and when it is sealed (R197, R198).
+//! Tests which writes of a slot share an atomic batch, and when the batch is sealed (R197, R198).
 
 use std::sync::Arc;
 
@@ -61,7 +61,7 @@ fn blind_put(value: &[u8], deadline: Option<Deadline>) -> Ask {
     Ask::BlindPut { value: value.into(), deadline, request: None }
 }
 
-/// Does what a host does when it has no more operations.
+/// Seals the batch that is due, as a host does when it has no more operations.
 fn end_turn(host: &mut Host) {
     if host.machine.has_due_batch() {
         host.step(Event::SealDue);
@@ -81,7 +81,7 @@ fn text_of(host: &Host, op: OpId) -> Option<String> {
     Some(String::from_utf8(reply.to_vec()).unwrap())
 }
 
-/// Returns how many records each message to the replica has had.
+/// Returns the number of records in each message to the replica.
 fn sent_counts(host: &mut Host) -> Vec<usize> {
     let count_of = |message| match message {
         SlotMessage::Prepare { .. } => Some(1),
@@ -166,7 +166,8 @@ fn each_client_of_a_batch_is_remembered_although_all_write_one_key_r197() {
     let defects = ["a client left without an entry", "a request executed again in its open batch"];
     assert_caught(&defects, || {
         let mut host = replicated();
-        // The third client repeats its request while the batch is open, and then all do.
+        // The third client repeats its request while the batch is open, and then all clients repeat
+        // theirs.
         for client in [1, 2, 3, 3, 1, 2, 3] {
             send(&mut host, Shared::Add(1), Some((client, 1)));
         }

@@ -1,4 +1,5 @@
-//! A copy that loses against another history is set aside before it goes, and no other copy is (R103).
+//! Tests that a copy is set aside before it is dropped if it loses against another history, and in
+//! no other case (R103).
 
 use cluster::{
     Action, CopyState, Epoch, Event, Level, Lsn, Mark, Marks, Slot, SlotMessage, Storage as _, Wait,

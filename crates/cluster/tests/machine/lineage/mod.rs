@@ -1,4 +1,5 @@
-//! Old images and marked copies, in orders that whole clusters rarely meet (R100 to R103).
+//! Tests old disk images and marked copies, in orders of events that simulated clusters rarely
+//! reach (R100 to R103).
 
 mod aside;
 mod standings;
@@ -22,7 +23,7 @@ fn marked(state: CopyState) -> Slot {
     Slot { marks: Marks { copies: vec![mark], ..Marks::NONE }, ..held(2, B, &[C], None) }
 }
 
-/// Returns the only replica of `B` after a restart, before it has heard `B`.
+/// Returns the only replica of `B` after a restart, before it has heard from `B`.
 fn restarted_replica() -> Host {
     restarted(held(1, B, &[ME], None), |_| {})
 }
@@ -66,7 +67,8 @@ fn a_restarted_replica_that_its_primary_has_accepted_takes_over_at_once_p8() {
     assert!(has_deposed(&host));
 }
 
-/// Returns whether this server keeps a copy with this mark, which the ring does not ask for.
+/// Returns whether this server keeps a copy with this mark, although the ring does not assign the
+/// slot to it.
 fn keeps_surplus_copy(state: CopyState) -> bool {
     let (mut host, _) = replica(held(1, B, &[ME, C], None));
     let ring = Ring::from_tokens(4, [(slot(1), B), (slot(3), C)]).unwrap();
@@ -82,7 +84,8 @@ fn a_marked_copy_stays_although_the_ring_does_not_ask_for_it_r101() {
     assert_holds_unless_planted(defect, || keeps_surplus_copy(CopyState::Absent));
 }
 
-/// Returns whether `B` must begin anew as a learner, after a history was replaced in epoch 3.
+/// Returns whether `B` must start from scratch as a learner, after a history was replaced in
+/// epoch 3.
 fn begins_anew(copies: Vec<Mark>, state: State) -> bool {
     let (mut host, _) = replica(held(1, B, &[ME], None));
     let marks = Marks { copies, replaced_in: Epoch(3), ..Marks::NONE };
@@ -90,7 +93,7 @@ fn begins_anew(copies: Vec<Mark>, state: State) -> bool {
     host.change(vec![], vec![(slot(0), listed)]);
     host.wait(Duration::from_millis(50));
     host.tell(host.out(B), 4, SlotMessage::State(State { is_last: true, ..state }));
-    // Before a copy with records is dropped, the primary reads its own through (R80).
+    // Before a copy with records is dropped, the primary reads all of its own copy (R80).
     let reads_own_copy = |it: &Action| matches!(it, Action::ReadPage(page) if page.peer == ME);
     host.actions.iter().any(reads_own_copy) || host.sent().contains(&SlotMessage::Fresh)
 }
@@ -142,7 +145,7 @@ pub fn catching_up() -> Host {
     host
 }
 
-/// Returns `listed` in the term of its epoch, with a mark that its primary has had checked.
+/// Returns `listed` with a term that begins in its epoch, and with `mark` checked in that epoch.
 fn checked(listed: Slot, mark: Mark) -> Slot {
     let log_end = Epoch(1).lsn(2);
     let mark = Mark { checked_in: listed.epoch, log_end, log_term: listed.epoch, ..mark };
@@ -191,7 +194,8 @@ fn an_unfinished_image_logs_its_wait_also_if_the_rejoin_grace_is_short_r101() {
     assert!(host.actions.contains(&Action::Notice(Notice::Unfinished(1))));
 }
 
-/// Returns an unfinished image that is the primary, and has had the report of its replica `B`.
+/// Returns a primary that has started on an image of an unfinished copy, and has received the
+/// report of its replica `B`.
 fn unfinished_primary() -> Host {
     let mut host = catching_up();
     host.restart_as_image(vec![(slot(0), Slot { term: Epoch(5), ..held(5, ME, &[B], None) })]);
@@ -271,7 +275,7 @@ fn has_given_way(host: &Host) -> bool {
     host.asked().iter().any(|change| matches!(change, Change::GiveWay { .. }))
 }
 
-/// Returns the mark of a whole copy with committed records beyond the record 1.`counter`.
+/// Returns the mark of a complete copy with committed records beyond the record 1.`counter`.
 fn ahead_of(server: ServerId, counter: u64) -> Mark {
     let log_end = Epoch(1).lsn(counter);
     Mark { checked_in: Epoch(2), log_end, ..Mark::new(server, CopyState::Ahead) }
@@ -349,8 +353,8 @@ fn a_slot_s_first_record_is_never_stored_without_a_commit_point_r100() {
         let begin = SlotMessage::Commit { commit, floor, request_floor: floor, has_reads: true };
         host.tell(link, 1, begin);
         host.tell(link, 1, SlotMessage::Prepare { commit: None, record: record(1, 1, "a", 9) });
-        // A crash may or may not take back a commit point that was only set. Setting it again changes
-        // only the disk's random numbers.
+        // A crash may or may not undo a commit point that was set but not synced. Setting it again
+        // changes only the simulated disk's random numbers.
         (0..20).all(|draw_count| {
             let mut disk = host.storage.inner.clone();
             (0..draw_count).for_each(|_| disk.set_commit_point(slot(0), commit));
@@ -428,7 +432,7 @@ fn pending_records_up_to_the_tombstone_floor_are_named_as_committed_r100() {
         let (mut host, link) = replica(held(1, B, &[ME], None));
         let last = record(1, 3, "c", 9);
         host.tell(link, 1, SlotMessage::Prepare { commit: None, record: last.clone() });
-        // A crash has taken back the commit point, and left the floor.
+        // A crash has undone the commit point, but kept the tombstone floor.
         host.storage.raise_tombstone_floors(&[(slot(0), last.lsn)]);
         let open = SlotMessage::Open { commit: Epoch(1).lsn(2), is_learner: false, above: Lsn(0) };
         host.tell(link, 1, open);
@@ -441,7 +445,7 @@ fn a_primary_begins_no_term_while_its_request_to_give_way_is_open_r101() {
     assert_holds_unless_planted("a term begun while giving way", || {
         let mut host = restarted_replica();
         host.change(vec![], vec![(slot(0), led(3, &[], vec![ahead_of(B, 2)]))]);
-        // The ECS does not answer for longer than the rejoin grace.
+        // The ECS does not answer for longer than the rejoin timeout.
         for _ in 0..130 {
             host.hear_ecs();
             host.wait(Duration::from_millis(100));

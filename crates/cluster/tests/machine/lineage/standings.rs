@@ -1,4 +1,5 @@
-//! A server tells an image from the middle of a copy from a whole one, and says why it waits (R101).
+//! Tests that a server distinguishes an image of an unfinished copy from a complete copy, and
+//! reports why it waits (R101).
 
 use std::time::Duration;
 
@@ -25,8 +26,8 @@ fn alone(log_end: Lsn) -> Slot {
     listed
 }
 
-/// Makes this server the learner of `B` in epoch 3, in the term that began in epoch 1. It is sent the
-/// commit point `completed_at`, if there is one, and the new record 3.1.
+/// Makes this server the learner of `B` in epoch 3, in the term that began in epoch 1. The learner
+/// receives the commit point `completed_at`, if there is one, and the new record 3.1.
 fn learn(host: &mut Host, completed_at: Option<Lsn>) {
     host.change(vec![], vec![(slot(0), Slot { term: Epoch(1), ..held(3, B, &[], Some(ME)) })]);
     let link = host.greet(B);
@@ -77,10 +78,11 @@ fn an_image_of_a_catch_up_with_the_same_primary_waits_for_the_whole_copy_r101() 
     });
 }
 
-/// Releases below level 8 stored nothing by which a finished copy differs from an unfinished one.
+/// Releases below format level 8 stored nothing that distinguishes a finished copy from an
+/// unfinished one.
 #[test]
 fn a_learners_copy_needs_the_proof_of_its_log_only_in_a_folder_of_level_8_or_later_r101() {
-    // The pending record counts as part of the log only if the copy passes for finished.
+    // The pending record counts as part of the log only if the copy is taken to be finished.
     for (level, log_end, wait) in [
         (Level(7), Epoch(3).lsn(1), None),
         (Level::VERDICTS, Epoch(1).lsn(2), Some(Wait::WholeCopy)),
@@ -113,7 +115,7 @@ fn the_pending_records_of_a_server_that_its_folder_lists_as_a_learner_prove_noth
     assert_holds_unless_planted("an image of an unfinished copy taken for whole", || {
         let (mut host, _) = replica(held(1, B, &[ME], None));
         learn(&mut host, Some(Epoch(1).lsn(2)));
-        // Its connection broke before its promotion, and it was catching up again.
+        // The learner's connection broke before its promotion, and it was catching up again.
         let last = record(3, 5, "d", 9);
         let link = host.greet(B);
         host.tell(link, 3, SlotMessage::Prepare { commit: None, record: last.clone() });

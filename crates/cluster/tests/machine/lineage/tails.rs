@@ -1,5 +1,5 @@
-//! A returning copy's last pending records are set aside, and take effect only if the slot has
-//! refused all writes since (R180, R181).
+//! Tests that the last pending records of a returning copy are set aside. They take effect only if
+//! the slot has refused all writes in the meantime (R180, R181).
 
 use cluster::txn::FIRST_VOTE;
 use cluster::{
@@ -65,7 +65,7 @@ fn a_longer_tail_raises_no_alarm_after_another_tail_has_taken_over_r181() {
     assert_eq!(reports_when_set_aside(host), [CopyReport::Tail(Epoch(1))]);
 }
 
-/// Returns the slot in the term 5 of this server, with the copy of `B` unchecked.
+/// Returns the slot with this server as its primary in term 5, and with the copy of `B` unchecked.
 fn alone() -> Slot {
     checked(held(5, ME, &[], None), Mark::new(B, CopyState::Unchecked))
 }
@@ -73,7 +73,7 @@ fn alone() -> Slot {
 /// Lets a restarted primary serve alone, and refuse writes for lack of a second copy.
 fn refuse_writes(mut host: Host) -> Host {
     host.change_needing_two_copies(vec![(slot(0), alone())]);
-    // The answers of this host's ECS would end the need for two copies.
+    // If this host's ECS answered, the slot would no longer need two copies.
     for _ in 0..110 {
         host.hear_ecs();
         host.wait(std::time::Duration::from_millis(100));
@@ -83,7 +83,8 @@ fn refuse_writes(mut host: Host) -> Host {
     host
 }
 
-/// Has `B` offer a tail of epoch 1. Returns whether the primary gives way, rather than declines.
+/// Lets `B` offer a tail of epoch 1. Returns whether the primary gives way to `B`, instead of
+/// declining the tail.
 fn gives_way_to_tail(mut host: Host) -> bool {
     let mut listed = Slot { epoch: Epoch(7), ..alone() };
     listed.marks.copies[0].tail_in = Epoch(1);
@@ -126,7 +127,7 @@ fn a_primary_declines_a_tail_whose_writes_it_may_have_reported_as_failed_r181() 
         !gives_way_to_tail(refuse_writes(host))
     });
     assert_holds_unless_planted(defect, || {
-        // A database was found empty, and has got another form.
+        // A database was found empty, and its placement has changed.
         let mut host = restarted_replica();
         host.change_forms(Forms { change_count: 1, ..Forms::default() });
         !gives_way_to_tail(refuse_writes(host))

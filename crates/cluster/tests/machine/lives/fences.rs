@@ -1,4 +1,5 @@
-//! The fence at one server: whom it admits, what it confirms, and what becomes of a late commit.
+//! Tests the fence at one server: which requests it admits, what it confirms, and what happens to a
+//! late commit.
 
 use std::time::Duration;
 

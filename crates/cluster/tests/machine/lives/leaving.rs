@@ -1,4 +1,5 @@
-//! A server that a signal tells to leave: when it asks the ECS, and when it stays (R149).
+//! Tests a server that receives the signal to leave: when it asks the ECS, and when it stays
+//! (R149).
 
 use std::time::Duration;
 
@@ -6,7 +7,7 @@ use cluster::{Action, Change, Config, Event, LeaveObstacle, ServerInfo, Standing
 
 use crate::host::{B, C, Host, ME, held, info, slot};
 
-/// Returns one of three servers, in a cluster that keeps so many copies.
+/// Returns one of three servers, in a cluster with this replica count.
 fn one_of_three(replica_count: usize) -> Host {
     let slots = vec![(slot(0), held(1, B, &[ME], None))];
     let mut host = Host::with_replicas(replica_count, Config::default(), Standing::Serving, slots);
@@ -31,7 +32,7 @@ fn requests(host: &Host) -> Vec<&[Change]> {
     all.filter(|it| it.contains(&Change::Leave) || it.contains(&Change::Stop)).collect()
 }
 
-/// Lets time pass in which the ECS answers, and changes nothing.
+/// Lets time pass. The ECS answers requests, but changes nothing.
 fn wait_answered(host: &mut Host, ms: u64) {
     for _ in 0..ms / 10 {
         host.wait(Duration::from_millis(10));

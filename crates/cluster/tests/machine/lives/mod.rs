@@ -1,4 +1,4 @@
-//! Lives of servers: who is leaving, who is new, who is not known, and what they report to the ECS.
+//! Tests servers that are leaving, new or unknown, and what they report to the ECS.
 
 mod fences;
 mod leaving;
@@ -74,7 +74,8 @@ fn a_server_says_that_it_lives_each_second_and_of_a_thousand_each_ten() {
     }
 }
 
-/// Returns the connections asked for since, with where they lead, and those that were closed.
+/// Returns the addresses of the connections requested since the last call, and the number of
+/// connections that were closed.
 fn connections(host: &mut Host) -> (Vec<String>, usize) {
     let actions = std::mem::take(&mut host.actions);
     let closed = actions.iter().filter(|a| matches!(a, Action::Close(Link::Out(..)))).count();
@@ -122,14 +123,14 @@ fn slots_that_come_and_go_together_cost_one_sync() {
     assert_eq!(host.storage.calls, [("create", 4)]);
     host.change(vec![], all(2, ME, &[]));
     assert_eq!(host.storage.calls.len(), 1, "they are here");
-    // The ring says that B and C hold everything.
+    // The ring assigns all slots to B and C.
     let ring = hashring::Ring::from_tokens(4, [(slot(1), B), (slot(3), C)]).unwrap();
     host.change_ring(ring, all(3, B, &[C]));
     host.wait(Duration::from_secs(1));
     assert_eq!(host.storage.calls, [("create", 4), ("drop", 4)]);
 }
 
-/// Returns the loads that were told since.
+/// Returns the slot loads that were reported since the last call.
 fn loads(host: &mut Host) -> Vec<Vec<(SlotId, SlotLoad)>> {
     let told = std::mem::take(&mut host.actions).into_iter().filter_map(|action| match action {
         Action::ToEcs(ToEcs::Request { loads, .. }) => Some(loads),
@@ -213,7 +214,7 @@ fn take_reports(host: &mut Host) -> Vec<Vec<Wait>> {
 
 #[test]
 fn a_wait_is_reported_once_on_each_connection_and_its_end_too_r114() {
-    // The restarted replica does not hear its primary.
+    // The restarted replica does not hear from its primary.
     let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
     host.restart();
     host.step(Event::FromEcs(FromEcs::RejoinGrace(Duration::from_secs(600))));

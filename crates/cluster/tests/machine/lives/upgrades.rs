@@ -1,4 +1,4 @@
-//! A server whose ECS or folder has a lower format level (R155).
+//! Tests a server whose ECS or data folder has a lower format level (R155).
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use cluster::{
 
 use crate::host::{B, Host, ME, held, put, slot};
 
-/// Returns a map as a cluster of this level has it.
+/// Returns `map` as a cluster of this format level would store it.
 fn at_level(map: &Map, level: Level) -> Map {
     let mut old = Map::new(map.slot_count(), map.replica_count());
     old.apply(&Delta { level, ..map.since(Version(0)) }).unwrap();
