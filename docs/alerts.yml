@@ -164,7 +164,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value }} copies of slots wait for room"
+          summary: "{{ $value }} copies of slots wait for free space"
           description: >-
             `kvclient cluster status` names the server and the slots. Free space there, give it a larger disk or more memory,
             or delete keys.
@@ -281,7 +281,7 @@ groups:
           description: >-
             Look at the output of the job that makes the backups, and run it again.
 
-      # In a cluster the server with the newest moment counts. Each standalone server has its own history.
+      # In a cluster the server with the newest restore point counts. Each standalone server has its own history.
       - alert: RingcaskHistoryOld
         expr: >-
           min without (instance) (ringcask_history_age_seconds unless ringcask_standalone == 1) > 300
@@ -289,7 +289,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "the history has had no new moment for {{ $value | humanizeDuration }}"
+          summary: "the history has had no new restore point for {{ $value | humanizeDuration }}"
           description: >-
             Start the recorder, `kvclient backup --follow`, or read its log: it may lack space, or be
             reading a base. If you have stopped it for good, run `kvclient backup --end-history`.
@@ -337,7 +337,7 @@ groups:
         annotations:
           summary: "a chain of the history ended {{ $value | humanizeDuration }} ago"
           description: >-
-            The recorder has begun another, and its log says why. Older moments stay, but there is a gap
+            The recorder has begun another, and its log says why. Older restore points stay, but there is a gap
             until the new base is complete. `kvclient verify` lists the times. This alert ends after an hour.
 
       - alert: RingcaskDiskSlow
@@ -440,10 +440,10 @@ groups:
           severity: warning
         annotations:
           summary: >-
-            application {{ $labels.application }} has {{ $value | humanizePercentage }} of its share of the {{ $labels.share }}
+            application {{ $labels.application }} has {{ $value | humanizePercentage }} of its quota of the {{ $labels.share }}
             at {{ $labels.instance }}
           description: >-
-            It is refused beyond its share, so that the others go on. Look for a leak in the application, or give the servers more.
+            It is refused beyond its quota, so that the others go on. Look for a leak in the application, or give the servers more.
 
       - alert: RingcaskApplicationErrors
         expr: >-

@@ -75,7 +75,7 @@ fn a_replacement_gets_no_copy_that_its_disk_cannot_hold_until_it_fits_r115() {
     });
     let ask = |words: &[&str]| kvclient(&cluster.servers[0], &[&["cluster"], words].concat());
     let slot = cluster.status().pinned[0].slot;
-    let warning = format!("{address} has no room for slot {slot} (pinned database 1)");
+    let warning = format!("{address} has no space for slot {slot} (pinned database 1)");
     let plan = ask(&["plan", "join", &address.to_string()]).succeeded();
     assert!(plan.stdout.contains(&warning), "{plan:?}");
 

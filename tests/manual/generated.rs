@@ -219,7 +219,7 @@ fn the_pages_of_metrics_are_current() {
 
     let servers = metric_table(&[&standalone, &cluster.servers[0]]);
     let text = format!(
-        "# Metrics of a server\n\nWhat `--metrics-port` shows: the figures of [`info`](info.md) in \
+        "# Metrics of a server\n\nWhat `--metrics-port` shows: the values of [`info`](info.md) in \
          base units, and counts by application. Each `ringcask_database_` metric is of the databases \
          that belong to no application. The duration of a pipelined request is that of its whole batch. \
          [The alerts](../alerts.yml) read the metrics that matter most, and the ECS has \

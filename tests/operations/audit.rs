@@ -51,7 +51,7 @@ fn each_command_of_an_operator_leaves_a_line_with_user_and_address_and_no_key_r1
         ("--app shop backup --to d", "backup pulled of the application shop by user root".into()),
         (
             "backup --to e",
-            "backup pulled of the databases of plain clients and applications by user root".into(),
+            "backup pulled of the shared databases and those of applications by user root".into(),
         ),
         ("backup --confirm", "backup confirmed as saved by user root".into()),
         (&format!("backup {copy}"), format!("backup requested in \"{copy}\" by user root")),

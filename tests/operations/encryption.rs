@@ -150,7 +150,7 @@ fn a_client_that_is_not_let_in_hears_why_and_that_nothing_was_done() {
     for (server, flags, cause) in [
         (&server, "", "requires TLS; connect with --tls-ca"),
         (&server, "--tls-ca certs/ca.pem", "it requires a client certificate"),
-        (&server, "--tls-ca other/ca.pem", "is not from a trusted authority"),
+        (&server, "--tls-ca other/ca.pem", "is not from a trusted certificate authority"),
         (&server, &OURS.replace("certs/client", "other/client"), "does not accept our certificate"),
         (&server, &format!("{OURS} --tls-name other.test"), "not valid for name"),
         (&server, &format!("{OURS} --tls-name ring.test"), "required; log in with --user"),

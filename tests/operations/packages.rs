@@ -97,7 +97,7 @@ run 'dpkg --verify ringcask'
 
 /// The recorder's service keeps a history that only its owner reads.
 const RECORDED: &str = r#"
-run 'until kvclient cluster status | grep "newest moment is"; do sleep 0.2; done'
+run 'until kvclient cluster status | grep "newest restore point is"; do sleep 0.2; done'
 run 'sudo kvclient verify /var/lib/ringcask-history' 'no damage'
 same 'owner and mode of a base' "$(stat -c '%U %a' /var/lib/ringcask-history/*.base | sort -u)" 'ringcask 600'
 "#;

@@ -190,8 +190,9 @@ fn the_page_shows_the_keys_of_each_database_the_last_backup_and_the_history() {
         .wait_until(&format!("{data} === 'Database 0: 3 keysDatabase 15: 1 keyLast backup: none'"));
 
     report_history(&cluster.servers[0], now_ms() - 3 * 3_600_000, None);
-    browser
-        .wait_until(&format!("{data}.endsWith('1 keyHistory: the newest moment is 3 hours old')"));
+    browser.wait_until(&format!(
+        "{data}.endsWith('1 keyHistory: the newest restore point is 3 hours old')"
+    ));
     kvclient(&cluster.servers[0], &["backup", "--to", "/dev/null"]).succeeded();
     browser.wait_until(&format!(r"/Last backup: \w+ \d+, \d+(?!.*without)/.test({data})"));
     browser.wait_until("document.querySelector('#warnings').textContent.includes('--end-history')");

@@ -68,7 +68,11 @@ fn wrong_usage_exits_with_2_and_says_what_is_wrong() {
         (&["kvserver"], &["--sync", "sometimes"], "always, never or interval=MS"),
         (&["kvserver"], &["-b", "somewhere"], "somewhere"),
         (&["kvserver"], &["--standby"], "--bootstrap"),
-        (&["kvserver"], &["-b", "127.0.0.1:1", "--grace-ms", "849"], "the grace must be at least"),
+        (
+            &["kvserver"],
+            &["-b", "127.0.0.1:1", "--grace-ms", "849"],
+            "(--grace-ms) must be at least",
+        ),
     ] {
         for program in programs {
             let ended = run_with(program, arguments);

@@ -86,14 +86,14 @@ done
 sleep 2
 kill $recorder && wait $recorder
 run 'kvclient verify past'
-run 'kvclient cluster status' "the history's newest moment is"
+run 'kvclient cluster status' "the history's newest restore point is"
 run 'kvclient backup --end-history' 'no longer watch'
 # In this zone it is 14:03 now.
 zone=$(date -u -d "@$(($(date +%s) - 14 * 3600 - 3 * 60))" +LOCAL+%T)
 TZ=$zone run 'kvclient restore past --at 14:03 --app mail --as mail-old' 'mail-old is ready'
 run 'kvclient --app mail-old keys' job
 run 'kvclient app remove mail-old --yes'
-run 'kvclient restore past --keep-existing' 'restoring the moment'
+run 'kvclient restore past --keep-existing' 'using the restore point'
 run 'kvclient local down'
 
 echo alice-word | kvclient passwd /etc/ringcask/users alice read write admin

@@ -69,7 +69,7 @@ fn a_server_serves_starts_and_deletes_on_a_disk_without_a_free_byte_and_heals_by
         fs::remove_file(&filler).expect("it is there");
         // Some were taken before it was seen that the disk is full.
         eventually("puts are taken again", || line.ask("put k x") == "put_update k");
-        eventually("the log says it", || server.log().contains("the disk has room again"));
+        eventually("the log says it", || server.log().contains("the disk has free space again"));
         assert_eq!(server.terminate().code(), Some(0));
         server.start_again();
         assert_eq!(server.ask("get k"), "get_success k x");

@@ -134,7 +134,7 @@ pub enum Error {
 impl Error {
     pub(crate) fn after_panic() -> Self {
         let what = "continue after a panic, which is in the log";
-        Self::System { what, cause: io::Error::other("the deciding machine stopped") }
+        Self::System { what, cause: io::Error::other("the coordinator's state machine stopped") }
     }
 }
 

@@ -59,12 +59,12 @@ impl<F: LogFile> Log<F> {
         let mut is_told = false;
         while let Some(why) = self.try_write(write)? {
             if !std::mem::replace(&mut is_told, true) {
-                log::error!("{why}; nothing is decided until there is room");
+                log::error!("{why}; nothing is decided until there is free space");
             }
             thread::park_timeout(FULL_RETRY);
         }
         if is_told {
-            log::info!("{}: there is room again", self.folder.path(journal::LOG).display());
+            log::info!("{}: there is free space again", self.folder.path(journal::LOG).display());
         }
         Ok(self.files.is_long())
     }

@@ -185,7 +185,7 @@ const SLOTS: [OfSlots; 8] = [
     (
         "ringcask_cluster_copies_without_room",
         |status| status.shortages.iter().map(|shortage| shortage.slot_count).sum(),
-        "Copies of slots that are not made, because their server has no room for them.",
+        "Copies of slots that are not made, because their server has no space for them.",
     ),
     (
         "ringcask_cluster_slots_with_one_copy",

@@ -92,8 +92,8 @@ Examples:
                                       both puts, or none
   kvclient export all.jsonl           all keys as text; the name chooses the format, such as .csv or .rdb
   kvclient show jobs --database 1     a key of any type
-  kvclient backup --to all.backup     all data at one moment, in one file
-  kvclient backup --to past --follow  a history; `restore past --at 14:02` brings a moment back
+  kvclient backup --to all.backup     a snapshot of all data, in one file
+  kvclient backup --to past --follow  a history; `restore past --at 14:02` brings that time back
   kvclient cluster status             servers, shares, moves, and whether all copies are there
 ";
 
@@ -182,7 +182,7 @@ pub(crate) enum OneShot {
     Deploy(DeployArgs),
     /// Pull a backup of all data with --to or --remote, keep a history with --follow, or make the server copy its data to a new folder on its own machine.
     Backup {
-        /// Make every server of the cluster do so at one moment, each in a folder inside this one, and write down what is where. Without it, the server must hold all slots.
+        /// Make every server of the cluster copy its part of one snapshot, each in a folder inside this one, and write down what is where. Without it, the server must hold all slots.
         #[arg(long)]
         cluster: bool,
         /// Pull all data, or that of --app, over the network into this file, or with - to standard output. With --follow it names a folder.
@@ -235,7 +235,7 @@ pub(crate) enum OneShot {
         /// Read the backup or the history from a remote, with the secret key in this file from age-keygen.
         #[arg(long, value_name = "KEY_FILE")]
         identity: Option<PathBuf>,
-        /// Of a history, check only the files of the newest moment. From a remote that fetches much less.
+        /// Of a history, check only the files of the newest restore point. From a remote that fetches much less.
         #[arg(long)]
         newest: bool,
         /// The folder, the file of `backup --to`, - for standard input, or a remote such as s3:bucket/history.
@@ -252,7 +252,7 @@ pub(crate) enum OneShot {
     Compare(CompareArgs),
     /// Add a user to a file for `--users`, or change a user's password. Needs no server.
     ///
-    /// It takes the password from RINGCASK_NEW_PASSWORD, asks for it, or reads it from standard input. To change only rights or to remove a user, edit the file.
+    /// It takes the password from RINGCASK_NEW_PASSWORD, asks for it, or reads it from standard input. To change only permissions or to remove a user, edit the file.
     Passwd {
         /// The file of users; created if it does not exist.
         file: PathBuf,

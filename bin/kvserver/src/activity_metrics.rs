@@ -40,7 +40,7 @@ const COUNTERS: [Counter; 7] = [
     (
         ["ringcask_application_refusals_total", "ringcask_database_refusals_total"],
         |it| it.refusals as f64,
-        "Commands and logins that were refused at a limit or a share.",
+        "Commands and logins that were refused at a limit or a quota.",
     ),
     (
         ["ringcask_application_evicted_keys_total", "ringcask_database_evicted_keys_total"],
@@ -128,7 +128,7 @@ fn add_ratios(text: &mut MetricsText, context: &ServerContext, applications: &[A
     }
     text.metric(
         "ringcask_application_share_used_ratio",
-        "What the application holds at this server, as a part of its share.",
+        "What the application holds at this server, as a part of its quota.",
     );
     for application in applications {
         for share in &application.shares {

@@ -70,7 +70,7 @@ pub struct Args {
     #[arg(long, value_name = "MS", default_value = "15000", value_parser = parse_script_time)]
     pub max_script_ms: Duration,
 
-    /// Forces a way of execution, for tests
+    /// Forces an execution path, for tests
     #[arg(long, hide = true, value_enum, default_value_t = BudgetName::Usual)]
     pub budget: BudgetName,
 

@@ -119,7 +119,7 @@ const METRICS: &[Metric] = &[
     plain(
         "history_age_s",
         "ringcask_history_age_seconds",
-        "Age of the history's newest moment that can be restored; before the first, of the history.",
+        "Age of the history's newest usable restore point; before the first, of the history.",
     ),
     plain(
         "history_chain_ended_ago_s",
@@ -131,11 +131,7 @@ const METRICS: &[Metric] = &[
         "ringcask_operations_waiting",
         "Reads and writes that wait for other servers or for the disk.",
     ),
-    plain(
-        "queued_bytes",
-        "ringcask_queued_bytes",
-        "Bytes of requests that wait to be carried out.",
-    ),
+    plain("queued_bytes", "ringcask_queued_bytes", "Bytes of requests that wait to be executed."),
     plain("input_bytes", "ringcask_large_request_bytes", "Memory for large requests that arrive."),
     plain(
         "input_waiting",

@@ -19,7 +19,7 @@ use crate::server_flags::{HEADING, TlsFiles};
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = HEADING)]
 pub struct ClientFlags {
-    /// Use TLS, and trust the authorities in this PEM file
+    /// Use TLS, and trust the certificate authorities in this PEM file
     #[arg(long, value_name = "FILE", env = "RINGCASK_TLS_CA")]
     tls_ca: Option<PathBuf>,
 

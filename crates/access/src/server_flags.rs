@@ -18,7 +18,7 @@ pub struct ServerFlags {
     #[command(flatten)]
     pub files: TlsFiles,
 
-    /// Let in only clients and servers that show a certificate from an authority of --tls-ca
+    /// Let in only clients and servers that show a certificate from a CA of --tls-ca
     #[arg(long, requires_all = ["tls_cert", "tls_ca"])]
     pub tls_client_certs: bool,
 
@@ -46,7 +46,7 @@ pub struct TlsFiles {
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     pub tls_key: Option<PathBuf>,
 
-    /// PEM file with the authorities whose certificates it trusts; needed in a cluster
+    /// PEM file with the certificate authorities whose certificates it trusts; needed in a cluster
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     pub tls_ca: Option<PathBuf>,
 

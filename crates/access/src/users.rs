@@ -49,7 +49,11 @@ impl Users {
         let mut by_name = BTreeMap::from([(CLUSTER_USER.to_owned(), Arc::clone(&self.cluster))]);
         for mut user in users_file::parse(&self.path, &text_file::read(&self.path)?)? {
             if let Some(why) = user.rights.warning() {
-                log::warn!("{}: check the rights of {}: {why}", self.path.display(), user.name);
+                log::warn!(
+                    "{}: check the permissions of {}: {why}",
+                    self.path.display(),
+                    user.name
+                );
             }
             // Keep the old `Password`, which has cached the digest of the correct password.
             if let Some(old) = self.find_same(&user) {

@@ -160,11 +160,14 @@ pub enum ConfigError {
 impl std::fmt::Display for ConfigError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Beacon => {
-                f.write_str("the beacon time must be at most half of each lease, and not zero")
-            }
+            Self::Beacon => f.write_str(
+                "the time between lease renewals must be at most half of each lease, and not zero",
+            ),
             Self::Grace { margin_min } => {
-                write!(f, "the grace must be at least lease + read lease + {margin_min:?}")
+                write!(
+                    f,
+                    "the failure timeout (--grace-ms) must be at least lease + read lease + {margin_min:?}"
+                )
             }
             Self::Silence { margin_min } => {
                 write!(f, "the silence allowed must be at least read lease + {margin_min:?}")

@@ -178,7 +178,7 @@ impl HttpServer {
         let listener = Listener::bind(host, port, config)?.with_tls(tls);
         let address = listener.address();
         if !address.ip().is_loopback() && !checks_clients {
-            log::warn!("everyone who can reach {address} can read the figures there");
+            log::warn!("everyone who can reach {address} can read the metrics there");
         }
         Ok(Self { scheme, address, server: Some(listener.start(Arc::new(HttpService(site)))?) })
     }

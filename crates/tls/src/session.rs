@@ -214,7 +214,7 @@ pub(crate) fn failure(error: rustls::Error) -> io::Error {
 pub(crate) fn in_words(why: &CertificateError) -> String {
     match why {
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            "is not from a trusted authority".to_owned()
+            "is not from a trusted certificate authority".to_owned()
         }
         CertificateError::ExpiredContext { not_after, .. } => {
             Terms::expiry_warning(not_after.as_secs()).unwrap_or_default()

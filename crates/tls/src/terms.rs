@@ -13,7 +13,7 @@ use rustls::{CertificateError, RootCertStore};
 
 /// The message that says why a process cannot use a CA certificate as its own, and how to make a
 /// usable one.
-pub(crate) const IS_AUTHORITY: &str = "is marked as an authority's (CA:TRUE), as `openssl req -x509` does by default, \
+pub(crate) const IS_AUTHORITY: &str = "is marked as a certificate authority's (CA:TRUE), as `openssl req -x509` does by default, \
     and Ringcask's programs refuse that; make it with -addext basicConstraints=critical,CA:FALSE, or with `kvclient local certs`";
 
 const DAY_S: u64 = 24 * 60 * 60;

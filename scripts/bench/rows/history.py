@@ -84,7 +84,7 @@ def recording(turn: Turn, *flags: object) -> Iterator[None]:
     command = kvclient(store, "backup", "--to", history(store), "--follow", *(flags or ("--every", f"{every_seconds(turn)}s")))
     recorder = Server(command, store.folder / "recorder.log", {})
     try:
-        recorder.wait_until(lambda: ("the remote has the moment" if "--remote" in flags else "can be restored") in recorder.output())
+        recorder.wait_until(lambda: ("the remote has the restore point" if "--remote" in flags else "can be restored") in recorder.output())
         yield
     finally:
         recorder.stop(signal.SIGTERM)

@@ -87,7 +87,7 @@ def following(store: Store, site: Path, *source: object) -> Iterator[Server]:
     site.mkdir()
     try:
         with running(kvclient(store, "restore", *source, site / "next", "--follow", "--metrics-port", 0), site / "follower.log") as follower:
-            follower.wait_until(lambda: "the folder is at the moment" in follower.output())
+            follower.wait_until(lambda: "the folder is at the restore point" in follower.output())
             yield follower
     finally:
         shutil.rmtree(site, ignore_errors=True)

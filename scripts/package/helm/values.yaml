@@ -156,7 +156,7 @@ backup:
     # Beyond them, the newest that is over twice as large as the new one stays too.
     keepCount: 0
 
-# A recorder that keeps a history on a volume of its own, from which any moment can be restored.
+# A recorder that keeps a history on a volume of its own, with a restore point every few seconds.
 history:
   enabled: false
   # As the flags of `kvclient backup --follow`. `keep` has the units d, h, m and s, as in 1d12h.

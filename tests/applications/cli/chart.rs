@@ -263,6 +263,6 @@ fn two_servers_get_their_application_and_a_recorder_that_keeps_a_day_and_a_half(
     let mut release = Release::install("two servers", Cluster::steady(2));
     eventually("there is a moment", || {
         assert_eq!(release.recorder.as_mut().expect("it was started").ended(), None);
-        release.kvclient("cluster status").stdout.contains("newest moment is ")
+        release.kvclient("cluster status").stdout.contains("newest restore point is ")
     });
 }

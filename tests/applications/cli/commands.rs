@@ -86,7 +86,8 @@ impl Site<'_> {
         assert_eq!(self.ask(&old, "CONFIG GET maxmemory"), "maxmemory 4294967296");
         let listed = self.run("app list").succeeded().stdout;
         let rows: Vec<Vec<_>> = listed.lines().map(|it| it.split_whitespace().collect()).collect();
-        let heads = "name kind form policy durability data connections requests/s errors/s slow/s";
+        let heads =
+            "name kind placement policy durability data connections requests/s errors/s slow/s";
         let form = if self.servers.len() > 1 { "pinned" } else { "spread" };
         assert_eq!(rows[0].join(" "), heads);
         assert_eq!(rows[1][..5], ["pages", "cache", form, "allkeys-lfu", "relaxed"]);

@@ -127,7 +127,7 @@ fn the_status_advises_to_spread_a_pinned_cache_that_lacks_the_room_of_other_serv
 fn a_crowded_cache_that_keeps_some_keys_is_not_advised_to_begin_empty() {
     let (site, commands) = crowded_cache("--policy volatile-lru");
     assert_eq!(commands, ["app set pages --spread"]);
-    assert!(site.run("cluster status").stdout.contains("give its servers room for a copy"));
+    assert!(site.run("cluster status").stdout.contains("give its servers space for a copy"));
     site.refuses("app set pages --spread --yes", "would fill its servers; first give them more");
 }
 

@@ -100,7 +100,7 @@ fn a_move_stays_in_its_application_when_the_server_restarts_r127() {
         let shop = &mut log_in(&server, &password);
         eventually("the change arrives", || get(shop, 0, "later").is_some());
         let noted = operator.run(&server, "backup --to all").stderr;
-        assert!(noted.contains("a move from a Redis into shop is not finished"), "{noted}");
+        assert!(noted.contains("a migration from a Redis into shop is not finished"), "{noted}");
         redis.kvclient(server.address(), "import --finish --app shop").ends(0, "finished");
         follower.ends(0, "stopped");
         redis.kvclient(server.address(), "compare --app shop").ends(0, ": 0 differences");

@@ -188,7 +188,11 @@ fn a_whole_restore_adopts_the_same_databases_only_if_they_are_free_r127() {
         assert_eq!(texts(old, &[0, 1]), ["three", "zero"], "{preparation}{options}");
         assert_eq!(texts(plain, &[0, 3, 4]), plain_texts, "{preparation}{options}");
         let is_moved = plain_texts[0].is_empty() && !preparation.contains("old");
-        assert_eq!(restored.stderr.contains("plain clients no longer"), is_moved, "{restored:?}");
+        assert_eq!(
+            restored.stderr.contains("without an application no longer"),
+            is_moved,
+            "{restored:?}"
+        );
         let text = "database 3 belongs to the application old; --app old --database 0";
         operator.fails(target, "restore --cluster after --database 3", 1, text);
     }

@@ -50,7 +50,7 @@ fn each_index_is_named_with_its_documents_and_no_key_is_shown_r124() {
     if let Some(mut browser) = open_page(&cluster) {
         let rows = "[...document.querySelectorAll('#indexes tr')]\
                     .map((row) => [...row.cells].slice(0, 4).map((it) => it.textContent)).join(';')";
-        let expected = "<b>books,shop, database 0,20,1;empty,plain clients, database 3,0,0";
+        let expected = "<b>books,shop, database 0,20,1;empty,shared, database 3,0,0";
         eventually("the page has both indexes", || browser.value(rows) == expected);
     }
 }

@@ -87,7 +87,7 @@ fn an_application_that_leaks_connections_is_named_with_its_share_and_its_refusal
         (client.last_of(&format!("AUTH {password}")) == "+OK").then_some(client)
     };
     let leaked: Vec<_> = (0..100).map_while(login).collect();
-    await_hint(&cluster, &format!("of its share of the connections at {address}"));
+    await_hint(&cluster, &format!("of its quota of the connections at {address}"));
     eventually("the status has the connections and the refusal", || {
         let leaky = &cluster.status().applications[0];
         (leaky.connections, leaky.total.refusals) == (leaked.len() as u64, 1)

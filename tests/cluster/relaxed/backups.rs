@@ -33,7 +33,7 @@ fn a_backup_has_every_relaxed_write_that_was_answered_before_it_and_no_gap_r146(
         (earlier_count, saved)
     });
     let saved = saved.succeeded();
-    assert!(!saved.stderr.contains("not of one moment"), "{}", saved.stderr);
+    assert!(!saved.stderr.contains("not a snapshot"), "{}", saved.stderr);
 
     let target = Server::start(&[]);
     kvclient_succeeds(&target, &["restore", "--cluster", &file]);

@@ -64,7 +64,7 @@ fn the_copy_of_one_of_five_servers_is_refused_and_one_made_by_request_says_what_
     fs::remove_dir_all(&copy).unwrap();
     fs::rename(Path::new(&backup).join(copy.file_name().unwrap()), &copy).unwrap();
     let mixed = kvclient(&Server::start(&FLAGS), &["restore", "--cluster", &later]);
-    assert!(mixed.code() == 1 && mixed.stderr.contains("different moments"), "{mixed:?}");
+    assert!(mixed.code() == 1 && mixed.stderr.contains("different snapshots"), "{mixed:?}");
 }
 
 #[test]

@@ -43,7 +43,7 @@ fn an_index_that_outgrows_the_memory_is_freed_and_writes_go_on_r175() {
     let refusal = "-OOM the index large needs more memory than --max-memory leaves";
     eventually("it is freed", || client.last_of("FT.SEARCH large 1x1 NOCONTENT") == refusal);
     assert!(client.last_of("FT.INFO large").contains("status OOM failure"));
-    assert!(server.log().contains("freed the index large of database 0"));
+    assert!(server.log().contains("unloaded the index large of database 0"));
     eventually("the status says so", || {
         kvclient(server, &["cluster", "status"]).stdout.contains("1 of its search indexes")
     });

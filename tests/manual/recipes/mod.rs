@@ -48,9 +48,9 @@ type Recipe = fn(&mut Site);
 const RECIPES: [(&str, Recipe); 8] = [
     ("several applications", applications::add_change_adopt_and_remove),
     ("a cache", applications::add_a_cache),
-    ("move from Redis", moving::move_into_an_application_and_back),
-    ("move into a plain database", moving::move_into_database_0),
-    ("plain databases", pinning::give_and_pin_databases),
+    ("migrate from Redis", moving::move_into_an_application_and_back),
+    ("migrate into a shared database", moving::move_into_database_0),
+    ("shared databases", pinning::give_and_pin_databases),
     ("rewind", rewinding::rewind_reshape_and_swap),
     ("back up and restore", backups::back_up_and_restore),
     ("a flush and a lost site", histories::take_back_a_flush_and_survive_the_site),

@@ -55,7 +55,12 @@ fn a_clock_that_is_wrong_for_two_seconds_deletes_and_hides_no_moment_r134() {
         assert_eq!(text(target, "GET text").unwrap(), value);
         let later = format!("{restore} {}", right_after(&file));
         if ["ahead", "back"].contains(&value) {
-            site.fails(target, &later, 1, &["clock has jumped", "Name the moment exactly: --at"]);
+            site.fails(
+                target,
+                &later,
+                1,
+                &["clock has jumped", "Name the restore point exactly: --at"],
+            );
         } else {
             site.run(target, &later);
             assert_eq!(text(target, "GET text").unwrap(), value);

@@ -34,7 +34,7 @@ fn no_moment_restores_a_cache_that_has_become_a_queue_without_its_jobs_r131() {
     // The older base stands in for this one, and lacks the jobs.
     fs::write(site.path("past").join(site.files(".base").pop().unwrap()), "damage").unwrap();
     let target = &Server::start(&FLAGS);
-    let lack = "this moment lacks the keys of the application mail";
+    let lack = "this restore point lacks the keys of the application mail";
     site.fails(target, "restore past", 1, &["nothing was restored", lack]);
     site.fails(target, "verify past --newest", 1, &[lack]);
     assert_eq!(execute(target, "DBSIZE"), [":0\r\n"]);

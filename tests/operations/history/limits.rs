@@ -17,7 +17,7 @@ fn restored_reply(site: &Site, time: &str, request: &str) -> String {
 }
 
 fn chain_count(site: &Site, server: &Server) -> usize {
-    site.run(server, "verify past").stdout.matches("moments from").count()
+    site.run(server, "verify past").stdout.matches("restore points from").count()
 }
 
 #[test]

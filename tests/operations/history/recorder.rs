@@ -50,7 +50,7 @@ fn each_moment_comes_back_with_all_types_deletes_flushes_and_functions_r131() {
     for (time, replies) in &moments {
         let target = &Server::start(&FLAGS);
         let said = site.run(target, &format!("restore --cluster past --at {time}")).stderr;
-        assert!(said.starts_with("restoring the moment "), "{said}");
+        assert!(said.starts_with("using the restore point "), "{said}");
         assert_eq!(&execute(target, READS), replies, "{time}");
     }
     let verified = site.run(server, "verify past").stdout;
@@ -158,7 +158,7 @@ fn old_files_go_and_a_restart_of_a_standalone_server_leaves_a_gap_r134() {
     stop(recorder);
     site.run(&server, "verify past");
     let restore = "restore --cluster past --database 0 --replace --at";
-    let times = ["outside the history", "moments from"];
+    let times = ["outside the history", "restore points from"];
     site.fails(&server, &format!("{restore} {first}"), 1, &times);
 
     let _recorder = site.record(&server, FOLLOW);
@@ -174,7 +174,7 @@ fn old_files_go_and_a_restart_of_a_standalone_server_leaves_a_gap_r134() {
     execute(&server, "SET text three");
     site.run(&server, &format!("{restore} {newest}"));
     assert_eq!(text(&server, "GET text").unwrap(), "two");
-    assert_eq!(site.run(&server, "verify past").stdout.matches("moments from").count(), 2);
+    assert_eq!(site.run(&server, "verify past").stdout.matches("restore points from").count(), 2);
 }
 
 #[test]
@@ -214,10 +214,10 @@ fn a_time_is_typed_in_many_ways_and_a_database_comes_back_beside_the_live_one_r1
     site.run(server, &format!("restore --cluster past --map-db 3:10 --from-part {part}"));
     assert_eq!(text(server, "SELECT 10, GET text").unwrap(), "then");
     for (words, code, texts) in [
-        ("--cluster past --at 2h", 1, &["outside the history", "moments from"][..]),
-        ("--cluster past --at 2027-01-04", 1, &["ambiguous", "moments from"]),
+        ("--cluster past --at 2h", 1, &["outside the history", "restore points from"][..]),
+        ("--cluster past --at 2027-01-04", 1, &["ambiguous", "restore points from"]),
         ("--cluster past --at noon", 1, &["is no time"]),
-        ("--cluster past --from-part 7", 1, &["no moment of this history has the part 7"]),
+        ("--cluster past --from-part 7", 1, &["no restore point of this history has the part 7"]),
         ("--cluster past", 1, &["the cluster has data"]),
         ("--cluster file --at 1m", 1, &["has no history"]),
         ("--cluster file --map-db 20:1", 2, &["databases 0 to 15"]),
@@ -255,7 +255,7 @@ fn a_damaged_missing_or_foreign_file_is_named_with_the_last_moment_r135() {
                 target,
                 words,
                 1,
-                &[&format!("{bad} {flaw}"), &format!("can be restored is {last}")],
+                &[&format!("{bad} {flaw}"), &format!("usable restore point is {last}")],
             );
         }
         assert_eq!(execute(target, "DBSIZE"), [":0\r\n"]);

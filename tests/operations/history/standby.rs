@@ -55,7 +55,7 @@ impl Site {
     fn promote(&self, server: &Server, flags: &str) -> String {
         let said = self.run(server, &format!("restore past next --finish{flags}")).stdout;
         assert!(said.contains("the old site was not closed"), "{said}");
-        let rest = said.strip_prefix("promoted next at the moment ").unwrap();
+        let rest = said.strip_prefix("promoted next at the restore point ").unwrap();
         rest.split(' ').next().unwrap().to_owned()
     }
 

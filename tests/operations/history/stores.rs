@@ -49,11 +49,14 @@ fn a_store_that_is_deployed_anew_is_recorded_only_when_an_operator_says_so_r133(
     stop(recorder);
     let target = &Server::start(&FLAGS);
     let refused = run(&mut site.command(target, "restore --cluster past"));
-    assert!(refused.code() == 1 && refused.stderr.contains("moments of 2 stores"), "{refused:?}");
-    let times = refused.stderr.lines().filter_map(|line| line.split_once("moment is --at "));
+    assert!(
+        refused.code() == 1 && refused.stderr.contains("restore points of 2 stores"),
+        "{refused:?}"
+    );
+    let times = refused.stderr.lines().filter_map(|line| line.split_once("restore point is --at "));
     let restored = times.map(|(_, time)| {
         let said = site.run(target, &format!("restore --cluster past --replace --at {time}"));
-        assert!(said.stderr.contains("this moment is of the store"), "{said:?}");
+        assert!(said.stderr.contains("this restore point is of the store"), "{said:?}");
         text(target, "GET text").unwrap()
     });
     assert_eq!(restored.collect::<Vec<_>>(), ["old", "new"]);

@@ -65,7 +65,8 @@ fn a_recorder_that_is_gone_is_noticed_over_restarts_of_all_servers_until_the_his
     });
     eventually("health warns, and passes", || {
         let health = kvclient(&cluster.servers[0], &["cluster", "health"]);
-        health.code() == 0 && health.stdout.contains("; but the history's newest moment is 1")
+        health.code() == 0
+            && health.stdout.contains("; but the history's newest restore point is 1")
     });
 
     // A server that is away would bring the alarm back.
@@ -90,14 +91,14 @@ fn a_standalone_server_shows_its_history_from_the_first_request_and_the_end_of_a
     assert!(matches!(ask(&server, &Request::Take(take)), Some(Reply::Moment(_))));
     server.kill();
     server.start_again();
-    assert!(says(&server, "health").contains("; the history has no moment yet"));
+    assert!(says(&server, "health").contains("; the history has no restore point yet"));
 
     let history = folder();
     let mut command = Command::new(binary("kvclient"));
     command.args(["-s", &server.address().to_string(), "backup", "--follow", "--every", "1s"]);
     let _recorder = Group::spawn(command.arg("--to").arg(history.path()).stderr(Stdio::null()));
     eventually("there is a moment", || {
-        says(&server, "health").contains("; the history's newest moment is ")
+        says(&server, "health").contains("; the history's newest restore point is ")
     });
     assert!(!says(&server, "health").contains("; but "));
     server.kill();

@@ -44,7 +44,7 @@ pub(super) fn a_large_key_appears_whole_and_a_killed_follower_leaves_no_part_of_
         thread::yield_now();
     }
     drop(follower);
-    way.start("import --finish --without-source").ends(0, "not of one moment");
+    way.start("import --finish --without-source").ends(0, "not a snapshot");
     assert_eq!(target.last_of("KEYS *"), "jobs");
     assert!(target.number("LLEN jobs") >= Some(JOB_COUNT - 1));
 }
@@ -164,10 +164,10 @@ fn a_move_keeps_the_keys_of_a_database_that_its_source_has_not_used_r86() {
         ask(server.address(), "SELECT 1,SET other 1");
         if is_used_later {
             redis.write("SELECT 1, SET other 2");
-            way.start("import --finish").ends(1, "not of this move");
+            way.start("import --finish").ends(1, "not of this migration");
         } else {
             way.start("import --finish")
-                .says("database 1 are not of this move")
+                .says("database 1 are not of this migration")
                 .ends(0, "finished");
         }
         assert_eq!(ask(server.address(), "SELECT 1,GET other"), "1");

@@ -154,7 +154,7 @@ fn a_follower_says_why_it_cannot_begin_or_continue() {
     let Some(mut redis) = Redis::start("--repl-backlog-size 16kb") else { return };
     let server = standalone();
     let target = server.address();
-    redis.kvclient(target, "import --finish").ends(1, "no move is under way");
+    redis.kvclient(target, "import --finish").ends(1, "no migration is under way");
     Running::start(&mut kvclient(target, "import --follow dump.rdb")).ends(2, "redis://");
     ask(target, "SELECT 9,SET own 1");
     redis
@@ -165,7 +165,9 @@ fn a_follower_says_why_it_cannot_begin_or_continue() {
     redis.kvclient(target, "import --follow").says("refuses PSYNC").ends(1, "import dump.rdb");
     redis.write("ACL SETUSER default +psync, SET old 1");
     drop(redis.follow(target));
-    redis.kvclient(target, "import --follow --map-db 1:0").ends(1, "a move of other databases");
+    redis
+        .kvclient(target, "import --follow --map-db 1:0")
+        .ends(1, "a migration of other databases");
     redis.write("CLIENT KILL TYPE replica, DEL old");
     redis.fill(100, 2000);
     eventually("the backlog is trimmed", || {

@@ -65,7 +65,7 @@ fn a_killed_copy_flush_or_finish_is_repeated_and_its_late_batch_does_nothing_r74
     redis.write("RPUSH jobs b");
     drop(redis.follow(target));
     late.deliver();
-    redis.kvclient(target, "compare").ends(0, "the move is not finished");
+    redis.kvclient(target, "compare").ends(0, "the migration is not finished");
 
     redis.write("FLUSHALL, SET jobs new EX 86400");
     let late = kill_at(&redis, "DEL", "--follow");

@@ -237,7 +237,7 @@ fn another_login_at_the_same_ringcask_neither_continues_nor_finishes_a_move_r86(
     let shop = format!("shop:{password}@");
     drop(import(" --follow", &shop).says("caught up"));
     for flag in [" --finish", " --follow"] {
-        import(flag, "").ends(1, "this move reads its source as shop");
+        import(flag, "").ends(1, "this migration reads its source as shop");
     }
     assert_eq!(ask(server.address(), "GET order"), "1");
     import(" --finish", &shop).ends(0, "deleted 0;");

@@ -59,7 +59,7 @@ pub(super) fn only_start_over_deletes_what_was_written_after_a_failed_first_copy
     redis.write("SET a 1 EX 9000, SELECT 1, SET far 1 EXAT 40000000000");
     redis.kvclient(target, "import --follow").ends(1, "an expiry time in the years");
     redis.write("FLUSHDB");
-    redis.kvclient(target, "import").ends(0, "a move from a Redis is not finished");
+    redis.kvclient(target, "import").ends(0, "a migration from a Redis is not finished");
     ask(target, "SET order 1");
     let said = redis.kvclient(target, "import --follow").failure();
     assert!(said.find("--without-source").unwrap() < said.find("--start-over").unwrap(), "{said}");
@@ -77,7 +77,7 @@ pub(super) fn an_import_stores_nothing_in_a_move_that_can_continue_r86() {
     let target = server.address();
     drop(redis.kvclient(target, "import --follow --map-db 0:0").says("caught up"));
     redis.write("INCR n");
-    redis.kvclient(target, "import").ends(1, "database 0 belongs to a move");
+    redis.kvclient(target, "import").ends(1, "database 0 belongs to a migration");
     redis.kvclient(target, "import --map-db 0:1").ends(0, "stored 1 record");
     let _follower = redis.kvclient(target, "import --follow --map-db 0:0").says("caught up");
     assert_eq!(ask(target, "GET n"), "1");
@@ -151,7 +151,7 @@ fn exports_and_restores_of_an_unfinished_move_have_the_real_times() {
         // The checkpoint lies in database 0.
         for options in ["--database 2", "--keep-existing"] {
             let said = in_home(other.address(), &format!("restore {name} {options}")).succeeded();
-            assert!(said.stderr.contains("made during a move from a Redis"), "{said:?}");
+            assert!(said.stderr.contains("made during a migration from a Redis"), "{said:?}");
         }
         redis.kvclient(other.address(), "compare --ttl-tolerance 10m").ends(0, ": 0 differences");
         assert_eq!(ask(other.address(), "EXISTS ringcask:follow"), ":0");

@@ -162,7 +162,7 @@ fn a_restore_fetches_only_its_moment_and_an_archived_old_file_stops_nothing_r169
     machine.refuse(move |request| request == old_end);
     machine.ends(&server, VERIFY, 1, "AccessDenied");
     let verified = machine.run(&server, &format!("{VERIFY} --newest")).succeeded();
-    assert!(verified.stdout.contains("checked the newest moment"), "{verified:?}");
+    assert!(verified.stdout.contains("checked the newest restore point"), "{verified:?}");
     machine.shell("age-keygen -o other.key");
     machine.ends(&start_server(), &RESTORE.replace("backup.key", "other.key"), 1, "another key");
     machine.ends(&server, "verify s3:bucket/history", 1, "--identity");
@@ -180,7 +180,7 @@ fn verify_finds_a_destroyed_older_base_at_a_remote_and_lists_only_times_that_res
     server.start_again();
     wait_for_report(&server);
     stop(recorder);
-    let span_count = |ended: &Ended| ended.stdout.matches("moments from").count();
+    let span_count = |ended: &Ended| ended.stdout.matches("restore points from").count();
     assert_eq!(span_count(&machine.run(&server, VERIFY).succeeded()), 2);
 
     let base = machine.names_in(STORED).into_iter().find(|it| it.contains(".base")).unwrap();

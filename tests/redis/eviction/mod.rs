@@ -180,7 +180,7 @@ fn nothing_is_evicted_during_an_import_or_an_unfinished_move_r93() {
     let client = &mut client_of(&server, 0);
     client.last_of("SET ringcask:follow x,CONFIG SET maxmemory 1mb maxmemory-policy allkeys-lru");
     store(client, "SET k# <value>", 0..3000);
-    eventually("it says why", || server.log().contains("nothing is evicted until the move"));
+    eventually("it says why", || server.log().contains("nothing is evicted until the migration"));
     assert_eq!(client.number("DBSIZE"), Some(3001));
     client.last_of("DEL ringcask:follow");
     await_limit(client);

@@ -11,7 +11,7 @@ const ABSENT_SHOWN_MAX = 3;
 const HEADS = ['Server', 'State', 'Share', 'Data', 'Free disk', 'Memory', 'Connections', 'Requests/s', 'Slots'];
 const ACTIVITY_HEADS = ['Connections', 'Requests/s', 'Errors/s', 'Slow/s', 'Evictions/s'];
 const APPLICATION_HEADS = ['Application', 'State', 'Data', 'Keys', ...ACTIVITY_HEADS];
-const DATABASE_HEADS = ['Database', 'Form', 'Keys', 'Data', 'Policy', ...ACTIVITY_HEADS];
+const DATABASE_HEADS = ['Database', 'Placement', 'Keys', 'Data', 'Policy', ...ACTIVITY_HEADS];
 const INDEX_HEADS = ['Index', 'Owner', 'Documents', 'Left out', 'Memory of all copies'];
 const NODE_HEADS = ['Node', 'State', 'Role', 'Decisions behind', 'Version'];
 // Class and advice of each state of a server.
@@ -318,7 +318,7 @@ function backupLines(servers, status) {
   const holders = servers.filter((server) => server.primary + server.backup > 0);
   const answers = holders.map((server) => status.last_backup_at_s[server.id]).filter((time) => time !== undefined);
   const times = answers.filter((time) => time !== null);
-  // A history that has a moment restores all that a backup would.
+  // A history that has a restore point restores all that a backup would.
   if (times.length === 0 && status.history?.restorable_at_ms) return [];
   if (times.length === 0) return [`Last backup: ${answers.length > 0 ? 'none' : 'unknown'}`];
   const time = new Date(Math.min(...times) * 1000).toLocaleString('en', { dateStyle: 'medium', timeStyle: 'long' });
@@ -326,12 +326,12 @@ function backupLines(servers, status) {
   return [`Last backup: ${time}${without > 0 ? `, without ${count(without, 'server')}` : ''}`];
 }
 
-// Returns a line with the age of the newest moment, if a history is kept.
+// Returns a line with the age of the newest restore point, if a history is kept.
 function historyLines({ history }) {
   if (!history) return [];
   const [seconds, unit] = [[86400, 'day'], [3600, 'hour'], [60, 'minute']].find(([one]) => history.age_s >= 2 * one) ?? [1, 'second'];
   const age = count(Math.floor(history.age_s / seconds), unit);
-  return [history.restorable_at_ms === null ? `History: no moment yet, ${age} after its start` : `History: the newest moment is ${age} old`];
+  return [history.restorable_at_ms === null ? `History: no restore point yet, ${age} after its start` : `History: the newest restore point is ${age} old`];
 }
 
 function show(status) {
@@ -387,10 +387,10 @@ function showDatabases(databases) {
   find('databases').replaceChildren(...databases.map((one) => rowOf(DATABASE_HEADS, cellsOf(one))));
 }
 
-// Shows the indexes of applications and of plain databases.
+// Shows the indexes of applications and of shared databases.
 function showIndexes(owners) {
   const rows = owners.flatMap((owner) => (owner.indexes ?? []).map((index) => rowOf(INDEX_HEADS, [
-    index.name, `${owner.name ?? 'plain clients'}, database ${index.database}`,
+    index.name, `${owner.name ?? 'shared'}, database ${index.database}`,
     index.is_unloaded ? make('span', { class: 'notable' }, 'unloaded') : number(index.documents),
     make('span', index.left_out > 0 ? { class: 'notable' } : {}, number(index.left_out)), bytes(index.memory_bytes),
   ])));

@@ -30,7 +30,7 @@ pub(crate) fn advice_to_spread(status: &Status, room: &BTreeMap<ServerId, u64>) 
     };
     let advice = |application: &ApplicationStatus| {
         format!(
-            "application {} is pinned, and evicts keys for lack of room that other servers have: {}",
+            "application {} is pinned, and evicts keys for lack of space that other servers have: {}",
             application.name,
             way_to_spread(application)
         )
@@ -47,7 +47,7 @@ fn way_to_spread(application: &ApplicationStatus) -> String {
     // This policy keeps keys without an expiry time, so spreading needs a copy of the data.
     // Lowering the limit is not a safe way to free space: evicted keys hold their memory for a
     // while, and the remaining keys may exceed the lower limit.
-    format!("give its servers room for a copy of it, and then `{set} --spread` uses all servers")
+    format!("give its servers space for a copy of it, and then `{set} --spread` uses all servers")
 }
 
 /// Returns a warning if a pinned database with `len` bytes of records uses at least half of a

@@ -67,10 +67,10 @@ fn refusal_text(database: u8, refusal: FormRefusal) -> String {
         // The commands that move keys take an application's name, not its stored database numbers,
         // so they are not suggested here.
         FormRefusal::HasKeys(count) if database >= DATABASE_COUNT => {
-            format!("only an empty database changes its form, and this one has keys ({count})")
+            format!("only an empty database changes its placement, and this one has keys ({count})")
         }
         FormRefusal::HasKeys(count) => format!(
-            "only an empty database changes its form, and this one has keys ({count}): save them with `kvclient backup --to FILE`, \
+            "only an empty database changes its placement, and this one has keys ({count}): save them with `kvclient backup --to FILE`, \
              flush it, repeat this command, and run `kvclient restore --database {database} FILE`. \
              Or move them into another database with `kvclient import --follow`"
         ),

@@ -38,7 +38,7 @@ pub(super) enum Verb {
         #[arg(value_parser = NameParser)]
         name: String,
     },
-    /// Change an application's settings. For another form its keys are copied while its clients wait, and it asks first.
+    /// Change an application's settings. For another placement its keys are copied while its clients wait, and it asks first.
     #[command(group = any_of(&[
         "queue", "store", "cache", "maxmemory", "policy", "durability", "databases", "cluster_clients",
         "pinned", "spread", "deny",
@@ -69,7 +69,7 @@ pub(super) enum Verb {
         #[arg(value_parser = NameParser)]
         name: String,
     },
-    /// Let the clients of an application in again. A swap, rewind or change of form that has not swapped yet is given up.
+    /// Let the clients of an application in again. A swap, rewind or change of placement that has not swapped yet is given up.
     Open {
         /// The application.
         #[arg(value_parser = NameParser)]
@@ -86,7 +86,7 @@ pub(super) enum Verb {
         /// The other one.
         #[arg(value_parser = NameParser)]
         other: String,
-        /// Do not ask if plain clients may use their databases.
+        /// Do not ask if clients without an application may use their databases.
         #[arg(long)]
         yes: bool,
     },
@@ -109,7 +109,7 @@ pub(super) struct AddArgs {
     pub(super) name: String,
     #[command(flatten)]
     settings: Settings,
-    /// Take over these databases with their keys, forms and policies, as its databases 0, 1 and so on. These are plain ones, or those that have lost their owner.
+    /// Take over these databases with their keys, placements and policies, as its databases 0, 1 and so on. These are shared databases, or those that have lost their owner.
     #[arg(long, value_name = "NUMBER,...", value_delimiter = ',')]
     #[arg(value_parser = clap::value_parser!(u8).range(..i64::from(STORED_DATABASE_COUNT)))]
     adopt: Option<Vec<u8>>,
@@ -174,13 +174,13 @@ fn parse_denied(list: &str) -> Result<Denied, String> {
     Ok(Denied(names))
 }
 
-/// What becomes of the keys at a change of form.
+/// What becomes of the keys at a change of placement.
 #[derive(Clone, Copy, Debug, Default, Args)]
 pub(super) struct Copying {
-    /// Do not ask before a change of form.
+    /// Do not ask before a change of placement.
     #[arg(long)]
     pub(super) yes: bool,
-    /// At a change of form, begin empty in place of the copy. Only for an application that may evict any key.
+    /// At a change of placement, begin empty in place of the copy. Only for an application that may evict any key.
     #[arg(long)]
     pub(super) empty: bool,
 }

@@ -70,7 +70,10 @@ fn losses(admin: &mut Admin<'_>, present: &Description) -> Vec<String> {
     let adopted: Vec<_> =
         present.adopted().iter().map(|database| format!("database {database}")).collect();
     if !adopted.is_empty() {
-        lines.push(format!("the keys of {} go too, also for plain clients", joined(&adopted)));
+        lines.push(format!(
+            "the keys of {} go too, also for clients without an application",
+            joined(&adopted)
+        ));
     }
     lines
 }

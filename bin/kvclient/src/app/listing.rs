@@ -136,8 +136,7 @@ fn overview<'a>(
             cell(|it| rate(it.recent.slow_commands)),
         ]
     });
-    let heads =
-        "<name <kind <form <policy <durability <data >connections >requests/s >errors/s >slow/s";
+    let heads = "<name <kind <placement <policy <durability <data >connections >requests/s >errors/s >slow/s";
     table(&heads.split(' ').collect::<Vec<_>>(), rows)
 }
 
@@ -212,9 +211,12 @@ fn share_lines(shares: &[ShareStatus]) -> Vec<String> {
         let amount = |count| if share.of == "connections" { number(count) } else { size(count) };
         vec![printable(&share.of), amount(share.used), amount(share.max), printable(&share.server)]
     });
-    let mut lines = table(&["<share", ">used", ">of", "<at"], rows);
+    let mut lines = table(&["<quota", ">used", ">of", "<at"], rows);
     if shares.iter().any(|share| share.of == "disk") {
-        lines.push("keys that can be evicted use no share of the disk or memory".to_owned());
+        lines.push(
+            "keys that can be evicted do not count towards the quotas of disk and memory"
+                .to_owned(),
+        );
     }
     lines
 }

@@ -110,7 +110,7 @@ fn ask(
     if !copying.empty && counted.as_ref().is_some_and(ApplicationStatus::evicts_for_room) {
         let other_way = other_way(present);
         return Err(refused(format!(
-            "{name} evicts keys for lack of room, so a copy of it would fill its servers; {other_way}first give them more memory or disk"
+            "{name} evicts keys for lack of space, so a copy of it would fill its servers; {other_way}first give them more memory or disk"
         )));
     }
     if !copying.empty && counted.as_ref().is_some_and(is_shrinking) {
@@ -133,7 +133,7 @@ fn ask(
         lines.iter().for_each(|line| complain(&format!("note: {line}")));
         return Ok(());
     }
-    confirm(&lines, &format!("This changes the form of {name}."))
+    confirm(&lines, &format!("This changes the placement of {name}."))
 }
 
 /// Returns whether a cache is still evicting, and exceeds its limit by more than its writes

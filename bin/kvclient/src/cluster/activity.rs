@@ -66,7 +66,10 @@ pub(super) fn applications(status: &Status) -> Vec<String> {
         ];
         with_activity(cells, application.connections, &application.recent)
     });
-    table(&[["<application", "<form", ">keys", ">data", "<policy"], ACTIVITY_HEADS].concat(), rows)
+    table(
+        &[["<application", "<placement", ">keys", ">data", "<policy"], ACTIVITY_HEADS].concat(),
+        rows,
+    )
 }
 
 fn policy_cell(policy: &str, is_relaxed: bool) -> String {
@@ -97,7 +100,10 @@ pub(super) fn databases(status: &Status) -> Vec<String> {
     if rows.is_empty() {
         return Vec::new();
     }
-    table(&[["<database", "<form", ">keys", ">data", "<policy"], ACTIVITY_HEADS].concat(), rows)
+    table(
+        &[["<database", "<placement", ">keys", ">data", "<policy"], ACTIVITY_HEADS].concat(),
+        rows,
+    )
 }
 
 #[cfg(test)]

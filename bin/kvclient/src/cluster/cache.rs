@@ -93,7 +93,8 @@ fn lines(report: &CacheStatus) -> Vec<String> {
     let mut summary =
         format!("{} evicted since the servers started", show::count(report.evicted_count, "key"));
     if report.is_paused {
-        summary += "; nothing is evicted now, because of an import, a restore or a move from Redis";
+        summary +=
+            "; nothing is evicted now, because of an import, a restore or a migration from Redis";
     }
     add_part(&mut lines, [summary]);
     lines

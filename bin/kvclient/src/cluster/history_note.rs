@@ -37,7 +37,7 @@ pub(crate) fn around<T>(client: &mut Client, command: impl FnOnce(&mut Client) -
             LeftOut::Database(number) => format!("database {number}"),
         };
         complain(&format!(
-            "note: {subject} is relaxed and may evict any key, so later moments of the history lack its keys, unless the recorder has --with-caches"
+            "note: {subject} is relaxed and may evict any key, so later restore points of the history lack its keys, unless the recorder has --with-caches"
         ));
     }
     outcome

@@ -20,7 +20,7 @@ use super::table::{bytes, table};
 use super::{ask, printable, request_json};
 
 const SETTINGS_LOST: [&str; 3] = [
-    "the settings are lost: all applications with their passwords, and the limits and policies of plain databases",
+    "the settings are lost: all applications with their passwords, and the limits and policies of shared databases",
     "  `cluster status` names the databases that still have keys; `app add NAME --adopt N` takes them back, with a new password unless you give --password-file",
     "  or restore a backup; then set each limit, policy and durability again",
 ];

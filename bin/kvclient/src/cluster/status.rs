@@ -272,7 +272,7 @@ fn slots_line(status: &Status) -> String {
     }
     for shortage in &status.shortages {
         let slots = count(shortage.slot_count, "slot");
-        line += &format!("; {} has no room for {slots}", printable(&shortage.address));
+        line += &format!("; {} has no space for {slots}", printable(&shortage.address));
     }
     if slots.refusing_writes > 0 {
         line += &format!("; writes to {} are refused", count(slots.refusing_writes, "slot"));

@@ -53,7 +53,7 @@ fn compare(client: &mut Client, redis: &Redis, args: &CompareArgs) -> io::Result
     let inventory = Inventory::take(redis, &args.without)?;
     let mut sides = Sides::open(client, &inventory)?;
     if sides.has_shifted_deadlines() {
-        complain(&"note: the move is not finished, so Ringcask's keys do not expire yet");
+        complain(&"note: the migration is not finished, so Ringcask's keys do not expire yet");
     }
     let bar = progress::bar(progress::KEYS_SO_FAR, "comparing", None);
     let mut different_count = 0_u64;

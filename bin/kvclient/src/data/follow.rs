@@ -14,13 +14,13 @@ pub(crate) struct FollowArgs {
     /// Copy the Redis, and its changes until --finish: as a replica, or else by its keyspace events. It may be stopped and run again.
     #[arg(long, group = "move", conflicts_with_all = ["dry_run", "keep_going", "from_line"])]
     follow: bool,
-    /// With --follow: delete all keys in the databases of an unfinished move, and copy again.
+    /// With --follow: delete all keys in the databases of an unfinished migration, and copy again.
     #[arg(long, requires = "follow", conflicts_with = "finish")]
     start_over: bool,
-    /// With --follow: follow by keyspace events, also where the Redis allows a replica. It continues a move that a replica has begun.
+    /// With --follow: follow by keyspace events, also where the Redis allows a replica. It continues a migration that a replica has begun.
     #[arg(long, requires = "follow", conflicts_with = "finish")]
     by_events: bool,
-    /// Only warn if Ringcask's policies or limits would evict keys or refuse writes. A move needs it with both --follow and --finish.
+    /// Only warn if Ringcask's policies or limits would evict keys or refuse writes. A migration needs it with both --follow and --finish.
     #[arg(long)]
     pub(super) accept_risks: bool,
     /// End a --follow after the writers have stopped: wait for the last changes, and let keys expire.

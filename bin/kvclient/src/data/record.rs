@@ -44,13 +44,13 @@ const SUMMARY_EVERY: Duration = Duration::from_secs(60 * 60);
 #[derive(Clone, Debug, Default, clap::Args)]
 #[group(multiple = true, conflicts_with_all = ["cluster", "confirm", "end_history", "folder"])]
 pub(crate) struct RecordArgs {
-    /// Keep a history in the folder of --to, from which any of its moments can be restored. Runs until it is stopped.
+    /// Keep a history in the folder of --to, with a restore point every few seconds. Runs until it is stopped.
     #[arg(long, requires = "to", conflicts_with = "no_confirm")]
     pub(crate) follow: bool,
-    /// With --follow: the time between two moments, from 1s to 10s [default: 10s].
+    /// With --follow: the time between two restore points, from 1s to 10s [default: 10s].
     #[arg(long, value_name = "TIME", requires = "follow", value_parser = parse_every)]
     every: Option<Duration>,
-    /// With --follow: for how long moments are kept, such as 12h or 30d [default: 7d].
+    /// With --follow: for how long restore points are kept, such as 12h or 30d [default: 7d].
     #[arg(long, value_name = "TIME", requires = "follow", value_parser = parse_keep)]
     keep: Option<Duration>,
     /// With --follow: also record caches: the databases that are relaxed and may evict any key.
@@ -116,7 +116,7 @@ pub(crate) fn run(
             );
         }
         log.write(&format!(
-            "recording into {}: a moment every {}, kept for {}",
+            "recording into {}: a restore point every {}, kept for {}",
             path.display(),
             HumanDuration(every),
             HumanDuration(keep)
@@ -133,7 +133,8 @@ pub(crate) fn run(
         complain(&format!("cannot keep a history in {}: {why}", path.display()));
         return Ok(Status::Refused);
     }
-    let newest = log.newest_ms.map(|it| format!("; the newest moment is {}", log.lines.show(it)));
+    let newest =
+        log.newest_ms.map(|it| format!("; the newest restore point is {}", log.lines.show(it)));
     log.write(&format!("stopped{}", newest.unwrap_or_default()));
     if waiting_count > 0 {
         let files = show::count(waiting_count, "file");
@@ -237,12 +238,14 @@ impl Log {
         let time = self.lines.show(time_ms);
         if self.newest_ms.replace(time_ms).is_none() || self.has_trouble {
             self.has_trouble = false;
-            self.write(&format!("the moment {time} can be restored"));
+            self.write(&format!("the restore point {time} can be restored"));
         } else if self.summed_at.elapsed() >= SUMMARY_EVERY {
             let count = show::count(std::mem::take(&mut self.increment_count), "increment");
             let len = HumanBytes(std::mem::take(&mut self.increments_len));
             self.summed_at = Instant::now();
-            self.write(&format!("{count} in the last hour, {len}; the newest moment is {time}"));
+            self.write(&format!(
+                "{count} in the last hour, {len}; the newest restore point is {time}"
+            ));
         }
     }
 
@@ -254,7 +257,7 @@ impl Log {
                 let time_ms = increment.time_ms();
                 if self.newest_ms.replace(time_ms).is_none() || self.has_trouble {
                     self.has_trouble = false;
-                    self.write(&format!("the remote has the moment {}", self.lines.show(time_ms)));
+                    self.write(&format!("the remote has the restore point {}", self.lines.show(time_ms)));
                 }
             }
             Report::LaterChain(chain) => self.warn(format!(
@@ -264,7 +267,7 @@ impl Log {
                 self.write(&format!("deleted {} at the remote", show::count(*count, "file")))
             }
             Report::NotSent(why) => {
-                self.warn(format!("the remote lacks the newest moments: {why}"))
+                self.warn(format!("the remote lacks the newest restore points: {why}"))
             }
             Report::NotDeleted(why) => self.warn(format!("old files stay at the remote: {why}")),
             Report::OtherHistory(store) => {

@@ -125,7 +125,7 @@ impl<'f> Check<'f> {
         // Count as problems only the faults that prevent restoring the newest point. Old files may
         // have been archived.
         let (newest, files) = if let Search::Found(plan) = self.audit.search(None) {
-            let unneeded = |fault| format!("{fault}. The newest moment does not need it");
+            let unneeded = |fault| format!("{fault}. The newest restore point does not need it");
             self.lines.extend(self.audit.faults().into_iter().map(unneeded));
             self.lines.extend(foreign_files(&self.audit.catalog));
             (Some(plan.moment), plan.files)
@@ -138,7 +138,8 @@ impl<'f> Check<'f> {
         }
         let len = files.iter().filter_map(|name| self.audit.catalog.files.get(name)).sum();
         let files = show::count(files.len(), "file");
-        Ok(self.conclude(&format!("the newest moment, {files}, {}", HumanBytes(len)), newest))
+        Ok(self
+            .conclude(&format!("the newest restore point, {files}, {}", HumanBytes(len)), newest))
     }
 
     /// Checks all files. Returns the lines of the report, and the problems.
@@ -186,11 +187,11 @@ impl<'f> Check<'f> {
         self.lines.push(format!("checked {checked}: {verdict}"));
         match newest.map(|moment| self.now.show(moment.time_ms())) {
             None => self.problems.push(
-                "no moment can be restored; the first one follows when a base is complete"
+                "there is no restore point yet; the first one follows when a base is complete"
                     .to_owned(),
             ),
             Some(last) if self.has_bad_files => {
-                self.problems.push(format!("the last moment that can be restored is {last}"));
+                self.problems.push(format!("the last usable restore point is {last}"));
             }
             Some(_) => {}
         }
@@ -203,8 +204,9 @@ impl<'f> Check<'f> {
         let is_newest_whole = matches!(self.audit.search(None), Search::Found(_));
         for fault in faults {
             if is_newest_whole && self.is_under_way(&fault) {
-                self.lines
-                    .push(format!("{fault}. It may be under way, and no moment needs it yet"));
+                self.lines.push(format!(
+                    "{fault}. It may be under way, and no restore point needs it yet"
+                ));
             } else {
                 self.problems.push(fault.to_string());
             }
@@ -217,7 +219,7 @@ impl<'f> Check<'f> {
         for chain in names.chunk_by(|one, next| one.chain == next.chain) {
             let Some(first) = chain.first() else { continue };
             if moments.iter().all(|moment| moment.base.chain != first.chain) {
-                self.lines.push(format!("the chain that begins with {first} has no moment"));
+                self.lines.push(format!("the chain that begins with {first} has no restore point"));
             }
         }
     }
@@ -251,7 +253,8 @@ impl<'f> Check<'f> {
         self.lines.extend(left_out_caches(&survey.contents, left_out, None));
         self.problems.extend(lacking(&survey.contents, left_out, |_| true));
         let time = self.now.show(moment.time_ms());
-        self.lines.push(format!("built the newest moment, {time}, and read its collections"));
+        self.lines
+            .push(format!("built the newest restore point, {time}, and read its collections"));
         self.problems.extend(examined.broken.iter().map(|why| format!("at {time}, {why}")));
         Ok(())
     }
@@ -266,10 +269,10 @@ impl<'f> Check<'f> {
         let bases = format!("{} and from {}", old.moment.base, new.moment.base);
         let differences = proof::compare(self.folder, [old, new], self.interrupt)?;
         if differences.count == 0 {
-            self.lines.push(format!("the moment {time} is the same from {bases}"));
+            self.lines.push(format!("the restore point {time} is the same from {bases}"));
         } else {
             self.problems.push(format!(
-                "the moment {time} differs from {bases} in {}, such as {}. The moments before the second base may be wrong",
+                "the restore point {time} differs from {bases} in {}, such as {}. The restore points before the second base may be wrong",
                 show::count(differences.count, "record"),
                 differences.named.join(", ")
             ));

@@ -86,7 +86,7 @@ enum Verb {
         /// A machine of the site that serves now.
         host: Host,
     },
-    /// Write the files of further machines, under the same authority.
+    /// Write the files of further machines, under the same certificate authority (CA).
     Add {
         /// The folder of `deploy new`.
         folder: PathBuf,

@@ -306,14 +306,16 @@ impl Plan {
         }
 
         if let Some(address) = &self.one_address {
-            let host: Host =
-                address.host.parse().map_err(|why| format!("the one address: {why}"))?;
+            let host: Host = address
+                .host
+                .parse()
+                .map_err(|why| format!("the load balancer's address: {why}"))?;
             if address.port == 0 {
-                return Err("the one address needs a port above 0".to_owned());
+                return Err("the load balancer's address needs a port above 0".to_owned());
             }
             if self.hosts().any(|machine| *machine == host) && PORTS.contains(&address.port) {
                 return Err(format!(
-                    "the one address {address} is a port of that machine's services"
+                    "the load balancer's address {address} is a port of that machine's services"
                 ));
             }
             if !self.certified_hosts.contains(&host) {

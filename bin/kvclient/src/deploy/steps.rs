@@ -162,7 +162,7 @@ pub(super) fn after_renew(folder: &Path, plan: &Plan, standby: Option<&Plan>) ->
             .to_owned(),
     );
     lines.push(format!(
-        "After an upgrade, or if machines or the one address have changed: {}",
+        "After an upgrade, or if machines or the load balancer's address have changed: {}",
         copy_lists(folder)
     ));
     lines.join("\n")

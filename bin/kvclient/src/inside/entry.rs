@@ -53,7 +53,8 @@ impl Entry {
                 return Err("the addresses have different passwords".to_owned());
             }
             if address.has_tls && config.tls.is_none() {
-                return Err("rediss:// needs --tls-ca, with the authorities to trust".to_owned());
+                return Err("rediss:// needs --tls-ca, with the certificate authorities to trust"
+                    .to_owned());
             }
             config.credentials = Some(address.credentials);
             config.renewed_password = None;

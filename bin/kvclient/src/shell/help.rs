@@ -95,7 +95,7 @@ The state is absent, present, or a version from `export --with-version`.
     Topic {
         name: "commit",
         usage: "commit",
-        summary: "make all changes since `begin` at one moment, or none",
+        summary: "make all changes since `begin` atomically, or none",
         detail: "The transaction ends, also if the commit is refused.",
     },
     Topic {

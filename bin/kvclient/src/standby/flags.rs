@@ -8,13 +8,13 @@ use process::units::{Bare, DurationError, YEAR, parse_duration_within, parse_siz
 #[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]
 #[group(multiple = true, requires = "folder")]
 pub(crate) struct StandbyArgs {
-    /// Keep FOLDER at the history's newest moment, for a standby site. Runs until it is stopped, or until --finish.
+    /// Keep FOLDER at the history's newest restore point, for a standby site. Runs until it is stopped, or until --finish.
     #[arg(long, conflicts_with_all = ["finish", "at"])]
     pub(super) follow: bool,
-    /// With --follow: apply each moment only when it is so old, such as 1h. Its files are fetched at once.
+    /// With --follow: apply each restore point only when it is so old, such as 1h. Its files are fetched at once.
     #[arg(long, value_name = "TIME", requires = "follow", value_parser = parse_delay)]
     pub(super) delay: Option<Duration>,
-    /// Promote the FOLDER of --follow: stop its follower, apply what has arrived until --at, and print that moment. A server can then start on it.
+    /// Promote the FOLDER of --follow: stop its follower, apply what has arrived until --at, and print that restore point. A server can then start on it.
     #[arg(long)]
     pub(super) finish: bool,
     /// With --finish: promote what has arrived, although the history may have later writes that cannot be fetched.

@@ -46,7 +46,7 @@ pub(super) fn run(request: &Request<'_>, interrupt: Interrupt) -> io::Result<()>
             }
             Observation::Report(Report::Trouble(text)) => is_moment_news |= log.warn(text),
             Observation::Report(Report::Moment(time_ms)) if is_moment_news => {
-                log.write(&format!("the folder is at the moment {}", log.show(time_ms)));
+                log.write(&format!("the folder is at the restore point {}", log.show(time_ms)));
                 is_moment_news = false;
             }
             Observation::Report(Report::Moment(_)) | Observation::Figures(..) => {}

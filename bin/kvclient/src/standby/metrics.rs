@@ -61,18 +61,18 @@ impl Metrics {
         };
         add(
             "ringcask_standby_moment_age_seconds",
-            "Age of the moment that is applied; before the first, of the follower.",
+            "Age of the restore point that is applied; before the first, of the follower.",
             &age(figures.applied_ms),
         );
         add(
             "ringcask_standby_fetched_age_seconds",
-            "Age of the newest moment that has arrived; before the first, of the follower.",
+            "Age of the newest restore point that has arrived; before the first, of the follower.",
             &age(figures.fetched_ms),
         );
         add("ringcask_standby_delay_seconds", "The value of --delay.", &self.delay.as_secs_f64());
         add(
             "ringcask_standby_ready",
-            "1 if a moment can be promoted without the history.",
+            "1 if a restore point can be promoted without the history.",
             &u8::from(figures.fetched_ms.is_some()),
         );
         add("ringcask_standby_data_bytes", "Bytes of the folder's data files.", &store_len);
@@ -92,7 +92,7 @@ impl Site for Metrics {
         Some(match path {
             "/metrics" => HttpReply::new(METRICS_TYPE, self.text(values)),
             "/readyz" if values.figures.fetched_ms.is_none() => {
-                HttpReply::unavailable("no whole moment has arrived yet")
+                HttpReply::unavailable("no complete restore point has arrived yet")
             }
             "/healthz" | "/readyz" => HttpReply::text("ok"),
             _ => return None,

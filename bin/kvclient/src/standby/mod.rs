@@ -83,14 +83,14 @@ impl Request<'_> {
 fn refused(refusal: Refusal) -> io::Error {
     io::Error::other(match refusal {
         Refusal::NoMoment => {
-            "no whole moment until that time has arrived. No follower runs now".to_owned()
+            "no complete restore point until that time has arrived. No follower runs now".to_owned()
         }
         Refusal::Torn(time_ms) => format!(
-            "the moment {} is applied in part, and a file of it is lost; repeat this when the history answers",
+            "the restore point {} is applied in part, and a file of it is lost; repeat this when the history answers",
             Now::local().show(time_ms)
         ),
         Refusal::Behind(time_ms) => format!(
-            "the moment {} has arrived, and the history may have later writes. Repeat this when the history can be read, or give those writes up with --accept-loss. No follower runs now",
+            "the restore point {} has arrived, and the history may have later writes. Repeat this when the history can be read, or give those writes up with --accept-loss. No follower runs now",
             Now::local().show(time_ms)
         ),
         Refusal::Step(error) => error.to_string(),

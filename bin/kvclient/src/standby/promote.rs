@@ -62,7 +62,9 @@ fn check_time(request: &Request<'_>, at_ms: Option<u64>) -> io::Result<()> {
     // has kept out.
     if let Some(at_ms) = at_ms.filter(|at_ms| *at_ms > Now::local().ms()) {
         let time = Now::local().show(at_ms);
-        return refuse(&format!("{time} is in the future; `--at now` takes the newest moment"));
+        return refuse(&format!(
+            "{time} is in the future; `--at now` takes the newest restore point"
+        ));
     }
     let state = State::read(dir)?;
     let promotion = Promotion::read(dir)?;
@@ -76,14 +78,14 @@ fn check_time(request: &Request<'_>, at_ms: Option<u64>) -> io::Result<()> {
         }
         (None, Some(state)) if state.is_delayed && request.at.is_none() => {
             return refuse(
-                "it follows with --delay, so --at must name a time before the mistake, or `now` for the newest moment",
+                "it follows with --delay, so --at must name a time before the mistake, or `now` for the newest restore point",
             );
         }
         (None, Some(state)) => state.reached_ms(),
     };
     match reached_ms.zip(at_ms) {
         Some((reached_ms, at_ms)) if reached_ms > at_ms => refuse(&format!(
-            "it is at the moment {} already, which is after --at; restore that time into an empty folder, without --finish",
+            "it is at the restore point {} already, which is after --at; restore that time into an empty folder, without --finish",
             Now::local().show(reached_ms)
         )),
         _ => Ok(()),
@@ -156,12 +158,16 @@ fn announce(dir: &Path, promotion: Promotion) -> io::Result<()> {
     let now = Now::local();
     let age = HumanDuration(Duration::from_millis(now.ms().saturating_sub(promotion.time_ms)));
     let old_site = if promotion.was_closed {
-        "the old site was closed at this moment, so no write is lost unless it was opened again"
+        "the old site was closed at this restore point, so no write is lost unless it was opened again"
     } else {
         "the old site was not closed; if it still runs or comes back, keep it from taking writes with `kvclient cluster close --no-wait` there"
     };
     let mut out = io::stdout().lock();
-    writeln!(out, "promoted {dir} at the moment {} ({age} ago)", now.show(promotion.time_ms))?;
+    writeln!(
+        out,
+        "promoted {dir} at the restore point {} ({age} ago)",
+        now.show(promotion.time_ms)
+    )?;
     writeln!(out, "{old_site}")?;
     writeln!(
         out,

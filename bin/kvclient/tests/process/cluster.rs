@@ -362,7 +362,7 @@ fn orders_are_given_and_refusals_told() {
         ),
         ("rebalance", "rebalance_success"),
         ("rebalance ops", "rebalance_success"),
-        ("pin 0", "pin_error 0 only an empty database changes its form"),
+        ("pin 0", "pin_error 0 only an empty database changes its placement"),
         ("status", "put_success k"),
     ]);
     let ask = |args: &[&str]| run(&[&["cluster", "--ecs", &ecs.address], args].concat());

@@ -200,12 +200,12 @@ impl Watcher {
         self.has_warned = percent >= if self.has_warned { CALM_PERCENT } else { WARNING_PERCENT };
         match (self.gauge.read().is_full, figures.is_full) {
             (false, true) => log::warn!(
-                "memory full: keys take {} MiB, and the process {} of {} MiB; puts are refused until there is room",
+                "memory full: keys take {} MiB, and the process {} of {} MiB; puts are refused until memory is free",
                 figures.keys_len >> 20,
                 process_len >> 20,
                 figures.limit_len >> 20
             ),
-            (true, false) => log::info!("the memory has room again: puts are accepted"),
+            (true, false) => log::info!("memory is free again: puts are accepted"),
             (false, false) | (true, true) => {}
         }
     }

@@ -68,8 +68,17 @@ impl Task {
         match self {
             Self::Swap(_) => "swap",
             Self::Rewind { .. } => "rewind",
-            Self::Reshape { .. } => "change of form",
+            Self::Reshape { .. } => "change of placement",
             Self::Restore(_) => "restore",
+        }
+    }
+
+    /// Returns the task's released name in the output of `--json`.
+    #[must_use]
+    pub fn json_name(&self) -> &'static str {
+        match self {
+            Self::Reshape { .. } => "change of form",
+            _ => self.name(),
         }
     }
 }

@@ -284,7 +284,7 @@ impl Coordinator {
             && !slots.is_empty()
         {
             actions.push(Action::Note(format!(
-                "{server} has no room for its unfinished copies of {} slots, and is told to drop them",
+                "{server} has no space for its unfinished copies of {} slots, and is told to drop them",
                 slots.len()
             )));
             // The server first needs the map in which it is no longer a learner.
@@ -333,11 +333,11 @@ impl Coordinator {
         let what = self.name_slots(&shortage, &receiver.waiting);
         let hint = if slots.iter().any(|slot| receiver.overfilled.contains_key(slot)) {
             format!(
-                "{address} has no room for {what}: copying {bytes} bytes has filled its memory. The copy waits until you restart it with more memory or a higher --max-memory, or delete keys"
+                "{address} has no space for {what}: copying {bytes} bytes has filled its memory. The copy waits until you restart it with more memory or a higher --max-memory, or delete keys"
             )
         } else {
             format!(
-                "{address} has no room for {what}: {bytes} bytes are to be stored, {free_bytes} are free, and 1/{HEADROOM_PART} of its data must stay free. The copy waits until you free space, give it a larger disk, or delete keys"
+                "{address} has no space for {what}: {bytes} bytes are to be stored, {free_bytes} are free, and 1/{HEADROOM_PART} of its data must stay free. The copy waits until you free space, give it a larger disk, or delete keys"
             )
         };
         Some((shortage, hint))

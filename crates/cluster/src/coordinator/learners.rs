@@ -176,7 +176,7 @@ impl Coordinator {
                 }
             }
         }
-        draft.finish("away for longer than the rejoin grace, or replaced")
+        draft.finish("away for longer than --rejoin-grace-ms, or replaced")
     }
 
     /// Returns the leaving servers that are seen and still hold slots.

@@ -71,7 +71,7 @@ impl std::fmt::Display for Objection {
                 "the cluster has {level}: upgrade this server, and start it on the same folder"
             ),
             Self::BringsData => f.write_str(
-                "the server brings data, and this cluster has its own: only the first server of a new cluster can bring any. Start it alone, \
+                "the server brings data, and this cluster has its own: only the first server of a new cluster can bring any. Start it standalone, \
                  move its data with `kvclient export` and `kvclient import`, and let it join with an empty folder",
             ),
         }

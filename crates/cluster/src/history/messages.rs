@@ -180,7 +180,7 @@ impl fmt::Display for Refusal {
                 "another recorder keeps a history of this store; stop it first. If its machine has failed, wait for a minute"
             }
             Self::Unavailable => "the server is starting, stopping or busy",
-            Self::Void => "the server no longer has this moment",
+            Self::Void => "the server no longer has this snapshot",
             Self::ChainEnded(end) => return end.fmt(f),
         })
     }

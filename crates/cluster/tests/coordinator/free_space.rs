@@ -93,7 +93,7 @@ fn status_and_plan_name_the_slot_that_waits_until_there_is_room_r115() {
     play.start_as(NEW, true, true);
     let spaces = [(NEW, free(100 * MIB))].into();
     let plan = play.machine.plan_with_spaces(play.now, PlannedCommand::Join(NEW), &spaces);
-    assert!(plan.hints[0].starts_with("127.0.0.1:3 has no room for slot 5: "), "{plan:?}");
+    assert!(plan.hints[0].starts_with("127.0.0.1:3 has no space for slot 5: "), "{plan:?}");
 
     let mut play = joined();
     report(&mut play, Some(free(100 * MIB)));

@@ -196,7 +196,7 @@ impl Rounds {
         if is_new {
             let numbers: Vec<u8> = moving.iter().collect();
             log::warn!(
-                "nothing is evicted until the move from Redis is finished, in the databases {numbers:?}"
+                "nothing is evicted until the migration from Redis is finished, in the databases {numbers:?}"
             );
         }
         self.moving = moving;

@@ -80,7 +80,7 @@ impl HistoryWatch {
         let file = File::options().write(true).create(true).truncate(false).open(&self.path);
         let written = file.and_then(|mut file| file.write_all(new.to_line().as_bytes()));
         if let Some(error) = written.as_ref().err().filter(|_| !*has_failed) {
-            log::warn!("cannot note the history's newest moment: {error}");
+            log::warn!("cannot note the history's newest restore point: {error}");
         }
         *has_failed = written.is_err();
     }

@@ -288,7 +288,7 @@ impl LocalIndexes {
                 return;
             };
             log::warn!(
-                "freed the index {} of database {}, whose searches get OOM: it took {} MiB, and the keys leave {} MiB to all indexes; raise --max-memory",
+                "unloaded the index {} of database {}, whose searches get OOM: it took {} MiB, and the keys leave {} MiB to all indexes; raise --max-memory",
                 largest.name.escape_ascii(),
                 largest.database,
                 len >> 20,

@@ -74,8 +74,8 @@ pub(super) fn log_pull(databases: Databases, login: &Login, context: &ServerCont
         (Some(only), None) if databases.0 & !only.entry().mask().0 == 0 => {
             format!("the application {}", only.name)
         }
-        (Some(_), _) => "the databases of plain clients and applications".to_owned(),
-        (None, _) => "the databases of plain clients".to_owned(),
+        (Some(_), _) => "the shared databases and those of applications".to_owned(),
+        (None, _) => "the shared databases".to_owned(),
     };
     login.log(Act::new(format_args!("backup pulled of {extent}")));
 }

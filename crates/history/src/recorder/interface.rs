@@ -151,15 +151,15 @@ pub enum Trouble {
 
 impl fmt::Display for Trouble {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const NEW_CHAIN: &str = "A new one begins, and has no moment until its base is read";
+        const NEW_CHAIN: &str = "A new one begins, and has no restore point until its base is read";
         match self {
             Self::Refused(server, refusal) => write!(f, "{server} refused: {refusal}"),
             Self::NoAnswer(server, why) => write!(f, "no answer from {server}: {why}"),
             Self::Void => f.write_str(
-                "a moment is void, as during a flush, a failover or a move, or if a server is slow",
+                "a restore point is incomplete, as during a flush, a failover or a move of slots, or if a server is slow",
             ),
             Self::FormerCache => f.write_str(
-                "a database is no cache any more, so moments are void until a new base has its keys",
+                "a database is no cache any more, so restore points are incomplete until a new base has its keys",
             ),
             Self::Unreadable(server, slot) => {
                 write!(f, "{server} cannot read slot {} now; the base waits for it", slot.index())
@@ -174,7 +174,7 @@ impl fmt::Display for Trouble {
             ),
             Self::BaseDelayed => f.write_str(
                 "several bases have begun in a short time, so the next one waits. A chain that \
-                 has none gets no moment until then",
+                 has none gets no restore point until then",
             ),
             Self::LaterChainAtRemote => {
                 write!(
@@ -184,7 +184,7 @@ impl fmt::Display for Trouble {
             }
             Self::BadFile(fault) => write!(f, "the chain has ended: {fault}. {NEW_CHAIN}"),
             Self::Disk(why) => {
-                write!(f, "cannot write the history: {why}. Its older moments stay")
+                write!(f, "cannot write the history: {why}. Its older restore points stay")
             }
         }
     }

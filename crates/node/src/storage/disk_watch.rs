@@ -115,10 +115,10 @@ impl LoggedState {
         let is_full = store.is_full();
         match (std::mem::replace(&mut self.is_full, is_full), is_full) {
             (false, true) => log::warn!(
-                "disk full: {free_len} bytes are free, and {} are kept for deletes and merges; puts are refused until there is room",
+                "disk full: {free_len} bytes are free, and {} are kept for deletes and merges; puts are refused until there is free space",
                 store.config().reserve_len
             ),
-            (true, false) => log::info!("the disk has room again: puts are accepted"),
+            (true, false) => log::info!("the disk has free space again: puts are accepted"),
             (false, false) | (true, true) => {}
         }
     }

@@ -191,7 +191,7 @@ impl Stage {
 
     fn await_space(&mut self, error: &Error) {
         if self.retry_at.is_none() {
-            log::warn!("writes are waiting for room: {error}");
+            log::warn!("writes are waiting for free space: {error}");
         }
         self.retry_at = Some(clock::now() + SPACE_RETRY);
     }
@@ -200,7 +200,7 @@ impl Stage {
     /// succeed.
     pub(super) fn flush_commits(&mut self, store: &Store) {
         match self.commits.flush(store) {
-            Err(error) if error.is_passing() => log::warn!("no room for writes: {error}"),
+            Err(error) if error.is_passing() => log::warn!("no space for writes: {error}"),
             done => drop(self.check(done)),
         }
     }

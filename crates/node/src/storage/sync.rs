@@ -158,7 +158,7 @@ impl Node {
                 Some(unsynced_replies) => unsynced_replies.release(upto),
                 None => self.report_durable(upto),
             },
-            Err(error) if is_disk_full => log::warn!("no room for a sync: {error}"),
+            Err(error) if is_disk_full => log::warn!("no space for a sync: {error}"),
             Err(error) => {
                 log::error!("a sync failed, so this server refuses writes: {error}");
                 self.run(Core::fail_storage);

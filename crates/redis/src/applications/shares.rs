@@ -77,7 +77,7 @@ impl Session {
             let name = &application.name;
             let limit = share_with(held).limit;
             log::warn!(
-                "refusing logins of the application {name}: it has {held} connections, and its share is {limit}"
+                "refusing logins of the application {name}: it has {held} connections, and its quota is {limit}"
             );
         }
         None
@@ -100,7 +100,7 @@ impl LocalApplication {
                 && take_warning(&self.usage.warned_of_writes_at)
             {
                 log::warn!(
-                    "refusing writes of the application {}: its keys take {} MiB of {what}, and its share is {} MiB",
+                    "refusing writes of the application {}: its keys take {} MiB of {what}, and its quota is {} MiB",
                     self.name,
                     held >> 20,
                     limit >> 20

@@ -259,8 +259,8 @@ fn check_empty(
         return Ok(());
     }
     Err(refused(format!(
-        "database {database} has keys, and another form: --queue pins adopted databases, while --store and --cache spread them. \
-         Adopt it as it is, without a kind or with --pinned or --spread; `app set` can then change its form"
+        "database {database} has keys, and another placement: --queue pins adopted databases, while --store and --cache spread them. \
+         Adopt it as it is, without a kind or with --pinned or --spread; `app set` can then change its placement"
     )))
 }
 

@@ -152,7 +152,7 @@ pub fn fields(application: &Description) -> Value {
         "denied": denied,
         "is_closed": is_closed,
         "sibling_of": sibling_of,
-        "work": work.as_ref().map(|(_, work)| work.task.name()),
+        "work": work.as_ref().map(|(_, work)| work.task.json_name()),
     })
 }
 

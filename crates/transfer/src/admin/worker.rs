@@ -235,7 +235,7 @@ pub fn check_exchangeable(
     }
     if Unfinished::find(client, &present.clone().into()).has_any() {
         return Err(refused(format!(
-            "a move from a Redis into {name} is not finished; `kvclient import --finish` it first"
+            "a migration from a Redis into {name} is not finished; `kvclient import --finish` it first"
         )));
     }
     let adopted: Vec<_> = present.adopted().iter().map(u8::to_string).collect();

@@ -30,7 +30,7 @@ pub struct RedisOptions {
     /// For a Redis or its dump: read only these databases, and give them these numbers, such as 0:0,20:1.
     #[arg(long, value_name = "FROM:TO[,FROM:TO...]")]
     pub(crate) map_db: Option<DatabaseMap>,
-    /// For rediss://: PEM file with the authorities to trust [default: SSL_CERT_FILE, or those of the system].
+    /// For rediss://: PEM file with the certificate authorities to trust [default: SSL_CERT_FILE, or those of the system].
     #[arg(long, value_name = "FILE")]
     redis_tls_ca: Option<PathBuf>,
     /// For rediss://: PEM file with a client certificate.
@@ -54,7 +54,8 @@ impl RedisOptions {
         let of_system = || AUTHORITIES.iter().map(PathBuf::from).find(|path| path.exists());
         let named =
             self.redis_tls_ca.clone().or_else(|| std::env::var_os("SSL_CERT_FILE").map(Into::into));
-        let missing = || io::Error::other("name the authorities to trust with --redis-tls-ca");
+        let missing =
+            || io::Error::other("name the certificate authorities to trust with --redis-tls-ca");
         let files = self.redis_tls_cert.clone().zip(self.redis_tls_key.clone());
         let identity = files.map(|(certificate, key)| Identity { certificate, key });
         Tls::new(named.or_else(of_system).ok_or_else(missing)?, identity).map_err(io::Error::other)

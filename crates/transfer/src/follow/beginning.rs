@@ -70,7 +70,7 @@ fn check_empty(redis: &Redis, target: &mut Target) -> Result<(), Stop> {
             None if redis.scope().name().is_some() => ", and --follow needs it empty".to_owned(),
             None => ", and --follow needs it empty; --map-db chooses other databases".to_owned(),
             Some(_) => format!(
-                " of a first copy that is not complete, or of clients. --finish --without-source keeps them and ends the move. {START_OVER}"
+                " of a first copy that is not complete, or of clients. --finish --without-source keeps them and ends the migration. {START_OVER}"
             ),
         };
         let owner = redis.scope().name().unwrap_or("Ringcask");

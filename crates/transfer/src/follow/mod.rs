@@ -51,10 +51,10 @@ pub fn follow(client: &mut Client, redis: &Redis, options: &Options) -> Result<(
     risks.report(begun.is_some() || options.accept_risks, TO_BOTH)?;
     match follow_either_way(&inventory, &mut target, options) {
         Err(Stop::Superseded(None)) => {
-            say("stopped: the move is finished, or its checkpoint was deleted");
+            say("stopped: the migration is finished, or its checkpoint was deleted");
         }
         Err(Stop::Superseded(Some(stored))) if stored.phase == Phase::Finishing => {
-            say("stopped: the move is being finished");
+            say("stopped: the migration is being finished");
         }
         other => other.map_err(explain)?,
     }
@@ -71,10 +71,10 @@ fn follow_either_way(
     // Only a migration by replication cannot resume from a partial finish, which changes its expiry
     // times irreversibly.
     if stored.is_some_and(|stored| stored.phase == Phase::Finishing && stored.events.is_none()) {
-        return Err("this move is partly finished; run --finish again".into());
+        return Err("this migration is partly finished; run --finish again".into());
     }
     let reason = if stored.is_some_and(|stored| stored.events.is_some()) {
-        "the move has begun that way".to_owned()
+        "the migration has begun that way".to_owned()
     } else if options.by_events {
         "--by-events is given".to_owned()
     } else {
@@ -100,7 +100,7 @@ pub fn finish(client: &mut Client, redis: &Redis, options: &Options) -> Result<(
     let mut target = Target::open(client, &redis.databases).map_err(explain)?;
     let stored = target.checkpoint.clone();
     let stored =
-        stored.ok_or("no move is under way: it is finished, or --follow has not begun one")?;
+        stored.ok_or("no migration is under way: it is finished, or --follow has not begun one")?;
     if stored.phase == Phase::Copying && !options.without_source {
         return Err("the first copy is not complete; let --follow catch up, or add --without-source to keep only the keys that are there".into());
     }
@@ -121,6 +121,6 @@ pub fn finish(client: &mut Client, redis: &Redis, options: &Options) -> Result<(
 fn explain(stop: Stop) -> String {
     match stop {
         Stop::Failed(why) | Stop::Refused { why, .. } | Stop::NoReplication(why) => why,
-        Stop::Superseded(_) => "another kvclient has taken over this move".to_owned(),
+        Stop::Superseded(_) => "another kvclient has taken over this migration".to_owned(),
     }
 }

@@ -4,13 +4,13 @@ use crate::inventory::gaps::Without;
 
 /// Advice for a migration that cannot continue. Messages print this advice after the remedy that
 /// deletes nothing (R86).
-pub(super) const START_OVER: &str = "--follow --start-over deletes all keys in the databases of the move, also those that clients have written, and copies again";
+pub(super) const START_OVER: &str = "--follow --start-over deletes all keys in the databases of the migration, also those that clients have written, and copies again";
 
 /// Advice for a source that cannot be followed.
 pub(super) const BY_FILE: &str = "stop the writers, get a dump.rdb from the Redis or its provider, and run `kvclient import dump.rdb`";
 
 /// Advice for a migration by replication that has stopped at a key or a command.
-pub(super) const BY_EVENTS: &str = "If that cannot be mended in Ringcask, --follow --by-events continues the move with the keys that are copied";
+pub(super) const BY_EVENTS: &str = "If that cannot be mended in Ringcask, --follow --by-events continues the migration with the keys that are copied";
 
 /// The flags of `import --follow` and `--finish`.
 #[derive(Clone, Debug)]

@@ -110,7 +110,7 @@ impl Manifest {
             paths.filter(|path| is_store(path)).map(|path| moment_of(&path)).collect();
         if moments.len() > 1 {
             return Err(format!(
-                "the copies in {} are of different moments, or one has lost its {}; put only those of one backup there",
+                "the copies in {} are of different snapshots, or one has lost its {}; put only those of one backup there",
                 folder.display(),
                 BackupLabel::NAME
             ));

@@ -12,7 +12,7 @@ use super::header::EXPIRES_AT;
 use crate::connections::clock::Clock;
 use crate::connections::redis_address::RedisOptions;
 
-/// The options of `import` about the form of a file.
+/// The options of `import` about the format of a file.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Form {
     /// The format [default: by the file's content and name]. Any may be compressed with gzip.

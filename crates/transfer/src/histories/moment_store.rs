@@ -120,7 +120,7 @@ pub(super) fn build_live_at(
         let place = std::env::temp_dir();
         let place = place.display();
         io::Error::other(format!(
-            "cannot build the moment in {place}: {error}; TMPDIR names another place"
+            "cannot build the restore point in {place}: {error}; TMPDIR names another place"
         ))
     };
     let is_wanted = |slot| slots.binary_search(&slot).is_ok();

@@ -101,7 +101,7 @@ impl Inventory {
     pub(crate) fn note_uncopied_events(&self, present: &Present) {
         if self.needed_letters(present).is_some() {
             complain(&format!(
-                "note: the source has {SETTING} {}, as a move by events needs. Set the letters that your programs need in Ringcask",
+                "note: the source has {SETTING} {}, as a migration by events needs. Set the letters that your programs need in Ringcask",
                 self.event_letters()
             ));
         }

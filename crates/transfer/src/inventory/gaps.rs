@@ -13,7 +13,7 @@ use crate::connections::redis_indexes::IndexName;
 /// A kind of thing that a command can leave behind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Kind {
-    /// The applications of a Ringcask, each of which is moved or exported by itself.
+    /// The applications of a Ringcask, each of which is migrated or exported by itself.
     Applications,
     /// A database that cannot be read or stored. `--map-db` names the others.
     #[value(skip)]
@@ -146,7 +146,7 @@ pub fn parser_of(kinds: &[Kind]) -> impl TypedValueParser<Value = Kind> + use<> 
 /// The option by which the user does without some kinds of things.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct Without {
-    /// Leave these parts of the source out. Otherwise the exit code is 1 if Ringcask would lack them. A move needs it with both --follow and --finish.
+    /// Leave these parts of the source out. Otherwise the exit code is 1 if Ringcask would lack them. A migration needs it with both --follow and --finish.
     #[arg(long = "without", value_name = "PART", value_parser = parser_of(Kind::OF_IMPORTS), value_delimiter = ',')]
     kinds: Vec<Kind>,
 }

@@ -195,7 +195,7 @@ impl ServerInventory {
         let mut filled = self.key_counts.iter().filter(|(it, count)| **count > 0 && is_filled(it));
         if let Some((number, _)) = filled.next() {
             let what = format!(
-                "the keys and expiry times of database {number}, which belongs to a move from a Redis into the source; --finish it first"
+                "the keys and expiry times of database {number}, which belongs to a migration from a Redis into the source; --finish it first"
             );
             self.add_gap(Kind::Databases, what);
         }

@@ -21,7 +21,7 @@ use super::deadlines::shift_back;
 use super::mutants::is_planted;
 
 const NOT_OF_ONE_MOMENT: &str =
-    "Until --finish its keys are not of one moment, and only its follower should write them";
+    "Until --finish its keys are not a snapshot, and only its follower should write them";
 
 /// The unfinished migrations of a store or a backup.
 #[derive(Debug, Default)]
@@ -115,7 +115,7 @@ impl Unfinished {
                 if checkpoint.has_shifted_deadlines() { effect } else { NOT_OF_ONE_MOMENT };
             let into =
                 checkpoint.application.as_ref().map(|it| format!(" into {}", it.escape_debug()));
-            format!("note: a move from a Redis{} {state}. {effect}", into.unwrap_or_default())
+            format!("note: a migration from a Redis{} {state}. {effect}", into.unwrap_or_default())
         };
         self.checkpoints.iter().map(note).collect()
     }
@@ -128,7 +128,7 @@ impl Unfinished {
         }
         let owner = self.owner_of(database).filter(|owner| owner.phase != Phase::Copying)?;
         Some(format!(
-            "database {database} belongs to a move from a Redis; --finish it first. If that Redis is lost, {} ends the move and keeps its keys",
+            "database {database} belongs to a migration from a Redis; --finish it first. If that Redis is lost, {} ends the migration and keeps its keys",
             owner.ending_command()
         ))
     }
@@ -165,7 +165,7 @@ impl Unfinished {
     pub fn unread_deadlines(&self) -> Option<String> {
         let why = self.doubt.as_ref().filter(|_| self.shifted_count > 0)?;
         Some(format!(
-            "the true value of {}, which may be 1,115 years late because of an unfinished move from a Redis, whose checkpoint cannot be read: {why}",
+            "the true value of {}, which may be 1,115 years late because of an unfinished migration from a Redis, whose checkpoint cannot be read: {why}",
             show::count(self.shifted_count, "expiry time")
         ))
     }
@@ -206,7 +206,7 @@ impl Unfinished {
                 Phase::Copying => "whose first copy was not complete, so keys may be missing",
                 Phase::Following | Phase::Finishing => "and has the keys that had arrived",
             };
-            format!("the backup was made during a move from a Redis, {effect}")
+            format!("the backup was made during a migration from a Redis, {effect}")
         };
         self.checkpoints.iter().map(note).collect()
     }

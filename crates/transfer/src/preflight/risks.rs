@@ -64,7 +64,7 @@ impl Risks {
                 ));
             } else if source.has_evicted && own.reach() < policy.reach() {
                 let text = format!(
-                    "the source makes room with {policy}, but {subject} of Ringcask has the policy {own}, so it would refuse writes when it is full; {remedy} prevents that"
+                    "the source evicts keys with {policy}, but {subject} of Ringcask has the policy {own}, so it would refuse writes when it is full; {remedy} prevents that"
                 );
                 // Without a limit this is only a warning: the disks may well have space for all
                 // that the source evicts.

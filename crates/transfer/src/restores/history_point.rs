@@ -51,7 +51,7 @@ pub(super) fn open(
         found.map_err(|why| format!("nothing was restored from {}: {why}", path.display()))?;
     let time_ms = plan.moment.time_ms();
     let age = HumanDuration(Duration::from_millis(now.ms().saturating_sub(time_ms)));
-    drop(writeln!(io::stderr(), "restoring the moment {} ({age} ago)", now.show(time_ms)));
+    drop(writeln!(io::stderr(), "using the restore point {} ({age} ago)", now.show(time_ms)));
     let contents = survey.contents.clone();
     let left_out = Databases(plan.left_out);
     for note in notes.iter().chain(&left_out_caches(&contents, left_out, application)) {
@@ -87,20 +87,24 @@ pub fn find(
     if time_ms.is_none() && stores.len() > 1 {
         let lines = stores.iter().map(|store| shown_store(store, now));
         return Err(format!(
-            "it has moments of {} stores, so --at must say which is meant:\n  {}",
+            "it has restore points of {} stores, so --at must say which is meant:\n  {}",
             stores.len(),
             Vec::from_iter(lines).join("\n  ")
         ));
     }
     match audit.search(time_ms) {
         Search::Found(plan) if from_part <= 1 || Some(plan.moment.time_ms()) == time_ms => {
-            let faults =
-                audit.faults().into_iter().map(|it| format!("{it}. This moment does not need it"));
+            let faults = audit
+                .faults()
+                .into_iter()
+                .map(|it| format!("{it}. This restore point does not need it"));
             let mut notes: Vec<String> = faults.chain(foreign_files(&audit.catalog)).collect();
             let id = audit.store_of(plan.moment.increment);
             if let Some(store) = stores.iter().find(|it| stores.len() > 1 && Some(it.id) == id) {
                 let store = shown_store(store, now);
-                notes.push(format!("the history has several stores; this moment is of {store}"));
+                notes.push(format!(
+                    "the history has several stores; this restore point is of {store}"
+                ));
             }
             Ok((plan, notes))
         }
@@ -108,7 +112,7 @@ pub fn find(
             let options = times_ms.iter().map(|time_ms| format!("--at {}", now.show(*time_ms)));
             Err(format!(
                 "the store's clock has jumped, so this time may mean another instant than it seems. \
-                 Name the moment exactly: {}\n{}",
+                 Name the restore point exactly: {}\n{}",
                 Vec::from_iter(options).join(" or "),
                 nearest_times(&audit.catalog, now, time_ms.unwrap_or(u64::MAX))
             ))
@@ -117,15 +121,15 @@ pub fn find(
             let mut lines: Vec<String> = faults.iter().map(Fault::to_string).collect();
             lines.push(match last_ms.map(|it| now.show(it)) {
                 Some(last) => {
-                    format!("the last moment before it that can be restored is {last}: --at {last}")
+                    format!("the last usable restore point is {last}: --at {last}")
                 }
-                None => "no moment before it can be restored".to_owned(),
+                None => "no earlier restore point is usable".to_owned(),
             });
             lines.push(nearest_times(&audit.catalog, now, time_ms.unwrap_or(u64::MAX)));
             Err(lines.join("\n"))
         }
         _ if from_part > 1 => Err(format!(
-            "no moment of this history has the part {from_part}; begin again without --from-part"
+            "no restore point of this history has the part {from_part}; begin again without --from-part"
         )),
         _ => {
             let times = nearest_times(&audit.catalog, now, time_ms.unwrap_or(u64::MAX));
@@ -148,20 +152,27 @@ pub fn foreign_files(catalog: &Catalog) -> impl Iterator<Item = String> {
 pub fn shown_store(store: &Store, now: &Now) -> String {
     let first = now.show(store.first_ms);
     let last = now.show(store.last_ms);
-    format!("the store {:032x}, recorded from {first}; its newest moment is --at {last}", store.id)
+    format!(
+        "the store {:032x}, recorded from {first}; its newest restore point is --at {last}",
+        store.id
+    )
 }
 
 /// Formats a span of restore points as a line for the user.
 pub fn shown_span(span: &Span, now: &Now) -> String {
     let count = show::number(span.count);
-    format!("moments from {} to {}: {count}", now.show(span.first_ms), now.show(span.last_ms))
+    format!(
+        "restore points from {} to {}: {count}",
+        now.show(span.first_ms),
+        now.show(span.last_ms)
+    )
 }
 
 /// Lists the times that can be restored. If there are many, lists those nearest to `time_ms`.
 fn nearest_times(catalog: &Catalog, now: &Now, time_ms: u64) -> String {
     let spans = catalog.spans();
     if spans.is_empty() {
-        return "the history has no moment; its first one follows when a base is complete"
+        return "the history has no restore point; its first one follows when a base is complete"
             .to_owned();
     }
     let next = spans.iter().position(|span| span.last_ms >= time_ms).unwrap_or(spans.len());
@@ -189,13 +200,13 @@ pub fn left_out_caches(
     for SavedApplication { name, databases, .. } in &contents.applications {
         if only.is_none_or(|only| only == name) && databases.iter().any(is_named) {
             lines.push(format!(
-                "this moment has the settings of the cache {name}, but not its keys; {ADVICE}"
+                "this restore point has the settings of the cache {name}, but not its keys; {ADVICE}"
             ));
         }
     }
     for database in contents.plain.iter().filter(|it| only.is_none() && is_named(it)) {
         lines.push(format!(
-            "this moment lacks the keys of database {database}, which is a cache; {ADVICE}"
+            "this restore point lacks the keys of database {database}, which is a cache; {ADVICE}"
         ));
     }
     lines
@@ -220,7 +231,7 @@ pub fn lacking(
         contents.plain.iter().filter(|it| is_lacking(it)).map(|it| format!("database {it}"));
     let line = |owner| {
         format!(
-            "this moment lacks the keys of {owner}, which the recorder took for a cache; --at chooses another moment"
+            "this restore point lacks the keys of {owner}, which the recorder took for a cache; --at chooses another restore point"
         )
     };
     applications.chain(plain).map(line).collect()

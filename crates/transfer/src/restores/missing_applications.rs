@@ -71,7 +71,7 @@ pub(super) fn provide(
     if is_moved {
         let numbers: Vec<String> = adopted_before.iter().map(u8::to_string).collect();
         complain(&format!(
-            "note: {name} has new databases, so plain clients no longer find its keys in database {}",
+            "note: {name} has new databases, so clients without an application no longer find its keys in database {}",
             numbers.join(", ")
         ));
     }

@@ -71,7 +71,7 @@ impl PlainRestore {
             return Ok(());
         };
         let why =
-            format!("cannot set the settings of the plain databases: {}", answer.lines.join(" "));
+            format!("cannot set the settings of the shared databases: {}", answer.lines.join(" "));
         if !accepts_risks {
             return Err(format!("{why}; --accept-risks restores the keys without them"));
         }
@@ -96,7 +96,7 @@ impl PlainRestore {
             }
             Err(answer) if may_change => {
                 let why = answer.lines.join(" ");
-                complain(&format!("not restored: the limits of the plain databases: {why}"));
+                complain(&format!("not restored: the limits of the shared databases: {why}"));
                 Status::Refused
             }
             // Ignore the error: a user without `admin` cannot compare the settings.

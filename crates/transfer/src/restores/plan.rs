@@ -138,7 +138,7 @@ impl Plan {
     fn refuse_for_prefix(&mut self, SavedApplication { name, databases, .. }: &SavedApplication) {
         for (number, stored) in databases.iter().enumerate() {
             let why = format!(
-                "with this prefix in database {number} of the application {name}; add --app {name} for those, or --database NUMBER for the keys of a plain database"
+                "with this prefix in database {number} of the application {name}; add --app {name} for those, or --database NUMBER for the keys of a shared database"
             );
             self.refusals.insert(*stored, why);
         }

@@ -282,7 +282,7 @@ fn is_settled(folder: &Path) -> bool {
             "{shown} is not used: it has half a transaction, because it was not made by `backup --cluster` of version 0.1.5 or later"
         )),
         Ok(false) if may_split == Some(true) => complain(&format!(
-            "{shown} was not made by `backup --cluster` of version 0.1.5 or later: transactions of that moment may be restored in part"
+            "{shown} was not made by `backup --cluster` of version 0.1.5 or later: transactions that were under way may be restored in part"
         )),
         Ok(false) => {}
         Err(error) => complain(&format!("{shown} is not used: {error}")),

@@ -111,7 +111,7 @@ fn check(
     let has_adopted = check_exchangeable(admin.client, present, task)?.is_some();
     if has_adopted && !point.request.selection.accept_risks {
         return nothing(format!(
-            "{name} has adopted databases, whose plain clients cannot be closed and may lose writes; stop those, and add --accept-risks"
+            "{name} has adopted databases, whose clients without an application cannot be closed and may lose writes; stop those, and add --accept-risks"
         ));
     }
     let saved_len_max = point.saved.len_max;

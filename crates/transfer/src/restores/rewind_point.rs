@@ -41,7 +41,7 @@ impl<'r> RestorePoint<'r> {
         };
         if saved.databases.iter().any(|database| backup.left_out.has(*database)) {
             return Err(refused(format!(
-                "nothing was restored: this moment lacks the keys of {name}, so a rewind would empty it"
+                "nothing was restored: this restore point lacks the keys of {name}, so a rewind would empty it"
             )));
         }
         Ok(Self { request, backup, saved, plan })

@@ -37,10 +37,10 @@ pub struct Selection {
     /// Restore only these databases, and give them these numbers, such as 3:9. The cluster may have data.
     #[arg(long, value_name = "FROM:TO[,FROM:TO...]", conflicts_with = "database", value_parser = parse_map)]
     map_db: Option<DatabaseMap>,
-    /// Of a history, restore the last moment until this time: 14:02, '2027-01-04 14:02:50', 2027-01-04T14:02:50Z, or 10m for ten minutes ago [default: the newest].
+    /// Of a history, restore the last restore point until this time: 14:02, '2027-01-04 14:02:50', 2027-01-04T14:02:50Z, or 10m for ten minutes ago [default: the newest].
     #[arg(long, value_name = "TIME")]
     pub at: Option<String>,
-    /// Restore only keys that begin with this, of the plain databases or of --app. The cluster may have data.
+    /// Restore only keys that begin with this, of the shared databases or of --app. The cluster may have data.
     #[arg(long, value_name = "PREFIX")]
     pub(super) prefix: Option<OsString>,
     /// Restore into a cluster that has data, and keep its keys as they are [default with --database, --map-db or --prefix].

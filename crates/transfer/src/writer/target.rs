@@ -76,7 +76,7 @@ impl Target {
         if let Some(stored) = target.checkpoint.as_ref().filter(is_other) {
             let option = stored.options();
             return Err(format!(
-                "a move of other databases is under way; name its Redis as redis://HOST:PORT{option}"
+                "a migration of other databases is under way; name its Redis as redis://HOST:PORT{option}"
             ).into());
         }
         Ok(target)
@@ -127,7 +127,7 @@ impl Target {
                 outcome => return outcome,
             }
         }
-        Err("another kvclient is busy with this move; stop it first".into())
+        Err("another kvclient is busy with this migration; stop it first".into())
     }
 
     /// Adds a unit, and commits if the batch is full. Returns whether it has committed.

@@ -72,7 +72,7 @@ spec:
         {{- if $rclone.remote }}
         - {name: rclone, emptyDir: {}}
         {{- end }}
-        # A restore builds its moment here.
+        # A restore builds its restore point here.
         - name: tmp
           emptyDir: {}
         {{- include "ringcask.authorityVolume" . | nindent 8 }}

@@ -123,8 +123,8 @@ impl Coordinator {
         let outcome = match decided {
             Ok(Form::Pinned) => "is pinned",
             Ok(Form::Spread) => "is spread",
-            Err(FormRefusal::HasKeys(_)) => "keeps its form, because it has keys",
-            Err(FormRefusal::Uncounted) => "keeps its form, because its keys were not counted",
+            Err(FormRefusal::HasKeys(_)) => "keeps its placement, because it has keys",
+            Err(FormRefusal::Uncounted) => "keeps its placement, because its keys were not counted",
         };
         self.commit_forms(now, forms, &format!("database {database} {outcome}"), actions);
     }

@@ -233,7 +233,7 @@ impl ApplicationStatus {
         }
         if recent.refusals > 0 {
             warnings.push(format!(
-                "application {name} is refused at a limit or a share ({} times in {} s): `kvclient app show {name}` tells which",
+                "application {name} is refused at a limit or a quota ({} times in {} s): `kvclient app show {name}` tells which",
                 recent.refusals,
                 Activity::RECENT_S
             ));
@@ -282,7 +282,7 @@ impl ApplicationStatus {
             }
         };
         format!(
-            "application {} has {} % of its share of the {} at {}: {advice}",
+            "application {} has {} % of its quota of the {} at {}: {advice}",
             self.name,
             share.percent(),
             share.of,
@@ -350,7 +350,7 @@ mod tests {
             (ApplicationStatus { shares: share("a:1", 79), ..shop() }, None),
             (
                 ApplicationStatus { shares: share("a:1", 80), ..shop() },
-                Some("has 80 % of its share of the connections at a:1"),
+                Some("has 80 % of its quota of the connections at a:1"),
             ),
             (lately(1, 0, 0), Some("is refused at a limit")),
             (lately(0, 25, 5_000_000), Some("take 200 ms on average")),

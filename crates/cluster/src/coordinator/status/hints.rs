@@ -38,7 +38,7 @@ impl Status {
 
 fn hint_of_full_disk(ServerStatus { id, address, .. }: &ServerStatus) -> String {
     format!(
-        "the disk of {id} ({address}) is full, so it refuses puts: make room, or let one more server join. If the disk stays full and the others have room, they take its copies"
+        "the disk of {id} ({address}) is full, so it refuses puts: free some space, or let one more server join. If the disk stays full and the others have free space, they take its copies"
     )
 }
 
@@ -169,7 +169,7 @@ impl Coordinator {
         }
         if self.was_removed_when_full(*id) {
             return Some(format!(
-                "{id} ({address}) is off the ring because its memory or its disk was full; it joins again when it has room for twice its share"
+                "{id} ({address}) is off the ring because its memory or its disk was full; it joins again when it has space for twice its share"
             ));
         }
         match server.standing {

@@ -60,8 +60,8 @@ impl HistoryStatus {
     pub fn summary(self) -> String {
         let age = rounded(self.age_s);
         match self.restorable_at_ms {
-            Some(_) => format!("the history's newest moment is {age} old"),
-            None => format!("the history has no moment yet, {age} after its start"),
+            Some(_) => format!("the history's newest restore point is {age} old"),
+            None => format!("the history has no restore point yet, {age} after its start"),
         }
     }
 
@@ -117,7 +117,7 @@ mod tests {
             (172_800, "2 days", true, false),
         ] {
             let later = new.after(seconds);
-            assert_eq!(later.summary(), format!("the history's newest moment is {age} old"));
+            assert_eq!(later.summary(), format!("the history's newest restore point is {age} old"));
             assert_eq!(later.is_old(), is_old, "{seconds}");
             assert_eq!(later.recent_chain_end().is_some(), is_end_shown, "{seconds}");
         }

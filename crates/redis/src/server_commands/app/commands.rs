@@ -36,7 +36,7 @@ pub(crate) const MANAGES: &[Flag] = &[Flag::ManagesApplications, Flag::Secret, F
 pub(crate) static COMMANDS: &[Command] = &[
     command("app|addpassword", 4, &[Admin, NoScript], (0, 0, 0), Session(add_password), ORIGIN, "Gives an application a further password, by its digest").with_all(MANAGES),
     command("app|addresses", 2, &[Admin, NoScript], (0, 0, 0), Session(super::addresses::addresses), ORIGIN, "Returns where Redis clients and Sentinel clients reach the servers").with_all(MANAGES),
-    command("app|begin", 4, &[Admin, NoScript], (0, 0, 0), Session(work::begin), ORIGIN, "Begins or takes over a swap, a rewind, a change of form or a restore").with_all(MANAGES),
+    command("app|begin", 4, &[Admin, NoScript], (0, 0, 0), Session(work::begin), ORIGIN, "Begins or takes over a swap, a rewind, a change of placement or a restore").with_all(MANAGES),
     command("app|close", -3, &[Admin, NoScript], (0, 0, 0), Session(work::close), ORIGIN, "Ends the connections of an application, and keeps its clients out").with_all(MANAGES),
     command("app|connections", 3, &[Admin, NoScript], (0, 0, 0), Session(connections), ORIGIN, "Counts the connections of each password of an application").with_all(MANAGES),
     command("app|dropnew", 3, &[Admin, NoScript], (0, 0, 0), Session(|call, cx, out| drop_password(call, cx, out, Age::New)), ORIGIN, "Ends the newer of an application's two passwords").with_all(MANAGES),

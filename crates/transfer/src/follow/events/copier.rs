@@ -93,7 +93,7 @@ fn claim(target: &mut Target, databases: &DatabaseMap, database: u8) -> Result<(
     }
     if beginning::has_keys(target, databases, database)? {
         return Err(format!(
-            "the source now uses database {database}, where Ringcask has keys that are not of this move"
+            "the source now uses database {database}, where Ringcask has keys that are not of this migration"
         )
         .into());
     }

@@ -42,10 +42,10 @@ pub(in crate::follow) fn finish(
         copier::remove_staging(target)?;
         target.replace(None)?;
         if stored.phase == Phase::Copying {
-            return Err("ended the move, but its first copy was not complete, so keys may be missing; `kvclient compare` names them".into());
+            return Err("ended the migration, but its first copy was not complete, so keys may be missing; `kvclient compare` names them".into());
         }
         say(
-            "finished without the source: the keys are not of one moment, and may have half a transaction",
+            "finished without the source: the keys are not a snapshot, and may have half a transaction",
         );
         return Ok(());
     }
@@ -125,7 +125,7 @@ fn check_real_deadlines(redis: &Redis, origin: &mut Origin) -> Result<(), Fault>
             let stored = checkpoint::read(primary.keys.connection(), database);
             if stored.ok().flatten().is_some_and(|stored| stored.has_shifted_deadlines()) {
                 return Err(format!(
-                    "database {database} of the source is the target of another move; finish that first"
+                    "database {database} of the source is the target of another migration; finish that first"
                 ).into());
             }
         }
@@ -176,7 +176,7 @@ fn note_foreign_databases(redis: &Redis, target: &mut Target) -> Result<(), Stop
     for database in redis.databases.targets() {
         if !filled.contains(&database) && beginning::has_keys(target, &redis.databases, database)? {
             complain(&format!(
-                "note: the keys of database {database} are not of this move, and stay"
+                "note: the keys of database {database} are not of this migration, and stay"
             ));
         }
     }

@@ -217,7 +217,7 @@ impl<'a> Follower<'a> {
                 ).into());
             }
             complain(&format!(
-                "warning: {why}. The move goes on; change or delete the key at the source"
+                "warning: {why}. The migration goes on; change or delete the key at the source"
             ));
         }
         Ok(())

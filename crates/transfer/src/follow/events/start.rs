@@ -39,7 +39,7 @@ pub(in crate::follow) fn follow(
         trust::check_login(&origin, &state_of(target), options)?;
     }
     let feed = Feed::start(&origin).map_err(|error| {
-        format!("{reason}, and its keyspace events cannot be followed: {error}. Or move by file: {BY_FILE}")
+        format!("{reason}, and its keyspace events cannot be followed: {error}. Or migrate by file: {BY_FILE}")
     })?;
     say(&format!("following by keyspace events, because {reason}"));
     if !feed.are_all_confirmed() {

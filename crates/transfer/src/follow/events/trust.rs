@@ -24,7 +24,7 @@ use crate::moves::stop::Stop;
 use crate::writer::target::Target;
 
 /// Advice for a source that may have lost data. The remedy that deletes nothing comes first (R86).
-pub(super) const IF_REPLACED: &str = "--finish --without-source keeps Ringcask's keys and ends the move. If the source has all data, add --trust-source";
+pub(super) const IF_REPLACED: &str = "--finish --without-source keeps Ringcask's keys and ends the migration. If the source has all data, add --trust-source";
 
 /// The warning for a source without ids.
 pub(super) const UNRECOGNIZABLE: &str = "warning: the source's INFO has no run_id, so a restart, or another server at its address, may go unnoticed, and its keys would replace Ringcask's. --finish deletes keys only with --trust-source";
@@ -42,7 +42,7 @@ pub(super) fn check_login(
 ) -> Result<(), Stop> {
     match &state.source_user {
         Some(user) if origin.user().as_ref() != Some(user) && !options.trust_source => Err(format!(
-            "this move reads its source as {user}, and this address logs in as another, who may have other keys. Give the same address and password as before, or add --trust-source if both reach the same keys"
+            "this migration reads its source as {user}, and this address logs in as another, who may have other keys. Give the same address and password as before, or add --trust-source if both reach the same keys"
         ).into()),
         _ => Ok(()),
     }

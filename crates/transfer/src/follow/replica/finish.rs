@@ -99,7 +99,7 @@ fn end_first_copy(redis: &Redis, target: &mut Target) -> Result<(), Stop> {
     let count = restore_deadlines(redis, target, None)?;
     target.replace(None)?;
     Err(format!(
-        "ended the move and restored {}, but its first copy was not complete, so keys may be missing or cut short; `kvclient compare` names them",
+        "ended the migration and restored {}, but its first copy was not complete, so keys may be missing or cut short; `kvclient compare` names them",
         show::count(count, "expiry time")
     ).into())
 }

@@ -258,7 +258,7 @@ fn error_in(reply: &str) -> Option<io::Error> {
 /// Explains that the history `id` cannot be continued. The Redis may have lost its data, so the
 /// advice that keeps Ringcask's copy comes first (R86).
 fn backlog_gone(info: &Info, id: &str) -> io::Error {
-    const KEEP: &str = "--finish --without-source keeps Ringcask's keys and ends the move";
+    const KEEP: &str = "--finish --without-source keeps Ringcask's keys and ends the migration";
     let is_same = ["master_replid", "master_replid2"].iter().any(|it| info.field(it) == Some(id));
     let cause = if is_same { "" } else { ": it may have restarted, or be another Redis" };
     let advice = if info.key_counts().next().is_none()
@@ -278,7 +278,7 @@ fn refusal(command: &str, error: io::Error) -> io::Error {
         return error;
     }
     io::Error::other(format!(
-        "the Redis refuses {command} ({error}). Give the user +psync +replconf +info, or move by file: {BY_FILE}"
+        "the Redis refuses {command} ({error}). Give the user +psync +replconf +info, or migrate by file: {BY_FILE}"
     ))
 }
 

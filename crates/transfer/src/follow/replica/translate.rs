@@ -125,10 +125,12 @@ impl Translator<'_> {
                 let name = name.escape_ascii();
                 let subject = show::key(args.first().copied().unwrap_or_default());
                 complain(&format!(
-                    "note: {name} {subject} is left out; a move copies no search indexes"
+                    "note: {name} {subject} is left out; a migration copies no search indexes"
                 ));
             }
-            (_, [KEY, ..]) => return Err("the move keeps its checkpoint in this key".to_owned()),
+            (_, [KEY, ..]) => {
+                return Err("the migration keeps its checkpoint in this key".to_owned());
+            }
             (b"SET", [key, value, options @ ..]) => self.set(key, value, &self.expiry_in(options)?),
             (b"SETEX" | b"PSETEX", [key, time, value]) => {
                 self.set(key, value, &Expiry::At(self.deadline(name, time)?));

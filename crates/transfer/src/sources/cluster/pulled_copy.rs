@@ -251,7 +251,7 @@ pub fn may_pull(client: &mut Client) -> io::Result<bool> {
 
 /// Makes the servers hold a snapshot, and shows a progress indicator while waiting.
 fn hold(client: &mut Client, wait_max: Duration) -> Result<Held, String> {
-    let sign = progress::bar(progress::WAIT, "the servers are choosing a moment", None);
+    let sign = progress::bar(progress::WAIT, "the servers are taking a snapshot", None);
     sign.enable_steady_tick(Duration::from_millis(100));
     server_info::adopt_limits(client)?;
     moment::hold(client, wait_max)
