@@ -7,8 +7,8 @@
 //! | names, ports and sleeps in tests | `habits.rs` |
 //! | which package may use which | `floors.rs` |
 //! | which folders of `redis` import each other | `circles.rs` |
-//! | traits, names, words and imports on the path of a request | `request_path.rs` |
-//! | words of replication | `replication_words.rs` |
+//! | traits, names and imports on the path of a request | `request_path.rs` |
+//! | words that the field's words have replaced | `words.rs` |
 //! | what folders own and may call, and their length | `folders.rs` |
 //! | names of planted defects; builds that have them | `mutants.rs` |
 //! | links and paths in documents | `links.rs` |
@@ -30,11 +30,11 @@ mod links;
 mod logs;
 mod mutants;
 mod remarks;
-mod replication_words;
 mod request_path;
 mod shape;
 mod source;
 mod tiers;
+mod words;
 
 use std::fs;
 use std::path::Path;
@@ -127,23 +127,20 @@ fn manifests() -> Vec<(String, String)> {
 }
 
 #[test]
-fn the_path_of_a_request_has_small_traits_distinct_names_and_plain_words() {
+fn the_path_of_a_request_has_small_traits_and_distinct_names() {
     let path: Vec<_> = SOURCES.iter().filter(|it| request_path::is_on_path(it)).collect();
     assert!(path.len() > 100, "only {} files are on the path", path.len());
-    let checks = [
-        request_path::large_traits,
-        request_path::strange_words,
-        request_path::uncommented_functions,
-    ];
+    let checks =
+        [request_path::large_traits, request_path::old_names, request_path::uncommented_functions];
     let complaints = checks.iter().flat_map(|check| path.iter().flat_map(move |it| check(it)));
     assert_none(complaints.chain(request_path::shared_names(&path)));
 }
 
 #[test]
-fn replication_and_its_host_use_the_words_of_the_manual() {
-    let checked: Vec<_> = SOURCES.iter().filter(|it| replication_words::is_checked(it)).collect();
-    assert!(checked.len() > 100, "only {} files are checked", checked.len());
-    assert_none(checked.into_iter().flat_map(replication_words::replaced_words));
+fn the_code_uses_the_words_of_the_manual() {
+    // That file lists the replaced words.
+    let sources = SOURCES.iter().filter(|source| source.path != "tests/tidy/words.rs");
+    assert_none(sources.flat_map(words::replaced_words));
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! Keeps the path of a request easy to follow: small traits, one name for each type, no circles of
-//! imports, and the field's words.
+//! Keeps the path of a request easy to follow: small traits, one name for each type, and no circles
+//! of imports.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,12 +38,6 @@ const METHOD_COUNT_MAX: usize = 12;
 
 /// A longer function comments its steps.
 const UNCOMMENTED_LINE_COUNT_MAX: usize = 30;
-
-/// Words that the field does not use for requests.
-const BANNED_WORDS: [&str; 11] = [
-    "party", "parties", "seat", "seats", "offer", "offers", "offered", "offering", "survey",
-    "surveyed", "board",
-];
 
 /// Former names of what is now a `Way`, or `may_run_long`.
 const OLD_NAMES: [&str; 2] = ["is_spanning", "is_script"];
@@ -94,27 +88,11 @@ pub(crate) fn shared_names(sources: &[&Source]) -> Vec<String> {
     files.iter().map(|(name, paths)| format!("`{name}` is in {}", paths.join(" and "))).collect()
 }
 
-/// Complains of banned words in names and comments, and of old names in code.
-pub(crate) fn strange_words(source: &Source) -> Vec<String> {
-    let mut complaints = Vec::new();
-    for (index, line) in source.text.lines().enumerate() {
-        let spaced: String = line.chars().flat_map(split_before_capital).collect();
-        let mut words = spaced.split(|letter: char| !letter.is_alphabetic());
-        if let Some(word) = words.find(|word| BANNED_WORDS.contains(word)) {
-            complaints.push(format!("{}:{}: says `{word}`", source.path, index + 1));
-        }
-    }
+/// Complains of old names in code.
+pub(crate) fn old_names(source: &Source) -> Vec<String> {
     let code = source.shipped_code();
     let old = code.iter().filter(|token| OLD_NAMES.contains(&&*token.text));
-    for token in old {
-        complaints.push(format!("{}:{}: goes by `{}`", source.path, token.line, token.text));
-    }
-    complaints
-}
-
-/// Returns a letter in lower case, with a space before it if it was a capital.
-pub(crate) fn split_before_capital(letter: char) -> impl Iterator<Item = char> {
-    letter.is_uppercase().then_some(' ').into_iter().chain(letter.to_lowercase())
+    old.map(|token| format!("{}:{}: goes by `{}`", source.path, token.line, token.text)).collect()
 }
 
 /// Complains of each long function that has no comment inside.
@@ -240,15 +218,9 @@ mod tests {
     }
 
     #[test]
-    fn a_banned_word_is_found_in_any_spelling_but_not_inside_another() {
-        for (text, count) in [
-            ("struct KeptSurvey;", 1),
-            ("fn end_offer() {}", 1),
-            ("// A party.", 1),
-            ("fn a() { b.is_spanning; }", 1),
-            ("// A dashboard of repeats.", 0),
-        ] {
-            assert_eq!(strange_words(&shipped(text)).len(), count, "{text}");
+    fn an_old_name_is_found_in_code_but_not_in_a_comment() {
+        for (text, count) in [("fn a() { b.is_spanning; }", 1), ("// is_spanning", 0)] {
+            assert_eq!(old_names(&shipped(text)).len(), count, "{text}");
         }
     }
 
