@@ -54,7 +54,7 @@ commands:
 EPILOG = """\
 examples:
   scripts/bench/run && scripts/bench/run page
-  scripts/bench/run --row 'write-*' && scripts/bench/run page --update
+  scripts/bench/run --row 'history-*' && scripts/bench/run page --update
   scripts/bench/run --row 'write-*' --seconds 1 --binaries FOLDER --before FOLDER
   scripts/bench/run --row 'count-instr-*' --profiles target/profiles
   scripts/bench/run --row 'resp*' --row 'w[136]-*' --before FOLDER --rounds 5

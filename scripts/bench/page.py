@@ -2,6 +2,9 @@
 
 In those files, whatever stands between `<!-- bench: NAME -->` and `<!-- /bench -->` is replaced. The
 prose around it is written by hand, and does not depend on the figures.
+
+The page *Performance* and the README come from one run. The page *Measurements* has the details, which
+take hours. Each of its tables keeps the run that last measured it, and names that run.
 """
 
 import re
@@ -10,12 +13,14 @@ from pathlib import Path
 
 from charts import Chart
 from report import number
-from results import DEVIATION_MAX, OURS, Results
+from results import DEVIATION_MAX, OURS, Results, RowResult
 from settings import TOP, BenchError, Settings
 from tables import TABLES, Table
 
 RESULTS = TOP / "docs/reference/performance.json"
-PAGES = (TOP / "docs/reference/performance.md", TOP / "README.md")
+PERFORMANCE = TOP / "docs/reference/performance.md"
+DETAILS = TOP / "docs/internals/measurements.md"
+PAGES = (PERFORMANCE, DETAILS, TOP / "README.md")
 PICTURES = TOP / "docs/pictures"
 NOT_MEASURED = "The run of this page did not have these rows."
 BLOCK = re.compile(r"(<!-- bench: (\w+) -->\n).*?(<!-- /bench -->)", re.DOTALL)
@@ -24,7 +29,9 @@ FIGURE = re.compile(r"<(\S+) (\S+) ([^>]+)>")
 
 
 def row_names() -> list[str]:
-    return [name for table in TABLES.values() for name in table.row_names()]
+    """Returns the rows of the page *Performance*."""
+    blocks = [found[2] for found in BLOCK.finditer(PERFORMANCE.read_text())]
+    return [name for block, table in TABLES.items() if block in blocks for name in table.row_names()]
 
 
 def warning(results: Results) -> str:
@@ -43,7 +50,7 @@ def warning(results: Results) -> str:
 
 def steadiness(results: Results) -> str:
     """Says how many rates had longer turns, and how many are not steady."""
-    rates = {name: row for name, row in results.rows.items() if row.turn_seconds and not row.later_run}
+    rates = {name: row for name, row in results.rows.items() if row.turn_seconds and not row.other_run}
     longer_count = sum(row.turn_seconds != results.settings.seconds for row in rates.values())
     unsteady_count = sum(not row.is_steady() for row in rates.values())
     return f"Of {len(rates)} rates, {longer_count} had longer turns, and {unsteady_count} have a round that is over {DEVIATION_MAX * 100:g} % from their median."
@@ -97,8 +104,8 @@ def charts(results: Results) -> dict[str, Chart]:
 
 def table_block(table: Table, results: Results) -> str:
     """Returns a table, and below it its run if that is not the page's."""
-    later_run = results.rows[table.row_names()[0]].later_run
-    return table.markdown(results) + (f"\n\n{later_run}" if later_run else "")
+    other_run = results.rows[table.row_names()[0]].other_run
+    return table.markdown(results) + (f"\n\n{other_run}" if other_run else "")
 
 
 def tables_with_rows(results: Results) -> dict[str, Table]:
@@ -108,17 +115,28 @@ def tables_with_rows(results: Results) -> dict[str, Table]:
     return measured
 
 
+def labelled_rows(results: Results, *, page_machine: str) -> dict[str, RowResult]:
+    """Returns the rows of all tables in the results. Each row names the run that measured it."""
+    machine = "" if results.machine == page_machine else f" Its machine had {results.machine}."
+    label = (
+        f"Measured on {results.date}: Ringcask {results.versions[OURS]} at commit `{results.commit}`,"
+        f" {results.settings.rounds} rounds, turns of {results.settings.seconds:g} s.{machine}{warning(results)}"
+    )
+    rows = {name: results.rows[name] for table in tables_with_rows(results).values() for name in table.row_names()}
+    return {name: replace(row, other_run=row.other_run or label) for name, row in rows.items()}
+
+
 def updated(published: Results, later: Results) -> Results:
     """Returns the published results with the tables of a later run in place of their own."""
     if later.settings.data_keys != published.settings.data_keys:
         raise BenchError(f"the page describes {published.settings.data_keys:,} values, so --data-keys must be that")
-    machine = "" if later.machine == published.machine else f" Its machine had {later.machine}."
-    note = (
-        f"Measured on {later.date}: Ringcask {later.versions[OURS]} at commit `{later.commit}`,"
-        f" {later.settings.rounds} rounds, turns of {later.settings.seconds:g} s.{machine}{warning(later)}"
-    )
-    names = [name for table in tables_with_rows(later).values() for name in table.row_names()]
-    return replace(published, rows=published.rows | {name: replace(later.rows[name], later_run=note) for name in names})
+    return replace(published, rows=published.rows | labelled_rows(later, page_machine=published.machine))
+
+
+def replaced(published: Results, later: Results) -> Results:
+    """Returns a later run of the whole page, with the published details that this run lacks."""
+    check_rows(later, row_names())
+    return replace(later, rows=labelled_rows(published, page_machine=later.machine) | later.rows)
 
 
 def check_rows(results: Results, names: list[str]) -> None:
@@ -140,10 +158,8 @@ def publish(results: Results, *, is_update: bool = False) -> None:
     """An update replaces only the tables that the results have."""
     if results.commit == "unknown":
         raise BenchError("the page names the commit that was measured, so results of --binaries need --commit")
-    if is_update:
-        results = updated(Results.load(RESULTS), results)
-    else:
-        check_rows(results, row_names())
+    published = Results.load(RESULTS)
+    results = updated(published, results) if is_update else replaced(published, results)
     for path, content in generate(results).items():
         path.write_text(content)
     results.save(RESULTS)

@@ -33,8 +33,8 @@ class RowResult:
     turn_seconds: float | None = None
     # Its further figures are cases, and `value` is their geometric mean.
     has_cases: bool = False
-    # Describes its run, if that is a later one than the file's.
-    later_run: str = ""
+    # Describes the row's run, if that is not the file's run.
+    other_run: str = ""
 
     def case_names(self) -> list[str]:
         if not self.has_cases or OURS not in self.sides:

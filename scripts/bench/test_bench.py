@@ -40,14 +40,15 @@ class PageTest(unittest.TestCase):
         worst.sides[OURS] = [{"value": 12.3}]
         self.assertIn(" 12.3 jobs a second", page.headlines(results))
 
-    def test_each_table_stands_on_the_page_once(self) -> None:
-        blocks = [found[2] for found in page.BLOCK.finditer(page.PAGES[0].read_text())]
-        self.assertCountEqual(blocks, [*TABLES, "origin", "keys"])
+    def test_each_table_stands_on_one_page_once(self) -> None:
+        blocks = [found[2] for path in page.PAGES for found in page.BLOCK.finditer(path.read_text())]
+        self.assertCountEqual(blocks, [*TABLES, "origin", "keys", "headlines"])
 
     def test_each_row_has_a_name_of_its_own_and_stands_in_one_table_at_most(self) -> None:
         names = [row.name for row in all_rows(Settings())]
         self.assertCountEqual(names, set(names))
-        self.assertCountEqual(page.row_names(), set(page.row_names()) & set(names))
+        shown = [name for table in TABLES.values() for name in table.row_names()]
+        self.assertCountEqual(shown, set(shown) & set(names))
 
     def test_results_with_a_failed_row_are_refused(self) -> None:
         results = Results.load(page.RESULTS)
@@ -58,7 +59,7 @@ class PageTest(unittest.TestCase):
     def test_a_table_without_results_says_so_and_such_results_are_not_published(self) -> None:
         results = Results.load(page.RESULTS)
         del results.rows["cache-hits"]
-        self.assertIn(f"<!-- bench: cache -->\n\n{page.NOT_MEASURED}\n", page.generate(results)[page.PAGES[0]])
+        self.assertIn(f"<!-- bench: cache -->\n\n{page.NOT_MEASURED}\n", page.generate(results)[page.PERFORMANCE])
         with patch.object(Path, "write_text"), self.assertRaisesRegex(BenchError, "cache-hits"):
             page.publish(results)
 
@@ -66,12 +67,22 @@ class PageTest(unittest.TestCase):
         published = Results.load(page.RESULTS)
         rows = {name: replace(published.rows[name], title=f"later {name}") for name in TABLES["documents"].row_names()}
         later = replace(published, commit="12345678", rows=rows)
-        text = page.generate(page.updated(published, later))[page.PAGES[0]]
+        text = page.generate(page.updated(published, later))[page.PERFORMANCE]
         self.assertRegex(text, r"\| later json-get .*\n\nMeasured on .* at commit `12345678`")
         self.assertEqual(text.count("12345678"), 1)
         del rows["json-get"]
         with self.assertRaisesRegex(BenchError, "json-get"):
             page.updated(published, later)
+
+    def test_a_new_run_of_the_page_keeps_the_details_and_each_names_its_run(self) -> None:
+        published = replace(Results.load(page.RESULTS), commit="12345678")
+        published.rows["cost-tls-get-1"].other_run = ""
+        rows = {name: replace(published.rows[name], other_run="") for name in page.row_names()}
+        pages = page.generate(page.replaced(published, replace(published, commit="87654321", rows=rows)))
+        self.assertNotIn("Measured on", pages[page.PERFORMANCE])
+        self.assertIn("87654321", pages[page.PERFORMANCE])
+        self.assertRegex(pages[page.DETAILS], r"\| TLS: get .*\n(\|.*\n)*\nMeasured on .* at commit `12345678`")
+        self.assertNotIn("87654321", pages[page.DETAILS])
 
     def test_a_trial_or_a_busy_machine_is_pointed_out(self) -> None:
         sound = replace(Results.load(page.RESULTS), settings=Settings(), other_load=0)

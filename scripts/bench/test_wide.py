@@ -174,7 +174,7 @@ class SummaryTest(unittest.TestCase):
         results = Results.load(page.RESULTS)
         results.rows |= {name: row_of({f"{name}-case": 8}) for name in summary.row_names()}
         results.rows["wide-queue-hash"] = row_of({"hget-10": 2, "hset-10": 32})
-        text = page.generate(results)[page.PAGES[0]]
+        text = page.generate(results)[page.DETAILS]
         self.assertIn("| hash | 4.00 | 4.00 `wide-cache-hash-case` | 4.00 | 16 `hset-10` | 4.00 |", text)
         self.assertRegex(text, r"\| \*\*all cases\*\* \| 4\.00 \| .*? \| 4\.00 \| 16 `hset-10` \|")
 
