@@ -47,7 +47,7 @@ fn an_administrator_of_one_database_cannot_make_another_evictable_or_see_its_cli
     assert_eq!(four.last_of("CLIENT LIST").matches("id=").count(), 1);
     assert_eq!(four.last_of("CLIENT KILL TYPE normal"), ":0");
 
-    // All plain databases are still none of an application.
+    // All shared databases are still none of an application.
     let mut plain = user(&server, "plain");
     assert_eq!(shop.last_of("SET k 1"), "+OK");
     assert_eq!(plain.last_of("FLUSHALL"), "+OK");

@@ -42,7 +42,7 @@ fn the_password_logs_in_with_no_name_the_default_one_or_its_own_r118() {
 }
 
 #[test]
-fn a_connection_that_is_meant_for_an_application_never_writes_into_a_plain_database_r119() {
+fn a_connection_that_is_meant_for_an_application_never_writes_into_a_shared_database_r119() {
     with_all_kinds_of_users(|server, admin| {
         let password = add(admin, "shop", r#"{"kind":"store"}"#);
         for requests in [

@@ -7,12 +7,12 @@ mod event_gaps;
 mod lifecycle;
 mod limited_users;
 mod logins;
-mod moves;
 mod outages;
 mod privacy;
+mod quotas;
 mod removal;
 mod sentinel;
-mod shares;
+mod transfers;
 mod watching;
 pub(crate) mod whole_table;
 

@@ -86,14 +86,14 @@ fn each_subscriber_gets_the_events_of_its_own_letters_and_numbers_r122() {
         }
     }
 
-    // The applications' events need nothing of the plain clients' setting.
+    // The applications' events need nothing of the shared databases' setting.
     assert_eq!(plain.ask(&["CONFIG", "SET", "notify-keyspace-events", ""]), b"+OK\r\n");
     assert_eq!(all[1].0.last_of("SET later 1"), "+OK");
     assert_eq!(all[1].1.gist(), "pmessage __key* __keyevent@1__:set later");
 }
 
 #[test]
-fn a_large_flush_or_a_change_of_form_ends_no_cache_and_no_watch_of_another_r122() {
+fn a_large_flush_or_a_change_of_placement_ends_no_cache_and_no_watch_of_another_r122() {
     let cluster = forwarding_cluster();
     let server = &cluster.servers[0];
     let [noisy, quiet] = ["noisy", "quiet"].map(|name| add_store(server, name));

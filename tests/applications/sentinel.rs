@@ -8,7 +8,7 @@ use harness::{
     Cluster, Server, Setup, applications, eventually, eventually_some, has_command, skip,
 };
 
-use super::shares::{add, log_in, try_log_in};
+use super::quotas::{add, log_in, try_log_in};
 use crate::redis::clients::install_clients;
 use crate::redis::failover::{Client, run_jobs};
 use crate::redis::sentinel_port::sentinel_address;

@@ -1,4 +1,5 @@
-//! Plain clients, which take the first refusal for an answer, read from the responsible server while servers come, go and stand still.
+//! Simple clients, which take the first refusal for an answer, read from the responsible server
+//! while servers come, go and stand still.
 
 use client::{Client, Config, Range};
 use harness::{Cluster, Launch, Line, Setup};

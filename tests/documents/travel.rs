@@ -7,7 +7,7 @@ use harness::resp::Resp;
 use harness::{Server, Setup, eventually, folder, kvclient};
 
 use super::{NO_SYNC, ask, ask_at, bulk};
-use crate::operations::moving::Running;
+use crate::operations::migrations::Running;
 
 /// Each key with its database and its text.
 fn documents() -> Vec<(u8, &'static str, String)> {

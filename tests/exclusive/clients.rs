@@ -77,7 +77,8 @@ fn real_clients_find_a_fresh_redis_in_a_pinned_and_in_a_spread_application() {
     }
 }
 
-/// Kills a server while clients of another one write, as plain clients or in an application.
+/// Kills a server while clients of another one write, as clients without an application or in an
+/// application.
 fn outlive_a_server(mut cluster: Cluster, programs: &[String], application: Option<&Address>) {
     let survivors: Vec<_> =
         programs.iter().filter(|name| name.contains("survives")).cloned().collect();

@@ -22,7 +22,7 @@ use resp::{Reply, read_reply};
 use crate::bursts::Bursts;
 use crate::cluster::SLOTS;
 use crate::counters::Caller;
-use crate::patience::wait_for;
+use crate::timeouts::wait_for;
 use crate::users::{self, User};
 use harness::workloads::ledger::{self, ACCOUNT_COUNT, Ledger, OPENING_BALANCE, Transfer};
 

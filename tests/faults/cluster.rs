@@ -10,7 +10,7 @@ use cluster::coordinator::{NodeRole, NodeStatus, ServerStatus, Status, WholeMap}
 
 use crate::network::{Network, Place};
 use crate::node::Node;
-use crate::patience::wait_for;
+use crate::timeouts::wait_for;
 use harness::records::copy_files;
 
 /// Slots of the ring: few, so that each has many keys, and moves by the dozen.

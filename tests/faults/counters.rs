@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use resp::{Reply, read_reply};
 
-use crate::patience::wait_for;
+use crate::timeouts::wait_for;
 use crate::users::{PASSWORD, User};
 use harness::resp::Resp;
 use harness::workloads::tallies::{Count, Grab, Tallies};

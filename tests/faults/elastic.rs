@@ -22,7 +22,7 @@ use cluster::coordinator::Status;
 
 use crate::cluster::{Cluster, RING_COUNT_MIN, owners, status};
 use crate::node::Node;
-use crate::patience::wait_for;
+use crate::timeouts::wait_for;
 
 /// Bytes of each value of the ballast.
 const VALUE_LEN: usize = 64 << 10;

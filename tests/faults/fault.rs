@@ -34,8 +34,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::cluster::{Cluster, REJOIN_GRACE, RESERVE_LEN};
 use crate::halfway;
 use crate::network::{Direction, Place, reached};
-use crate::patience::wait_for;
 use crate::relay::Delay;
+use crate::timeouts::wait_for;
 
 /// How long strace may take to get hold of a process and meet a sync: clients write all the time.
 const TRACE_MAX: Duration = Duration::from_secs(8);

@@ -12,7 +12,7 @@ use fastrand::Rng;
 
 use crate::cluster::{Cluster, Movement, RING_COUNT_MIN};
 use crate::network::Place;
-use crate::patience::wait_for;
+use crate::timeouts::wait_for;
 
 /// How long a movement may take to begin.
 const BEGIN_MAX: Duration = Duration::from_secs(10);

@@ -35,7 +35,7 @@
 //! | [`elastic`] | rounds in which the ring grows and shrinks by itself |
 //! | [`round`] | the order of it all |
 //! | [`copies`] | each server's own copy of each slot, compared |
-//! | [`figures`] | what was done, and whether it is enough |
+//! | [`metrics`] | what was done, and whether it is enough |
 //!
 //! The clients of the line protocol and the checkers are in [`harness::workloads`].
 //! That the judges can find something is tried in `tests/self_checks/checkers.rs`, on any machine.
@@ -69,15 +69,15 @@ mod counters;
 mod elastic;
 mod everyday;
 mod fault;
-mod figures;
 mod halfway;
+mod metrics;
 mod network;
 mod node;
-mod patience;
 mod queue;
 mod relay;
 mod round;
 mod shelter;
+mod timeouts;
 mod users;
 
 use std::process::ExitCode;

@@ -19,7 +19,7 @@ use resp::{Reply, read_reply};
 use crate::bank::REFUSALS;
 use crate::bursts::Bursts;
 use crate::counters::Caller;
-use crate::patience::wait_for;
+use crate::timeouts::wait_for;
 use crate::users::{self, DENIALS};
 use harness::workloads::jobs::{self, Jobs};
 

@@ -28,11 +28,11 @@ use crate::counters::Counters;
 use crate::elastic::Tide;
 use crate::everyday;
 use crate::fault::{Fault, Kind};
-use crate::figures::Figures;
+use crate::metrics::Metrics;
 use crate::network::Place;
-use crate::patience::wait_for;
 use crate::queue::Queue;
 use crate::shelter;
+use crate::timeouts::wait_for;
 use harness::binaries::scratch;
 use harness::workloads::load::{Load, Plan};
 use sim::check;
@@ -88,7 +88,7 @@ struct Run {
     deck: Vec<Kind>,
     /// When the ECS was asked last whether a server is off the ring.
     asked_at: Instant,
-    figures: Figures,
+    metrics: Metrics,
 }
 
 /// Runs until the time is over, or something is wrong.
@@ -109,7 +109,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         kinds: kinds(args),
         deck: Vec::new(),
         asked_at: Instant::now(),
-        figures: Figures::default(),
+        metrics: Metrics::default(),
     };
     let ended = catch_unwind(AssertUnwindSafe(|| run.rounds()));
     let found = match ended {
@@ -174,17 +174,17 @@ impl Run {
         let healed = healing_at.elapsed();
         if let Some(tide) = tide {
             let (grown, shrunk) = tide.end(&mut self.cluster)?;
-            self.figures.grown_count += grown;
-            self.figures.shrunk_count += shrunk;
+            self.metrics.grown_count += grown;
+            self.metrics.shrunk_count += shrunk;
         }
         let worked = began_at.elapsed().saturating_sub(down);
-        self.figures.redis_count += counters.judge()?.known_count();
-        bank.judge()?.add_counts_to(&mut self.figures.bank_counts);
+        self.metrics.redis_count += counters.judge()?.known_count();
+        bank.judge()?.add_counts_to(&mut self.metrics.bank_counts);
         for (kind, count) in queue.judge()?.counts {
-            *self.figures.queue_counts.entry(kind).or_default() += count;
+            *self.metrics.queue_counts.entry(kind).or_default() += count;
         }
         let mut operations = load.stop();
-        self.figures.note(&operations, worked);
+        self.metrics.note(&operations, worked);
         let keys: BTreeSet<String> =
             operations.iter().map(|o| String::from_utf8_lossy(&o.key).into_owned()).collect();
         let keys: Vec<String> = keys.into_iter().collect();
@@ -203,15 +203,15 @@ impl Run {
         if let Some(panic) = self.cluster.panics().first() {
             return Err(panic.clone());
         }
-        let figures = &mut self.figures;
-        figures.round_count += 1;
-        figures.judged_count += count;
-        figures.record_count += record_count;
-        figures.healed_max = figures.healed_max.max(healed);
+        let metrics = &mut self.metrics;
+        metrics.round_count += 1;
+        metrics.judged_count += count;
+        metrics.record_count += record_count;
+        metrics.healed_max = metrics.healed_max.max(healed);
         println!(
             "{:>6.0} s  round {}: {movement:?}, {count} operations and {record_count} records right, whole after {:.1} s",
             self.began_at.elapsed().as_secs_f64(),
-            figures.round_count,
+            metrics.round_count,
             healed.as_secs_f64(),
         );
         Ok(())
@@ -219,7 +219,7 @@ impl Run {
 
     fn plan(&self) -> Plan {
         Plan {
-            round: u32::try_from(self.figures.round_count).expect("rounds take seconds"),
+            round: u32::try_from(self.metrics.round_count).expect("rounds take seconds"),
             count: self.args.clients,
             rate: self.args.rate,
             seed: self.seed,
@@ -230,14 +230,14 @@ impl Run {
 
     fn begin_movement(&mut self) -> Movement {
         let is_many = usize::from(self.args.servers) > RING_COUNT_MIN;
-        let is_turn = self.figures.round_count % ELASTIC_EVERY == 2 && !self.args.still;
+        let is_turn = self.metrics.round_count % ELASTIC_EVERY == 2 && !self.args.still;
         let movement = match self.args.still {
             _ if is_many && (is_turn || self.args.elastic) => Movement::Elastic,
             true => Movement::Still,
             false => self.cluster.draw(&mut self.rng),
         };
         self.cluster.begin(movement);
-        self.figures.movement_count += usize::from(movement != Movement::Still);
+        self.metrics.movement_count += usize::from(movement != Movement::Still);
         movement
     }
 
@@ -260,8 +260,8 @@ impl Run {
                 if fault.kind == Kind::KillAll {
                     down += fault.until.saturating_duration_since(Instant::now()) + START;
                 }
-                self.figures.together_count += usize::from(!there.is_empty());
-                *self.figures.faults.entry(fault.kind).or_default() += 1;
+                self.metrics.together_count += usize::from(!there.is_empty());
+                *self.metrics.faults.entry(fault.kind).or_default() += 1;
                 there.push(fault);
                 let pause = if self.rng.u8(0..3) == 0 { 0 } else { self.rng.u64(200..=2500) };
                 next_at = Instant::now() + Duration::from_millis(pause);
@@ -358,7 +358,7 @@ impl Run {
         };
         println!("          it does not count: {told}");
         // A kind that has never come is tried again first.
-        let index = if self.figures.faults.contains_key(&kind) { 0 } else { self.deck.len() };
+        let index = if self.metrics.faults.contains_key(&kind) { 0 } else { self.deck.len() };
         self.deck.insert(index, kind);
         Ok(None)
     }
@@ -383,7 +383,7 @@ impl Run {
 
     /// Keeps a round's history.
     fn keep(&self, history: &History) {
-        let path = self.kept().join(format!("history-{}.jsonl", self.figures.round_count));
+        let path = self.kept().join(format!("history-{}.jsonl", self.metrics.round_count));
         let file = File::create(&path).expect("a file can be made");
         history.write(&mut BufWriter::new(file)).expect("a history can be kept");
     }
@@ -397,11 +397,11 @@ impl Run {
 
     /// Says what was done and found.
     fn report(&mut self, found: Option<String>) -> ExitCode {
-        self.figures.late_counts = self.cluster.network.late_counts();
-        println!("\n{}", self.figures);
+        self.metrics.late_counts = self.cluster.network.late_counts();
+        println!("\n{}", self.metrics);
         let mut complaints: Vec<String> = found.into_iter().collect();
         if complaints.is_empty() {
-            complaints = self.figures.complaints(&self.kinds, self.length());
+            complaints = self.metrics.complaints(&self.kinds, self.length());
         }
         if !complaints.is_empty() || self.args.keep {
             self.cluster.keep_files(&self.kept());

@@ -6,8 +6,8 @@ use std::thread;
 
 use bitcask::reserved::PREFIX;
 use bitcask::{Config, Lsn, Op, Store, Write};
+use cluster::execution_paths::Budget;
 use cluster::txn::{Edit, FIRST_VOTE, Name, Wire as _};
-use cluster::ways::Budget;
 use cluster::{Bytes, SlotId};
 use harness::oracle::End;
 use harness::resp::Resp;

@@ -1,6 +1,6 @@
 //! Refusals on their way from a primary to the client's server, with and without codes.
 
-use cluster::lines::{Opening, write_opening};
+use cluster::lines::{PeerHandshake, write_opening};
 
 use harness::cluster::Setup;
 use harness::resp::Resp;
@@ -15,7 +15,8 @@ fn link_to_primary(cluster: &Cluster, key: &str) -> Resp {
         info.split(' ').skip_while(|word| *word != "server").nth(1).unwrap().parse().unwrap()
     };
     let primary = cluster.primary(key);
-    let opening = Opening::Redis { from: id_of(1 - primary), to: id_of(primary), secret: None };
+    let opening =
+        PeerHandshake::Redis { from: id_of(1 - primary), to: id_of(primary), secret: None };
     let mut handshake = Vec::new();
     write_opening(&mut handshake, &opening);
     let mut link = Resp::connect(cluster.servers[primary].address());

@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::Instant;
 
-use cluster::lines::{Opening, write_opening};
+use cluster::lines::{PeerHandshake, write_opening};
 use cluster::router::Router;
 use rustix::process::Signal;
 
@@ -162,7 +162,7 @@ fn a_link_refuses_the_rest_of_a_round_that_arrives_after_a_refusal_r30() {
         info.split(' ').skip_while(|word| *word != "server").nth(1).unwrap().parse().unwrap()
     });
     let (mut link, mut handshake) = (Resp::connect(server.address()), Vec::new());
-    write_opening(&mut handshake, &Opening::Redis { from, to, secret: None });
+    write_opening(&mut handshake, &PeerHandshake::Redis { from, to, secret: None });
     link.send_bytes(&handshake);
     assert_eq!(link.reply(), b"+OK\r\n");
 

@@ -31,7 +31,7 @@ fn releases() -> impl Iterator<Item = PathBuf> {
     RELEASED[5..].iter().map(|commit| top().join("tests/released").join(commit))
 }
 
-/// Returns the plain databases that are pinned.
+/// Returns the shared databases that are pinned.
 pub(super) fn pinned_databases(cluster: &Cluster) -> Vec<u8> {
     let all = cluster.status().pinned.into_iter().map(|pinned| pinned.database);
     all.filter(|database| *database < 16).collect()

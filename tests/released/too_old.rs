@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::Command;
 
 use cluster::Level;
-use cluster::history::{MomentId, RecorderId, Request, Take};
+use cluster::history::{RecorderId, Request, RestorePointId, Take};
 use harness::binaries::{LAST_RELEASE, top};
 use harness::resp::Resp;
 use harness::tool::{Group, kvclient_succeeds};
@@ -34,7 +34,7 @@ fn raise(cluster: &Cluster) {
 
 /// Returns the lines that begin or confirm a backup, or take a recorder's moment.
 fn saving_requests(backup: &Path) -> [String; 4] {
-    let take = Take { id: MomentId(1), recorder: Some(RecorderId(7)), pause_max_ms: 50 };
+    let take = Take { id: RestorePointId(1), recorder: Some(RecorderId(7)), pause_max_ms: 50 };
     let prepare = format!("cut prepare {backup:?}");
     ["cut pull".into(), prepare, "cut saved".into(), Request::Take(take).to_line()]
 }

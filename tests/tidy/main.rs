@@ -97,7 +97,7 @@ fn each_rule_of_the_design_is_named_by_a_test() {
 
 #[test]
 fn each_planted_defect_is_listed_once() {
-    let lists = ["crates/bitcask/src", "crates/cluster/src", "tests/operations/moving"]
+    let lists = ["crates/bitcask/src", "crates/cluster/src", "tests/operations/migrations"]
         .map(|folder| read(&format!("{folder}/mutants.rs")))
         .concat();
     assert_none(SOURCES.iter().flat_map(|source| mutants::unlisted(source, &lists)));

@@ -13,7 +13,7 @@ const PATH: [&str; 23] = [
     "crates/node/src/request/",
     "crates/cluster/src/event.rs",
     "crates/cluster/src/update.rs",
-    "crates/cluster/src/ways/",
+    "crates/cluster/src/execution_paths/",
     "crates/cluster/src/router/",
     "crates/cluster/src/txn/",
     "crates/cluster/src/server/requests/",

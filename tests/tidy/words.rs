@@ -9,6 +9,8 @@ use crate::source::Source;
 /// The files in which a word is replaced.
 #[derive(Clone, Copy)]
 enum Scope {
+    /// All sources, with their tests.
+    Workspace,
     /// Replication and its host.
     Replication,
     /// The files that a request passes.
@@ -18,6 +20,7 @@ enum Scope {
 impl Scope {
     fn contains(self, source: &Source) -> bool {
         match self {
+            Self::Workspace => true,
             Self::Replication => {
                 let folders = ["crates/cluster/src/server/", "crates/node/src/"];
                 folders.iter().any(|folder| source.path.starts_with(folder))
@@ -29,6 +32,14 @@ impl Scope {
 
 /// Each row has a scope, the forms of a replaced word or phrase, and what to write instead.
 const REPLACED: &[(Scope, &[&str], &str)] = &[
+    (Scope::Workspace, &["plain database", "plain databases"], "shared database"),
+    (Scope::Workspace, &["plain client", "plain clients"], "client without an application"),
+    (Scope::Workspace, &["change of form", "changes of form"], "change of placement"),
+    (Scope::Workspace, &["freed index", "freed indexes"], "unloaded index"),
+    (Scope::Workspace, &["mortal"], "expiring"),
+    (Scope::Workspace, &["standstill", "standstills"], "pause"),
+    (Scope::Workspace, &["mishap", "mishaps"], "message fault"),
+    (Scope::Workspace, &["ambush", "ambushes"], "one-way partition"),
     (Scope::Replication, &["follower", "followers"], "secondary, replica or learner"),
     (Scope::Replication, &["life"], "run id or incarnation"),
     (Scope::Replication, &["beacon", "beacons"], "lease renewal"),
@@ -47,6 +58,7 @@ const RELEASED_NAMES: &[&str] = &[
     "terms.life",
     "view.life",
     "life:",
+    "\"change of form\"",
 ];
 
 /// Complains of each line whose names, texts or comments have a replaced word.
@@ -144,6 +156,9 @@ mod tests {
             ("crates/execution/src/a.rs", "// A party.", 1),
             ("crates/execution/src/a.rs", "// A dashboard of repeats.", 0),
             ("crates/history/src/a.rs", "// A party of followers.", 0),
+            ("tests/a.rs", "const PLAIN_DATABASES: u8 = 16;", 1),
+            ("tests/a.rs", "// Explain databases in plain words.", 0),
+            ("tests/a.rs", "let released = \"change of form\";", 0),
         ] {
             assert_eq!(replaced_words(&Source::new(path, text)).len(), count, "{text}");
         }

@@ -292,8 +292,11 @@ fn add_databases(text: &mut MetricsText, status: &Status) {
         text.metric(name, help);
         for database in &status.databases {
             let number = database.database.to_string();
-            let labels =
-                [("database", &*number), ("form", database.form()), ("policy", &database.policy)];
+            let labels = [
+                ("database", &*number),
+                ("form", database.placement()),
+                ("policy", &database.policy),
+            ];
             text.sample(&labels, figure(database));
         }
     }

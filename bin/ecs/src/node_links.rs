@@ -12,7 +12,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use cluster::lines::GroupOpening;
+use cluster::lines::GroupHandshake;
 use net::{Next, Peer, Refusal, Remote, Replies};
 
 use crate::server_queries::ServerQueries;
@@ -209,7 +209,7 @@ impl net::Service for Dial {
 
     fn open(&self, _: &Peer, replies: &mut Replies) -> Session {
         let (sender, secret) = (replies.sender(), self.links.access.secret.clone());
-        sender.queue(|out| GroupOpening::Node { secret }.write(out));
+        sender.queue(|out| GroupHandshake::Node { secret }.write(out));
         match self.links.lock().get_mut(&self.address) {
             Some(link) => {
                 link.heard_at = Instant::now();

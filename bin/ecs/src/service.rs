@@ -16,7 +16,7 @@ use access::{Login, Security};
 use cluster::ServerId;
 use cluster::coordinator::{self, ConnectionId};
 use cluster::lines::{
-    Fault, GroupOpening, LineError, Secret, TO_ECS_LEN_MAX, read_belongs, read_level, read_names,
+    Fault, GroupHandshake, LineError, Secret, TO_ECS_LEN_MAX, read_belongs, read_level, read_names,
     read_opening, read_to_ecs, read_zone, write_refusal,
 };
 use consensus::{Event, MESSAGE_LEN_MAX, Message};
@@ -253,10 +253,10 @@ impl Drop for Session {
 /// Identifies the server or node that sent a first line, or returns why it is refused. Returns
 /// `None` if the line is from neither a server nor a node.
 fn read_member(line: &[u8], secret: Option<&Secret>) -> Option<Result<Member, String>> {
-    let read = match GroupOpening::read(line) {
+    let read = match GroupHandshake::read(line) {
         Some(opening) => opening.map(|opening| match opening {
-            GroupOpening::Node { secret } => (Member::Node, secret),
-            GroupOpening::Follow { from, secret } => (Member::Server(from), secret),
+            GroupHandshake::Node { secret } => (Member::Node, secret),
+            GroupHandshake::Follow { from, secret } => (Member::Server(from), secret),
         }),
         None => match read_opening(line)? {
             Ok(_) => return Some(Err("this is the ECS, not a server".to_owned())),

@@ -18,7 +18,7 @@ pub(crate) const YEAR: Duration = Duration::from_hours(365 * 24);
 pub(crate) const LOOPBACK_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
 /// A CA: a name and a key that sign certificates. The same name and key always form the same CA.
-pub(crate) struct Authority {
+pub(crate) struct CertificateAuthority {
     params: CertificateParams,
     key: KeyPair,
 }
@@ -32,7 +32,7 @@ pub(crate) enum Holder<'a> {
     Client,
 }
 
-impl Authority {
+impl CertificateAuthority {
     pub(crate) fn new(name: &str, key: KeyPair) -> Self {
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, name);

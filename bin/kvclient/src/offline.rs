@@ -152,10 +152,10 @@ fn copy_folder(source: &Path, target: &Path, interrupt: &Interrupt) -> io::Resul
     File::open(&part.path)?.sync_all()?;
     // Delete the keys left over from a change of placement now: only the backup's label identifies
     // them, and the new folder gets no label.
-    if let Some(forms) = label_of(source).and_then(|label| label.forms)
-        && forms.change_count > 0
+    if let Some(placements) = label_of(source).and_then(|label| label.placements)
+        && placements.change_count > 0
     {
-        stored::delete_left_overs(&part.path, forms)?;
+        stored::delete_left_overs(&part.path, placements)?;
     }
     bitcask::renew_server_id(&part.path).map_err(io::Error::other)?;
     part.finish()?;

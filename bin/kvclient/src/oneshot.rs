@@ -21,7 +21,7 @@ use transfer::backups::remote_source::is_remote;
 use transfer::connections::scope::Scope;
 use transfer::connections::server_info;
 use transfer::histories::disk_folder::is_history;
-use transfer::moves::unfinished::Unfinished;
+use transfer::migrations::unfinished::Unfinished;
 use transfer::restores::request::Request;
 
 use crate::app;

@@ -131,9 +131,9 @@ fn add_ratios(text: &mut MetricsText, context: &ServerContext, applications: &[A
         "What the application holds at this server, as a part of its quota.",
     );
     for application in applications {
-        for share in &application.shares {
-            let labels = [("application", &*application.name), ("share", &share.of)];
-            text.sample(&labels, share.percent() as f64 / 100.0);
+        for quota in &application.quotas {
+            let labels = [("application", &*application.name), ("share", &quota.of)];
+            text.sample(&labels, quota.percent() as f64 / 100.0);
         }
     }
 }

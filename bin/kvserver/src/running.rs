@@ -508,7 +508,7 @@ fn check_whole(
 fn layout_of(args: &Args, store: &Store) -> Result<Layout, Error> {
     let promotion = Promotion::read(&args.dir);
     let promotion = promotion.map_err(|cause| Error::Promotion { dir: args.dir.clone(), cause })?;
-    let noted = promotion.map(|it| it.forms.pinned).unwrap_or_default();
+    let noted = promotion.map(|it| it.placements.pinned).unwrap_or_default();
     Ok(Layout::of(store, noted, &args.unpin))
 }
 

@@ -91,7 +91,7 @@ fn led_databases(node: &Node) -> u64 {
     let map = node.map();
     let (id, _) = node.identity();
     let is_led = |database: &u8| map.slot(map.pinned_slot(*database)).primary_id() == Some(id);
-    node.forms().pinned.iter().filter(is_led).fold(0, |bits, database| bits | 1 << database)
+    node.placements().pinned.iter().filter(is_led).fold(0, |bits, database| bits | 1 << database)
 }
 
 /// Checks this server's readiness as `/readyz` does, learns which masters the other servers name,

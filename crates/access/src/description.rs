@@ -33,14 +33,14 @@ impl Description {
         }
     }
 
-    pub(crate) fn of(User { name, password, rights }: &User) -> Self {
+    pub(crate) fn of(User { name, password, permissions }: &User) -> Self {
         Self {
             name: name.clone(),
             has_password: password.is_some(),
-            is_admin: rights.is_admin,
-            read_prefixes: rights.read_prefixes.clone(),
-            write_prefixes: rights.write_prefixes.clone(),
-            denied_commands: rights.restrictions.denied.clone(),
+            is_admin: permissions.is_admin,
+            read_prefixes: permissions.read_prefixes.clone(),
+            write_prefixes: permissions.write_prefixes.clone(),
+            denied_commands: permissions.restrictions.denied.clone(),
         }
     }
 }

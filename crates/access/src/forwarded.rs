@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use crate::rights::Rights;
+use crate::permissions::Permissions;
 use crate::users_file::User;
 
 /// Maximum number of texts whose parsed permissions are cached. A users file rarely has more
@@ -19,8 +19,8 @@ pub(crate) fn user_with(text: &str) -> Result<Arc<User>, String> {
     if let Some(user) = parsed.get(text) {
         return Ok(Arc::clone(user));
     }
-    let rights = Rights::parse_stored(text)?;
-    let user = Arc::new(User { name: String::new(), password: None, rights });
+    let permissions = Permissions::parse_stored(text)?;
+    let user = Arc::new(User { name: String::new(), password: None, permissions });
     if parsed.len() >= KEPT_COUNT_MAX {
         parsed.clear();
     }

@@ -18,7 +18,7 @@ use crate::application_password;
 use crate::checker::Verdict;
 use crate::description::Description;
 use crate::password::Password;
-use crate::rights::{ApplicationRights, Need, Rights};
+use crate::permissions::{ApplicationPermissions, Need, Permissions};
 use crate::users::Users;
 use crate::users_file::{DEFAULT_USER, User};
 
@@ -141,25 +141,25 @@ impl Login {
     pub fn has_all_databases(&self) -> bool {
         self.user
             .as_ref()
-            .map_or(!self.has_users(), |it| it.rights.restrictions.allow_all_databases())
+            .map_or(!self.has_users(), |it| it.permissions.restrictions.allow_all_databases())
     }
 
     /// Enters the application whose password the connection has presented.
-    pub fn enter_application(&mut self, name: &str, rights: ApplicationRights<'_>) {
+    pub fn enter_application(&mut self, name: &str, permissions: ApplicationPermissions<'_>) {
         self.proven = None;
-        self.enter(name, rights, true);
+        self.enter(name, permissions, true);
     }
 
     /// Gives the connection an application's permissions in place of its own. An administrator
     /// keeps them only while remaining an administrator.
-    pub fn use_application(&mut self, name: &str, rights: ApplicationRights<'_>) {
-        self.enter(name, rights, false);
+    pub fn use_application(&mut self, name: &str, permissions: ApplicationPermissions<'_>) {
+        self.enter(name, permissions, false);
     }
 
-    fn enter(&mut self, name: &str, rights: ApplicationRights<'_>, has_password: bool) {
-        let numbering = rights.numbering;
-        let rights = Rights::of_application(rights);
-        let user = Arc::new(User { name: name.to_owned(), password: None, rights });
+    fn enter(&mut self, name: &str, permissions: ApplicationPermissions<'_>, has_password: bool) {
+        let numbering = permissions.numbering;
+        let permissions = Permissions::of_application(permissions);
+        let user = Arc::new(User { name: name.to_owned(), password: None, permissions });
         self.application = Some(Arc::new(Entered { user, numbering, has_password }));
         self.is_locked_out = false;
         self.find_user();
@@ -213,7 +213,7 @@ impl Login {
             None => users.anonymous(),
         });
         let may_use_applications = |user: &Arc<User>| {
-            user.rights.is_admin && user.rights.restrictions.allow_all_databases()
+            user.permissions.is_admin && user.permissions.restrictions.allow_all_databases()
         };
         self.user = match &self.application {
             _ if self.is_locked_out => None,
@@ -228,10 +228,10 @@ impl Login {
     /// Returns, as text, the permissions that another server must check for this user's scripts.
     /// `None` means that the scripts may use all keys and commands.
     #[must_use]
-    pub fn rights_to_forward(&self) -> Option<&str> {
+    pub fn permissions_to_forward(&self) -> Option<&str> {
         match &self.user {
-            Some(user) if user.rights.cover_all_keys() => None,
-            Some(user) => Some(&user.rights.text),
+            Some(user) if user.permissions.cover_all_keys() => None,
+            Some(user) => Some(&user.permissions.text),
             None if self.has_users() => Some(""),
             None => None,
         }
@@ -241,7 +241,7 @@ impl Login {
     ///
     /// # Errors
     /// Returns why the permissions are invalid.
-    pub fn with_forwarded_rights(text: &str) -> Result<Self, String> {
+    pub fn with_forwarded_permissions(text: &str) -> Result<Self, String> {
         let nowhere = SocketAddr::from(([0, 0, 0, 0], 0));
         Ok(Self { user: Some(crate::forwarded::user_with(text)?), ..Self::open(nowhere) })
     }
@@ -367,7 +367,7 @@ impl Login {
     /// Returns why the permission is denied.
     #[inline]
     pub fn check(&self, need: Need<'_>) -> Result<(), Denial> {
-        if !self.has_users() || self.user.as_ref().ok_or(Denial::NoLogin)?.rights.allow(need) {
+        if !self.has_users() || self.user.as_ref().ok_or(Denial::NoLogin)?.permissions.allow(need) {
             return Ok(());
         }
         Err(match need {
@@ -384,13 +384,13 @@ impl Login {
     #[must_use]
     #[inline]
     pub fn is_restricted(&self) -> bool {
-        self.user.as_ref().is_some_and(|user| !user.rights.restrictions.is_empty())
+        self.user.as_ref().is_some_and(|user| !user.permissions.restrictions.is_empty())
     }
 
     /// Returns the names of the commands that the connection's user is denied.
     #[must_use]
     pub fn denied_commands(&self) -> &[&'static str] {
-        self.user.as_ref().map_or(&[], |user| &user.rights.restrictions.denied)
+        self.user.as_ref().map_or(&[], |user| &user.permissions.restrictions.denied)
     }
 
     /// Returns whether the connection has logged in with the cluster's secret, as the ECS does.

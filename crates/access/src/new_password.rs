@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::error::Error;
 use crate::password::Password;
 use crate::password_input::read_new_password;
-use crate::rights::Rights;
+use crate::permissions::Permissions;
 use crate::{application_password, text_file, users_file};
 
 /// A user's new password, hashed.
@@ -13,37 +13,38 @@ use crate::{application_password, text_file, users_file};
 pub struct NewPassword<'a> {
     name: &'a str,
     hash: String,
-    rights: &'a [String],
+    permissions: &'a [String],
 }
 
 impl<'a> NewPassword<'a> {
-    /// Asks for the new password of the user `name`. `rights` replaces the user's permissions,
+    /// Asks for the new password of the user `name`. `permissions` replaces the user's permissions,
     /// unless it is empty.
     ///
     /// # Errors
     /// If the name, a permission or the password is invalid.
-    pub fn ask(name: &'a str, rights: &'a [String]) -> Result<Self, Error> {
-        Self::checked(name, rights, read_new_password)
+    pub fn ask(name: &'a str, permissions: &'a [String]) -> Result<Self, Error> {
+        Self::checked(name, permissions, read_new_password)
     }
 
-    /// Prepares `password` as the new password of the user `name`. `rights` replaces the user's
-    /// permissions, unless it is empty.
+    /// Prepares `password` as the new password of the user `name`. `permissions` replaces the
+    /// user's permissions, unless it is empty.
     ///
     /// # Errors
     /// If the name, a permission or the password is invalid.
-    pub fn new(name: &'a str, rights: &'a [String], password: &str) -> Result<Self, Error> {
-        Self::checked(name, rights, || Ok(password.to_owned()))
+    pub fn new(name: &'a str, permissions: &'a [String], password: &str) -> Result<Self, Error> {
+        Self::checked(name, permissions, || Ok(password.to_owned()))
     }
 
     /// Validates the name and the permissions before it calls `read_password`, so that nobody types
     /// a password in vain.
     fn checked(
         name: &'a str,
-        rights: &'a [String],
+        permissions: &'a [String],
         read_password: impl FnOnce() -> Result<String, Error>,
     ) -> Result<Self, Error> {
         users_file::check_name(name).map_err(Error::Invalid)?;
-        let parsed = Rights::parse(rights.iter().map(String::as_str)).map_err(Error::Invalid)?;
+        let parsed =
+            Permissions::parse(permissions.iter().map(String::as_str)).map_err(Error::Invalid)?;
         parsed.warning().map_or(Ok(()), |why| Err(Error::Invalid(why)))?;
         let password = read_password()?;
         if application_password::is_mentioned_in(password.as_bytes()) {
@@ -51,7 +52,7 @@ impl<'a> NewPassword<'a> {
             return Err(Error::Invalid(why.to_owned()));
         }
         let hash = Password::hash(password.as_bytes()).map_err(Error::Invalid)?;
-        Ok(Self { name, hash, rights })
+        Ok(Self { name, hash, permissions })
     }
 
     /// Returns the new text for the file at `path`, which need not exist.
@@ -62,14 +63,15 @@ impl<'a> NewPassword<'a> {
         let text = if path.exists() { text_file::read(path)? } else { String::new() };
         let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
         let mut words = vec![self.name, &self.hash];
-        words.extend(self.rights.iter().map(String::as_str));
+        words.extend(self.permissions.iter().map(String::as_str));
         match lines
             .iter_mut()
             .zip(text.lines())
             .find(|(_, old)| old.split_whitespace().next() == Some(self.name))
         {
             Some((line, old)) => {
-                let is_replaced = |word: &&str| !self.rights.is_empty() && !word.starts_with('#');
+                let is_replaced =
+                    |word: &&str| !self.permissions.is_empty() && !word.starts_with('#');
                 words.extend(old.split_whitespace().skip(2).skip_while(is_replaced));
                 *line = words.join(" ");
             }

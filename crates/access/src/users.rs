@@ -8,7 +8,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use crate::checker::Checker;
 use crate::error::Error;
 use crate::password::Password;
-use crate::rights::Rights;
+use crate::permissions::Permissions;
 use crate::text_file;
 use crate::users_file::{self, DEFAULT_USER, User};
 
@@ -32,7 +32,8 @@ impl Users {
     /// Reads the users file. `secret` is the cluster's secret, if there is one.
     pub(crate) fn load(path: &Path, secret: Option<&[u8]>) -> Result<Self, Error> {
         let password = Some(Arc::new(Password::exactly(secret)));
-        let cluster = User { name: CLUSTER_USER.to_owned(), password, rights: Rights::default() };
+        let cluster =
+            User { name: CLUSTER_USER.to_owned(), password, permissions: Permissions::default() };
         let users = Self {
             path: path.to_owned(),
             by_name: RwLock::default(),
@@ -48,7 +49,7 @@ impl Users {
     pub(crate) fn reload(&self) -> Result<(), Error> {
         let mut by_name = BTreeMap::from([(CLUSTER_USER.to_owned(), Arc::clone(&self.cluster))]);
         for mut user in users_file::parse(&self.path, &text_file::read(&self.path)?)? {
-            if let Some(why) = user.rights.warning() {
+            if let Some(why) = user.permissions.warning() {
                 log::warn!(
                     "{}: check the permissions of {}: {why}",
                     self.path.display(),

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use crate::error::Error;
 use crate::password::Password;
-use crate::rights::Rights;
+use crate::permissions::Permissions;
 use crate::text_file;
 
 /// The user of Redis clients that send only a password. With `nopass`, it is also the user of
@@ -30,7 +30,7 @@ pub(crate) struct User {
     pub(crate) name: String,
     /// `None` accepts any password.
     pub(crate) password: Option<Arc<Password>>,
-    pub(crate) rights: Rights,
+    pub(crate) permissions: Permissions,
 }
 
 /// Checks that the users file at `path` is valid, and that `name` can log in with `password`.
@@ -71,7 +71,7 @@ fn parse_line(line: &str) -> Result<Option<User>, String> {
         "nopass" => return Err(format!("only the user {DEFAULT_USER} can have `nopass`")),
         hash => Some(Arc::new(Password::parse(hash)?)),
     };
-    Ok(Some(User { name: name.to_owned(), password, rights: Rights::parse(words)? }))
+    Ok(Some(User { name: name.to_owned(), password, permissions: Permissions::parse(words)? }))
 }
 
 /// Checks that `name` is a valid name for a user in a users file.
@@ -87,12 +87,12 @@ pub(crate) fn check_name(name: &str) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rights::Need;
+    use crate::permissions::Need;
 
     #[test]
     fn prefixes_have_the_escapes_of_keys_and_comments_give_no_rights() {
         let user = parse_line(" default\tnopass read=a\\sb= write=#  # admin").unwrap().unwrap();
-        let allows = |need| user.rights.allow(need);
+        let allows = |need| user.permissions.allow(need);
         assert!([Need::Read(b"a b=c"), Need::Write(b"#")].into_iter().all(allows));
         let others = [Need::Read(b"a b"), Need::Read(b"#"), Need::Write(b""), Need::Admin];
         assert!(!others.into_iter().any(allows));

@@ -144,7 +144,7 @@ fn begin_restore(settings: &Settings, name: &str, entry: &mut Application, resto
     entry.read_only_password = restored.read_only_password.clone().filter(is_free);
     entry.work = Some(Work {
         id: entry.id,
-        task: Task::Restore(restored.moment.clone()),
+        task: Task::Restore(restored.restore_point.clone()),
         milestone: Milestone::FoundEmpty,
         partner: None,
         closed: if restored.stays_closed { Vec::new() } else { vec![name.to_owned()] },
@@ -309,7 +309,10 @@ pub fn set(
     let entry = entry_mut(settings, name)?;
     let new_kind = kind.filter(|kind| *kind != entry.kind);
     let is_pinned = is_pinned.or(new_kind.map(Kind::is_pinned));
-    entry.set_kind_and_form(new_kind.unwrap_or(entry.kind), is_pinned.unwrap_or(entry.is_pinned()));
+    entry.set_kind_and_placement(
+        new_kind.unwrap_or(entry.kind),
+        is_pinned.unwrap_or(entry.is_pinned()),
+    );
     if let Some(denied) = denied {
         entry.denied.clone_from(denied);
     }

@@ -227,5 +227,5 @@ fn exchange(
 fn take_data(entry: &mut Application, other: &Application, other_name: &str) {
     entry.reserved.clone_from(&other.reserved);
     entry.libraries = Some(other.libraries_name(other_name).to_owned());
-    entry.set_kind_and_form(entry.kind, other.is_pinned());
+    entry.set_kind_and_placement(entry.kind, other.is_pinned());
 }

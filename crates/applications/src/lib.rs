@@ -21,7 +21,7 @@
 //! | `work` | the steps of a swap, a rewind, a change of placement and a restore, which survive a crash |
 //! | `site` | how a whole site is closed, and which connections must end then |
 //! | `siblings` | how many databases a sibling gets, and which of them a swap exchanges |
-//! | `shares` | quotas: how much of a server one application may hold |
+//! | `quotas` | quotas: how much of a server one application may hold |
 
 #[macro_use]
 extern crate mutant;
@@ -33,9 +33,9 @@ mod description;
 mod error;
 mod logins;
 mod options;
+mod quotas;
 mod removal;
 mod settings;
-mod shares;
 pub mod siblings;
 pub mod site;
 pub mod work;
@@ -46,12 +46,12 @@ pub use description::Description;
 pub use error::Error;
 pub use logins::{ConnectionId, Grant, Logins};
 pub use options::{LEN_MAX_DEFAULT, NAME_LEN_MAX, Options, Restored, check_name};
+pub use quotas::{DISK_FOR_COPY, KeyQuotas, KeySpaces, MEMORY_FOR_COPY, Quota, Quotas, SpaceQuota};
 pub use removal::{Removal, RemovalStep};
 pub use settings::{
-    Application, Durability, Kind, LEASE, Milestone, Moment, PlainSettings, Settings, Site, Stage,
-    Task, Work,
+    Application, Durability, Kind, LEASE, Milestone, RestorePoint, Settings,
+    SharedDatabaseSettings, Site, Stage, Task, Work,
 };
-pub use shares::{DISK_FOR_COPY, KeyShares, KeySpaces, MEMORY_FOR_COPY, Share, Shares, SpaceShare};
 
 /// The first word of the error for a change that is stored, but that not all servers have confirmed.
 pub const UNCONFIRMED: &str = "UNCONFIRMED";

@@ -1,7 +1,7 @@
 //! The settings that an operator requests for an application. `APP RESERVE` and `APP SET` take them
 //! as JSON.
 
-use crate::settings::{Durability, Kind, Moment};
+use crate::settings::{Durability, Kind, RestorePoint};
 use eviction::Policy;
 use serde::{Deserialize, Serialize};
 
@@ -62,7 +62,8 @@ pub struct Options {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restored {
     /// The restore point from which the application's keys will come.
-    pub moment: Moment,
+    #[serde(rename = "moment")]
+    pub restore_point: RestorePoint,
     /// Whether the application stays closed after the restore.
     pub stays_closed: bool,
     /// If the saved application was a sibling, the application for which a command had created it.

@@ -233,7 +233,7 @@ fn add_sibling(
         sibling_of: Some(name.to_owned()),
         ..Application::new(facts.new_id, kind, databases)
     };
-    sibling.set_kind_and_form(kind, is_pinned);
+    sibling.set_kind_and_placement(kind, is_pinned);
     let mut names = (1..).map(|number| sibling_name(name, number));
     let free_name = names.find(|it| !settings.applications.contains_key(it)).unwrap_or_default();
     insert(settings, &free_name, sibling);

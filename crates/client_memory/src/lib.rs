@@ -14,13 +14,13 @@
 //! leave free.
 
 mod large_values;
-mod share;
+mod quota;
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 
 pub use large_values::{HeldValue, LargeValue, ProcessGauge};
-pub use share::share_limit;
+pub use quota::quota_limit;
 
 /// The spare memory of this process.
 pub static SPARE: SpareMemory = SpareMemory::new();

@@ -16,7 +16,7 @@ pub use records::Refusal;
 
 use crate::clocks::AgreedTime;
 use crate::map::Delta;
-use crate::message::{Beacon, FromEcs, Message, Terms, ToEcs, Vitals};
+use crate::message::{Beacon, FromEcs, HeartbeatHandshake, Message, ToEcs, Vitals};
 use crate::storage_types::{Page, Position};
 use crate::txn::codec::{Wire, wire};
 use crate::txn::settlement::Settlement;
@@ -320,7 +320,7 @@ pub enum Event {
         /// The connection.
         link: Link,
         /// The peer's handshake on that connection.
-        terms: Terms,
+        terms: HeartbeatHandshake,
         /// When the message arrived.
         arrived_at: Time,
         /// The message.

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::event::{Event, Link};
-use crate::message::{Beacon, Heartbeat, Message, Terms, Vitals};
+use crate::message::{Beacon, Heartbeat, HeartbeatHandshake, Message, Vitals};
 use crate::types::{ServerId, Time};
 
 /// The heartbeat connections of one server.
@@ -36,7 +36,7 @@ pub struct Heartbeats {
 
 #[derive(Debug)]
 struct Connection {
-    terms: Terms,
+    terms: HeartbeatHandshake,
     /// Whether this server opened the connection, and the state machine has yet to learn that it is
     /// open.
     is_new: bool,
@@ -71,7 +71,13 @@ impl Heartbeats {
 
     /// Adds a connection on which the peer's handshake has arrived. Returns the first heartbeat to
     /// send on it.
-    pub fn open(&mut self, now: Time, link: Link, terms: Terms, own: Vitals) -> Option<Message> {
+    pub fn open(
+        &mut self,
+        now: Time,
+        link: Link,
+        terms: HeartbeatHandshake,
+        own: Vitals,
+    ) -> Option<Message> {
         let is_new = matches!(link, Link::Out(..));
         self.links
             .insert(link, Connection { terms, is_new, echo: None, heartbeat: None, beacon: None });

@@ -25,7 +25,7 @@
 //! | `server/` | one server: requests, replication, liveness, membership, locks and votes |
 //! | `router/` | routes one connection's commands to their primaries |
 //! | `txn/` | the coordinator of a transaction, its steps and its records |
-//! | `ways/` | the three execution paths of a request, and the choice among them |
+//! | `execution_paths/` | the three execution paths of a request, and the choice among them |
 //! | `feed/` | delivers the events of keyspace notifications to all servers |
 //! | `history/` | restore points, and the requests of a recorder |
 //! | `coordinator/` | the decisions of the ECS |
@@ -48,6 +48,7 @@ mod clocks;
 mod config;
 pub mod coordinator;
 mod event;
+pub mod execution_paths;
 pub mod feed;
 pub mod fence;
 pub mod gossip;
@@ -74,7 +75,6 @@ mod sweep;
 pub mod txn;
 mod types;
 mod update;
-pub mod ways;
 mod write;
 
 pub use clocks::{AgreedTime, SKEW_MAX_MS};
@@ -86,27 +86,27 @@ pub use event::{
 pub use heartbeats::Heartbeats;
 pub use history::backup_label::BackupLabel;
 pub use map::feature::Feature;
-pub use map::forms::{Forms, SharedForms};
 pub use map::level::{Guarded, Level};
 pub use map::listed::{Server as ServerInfo, Slot, Standing};
 pub use map::marks::{CopyState, LogEnd, Mark, Marks};
 pub use map::names::{Endpoint, EndpointError, Names};
+pub use map::placements::{Placements, SharedPlacements};
 pub use map::zone::{Zone, ZoneError};
 pub use map::{Delta, DeltaError, Map};
 pub use message::{
-    Beacon, Change, CommitPoint, CopyReport, FromEcs, Heartbeat, ListRequest, Listing, Message,
-    RecordName, RepairMessage, RequestEntry, SlotMessage, State, SyncTimes, Terms, ToEcs, Vitals,
-    Wait, WaitReport,
+    Beacon, Change, CommitPoint, CopyReport, FromEcs, Heartbeat, HeartbeatHandshake, ListRequest,
+    Listing, Message, RecordName, RepairMessage, RequestEntry, SlotMessage, State, SyncTimes,
+    ToEcs, Vitals, Wait, WaitReport,
 };
 #[cfg(feature = "mutants")]
 pub use mutant::is_planted;
 #[cfg(feature = "mutants")]
 pub use mutants::{
     APPLICATION_MUTANTS, CACHE_MUTANTS, COLLECTION_MUTANTS, ELASTIC_MUTANTS, EXPIRY_MUTANTS,
-    FEED_MUTANTS, FORM_MUTANTS, GOSSIP_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS,
-    HISTORY_MUTANTS, LINEAGE_MUTANTS, LISTING_MUTANTS, MEMORY_MUTANTS, MUTANTS, OPEN_BATCH_MUTANTS,
-    Planted, RELAXED_MUTANTS, REPAIR_MUTANTS, STANDALONE_MUTANTS, STANDBY_MUTANTS,
-    TRANSACTION_MUTANTS,
+    FEED_MUTANTS, GOSSIP_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, HISTORY_MUTANTS,
+    LINEAGE_MUTANTS, LISTING_MUTANTS, MEMORY_MUTANTS, MUTANTS, OPEN_BATCH_MUTANTS,
+    PLACEMENT_MUTANTS, Planted, RELAXED_MUTANTS, REPAIR_MUTANTS, STANDALONE_MUTANTS,
+    STANDBY_MUTANTS, TRANSACTION_MUTANTS,
 };
 pub use permit::{PermitSnapshot, Permits};
 pub use record_names::Pinned;

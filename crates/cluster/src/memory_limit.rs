@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_may_have_the_memory_that_a_freed_index_has_left_in_the_process_r175() {
+    fn keys_may_have_the_memory_that_an_unloaded_index_has_left_in_the_process_r175() {
         let mut limit = limit();
         let before = Reading { program_len: 24 * MIB, keys_len: 10 * MIB, ..Reading::default() };
         limit.step(Reading { indexes_len: 500 * MIB, process_len: 800 * MIB, ..before });

@@ -58,7 +58,7 @@ pub enum Message {
     /// A lease renewal: a sign of life that may grant leases.
     Beacon(Beacon),
     /// The handshake: the first message of each side of a heartbeat connection.
-    Terms(Terms),
+    HeartbeatHandshake(HeartbeatHandshake),
     /// A sign of life that needs no turn of the sender's state machine.
     Heartbeat(Heartbeat),
     /// Asks for the changes of the map since a version. The first `Pull` on a connection has
@@ -142,7 +142,7 @@ impl Message {
             Self::Commits(points) => points.iter().any(|p| p.commit.epoch() > p.epoch.0),
             Self::Hello { .. }
             | Self::Beacon(_)
-            | Self::Terms(_)
+            | Self::HeartbeatHandshake(_)
             | Self::Heartbeat(_)
             | Self::Pull { .. }
             | Self::Push(_)
@@ -289,7 +289,7 @@ pub struct Beacon {
 
 /// The handshake of a heartbeat connection, in which a server describes itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Terms {
+pub struct HeartbeatHandshake {
     /// The run id: the random number that the server's process drew at its start.
     pub life: u64,
     /// How long the server reads as a primary on a lease that it is granted.

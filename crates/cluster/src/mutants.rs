@@ -411,7 +411,7 @@ const SCRUB_MUTANTS: &[(&str, &str)] =
     &[("a scrub timed from the last start", "R82"), ("a scrub forgets what it has read", "R82")];
 
 /// The defects of pinned databases. `--pinned` finds most; tests of one state machine find the others.
-pub const FORM_MUTANTS: &[(&str, &str)] = &[
+pub const PLACEMENT_MUTANTS: &[(&str, &str)] = &[
     ("a closed database that takes requests", "R106"),
     ("a name of the other form taken", "R106"),
     ("a count that ignores a pending write", "R106"),
@@ -638,7 +638,7 @@ impl Planted {
             GOSSIP_MUTANTS,
             REPAIR_MUTANTS,
             LINEAGE_MUTANTS,
-            FORM_MUTANTS,
+            PLACEMENT_MUTANTS,
             APPLICATION_MUTANTS,
             SCRUB_MUTANTS,
             GROUP_MUTANTS,

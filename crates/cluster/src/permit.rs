@@ -23,7 +23,7 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, fence};
 use std::time::Duration;
 
-use crate::map::forms::{Forms, SharedForms};
+use crate::map::placements::{Placements, SharedPlacements};
 use crate::pending_keys::PendingKeys;
 use crate::router::write_counts::WriteCounts;
 use crate::rules::safe_reads;
@@ -45,7 +45,7 @@ pub struct Permits {
     /// A bit for each slot that was read since the state machine last checked.
     were_read: Box<[AtomicU64]>,
     /// The placement of the databases in the state machine's map.
-    forms: SharedForms,
+    placements: SharedPlacements,
     pending_keys: PendingKeys,
     write_counts: WriteCounts,
 }
@@ -76,7 +76,7 @@ impl Permits {
             slots: (0..slot_count).map(|_| Permit::default()).collect(),
             are_awaited: (0..slot_count).map(|_| AtomicBool::new(false)).collect(),
             were_read: (0..slot_count.div_ceil(WORD_LEN)).map(|_| AtomicU64::new(0)).collect(),
-            forms: SharedForms::default(),
+            placements: SharedPlacements::default(),
             pending_keys: PendingKeys::new(slot_count),
             write_counts: WriteCounts::new(slot_count),
         }
@@ -86,8 +86,8 @@ impl Permits {
     /// admits after the read (R106).
     #[must_use]
     #[inline]
-    pub fn forms(&self) -> &SharedForms {
-        &self.forms
+    pub fn placements(&self) -> &SharedPlacements {
+        &self.placements
     }
 
     /// Returns the counts of the writes of this server's clients (R196).
@@ -97,8 +97,8 @@ impl Permits {
         &self.write_counts
     }
 
-    pub(crate) fn set_forms(&self, forms: Forms) {
-        self.forms.set(forms);
+    pub(crate) fn set_placements(&self, placements: Placements) {
+        self.placements.set(placements);
     }
 
     fn slot(&self, slot: SlotId) -> Option<&Permit> {

@@ -21,7 +21,7 @@
 
 use record_names::FieldExpiry;
 
-use crate::history::{Kept, MomentId};
+use crate::history::{Kept, RestorePointId};
 use crate::message::{RecordName, RequestEntry};
 use crate::storage_types::{Entry, Page, PendingInfo, Position, Refused};
 use crate::types::{Bytes, Lsn, Record, Request, SlotId};
@@ -252,7 +252,7 @@ pub trait Storage {
     /// Begins a recorder's restore point: keeps its published records when later records replace
     /// them, in up to `len_max` bytes of memory (R130). This ends the previous restore point, and
     /// takes no slot's lock.
-    fn begin_moment(&mut self, _id: MomentId, _slots: &[Kept], _len_max: usize) {}
+    fn begin_moment(&mut self, _id: RestorePointId, _slots: &[Kept], _len_max: usize) {}
     /// Frees the records that were kept for the current restore point.
     fn end_moment(&mut self) {}
     /// Frees the lists of changes, because the recorder is gone.

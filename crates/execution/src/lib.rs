@@ -48,7 +48,7 @@ pub use context::facts::ServerFacts;
 pub use context::history_watch::HistoryWatch;
 pub use context::idle_timeouts::IdleTimeouts;
 pub use context::key_count_cache::KeyCountCache;
-pub use context::memory::{MemoryFigures, MemoryGauge};
+pub use context::memory::{MemoryGauge, MemoryMetrics};
 pub use context::server_context::ServerContext;
 pub use context::shared_delivery::SharedDelivery;
 pub use context::shared_rounds::SharedRounds;

@@ -31,5 +31,7 @@ mod recorder;
 pub use files::{
     Draft, End, FileName, Flaw, Folder, Head, Kind, Link, MemoryFolder, News, frames, store_of,
 };
-pub use reading::{Audit, Catalog, Fault, Moment, Plan, Replay, Search, Span, Store, live_records};
+pub use reading::{
+    Audit, Catalog, Fault, Plan, Replay, RestorePoint, Search, Span, Store, live_records,
+};
 pub use recorder::{Action, Config, Event, Notice, Recorder, Ticket, Trouble};

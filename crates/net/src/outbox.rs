@@ -47,9 +47,9 @@ use crate::peer_ends::PeerEndWatch;
 use crate::push_backlog::Push;
 use crate::read_ahead::{READ_AHEAD_AFTER, ReadAhead};
 use crate::reply_budget::{ReplyAccount, ReplyBudget, ReplyClaim};
-use crate::reply_shares::{Tenant, TenantBacklog};
 use crate::send::{self, send_all, send_ready};
 use crate::socket_options::allow_pauses;
+use crate::tenant_quotas::{Tenant, TenantBacklog};
 
 /// How long the connection's thread lets the flush thread write to a socket that is writable again,
 /// before checking whether the client is still paused.

@@ -14,8 +14,8 @@ use crate::read_ahead::ReadAhead;
 use crate::refusal::Refusal;
 use crate::reply_budget::ReplyClaim;
 use crate::reply_quota::{ReplyQuota, SMALL_REPLY_LEN};
-use crate::reply_shares::Tenant;
 use crate::sender::Sender;
+use crate::tenant_quotas::Tenant;
 
 /// Collected replies are sent before the batch ends once they reach this many bytes. This limits
 /// the memory of a batch.

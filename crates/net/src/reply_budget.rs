@@ -49,7 +49,7 @@ use crate::pause::{TooSlow, wait_for};
 use crate::push_backlog::{Push, PushBacklog};
 use crate::reply_queue::{Demand, ReplyQueues};
 use crate::reply_quota::SMALL_REPLY_LEN;
-use crate::reply_shares::{Holdings, Lack, Tenant, TenantBacklog};
+use crate::tenant_quotas::{Holdings, Lack, Tenant, TenantBacklog};
 
 /// A reply needs a claim if its value has at least this many bytes.
 pub const LARGE_REPLY_LEN: usize = 256 * 1024;
@@ -226,7 +226,8 @@ impl ReplyClaims {
             return false;
         }
         let earlier = self.queues.head_demands().filter(|head| head.turn < demand.turn);
-        let within_share = earlier.filter(|head| self.lack(*head, len_max) != Some(Lack::Share));
+        let within_share =
+            earlier.filter(|head| self.lack(*head, len_max) != Some(Lack::TenantQuota));
         let Some(first) = within_share.min_by_key(|head| head.turn) else { return true };
         if self.lack(first, len_max).is_none() {
             // The earlier demand has been woken, and is about to take its claim.
@@ -257,7 +258,7 @@ impl ReplyClaims {
     /// Removes the claims of slow readers that delay `demand`, and returns their sockets for
     /// closing.
     fn take_slow(&mut self, demand: Demand, len_max: usize) -> Vec<Arc<Socket>> {
-        let is_beyond_share = self.lack(demand, len_max) == Some(Lack::Share);
+        let is_beyond_share = self.lack(demand, len_max) == Some(Lack::TenantQuota);
         let holds_up = |granted: &GrantedClaim| !is_beyond_share || granted.tenant == demand.tenant;
         let slow = self.granted.iter().filter(|(_, it)| holds_up(it) && it.is_slow());
         let slow: Vec<_> = slow.map(|(n, it)| (*n, Arc::clone(&it.reader.socket))).collect();

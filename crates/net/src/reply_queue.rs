@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Condvar};
 
-use crate::reply_shares::Tenant;
+use crate::tenant_quotas::Tenant;
 
 /// A connection's request for a claim.
 #[derive(Clone, Copy, Debug)]

@@ -12,7 +12,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use client_memory::{Pool, SPARE};
 
 use crate::counters::Counters;
-use crate::reply_shares::TenantBacklog;
+use crate::tenant_quotas::TenantBacklog;
 
 /// Bytes of replies that a connection may always have.
 pub const SMALL_REPLY_LEN: usize = 32 << 10;

@@ -13,8 +13,8 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use bitcask::{Error, Write};
+use cluster::execution_paths::batch::{Batch, Group};
 use cluster::router::Rest;
-use cluster::ways::batch::{Batch, Group};
 use cluster::{Records, SlotId, Time};
 
 thread_local! {

@@ -6,7 +6,7 @@
 //! | after the prefix | what it is | its slot is that of |
 //! |---|---|---|
 //! | `d`, a database 1, a key | a key of databases 1 to 63, or the empty key of database 0 | its `{tag}`, or else of the key |
-//! | `d`, 128 + a database, a key | a key of a [pinned](Form::Pinned) database | the database |
+//! | `d`, 128 + a database, a key | a key of a [pinned](Placement::Pinned) database | the database |
 //! | `d`, 255, a key | what servers keep for the whole cluster, such as functions | its `{tag}`, or else of the key |
 //! | `p`, an id 16, a number 1 to 8 | a page of a collection | the id's first 12 bits |
 //! | `a`, an id 16 | the *anchor* of these pages: its value is their owner's name, or a cut (R64) | the same |
@@ -20,10 +20,10 @@ pub mod cursors;
 mod cut;
 pub mod document;
 mod field_expiry;
-mod forms;
 mod head_summary;
 mod numbering;
 mod paged_string;
+mod placements;
 mod single_page;
 mod token_cache;
 pub mod varint;
@@ -39,12 +39,13 @@ pub use field_expiry::{Deadlines, FieldExpiry};
 
 pub use self::{
     cut::{Cut, Subtree},
-    forms::{
-        Form, NameBuffer, Pinned, database_and_form, databases_in, in_other_form, pinned_slot,
-    },
     head_summary::summarize_head,
     numbering::Numbering,
     paged_string::{PagedString, ReadPage, StringLayout},
+    placements::{
+        NameBuffer, Pinned, Placement, database_and_placement, databases_in, in_other_placement,
+        pinned_slot,
+    },
     single_page::SinglePage,
     token_cache::{cached_token_of, slot_token_of},
 };
@@ -142,7 +143,7 @@ fn slot_token_with(name: &[u8], md5_of: impl Fn(&[u8]) -> Token) -> Token {
     if !is_reserved(name) {
         return md5_of(name);
     }
-    if let Some((database, Form::Pinned)) = database_and_form(name) {
+    if let Some((database, Placement::Pinned)) = database_and_placement(name) {
         return pinned_slot(database).first_token();
     }
     match key_in(name) {

@@ -233,7 +233,7 @@ impl Shipper {
                 self.take_listing(&files, abandoned);
                 self.is_admitted = self.belongs_at_remote();
                 if self.is_admitted {
-                    self.report_moment(&mut actions);
+                    self.report_restore_point(&mut actions);
                 }
             }
             Event::Done(job) => self.note_success(job, &mut actions),
@@ -362,7 +362,7 @@ impl Shipper {
                     self.waiting.remove(&name);
                     self.sent_lately.push(name);
                 }
-                self.report_moment(actions);
+                self.report_restore_point(actions);
             }
             Job::Announce(_, last) => {
                 self.news_failing_since = None;
@@ -379,7 +379,7 @@ impl Shipper {
 
     fn note_announced(&mut self, last: FileName, actions: &mut Vec<Action>) {
         self.announced = Some(last);
-        self.report_moment(actions);
+        self.report_restore_point(actions);
     }
 
     fn has_given_up_news(&self, now: Duration) -> bool {
@@ -406,16 +406,17 @@ impl Shipper {
 
     /// Reports the restore point that a restore from the remote would choose, if it is new and
     /// belongs to the folder.
-    fn report_moment(&mut self, actions: &mut Vec<Action>) {
-        let moments = self.remote.as_ref().map(Catalog::newest_moments).unwrap_or_default();
-        let newest = moments.last().map(|it| it.increment);
+    fn report_restore_point(&mut self, actions: &mut Vec<Action>) {
+        let restore_points =
+            self.remote.as_ref().map(Catalog::newest_restore_points).unwrap_or_default();
+        let newest = restore_points.last().map(|it| it.increment);
         let Some(own_chain) = self.local.last().map(|it| it.chain) else { return };
         let last_chain = newest.map_or(own_chain, |it| it.chain.max(own_chain));
         if last_chain > own_chain || self.forked.contains(&own_chain) {
             return actions.push(Action::Tell(Report::LaterChain(last_chain)));
         }
         let announced =
-            moments.iter().map(|it| it.increment).rfind(|it| Some(*it) <= self.announced);
+            restore_points.iter().map(|it| it.increment).rfind(|it| Some(*it) <= self.announced);
         let newest = announced.filter(|it| self.local.contains(it));
         if newest != self.restorable {
             self.restorable = newest;
@@ -531,7 +532,7 @@ mod tests {
             let number: u64 = number.parse().unwrap();
             let kind = match kind.strip_prefix('b') {
                 Some(first) => Kind::Base { first: first.parse().unwrap() },
-                None => Kind::Moment { time_ms: chain * 60_000 + number * 10_000 },
+                None => Kind::RestorePoint { time_ms: chain * 60_000 + number * 10_000 },
             };
             FileName { chain, number, kind }
         };
@@ -639,8 +640,8 @@ mod tests {
         let listed = shipper.step(Duration::ZERO, listing("1-0-b0 1-0-m", Some(STORE)));
         assert_eq!(listed, [Action::Start(announce("1-0-b0 1-0-m"))], "a start trusts no news");
         shipper.step(Duration::ZERO, Event::Done(announce("1-0-b0 1-0-m")));
-        let moment = names("1-1-m")[0];
-        shipper.step(Duration::ZERO, Event::Written(moment));
+        let restore_point = names("1-1-m")[0];
+        shipper.step(Duration::ZERO, Event::Written(restore_point));
         let news = || announce("1-0-b0 1-0-m 1-1-m");
         let sent = shipper.step(Duration::ZERO, Event::Done(send("1-1-m")));
         assert_eq!(sent, [Action::Start(news())]);
@@ -650,7 +651,7 @@ mod tests {
             assert_eq!(shipper.step(now + PAUSE_MAX, Event::Tick), [Action::Start(news())]);
         }
         let failed = shipper.step(NEWS_TIMEOUT, Event::Failed(news(), "no".into()));
-        assert_eq!(failed, [Action::Tell(Report::Restorable(moment))]);
+        assert_eq!(failed, [Action::Tell(Report::Restorable(restore_point))]);
     }
 
     #[test]
@@ -701,11 +702,11 @@ mod tests {
         let listed = listing("1-0-b0 1-0-m 5-0-b0 5-0-m", Some(STORE));
         assert_eq!(reports(shipper.step(Duration::ZERO, listed)), [Report::LaterChain(5)]);
         run(&mut shipper, Event::Written(names("6-0-b0")[0]));
-        let moment = names("6-0-m")[0];
-        shipper.step(Duration::ZERO, Event::Written(moment));
+        let restore_point = names("6-0-m")[0];
+        shipper.step(Duration::ZERO, Event::Written(restore_point));
         shipper.step(Duration::ZERO, Event::Done(send("6-0-m")));
         let done = shipper.step(Duration::ZERO, Event::Done(announce("6-0-m")));
-        assert_eq!(done, [Action::Tell(Report::Restorable(moment))]);
+        assert_eq!(done, [Action::Tell(Report::Restorable(restore_point))]);
     }
 
     #[test]
@@ -714,7 +715,8 @@ mod tests {
         let mut shipper = shipper("1-0-b0 1-0-m", None);
         let listed = shipper.step(Duration::ZERO, listing(remote, Some(STORE)));
         assert_eq!(reports(listed), [Report::LaterChain(1)]);
-        let branch = FileName { kind: Kind::Moment { time_ms: 999_000 }, ..names("1-1-m")[0] };
+        let branch =
+            FileName { kind: Kind::RestorePoint { time_ms: 999_000 }, ..names("1-1-m")[0] };
         assert_eq!(run(&mut shipper, Event::Written(branch)), []);
         assert_eq!(shipper.waiting_count(), 1);
         assert_eq!(run(&mut shipper, Event::Written(names("2-0-b0")[0])), [send("2-0-b0")]);

@@ -78,7 +78,7 @@ pub struct Summary {
     /// The memory of the index at these slots' servers, including that for other copies.
     pub memory_len: u64,
     /// Whether a server has unloaded the index for lack of memory.
-    pub is_freed: bool,
+    pub is_unloaded: bool,
 }
 
 impl Hit<'_> {
@@ -187,6 +187,6 @@ impl Summary {
         self.slot_count += other.slot_count;
         self.unfinished_count += other.unfinished_count;
         self.memory_len += other.memory_len;
-        self.is_freed |= other.is_freed;
+        self.is_unloaded |= other.is_unloaded;
     }
 }

@@ -162,7 +162,7 @@ impl Summary {
         put_number(self.slot_count, out);
         put_number(self.unfinished_count, out);
         put_number(self.memory_len, out);
-        put_number(self.is_freed.into(), out);
+        put_number(self.is_unloaded.into(), out);
     }
 
     /// Takes a summary from the front of `bytes`.
@@ -178,7 +178,7 @@ impl Summary {
             slot_count: take_number(bytes)?,
             unfinished_count: take_number(bytes)?,
             memory_len: take_number(bytes)?,
-            is_freed: take_number(bytes)? == 1,
+            is_unloaded: take_number(bytes)? == 1,
         })
     }
 }

@@ -139,7 +139,7 @@ pub struct Plan {
     /// The percentage of changes to a slot's members at which one of its holders is cut off.
     pub cut_percent: u8,
     /// The percentage of hand-overs at which a one-way partition hits the new primary.
-    pub ambush_percent: u8,
+    pub one_way_partition_percent: u8,
     /// The percentage of map changes that a server is slow to persist while the faults last.
     pub late_map_percent: u8,
     /// Mean time between two faults.
@@ -166,7 +166,7 @@ pub struct Plan {
     /// Whether slots are cleared.
     pub has_clearings: bool,
     /// Whether a database is pinned and spread again while it is used.
-    pub has_forms: bool,
+    pub has_placement_changes: bool,
     /// Whether the primaries of pinned slots follow their writes.
     pub has_busy_servers: bool,
     /// The offset added to the numbers of the databases that are pinned or change their placement.
@@ -258,7 +258,7 @@ impl Plan {
             clients: rng.usize(2..=6),
             kinds,
             cut_percent: [0, 0, 2, 10, 30][rng.usize(0..5)],
-            ambush_percent: [0, 0, 30, 90][rng.usize(0..4)],
+            one_way_partition_percent: [0, 0, 30, 90][rng.usize(0..4)],
             late_map_percent: [0, 0, 2, 20][rng.usize(0..4)],
             fault_every: rng.u64(250..=900) * MS,
             faulty_for: rng.u64(10..=30) * SECOND,
@@ -280,7 +280,7 @@ impl Plan {
             has_pairs: false,
             has_pipelines: false,
             has_clearings: false,
-            has_forms: false,
+            has_placement_changes: false,
             has_busy_servers: false,
             database_offset: 0,
             has_applications: false,
@@ -446,7 +446,7 @@ impl Plan {
             clients: 2,
             kinds: Vec::new(),
             cut_percent: 0,
-            ambush_percent: 0,
+            one_way_partition_percent: 0,
             late_map_percent: 0,
             faulty_for: 0,
             config: Config::default(),
@@ -458,7 +458,7 @@ impl Plan {
 
     /// Returns a plan in which a server joins so slowly that other servers are lost meanwhile,
     /// along with data that only they have.
-    pub fn ruined(seed: u64) -> Self {
+    pub fn with_disk_loss(seed: u64) -> Self {
         let calm = Self::calm(seed);
         let config = slow_moves(&mut calm.rng(10));
         let settings =

@@ -106,8 +106,8 @@ pub enum What {
     Dies { node: usize, boot: u32 },
     /// A server is put onto the ring.
     Join { node: usize },
-    /// The new primary in an ambush stops receiving messages.
-    AmbushCloses,
+    /// The new primary in a one-way partition stops receiving messages.
+    OneWayPartitionCloses,
     /// The simulator checks whether the cluster has reacted to a stall.
     HangSeen,
     /// The operator looks for servers that never come back.

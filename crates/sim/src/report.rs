@@ -46,7 +46,7 @@ pub struct Report {
     /// Decisions of the coordinator to grow, to shrink or to level the ring.
     pub elastic: u64,
     /// How often a database changed its placement.
-    pub form_changes: u64,
+    pub placement_changes: u64,
     /// How often a pinned slot got a preferred primary.
     pub preferences: u64,
     /// Scans of a pinned database that have ended.
@@ -84,10 +84,10 @@ pub struct Report {
     /// Keys that were evicted.
     pub evictions: u64,
     /// The recorder's snapshots that could be restored, and those that were incomplete.
-    pub moments: u64,
-    pub void_moments: u64,
+    pub restore_points: u64,
+    pub incomplete_restore_points: u64,
     /// How often a restore point was read from a base and compared with what was committed.
-    pub restored_moments: u64,
+    pub restored_points: u64,
     /// Chains of the history that have ended.
     pub chain_ends: u64,
     /// Writes that were answered before their syncs.
@@ -128,7 +128,7 @@ impl Report {
         self.steps += other.steps;
         self.changes += other.changes;
         self.elastic += other.elastic;
-        self.form_changes += other.form_changes;
+        self.placement_changes += other.placement_changes;
         self.preferences += other.preferences;
         self.scans += other.scans;
         self.removals += other.removals;
@@ -147,9 +147,9 @@ impl Report {
         self.shared_writes += other.shared_writes;
         self.events += other.events;
         self.evictions += other.evictions;
-        self.moments += other.moments;
-        self.void_moments += other.void_moments;
-        self.restored_moments += other.restored_moments;
+        self.restore_points += other.restore_points;
+        self.incomplete_restore_points += other.incomplete_restore_points;
+        self.restored_points += other.restored_points;
         self.chain_ends += other.chain_ends;
         self.promises += other.promises;
         self.lost_promises += other.lost_promises;

@@ -93,7 +93,7 @@ impl World {
             assert!(count < HAPPENINGS_MAX, "the world goes round in circles");
             let every = self.plan.look_every;
             if every > 0
-                && let Some(slot) = self.ambushed()
+                && let Some(slot) = self.partitioned_slot()
             {
                 self.look_at(slot);
             } else if every > 0 && self.steps >= looked + every {
@@ -123,7 +123,7 @@ impl World {
         let late = if is_any_excused { self.plan.heal_max } else { 0 };
         let missing_event = || if self.is_reading { self.missing_event() } else { None };
         let missing = self.unfinished().or_else(|| self.closed_database()).or_else(missing_event);
-        match missing.or_else(|| self.missing_moment()) {
+        match missing.or_else(|| self.missing_restore_point()) {
             None if self.is_reading => self.is_done = true,
             None if self.are_transactions_settled() => self.read_all(),
             None => {}
@@ -192,7 +192,7 @@ impl World {
         let has_queues = has_queues && !self.plan.has_relaxed;
         if self.violation.is_none() && self.plan.has_transactions && has_queues {
             let pins = self.plan.settings.pinned != record_names::Pinned::NONE;
-            let run = if pins { queues::run_with_change_of_form } else { queues::run };
+            let run = if pins { queues::run_with_change_of_placement } else { queues::run };
             run(self.plan.seed).err().into_iter().for_each(|text| self.fail(text));
         }
         if self.forks.is_any_forked() {

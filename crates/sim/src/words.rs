@@ -76,7 +76,7 @@ pub fn message(message: &Message) -> String {
             format!("commits{}", points.iter().map(point).collect::<String>())
         }
         Message::Push(d) => format!("push {}", delta(d)),
-        Message::Terms(_)
+        Message::HeartbeatHandshake(_)
         | Message::Heartbeat(_)
         | Message::Hello { .. }
         | Message::Pull { .. }

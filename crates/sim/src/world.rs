@@ -110,7 +110,7 @@ pub struct World {
     /// The progress of each slot's clearings.
     pub clearings: Vec<Clearings>,
     /// When a database last changed its placement.
-    pub form_changed_at: Nanos,
+    pub placement_changed_at: Nanos,
     /// The scan of a pinned database that is in progress.
     pub scan: Option<crate::workloads::scans::Scan>,
     /// The applications, with their clients and operators.
@@ -203,7 +203,7 @@ impl World {
             doubtful_keys: BTreeSet::new(),
             pairs: (0..pair_count).map(|slot| Pair::new(slot, plan.slots)).collect(),
             pipelines: Pipelines::new(plan.rng(21)),
-            form_changed_at: 0,
+            placement_changed_at: 0,
             scan: None,
             applications: Applications::new(plan),
             clearings: vec![Clearings::default(); usize::from(plan.slots)],
@@ -277,7 +277,7 @@ impl World {
         for slot in (0..self.plan.slots).filter(|_| self.plan.has_clearings) {
             self.queue.push(SECOND, What::Clear { slot });
         }
-        if self.plan.has_forms {
+        if self.plan.has_placement_changes {
             self.queue.push(SECOND, What::Visit);
         }
         if self.plan.has_busy_servers && self.plan.faulty_for > 0 {
@@ -401,7 +401,7 @@ impl World {
             What::FaultEnd { index } => self.end_fault(index),
             What::Dies { node, boot } => self.dies(node, boot),
             What::Join { node } => self.join(node),
-            What::AmbushCloses => self.close_ambush(),
+            What::OneWayPartitionCloses => self.close_one_way_partition(),
             What::HangSeen => self.check_hang(),
             What::Operate => self.operate(),
             What::SettleDisputes => self.settle_disputes(),

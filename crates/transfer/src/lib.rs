@@ -12,7 +12,7 @@
 //! | where | what it does |
 //! |---|---|
 //! | `follow/` | live migration: copies a source that stays in use, and then its changes |
-//! | `moves/` | the checkpoint of a migration |
+//! | `migrations/` | the checkpoint of a migration |
 //! | `inventory/` | lists what a running source has, and refuses a copy that would leave something behind |
 //! | `preflight/` | predicts what the target's eviction policies and limits would lose |
 //! | `histories/` | records a history in a folder, and builds its restore points |
@@ -32,7 +32,7 @@ pub mod formats;
 pub mod histories;
 pub mod inventory;
 pub mod keys;
-pub mod moves;
+pub mod migrations;
 pub mod preflight;
 pub mod restores;
 pub mod sinks;

@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use bitcask::reserved::CLEARING;
 use client::Interrupt;
-use cluster::history::{Moment, Page, Range, Reply, Request, SlotPage, SlotPoint, SourceId};
-use cluster::{Epoch, Forms, Level, Lsn, Record, ServerId, SlotId, Time};
+use cluster::history::{Page, Range, Reply, Request, RestorePoint, SlotPage, SlotPoint, SourceId};
+use cluster::{Epoch, Level, Lsn, Placements, Record, ServerId, SlotId, Time};
 use history::{Action, Audit, Config, Event, Plan, Recorder, Search};
 use transfer::histories::disk_folder::DiskFolder;
-use transfer::histories::moment_source::MomentSource;
-use transfer::histories::moment_store::Survey;
 use transfer::histories::proof;
+use transfer::histories::restore_point_source::RestorePointSource;
+use transfer::histories::restore_point_store::Survey;
 use transfer::keys::entry::Found;
 use transfer::sources::source::Source as _;
 
@@ -72,13 +72,13 @@ impl Model {
             SlotPage { slot, records, upto, is_readable: true, is_exact: true }
         };
         match request {
-            Request::Take(take) => Reply::Moment(Moment {
+            Request::Take(take) => Reply::RestorePoint(RestorePoint {
                 id: take.id,
                 source: SourceId::default(),
                 level: Level::OWN,
                 at_ms,
                 pause_us: 0,
-                forms: Forms::default(),
+                placements: Placements::default(),
                 slot_count: SLOT_COUNT,
                 slots: slots().map(point).collect(),
                 committed: Vec::new(),
@@ -119,8 +119,12 @@ fn record(path: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
 fn restore(path: &Path, plan: &Plan, pass_len: u64) -> Vec<(Vec<u8>, Vec<u8>, u64)> {
     let folder = DiskFolder::at(path);
     let survey = Survey::with_pass_len(&folder, plan, pass_len).unwrap();
-    let mut source =
-        MomentSource::new(std::sync::Arc::new(folder), plan.clone(), survey, Interrupt::default());
+    let mut source = RestorePointSource::new(
+        std::sync::Arc::new(folder),
+        plan.clone(),
+        survey,
+        Interrupt::default(),
+    );
     let mut found = Vec::new();
     loop {
         match source.next().unwrap() {

@@ -51,11 +51,11 @@ impl Site<'_> {
     fn add_shop(&self) -> String {
         let added = self.run("app add shop --queue").succeeded();
         let password = password_in(&added);
-        let form = if self.servers.len() > 1 { "pinned, " } else { "" };
+        let placement = if self.servers.len() > 1 { "pinned, " } else { "" };
         let scheme = if self.secrets.is_some() { "rediss" } else { "redis" };
         let lines: Vec<_> = added.stdout.lines().collect();
         let ready = format!(
-            "shop is ready: {form}noeviction, at most 1 GiB, 1 database. Its password is shown only now:"
+            "shop is ready: {placement}noeviction, at most 1 GiB, 1 database. Its password is shown only now:"
         );
         assert_eq!(lines[0], ready);
         // Any server may be the primary.
@@ -88,10 +88,10 @@ impl Site<'_> {
         let rows: Vec<Vec<_>> = listed.lines().map(|it| it.split_whitespace().collect()).collect();
         let heads =
             "name kind placement policy durability data connections requests/s errors/s slow/s";
-        let form = if self.servers.len() > 1 { "pinned" } else { "spread" };
+        let placement = if self.servers.len() > 1 { "pinned" } else { "spread" };
         assert_eq!(rows[0].join(" "), heads);
-        assert_eq!(rows[1][..5], ["pages", "cache", form, "allkeys-lfu", "relaxed"]);
-        assert_eq!(rows[2][..5], ["shop", "queue", form, "noeviction", "synced"]);
+        assert_eq!(rows[1][..5], ["pages", "cache", placement, "allkeys-lfu", "relaxed"]);
+        assert_eq!(rows[2][..5], ["shop", "queue", placement, "noeviction", "synced"]);
         assert!(listed.contains(" of 4 GiB"), "{listed}");
         assert_eq!(json(self.run("app list --json"))[1]["name"], "shop");
         eventually("the keys are counted", || json(self.run("app show shop --json"))["keys"] == 2);

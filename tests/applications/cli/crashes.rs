@@ -133,7 +133,7 @@ fn add_and_remove_finish_when_they_are_repeated_after_a_kill_at_any_step_r126() 
     std::fs::write(&file, FIRST).unwrap();
     let add = format!("app add shop --queue --databases 2 --password-file {}", file.display());
     let remove = "app remove shop --yes";
-    let assert_forms = |shop: &serde_json::Value| {
+    let assert_placements = |shop: &serde_json::Value| {
         let pinned: Vec<_> = cluster.status().pinned.iter().map(|it| it.database).collect();
         let databases: Vec<u8> = serde_json::from_value(shop["databases"].clone()).unwrap();
         assert!(databases.len() == 2 && databases.iter().all(|it| pinned.contains(it)), "{shop}");
@@ -143,12 +143,12 @@ fn add_and_remove_finish_when_they_are_repeated_after_a_kill_at_any_step_r126() 
         let is_add_killed = is_killed_after(step, server.address(), &add);
         // The password comes last.
         if logs_in(server.address(), FIRST) {
-            assert_forms(&json(run(server, "app list --json"))[0]);
+            assert_placements(&json(run(server, "app list --json"))[0]);
         }
         run(server, &add).succeeded();
         let listed = json(run(server, "app list --json"));
         assert_eq!(listed.as_array().unwrap().len(), 1);
-        assert_forms(&listed[0]);
+        assert_placements(&listed[0]);
         let shop = &mut log_in(cluster.servers[1].address(), FIRST);
         assert_eq!([shop.last_of("DBSIZE"), shop.last_of("SET k v")], [":0", "+OK"]);
 

@@ -98,7 +98,7 @@ fn a_swap_exchanges_keys_and_functions_and_answers_each_write_that_it_executes_r
 }
 
 #[test]
-fn a_swap_asks_before_it_strands_plain_clients_or_lets_keys_be_evicted_r158() {
+fn a_swap_asks_before_it_strands_clients_without_an_application_or_lets_keys_be_evicted_r158() {
     let site = Site::standalone();
     site.add("old --adopt 3");
     site.add("jobs --store");

@@ -19,7 +19,7 @@ fn state(mut client: Resp) -> [String; 2] {
 }
 
 #[test]
-fn indexes_pass_through_backups_rewinds_and_changes_of_form_and_end_with_their_owner_r174() {
+fn indexes_pass_through_backups_rewinds_and_changes_of_placement_and_end_with_their_owner_r174() {
     let site = Site::cluster();
     let password = site.add("shop --store --databases 2");
     let neighbours = site.add("mail --store --databases 2");

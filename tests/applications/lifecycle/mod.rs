@@ -4,12 +4,12 @@ mod closed_site;
 mod closing;
 mod crowded;
 mod fences;
-mod forms;
+mod free_space;
 mod indexes;
 mod permissions;
+mod placements;
 mod restores;
 mod rewinds;
-mod room;
 mod rules;
 mod unused;
 

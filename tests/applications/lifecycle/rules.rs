@@ -4,7 +4,7 @@ use harness::eventually;
 
 use super::{Site, fill, write};
 
-/// Makes the plain databases a tiny cache, and waits until a round has evicted from database 9.
+/// Makes the shared databases a tiny cache, and waits until a round has evicted from database 9.
 fn squeeze(site: &Site) {
     let plain = &mut site.plain();
     write(plain, "SELECT 9");
@@ -14,7 +14,7 @@ fn squeeze(site: &Site) {
 }
 
 #[test]
-fn the_plain_clients_policy_never_reaches_an_adopted_queue_r156() {
+fn the_shared_policy_never_reaches_an_adopted_queue_r156() {
     let site = Site::cluster();
     let mail = &mut site.log_in(&site.add("mail --queue --adopt 4"));
     site.run("app set mail --databases 2");
@@ -42,7 +42,7 @@ fn a_cache_and_a_queue_are_adopted_together_only_with_a_policy_r156() {
 }
 
 #[test]
-fn a_restore_into_an_empty_cluster_sets_the_settings_of_plain_databases_r156() {
+fn a_restore_into_an_empty_cluster_sets_the_settings_of_shared_databases_r156() {
     let source = Site::cluster();
     source.run("cluster pin 4");
     let plain = &mut source.plain();

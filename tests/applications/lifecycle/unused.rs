@@ -15,7 +15,7 @@ fn a_database_with_an_index_is_not_given_up_r126() {
 }
 
 #[test]
-fn a_restore_adopts_no_plain_database_that_has_an_index_r127() {
+fn a_restore_adopts_no_shared_database_that_has_an_index_r127() {
     let source = Site::standalone();
     let password = source.add("shop --adopt 3");
     write(&mut source.log_in(&password), "SET k v");

@@ -54,12 +54,12 @@ fn every_command_counts_once_for_its_application_wherever_it_is_sent_or_forwarde
     let row = shown.lines().find(|line| line.starts_with("shop")).unwrap();
     assert!(row.contains(" of 1") && row.contains("noeviction"), "{shown}");
 
-    // The plain client has sent six commands behind its `SELECT`.
+    // The client without an application has sent six commands behind its `SELECT`.
     for (name, count) in [("requests", 6.0), ("errors", 1.0)] {
         let sample = format!("ringcask_database_{name}_total{{database=\"1\"}}");
         assert_eq!(sum_of(&cluster.servers, &sample), count, "{name}");
     }
-    eventually("the status has the plain database", || {
+    eventually("the status has the shared database", || {
         let databases = cluster.status().databases;
         databases.iter().any(|it| (it.database, it.total.requests) == (1, 6))
     });

@@ -1,8 +1,9 @@
 //! An application sends every command, and neither sees nor changes anything of another (R122).
 //!
-//! Two applications and the plain clients use the same keys, channels, scripts and functions, with
-//! different contents. The first sends each line of `examples.txt` alone, in `MULTI` and in a script,
-//! at both of two servers that share no copy. **A new command needs a line there.**
+//! Two applications and the clients without an application use the same keys, channels, scripts and
+//! functions, with different contents. The first sends each line of `examples.txt` alone, in
+//! `MULTI` and in a script, at both of two servers that share no copy.
+//! **A new command needs a line there.**
 
 mod neighbours;
 

@@ -94,7 +94,7 @@ pub(super) struct Neighbour {
 }
 
 impl Neighbour {
-    /// Sets up the application with this password, or the plain clients.
+    /// Sets up the application with this password, or the clients without an application.
     pub(super) fn new(server: SocketAddr, password: Option<&str>, marker: &'static str) -> Self {
         let connect = || {
             let mut client =

@@ -87,7 +87,7 @@ fn a_rebuilt_ecs_has_the_forms_of_the_servers_maps_r106() {
 }
 
 #[test]
-fn a_change_of_form_fails_watches_and_keeps_blocked_clients_and_caches_right_r106() {
+fn a_change_of_placement_fails_watches_and_keeps_blocked_clients_and_caches_right_r106() {
     let cluster = pinned(5, "1");
     for (verb, database) in [("pin", 0), ("unpin", 1)] {
         let at = |index: usize| client_of(&cluster.servers[index], database);

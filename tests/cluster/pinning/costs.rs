@@ -132,7 +132,7 @@ fn the_status_shows_each_database_in_use_and_names_one_whose_writes_need_votes()
         let databases = cluster.status().databases;
         let rows = databases.iter();
         let rows =
-            rows.map(|it| format!("{} {} {} {}", it.database, it.form(), it.keys, it.policy));
+            rows.map(|it| format!("{} {} {} {}", it.database, it.placement(), it.keys, it.policy));
         rows.collect::<Vec<_>>().join(",") == expected
             && (900_000..1_200_000).contains(&databases[3].bytes)
     });

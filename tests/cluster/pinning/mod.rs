@@ -1,4 +1,4 @@
-//! Pinned databases: all keys in one slot (R105), and changes of form (R106).
+//! Pinned databases: all keys in one slot (R105), and changes of placement (R106).
 
 mod backups;
 mod changes;

@@ -1,7 +1,7 @@
 //! A backup that succeeds is whole, and damage is never served unasked.
 
 pub(crate) mod damage;
-mod moments;
+mod snapshots;
 
 use std::fs;
 use std::path::Path;

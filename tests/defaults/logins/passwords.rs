@@ -1,4 +1,4 @@
-//! A mangled password of an application leads into no plain database (R119).
+//! A mangled password of an application leads into no shared database (R119).
 
 use harness::applications::add;
 use harness::resp::Resp;

@@ -92,7 +92,11 @@ fn a_refused_select_aborts_a_transaction_and_one_in_a_script_changes_nothing_r11
         let reply = client.words("EVAL redis.call('select',1)redis.call('del','jobs') 0");
         assert!(reply.starts_with("-ERR DB index is out of range"), "{reply}");
         assert_eq!(client.last_of("LLEN jobs"), ":1");
-        assert_eq!(admin.last_of("SELECT 16,SET k v"), "+OK", "a plain client is as in Redis");
+        assert_eq!(
+            admin.last_of("SELECT 16,SET k v"),
+            "+OK",
+            "a client without an application is as in Redis"
+        );
     });
 }
 

@@ -11,7 +11,7 @@ use super::production::Home;
 use super::shell::Shell;
 use super::site::Site;
 
-/// The plain database that the page adopts.
+/// The shared database that the page adopts.
 const ADOPTED: u8 = 6;
 
 /// Returns a page's commands. Those that ask a reader get the answer as a flag.

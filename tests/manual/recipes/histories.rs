@@ -16,7 +16,7 @@ use super::production::{Home, Production};
 use super::shell::Shell;
 use super::site::Site;
 use crate::operations::history::watching::now_ms;
-use crate::operations::moving::Running;
+use crate::operations::migrations::Running;
 
 /// Starts a program of Sidekiq for the application at `address`.
 fn sidekiq(shell: &Shell<'_>, address: &Address, words: &str) -> Running {
@@ -41,7 +41,7 @@ fn waiting_jobs(client: &mut Resp) -> Vec<usize> {
 }
 
 /// Waits until `folder` has a moment with all writes so far, and returns the time of its newest.
-fn wait_for_moment(shell: &Shell<'_>, folder: &str) -> u64 {
+fn wait_for_restore_point(shell: &Shell<'_>, folder: &str) -> u64 {
     // A moment that has begun a little earlier may get a later time.
     let since_ms = now_ms() + 100;
     eventually_some("there is a new moment", || {
@@ -49,8 +49,8 @@ fn wait_for_moment(shell: &Shell<'_>, folder: &str) -> u64 {
         let names: Vec<_> =
             entries.map(|it| it.unwrap().file_name().into_string().unwrap()).collect();
         let mut whole = names.iter().filter(|name| !name.ends_with(".part"));
-        let moments = whole.clone().filter(|name| name.contains(".moment"));
-        let newest_ms = moments.map(|name| name[28..41].parse().unwrap()).max()?;
+        let restore_points = whole.clone().filter(|name| name.contains(".moment"));
+        let newest_ms = restore_points.map(|name| name[28..41].parse().unwrap()).max()?;
         (newest_ms > since_ms && whole.any(|name| name.contains(".base"))).then_some(newest_ms)
     })
 }
@@ -73,7 +73,7 @@ pub(super) fn take_back_a_flush_and_survive_the_site(site: &mut Site) {
 
     // Another machine has only the key and the remote. The old recorder goes on sending.
     let last_jobs = waiting_jobs(&mut site.production.connect_to(Home::Application("mail")));
-    wait_for_moment(&shell, "bucket/history");
+    wait_for_restore_point(&shell, "bucket/history");
     let new = Production::start();
     let mut new_shell = new.shell();
     for name in ["backup.key", "bucket"] {
@@ -97,11 +97,11 @@ fn take_back_a_flush(site: &Site, shell: &mut Shell<'_>, page: &Page) {
         numbers_in(shell, "done").len() > 3 && !numbers_in(shell, "enqueued").is_empty()
     });
     let last_saved = *numbers_in(shell, "enqueued").last().unwrap();
-    wait_for_moment(shell, "past");
+    wait_for_restore_point(shell, "past");
     let time = shell.run("date +%T.%3N");
     let client = &mut site.production.connect_by(&live).unwrap();
     assert_eq!(client.last_of("FLUSHALL"), "+OK");
-    wait_for_moment(shell, "past");
+    wait_for_restore_point(shell, "past");
 
     // The moment before has a backlog without a gap, and the live queue gets none of it.
     let mut commands = page.section("Somebody flushed a queue").commands();

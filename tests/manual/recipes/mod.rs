@@ -10,7 +10,7 @@
 //! | `shell` | a terminal in which a reader types the commands |
 //! | `neighbours` | keys, a queue, a cache and a subscriber, which expect no loss and no error |
 //! | `site` | that cluster with those neighbours |
-//! | `applications`, `moving`, `pinning`, `backups`, `histories` | the recipes |
+//! | `applications`, `migrations`, `pinning`, `backups`, `histories` | the recipes |
 //! | `monitoring`, `sizing` | recipes with tests of their own, which need no neighbours |
 //!
 //! **A new command on one of these pages runs by itself. A new page needs a function in
@@ -24,8 +24,8 @@
 mod applications;
 mod backups;
 mod histories;
+mod migrations;
 mod monitoring;
-mod moving;
 mod neighbours;
 mod page;
 mod pinning;
@@ -48,8 +48,8 @@ type Recipe = fn(&mut Site);
 const RECIPES: [(&str, Recipe); 8] = [
     ("several applications", applications::add_change_adopt_and_remove),
     ("a cache", applications::add_a_cache),
-    ("migrate from Redis", moving::move_into_an_application_and_back),
-    ("migrate into a shared database", moving::move_into_database_0),
+    ("migrate from Redis", migrations::move_into_an_application_and_back),
+    ("migrate into a shared database", migrations::move_into_database_0),
     ("shared databases", pinning::give_and_pin_databases),
     ("rewind", rewinding::rewind_reshape_and_swap),
     ("back up and restore", backups::back_up_and_restore),

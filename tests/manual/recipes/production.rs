@@ -193,7 +193,7 @@ impl Production {
 /// Where keys lie.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Home {
-    /// A plain database.
+    /// A shared database.
     Database(u8),
     /// Database 0 of the application with this name.
     Application(&'static str),

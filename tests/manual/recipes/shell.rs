@@ -14,7 +14,7 @@ use harness::{Ended, eventually_some, folder, run_fed};
 use tempfile::TempDir;
 
 use super::production::Place;
-use crate::operations::moving::Running;
+use crate::operations::migrations::Running;
 
 /// Reads the pages' variables from a file, and writes them there at the end.
 const PRELUDE: &str = r"
@@ -94,7 +94,8 @@ impl<'p> Shell<'p> {
             self.redises.push(redis);
             return String::new();
         }
-        // A change of form gives the servers seconds to answer, which a busy machine may exceed.
+        // A change of placement gives the servers seconds to answer, which a busy machine may
+        // exceed.
         let ended = eventually_some("the command asks for no further try", || {
             Some(self.try_run(command)).filter(|ended| !ended.stderr.contains("try again when"))
         });

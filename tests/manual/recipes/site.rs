@@ -1,4 +1,4 @@
-//! A cluster in production, with the plain clients that no recipe may harm.
+//! A cluster in production, with the clients without an application that no recipe may harm.
 //!
 //! | database | has |
 //! |---|---|
@@ -55,7 +55,7 @@ impl Site {
         site
     }
 
-    /// Returns a connection of a plain client.
+    /// Returns a connection of a client without an application.
     pub(super) fn client(&self, database: u8) -> Resp {
         self.production.connect(1, "jobs", database)
     }

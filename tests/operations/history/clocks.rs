@@ -10,7 +10,7 @@ use super::site::{FLAGS, FOLLOW, Site, execute, stop, text, time_ms_of, time_of}
 const HOUR_S: i64 = 3600;
 
 /// Sets the key `text`, and returns the file of a moment that has it. It asks no clock.
-fn moment_with(site: &Site, server: &Server, value: &str) -> String {
+fn restore_point_with(site: &Site, server: &Server, value: &str) -> String {
     execute(server, &format!("SET text {value}"));
     let newest = site.files(".moment").pop().unwrap_or_default();
     let mut own = Resp::connect(server.address());
@@ -31,13 +31,13 @@ fn a_clock_that_is_wrong_for_two_seconds_deletes_and_hides_no_moment_r134() {
     let server = &shim.launch().with_flags(FLAGS.map(String::from)).start();
     let site = Site::new();
     let recorder = site.record(server, FOLLOW);
-    let mut moments = vec![(moment_with(&site, server, "first"), "first")];
+    let mut restore_points = vec![(restore_point_with(&site, server, "first"), "first")];
     // A recorder that misses its base reads another, which would let the first one go.
     stop(recorder);
     let base = site.path("past").join(&site.files(".base")[0]);
     std::fs::rename(&base, site.path("hidden")).unwrap();
     let recorder = site.record(server, FOLLOW);
-    moment_with(&site, server, "second");
+    restore_point_with(&site, server, "second");
     stop(recorder);
     std::fs::rename(site.path("hidden"), &base).unwrap();
 
@@ -45,12 +45,12 @@ fn a_clock_that_is_wrong_for_two_seconds_deletes_and_hides_no_moment_r134() {
     for (ahead_s, value) in [(192 * HOUR_S, "ahead"), (0, "right"), (-HOUR_S, "back"), (0, "last")]
     {
         shim.set_clock_ahead(ahead_s);
-        moments.push((moment_with(&site, server, value), value));
+        restore_points.push((restore_point_with(&site, server, value), value));
     }
     stop(recorder);
     let target = &Server::start(&FLAGS);
     let restore = "restore --cluster past --replace --at";
-    for (file, value) in moments {
+    for (file, value) in restore_points {
         site.run(target, &format!("{restore} {}", time_of(&file)));
         assert_eq!(text(target, "GET text").unwrap(), value);
         let later = format!("{restore} {}", right_after(&file));
@@ -74,7 +74,7 @@ fn an_age_is_counted_by_the_clock_of_the_target_r136() {
     let server = &Server::start(&FLAGS);
     let site = Site::new();
     let recorder = site.record(server, FOLLOW);
-    moment_with(&site, server, "now");
+    restore_point_with(&site, server, "now");
     stop(recorder);
     let shim = Shim::new();
     shim.set_clock_ahead(HOUR_S);

@@ -23,7 +23,7 @@ const LISTS: [&str; 3] = ["queued", "begun", "done"];
 
 /// The moments that are restored, and those that are awaited between two faults.
 const RESTORED_COUNT: usize = 20;
-const PHASE_MOMENT_COUNT: usize = 4;
+const PHASE_RESTORE_POINT_COUNT: usize = 4;
 
 /// A client that turns to another server after each failure.
 struct Client<'a> {
@@ -70,25 +70,25 @@ impl<'a> Client<'a> {
 
 /// Kills two servers and the recorder in turn, and adds a server. Moments are recorded in between.
 fn record_through_faults(cluster: &mut Cluster, site: &Site) {
-    let await_moments = |cluster: &Cluster| {
-        (0..PHASE_MOMENT_COUNT).for_each(|_| drop(site.moment(&cluster.servers[2])));
+    let await_restore_points = |cluster: &Cluster| {
+        (0..PHASE_RESTORE_POINT_COUNT).for_each(|_| drop(site.restore_point(&cluster.servers[2])));
     };
     let mut recorder = site.record(&cluster.servers[0], FOLLOW);
-    await_moments(cluster);
+    await_restore_points(cluster);
     cluster.servers[0].kill();
-    await_moments(cluster);
+    await_restore_points(cluster);
     recorder.kill();
     cluster.servers[0].start_again();
     recorder = site.record(&cluster.servers[1], FOLLOW);
-    await_moments(cluster);
+    await_restore_points(cluster);
     cluster.start_server(Launch::new(&[]));
-    await_moments(cluster);
+    await_restore_points(cluster);
     cluster.wait_until_level();
     cluster.servers[1].kill();
-    await_moments(cluster);
+    await_restore_points(cluster);
     recorder.kill();
     recorder = site.record(&cluster.servers[2], FOLLOW);
-    await_moments(cluster);
+    await_restore_points(cluster);
     stop(recorder);
 }
 
@@ -103,7 +103,7 @@ fn prefix_len(lines: &str, producer: &str) -> usize {
 }
 
 /// Checks a restored moment. Returns how many jobs it has, and how many of them are done.
-fn check_moment(server: &Server) -> (i64, i64) {
+fn check_restore_point(server: &Server) -> (i64, i64) {
     let mut own = Resp::connect(server.address());
     let balance = |account| own.number(&format!("INCRBY m{account} 0")).unwrap();
     assert_eq!((0..ACCOUNT_COUNT).map(balance).sum::<i64>(), 0, "the total of all accounts");
@@ -153,7 +153,7 @@ fn twenty_moments_have_all_money_and_jobs_and_no_gap_through_crashes_and_a_join_
         println!("restoring {file}");
         execute(target, "FLUSHALL");
         site.run(target, &format!("restore --cluster past --at {}", time_of(file)));
-        check_moment(target)
+        check_restore_point(target)
     };
     let (job_counts, done_counts): (Vec<_>, Vec<_>) = files.iter().map(restore).unzip();
     for counts in [job_counts, done_counts] {

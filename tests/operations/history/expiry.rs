@@ -53,7 +53,7 @@ fn run_with(shim: &Shim, site: &Site, server: &Server, words: &str) -> Ended {
 /// Saves the keys in all forms. All but the history come from a `kvclient` with this shim.
 fn save(shim: &Shim, site: &Site, server: &Server) {
     let recorder = site.record(server, FOLLOW);
-    site.moment(server);
+    site.restore_point(server);
 
     stop(recorder);
     let folder = format!("backup --cluster {}", site.path("folder").display());
@@ -99,7 +99,7 @@ fn a_rewind_by_a_kvclient_whose_clock_is_ahead_keeps_live_collections() {
     let login = format!("AUTH shop {}", site.add(&server, "shop --store"));
     execute(&server, &format!("{login},RPUSH jobs a b,EXPIRE jobs 600"));
     let recorder = site.record(&server, FOLLOW);
-    site.moment(&server);
+    site.restore_point(&server);
     stop(recorder);
     execute(&server, &format!("{login},DEL jobs"));
 

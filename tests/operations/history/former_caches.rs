@@ -14,9 +14,9 @@ fn no_moment_restores_a_cache_that_has_become_a_queue_without_its_jobs_r131() {
     let jobs: String = (0..100).map(|number| format!(" {number}")).collect();
     execute(server, &format!("SET text plain, {login}, RPUSH jobs{jobs}"));
     let recorder = site.record(server, FOLLOW);
-    site.moment(server);
+    site.restore_point(server);
     site.run(server, "app set mail --durability synced --policy volatile-lru");
-    site.moment(server);
+    site.restore_point(server);
     stop(recorder);
     assert!(site.log().contains("a database is no cache any more"), "{}", site.log());
 

@@ -17,7 +17,7 @@ fn each_command_that_makes_a_database_a_relaxed_cache_says_that_the_history_lack
     check("app add early --cache --maxmemory 10MiB", &[]);
     site.run(&server, "backup --to file");
     let recorder = site.record(&server, FOLLOW);
-    site.moment(&server);
+    site.restore_point(&server);
 
     check("app add pages --cache --maxmemory 10MiB", &["pages"]);
     check("app set pages --maxmemory 20MiB", &[]);

@@ -35,9 +35,9 @@ fn an_absent_recorder_holds_no_tombstones_beyond_the_limit_and_begins_a_new_chai
     for_all_keys("MSET", " v");
     let site = Site::new();
     let mut recorder = site.record(server, FOLLOW);
-    let before = site.moment(server);
+    let before = site.restore_point(server);
     // A round ends when the server has the positions.
-    site.moment(server);
+    site.restore_point(server);
     recorder.kill();
 
     for_all_keys("DEL", "");
@@ -47,7 +47,7 @@ fn an_absent_recorder_holds_no_tombstones_beyond_the_limit_and_begins_a_new_chai
     eventually("tombstones go", || info("tombstones") < KEY_COUNT);
 
     let _recorder = site.record(server, FOLLOW);
-    let after = site.moment(server);
+    let after = site.restore_point(server);
     assert!(site.log().contains("has forgotten deletes that the history lacks"), "{}", site.log());
     assert_eq!(chain_count(&site, server), 2);
     assert_eq!(restored_reply(&site, &before, "DBSIZE"), format!(":{KEY_COUNT}"));
@@ -63,14 +63,14 @@ fn a_forced_recovery_ends_the_chain_and_the_lost_keys_are_only_in_the_old_one_r1
     execute(&cluster.servers[0], &format!("SET {} kept, SET {} lost", keys[0], keys[1]));
     let site = Site::new();
     let _recorder = site.record(&cluster.servers[0], FOLLOW);
-    let before = site.moment(&cluster.servers[0]);
+    let before = site.restore_point(&cluster.servers[0]);
 
     let lost = cluster.servers[1].address().to_string();
     cluster.servers[1].kill();
     let server = &cluster.servers[0];
     let recover = ["cluster", "recover", "--yes", &lost];
     eventually("it is recovered", || kvclient(server, &recover).code() == 0);
-    let after = site.moment(server);
+    let after = site.restore_point(server);
     assert!(site.log().contains("may have lost writes that the history has"), "{}", site.log());
     assert_eq!(chain_count(&site, server), 2);
     assert_eq!(restored_reply(&site, &before, &read), "kept lost");
@@ -84,7 +84,7 @@ fn a_base_is_read_no_faster_than_the_move_rate_r134() {
     (0..80).for_each(|number| drop(execute(server, &format!("SET k{number} {value}"))));
     let site = Site::new();
     let _recorder = site.record(server, FOLLOW);
-    let time = site.moment(server);
+    let time = site.restore_point(server);
     // Of these 5 MiB, the last page has about one. No rest follows it.
     let base_ms = time_ms_of(&site.files(".moment")[0]) - time_ms_of(&site.files(".void")[0]);
     assert!(base_ms >= 3_500, "{base_ms}");
@@ -102,7 +102,7 @@ fn a_full_disk_costs_no_older_moment_also_with_a_restart_and_the_chain_goes_on_r
     let server = &Server::start(&FLAGS);
     execute(server, "SET text before");
     let mut recorder = site.record(server, FOLLOW);
-    let before = site.moment(server);
+    let before = site.restore_point(server);
 
     let filler = disk.path().join(".filler");
     fs::rename(disk.fill(), &filler).unwrap();
@@ -122,7 +122,7 @@ fn a_full_disk_costs_no_older_moment_also_with_a_restart_and_the_chain_goes_on_r
     let _recorder = site.record(server, FOLLOW);
     eventually("the third one complains", || complaint_count() == 3);
     fs::remove_file(filler).unwrap();
-    let after = site.moment(server);
+    let after = site.restore_point(server);
     assert_eq!((chain_count(&site, server), site.files(".base").len()), (1, 1));
     assert_eq!(restored_reply(&site, &after, "STRLEN large"), ":200000");
     site.run(server, &format!("restore --cluster past --at {before} --map-db 0:1"));

@@ -30,7 +30,7 @@ fn only_databases_that_are_relaxed_and_may_evict_any_key_are_left_out_r131() {
     for place in places {
         execute(server, &format!("{place}, SET text kept"));
     }
-    site.moment(server);
+    site.restore_point(server);
     stop(recorder);
 
     let target = &Server::start(&FLAGS);
@@ -55,15 +55,15 @@ fn the_pages_of_a_cache_are_left_out_until_their_key_is_moved_to_another_databas
     };
 
     let recorder = site.record(server, FOLLOW);
-    site.moment(server);
+    site.restore_point(server);
     fill(4, "cached");
     fill(4, "moved");
     fill(5, "returned");
-    site.moment(server);
+    site.restore_point(server);
     execute(server, "SELECT 4, MOVE moved 5, RENAME cached renamed, SELECT 5, MOVE returned 4");
-    site.moment(server);
+    site.restore_point(server);
     execute(server, "SELECT 4, HSET returned last text, MOVE returned 5");
-    site.moment(server);
+    site.restore_point(server);
     stop(recorder);
 
     for file in site.files("") {
@@ -84,7 +84,7 @@ fn a_cache_that_evicts_for_lack_of_memory_ends_no_chain_r132() {
     let site = Site::new();
     site.run(server, "cache --database 4 --policy allkeys-lru --durability relaxed");
     let _recorder = site.record(server, "backup --to past --follow --every 4s");
-    site.moment(server);
+    site.restore_point(server);
     let mut cache = Resp::connect(server.address());
     cache.words("SELECT 4");
     let mut keys = (0..).map(|number| format!(" {number:0200} 1"));
@@ -118,6 +118,6 @@ fn servers_that_are_60_ms_of_a_round_trip_apart_get_moments_r128() {
     let site = Site::new();
     let _recorder = site.record(&cluster.servers[0], FOLLOW);
     for _ in 0..2 {
-        site.moment(&cluster.servers[0]);
+        site.restore_point(&cluster.servers[0]);
     }
 }

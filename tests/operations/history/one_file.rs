@@ -20,7 +20,7 @@ use super::site::{FLAGS, Site, execute};
 const DELAY: Duration = Duration::from_millis(70);
 
 /// How the frames of a pause and a release begin, behind their length.
-const MOMENT_TAG: &[u8] = b"\r\n\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01";
+const RESTORE_POINT_TAG: &[u8] = b"\r\n\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01";
 
 /// The writes that are acknowledged before a late server hears a step.
 const WRITES_PER_STEP: usize = 20;
@@ -35,7 +35,7 @@ struct Relay {
     steps: Mutex<Vec<String>>,
     is_late: AtomicBool,
     /// Whether it garbles the requests for moments, so that a backup gets none.
-    spoils_moments: AtomicBool,
+    spoils_restore_points: AtomicBool,
     /// How many writes the test's client has made.
     write_count: Arc<AtomicUsize>,
 }
@@ -48,7 +48,7 @@ impl Relay {
             target: OnceLock::new(),
             steps: Mutex::default(),
             is_late: AtomicBool::new(false),
-            spoils_moments: AtomicBool::new(false),
+            spoils_restore_points: AtomicBool::new(false),
             write_count: Arc::clone(write_count),
         });
         let own = Arc::clone(&relay);
@@ -69,7 +69,7 @@ impl Relay {
         let is_late = self.is_late.load(Ordering::Relaxed);
         let statement_len = bytes.len() - Level::split_statement(bytes).1.len();
         let bytes = &mut bytes[statement_len..];
-        if bytes.starts_with(b"history ") && self.spoils_moments.load(Ordering::Relaxed) {
+        if bytes.starts_with(b"history ") && self.spoils_restore_points.load(Ordering::Relaxed) {
             bytes[0] = b'm';
         }
         if bytes.starts_with(b"cut ") || bytes.starts_with(b"history ") {
@@ -79,7 +79,9 @@ impl Relay {
             if is_late {
                 await_writes(&self.write_count);
             }
-        } else if is_late && bytes.windows(MOMENT_TAG.len()).any(|it| it == MOMENT_TAG) {
+        } else if is_late
+            && bytes.windows(RESTORE_POINT_TAG.len()).any(|it| it == RESTORE_POINT_TAG)
+        {
             wait_out(DELAY);
         }
     }
@@ -214,7 +216,7 @@ fn a_backup_of_five_servers_is_in_order_although_one_takes_no_part_r154() {
 fn without_a_moment_backups_and_exports_fail_are_not_noted_and_leave_no_file_r154() {
     let relays: Vec<_> = (0..3).map(|_| Relay::start(&Arc::default())).collect();
     let cluster = start_relayed(Setup::steady(0), &relays);
-    relays.iter().for_each(|relay| relay.spoils_moments.store(true, Ordering::Relaxed));
+    relays.iter().for_each(|relay| relay.spoils_restore_points.store(true, Ordering::Relaxed));
     let server = &cluster.servers[0];
     execute(server, "SET k v");
     let site = Site::new();

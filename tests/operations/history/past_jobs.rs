@@ -25,9 +25,9 @@ fn the_temporary_store_of_a_restore_has_no_deleted_jobs() {
     let recorder = site.record(&source, FOLLOW);
     own.last_of("SELECT 1,SET waiting job");
     assert_eq!(own.words(&format!("MSET {} v", names.join(" v "))), "+OK\r\n");
-    site.moment(&source);
+    site.restore_point(&source);
     assert_eq!(own.number(&format!("DEL {}", names.join(" "))), JOB_COUNT.try_into().ok());
-    site.moment(&source);
+    site.restore_point(&source);
     stop(recorder);
 
     let target = Server::start(&FLAGS);

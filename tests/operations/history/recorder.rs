@@ -31,7 +31,7 @@ fn each_moment_comes_back_with_all_types_deletes_flushes_and_functions_r131() {
         &format!("SET text one, SET gone soon, RPUSH list{elements}, HSET hash a 1 b 2"),
     );
     let recorder = site.record(server, FOLLOW);
-    let mut moments = Vec::new();
+    let mut restore_points = Vec::new();
     for writes in [
         "SET lasting 1 EX 90000, SADD set a b, ZADD sorted 1 a, XADD stream 1-1 f v, SELECT 2, SET other 1",
         "SET text two, DEL gone, LPOP list 700, HEXPIRE hash 90000 FIELDS 1 a, SETRANGE large 40000 end",
@@ -39,15 +39,15 @@ fn each_moment_comes_back_with_all_types_deletes_flushes_and_functions_r131() {
         "FLUSHALL, FUNCTION FLUSH, SET text three",
     ] {
         execute(server, writes);
-        if moments.len() == 1 {
+        if restore_points.len() == 1 {
             Resp::connect(server.address()).ask(&["FUNCTION", "LOAD", LIBRARY]);
             execute(server, "SET brief 1 PX 1500");
             eventually("the key expires", || text(server, "GET brief").is_none());
         }
-        moments.push((site.moment(server), execute(server, READS)));
+        restore_points.push((site.restore_point(server), execute(server, READS)));
     }
     stop(recorder);
-    for (time, replies) in &moments {
+    for (time, replies) in &restore_points {
         let target = &Server::start(&FLAGS);
         let said = site.run(target, &format!("restore --cluster past --at {time}")).stderr;
         assert!(said.starts_with("using the restore point "), "{said}");
@@ -76,9 +76,9 @@ fn a_history_has_applications_but_not_the_keys_of_caches_unless_they_are_wanted_
     let mut own = Resp::connect(server.address());
     assert_eq!(own.last_of(&format!("{shop},RPUSH jobs first second")), ":2");
     own.ask(&["FUNCTION", "LOAD", LIBRARY]);
-    let before = site.moment(server);
+    let before = site.restore_point(server);
     execute(server, &format!("{shop}, FLUSHALL, RPUSH jobs third"));
-    site.moment(server);
+    site.restore_point(server);
     stop(recorder);
     for file in site.files("") {
         let bytes = fs::read(site.path("past").join(file)).unwrap();
@@ -103,8 +103,8 @@ fn a_history_has_applications_but_not_the_keys_of_caches_unless_they_are_wanted_
 
     let _recorder = site.record(server, &format!("{FOLLOW} --with-caches"));
     eventually("a new base has the cache", || site.files(".base").len() == 2);
-    site.moment(server);
-    site.moment(server);
+    site.restore_point(server);
+    site.restore_point(server);
     site.run(target, "restore --cluster past --app pages");
     assert_eq!(text(target, &format!("{pages}, GET page")).unwrap(), "cached-text");
     assert!(site.run(server, "verify past").stdout.contains("is the same from"));
@@ -127,15 +127,15 @@ fn one_chain_outlasts_a_killed_recorder_and_the_loss_of_the_server_that_it_asks_
     let reads: String = (0..40).map(|key| format!(" key{key}")).collect();
     let mut recorder = site.record(&cluster.servers[0], FOLLOW);
     fill(&cluster.servers[1], 0);
-    site.moment(&cluster.servers[1]);
+    site.restore_point(&cluster.servers[1]);
     recorder.kill();
     fill(&cluster.servers[1], 1);
     let _recorder = site.record(&cluster.servers[0], &format!("{FOLLOW} --timeout 5"));
-    site.moment(&cluster.servers[1]);
+    site.restore_point(&cluster.servers[1]);
     cluster.servers[0].kill();
     let server = &cluster.servers[1];
     fill(server, 2);
-    site.moment(server);
+    site.restore_point(server);
 
     let target = &Server::start(&FLAGS);
     site.run(target, "restore --cluster past");
@@ -149,10 +149,10 @@ fn old_files_go_and_a_restart_of_a_standalone_server_leaves_a_gap_r134() {
     let site = Site::new();
     execute(&server, "SET text one");
     let recorder = site.record(&server, &format!("{FOLLOW} --keep 2s"));
-    let first = site.moment(&server);
+    let first = site.restore_point(&server);
     let first_base = site.files(".base").remove(0);
     eventually("the first base is deleted", || {
-        site.moment(&server);
+        site.restore_point(&server);
         !site.files(".base").contains(&first_base)
     });
     stop(recorder);
@@ -162,15 +162,15 @@ fn old_files_go_and_a_restart_of_a_standalone_server_leaves_a_gap_r134() {
     site.fails(&server, &format!("{restore} {first}"), 1, &times);
 
     let _recorder = site.record(&server, FOLLOW);
-    site.moment(&server);
+    site.restore_point(&server);
     server.terminate();
     let between = run(Command::new("date").args(["-u", "+%FT%T.%3NZ"])).stdout;
     server.start_again();
     execute(&server, "SET text two");
-    site.moment(&server);
+    site.restore_point(&server);
     assert!(site.log().contains("the chain has ended"), "{}", site.log());
     site.fails(&server, &format!("{restore} {}", between.trim()), 1, &times);
-    let newest = site.moment(&server);
+    let newest = site.restore_point(&server);
     execute(&server, "SET text three");
     site.run(&server, &format!("{restore} {newest}"));
     assert_eq!(text(&server, "GET text").unwrap(), "two");
@@ -184,10 +184,10 @@ fn a_time_is_typed_in_many_ways_and_a_database_comes_back_beside_the_live_one_r1
     execute(server, "SET text zero, SELECT 3, SET text then, RPUSH list a b");
     site.run(server, "backup --to file");
     let recorder = site.record(server, FOLLOW);
-    site.moment(server);
+    site.restore_point(server);
     let file = site.files(".moment").pop().unwrap();
     execute(server, "SELECT 3, SET text now, RPUSH list c");
-    site.moment(server);
+    site.restore_point(server);
     stop(recorder);
     for (database, form) in [(4, "+%T.%3N"), (5, "+%F %T.%3N"), (6, "+%FT%T.%3N%:z")] {
         let time = time_in("EET-2", form, &file);
@@ -233,11 +233,11 @@ fn a_damaged_missing_or_foreign_file_is_named_with_the_last_moment_r135() {
     let recorder = site.record(server, FOLLOW);
     for number in 0..3 {
         execute(server, &format!("SET text {number}"));
-        site.moment(server);
+        site.restore_point(server);
     }
     stop(recorder);
-    let moments = site.files(".moment");
-    let [.., last_good, bad, _] = &moments[..] else { panic!("{moments:?}") };
+    let restore_points = site.files(".moment");
+    let [.., last_good, bad, _] = &restore_points[..] else { panic!("{restore_points:?}") };
     let path = site.path("past").join(bad);
     let whole = fs::read(&path).unwrap();
     let mut changed = whole.clone();
@@ -296,14 +296,14 @@ fn verify_names_the_keys_in_which_two_bases_differ_r135() {
     let site = Site::new();
     execute(server, "MSET changed right-value right-name 1 same 1");
     let recorder = site.record(server, FOLLOW);
-    site.moment(server);
+    site.restore_point(server);
     stop(recorder);
 
     // A recorder that misses its base reads another.
     let base = site.path("past").join(&site.files(".base")[0]);
     fs::rename(&base, site.path("hidden")).unwrap();
     let recorder = site.record(server, FOLLOW);
-    site.moment(server);
+    site.restore_point(server);
     stop(recorder);
     fs::rename(site.path("hidden"), &base).unwrap();
     assert!(site.run(server, "verify past").stdout.contains("is the same from"));
@@ -318,7 +318,7 @@ fn a_second_recorder_and_a_wrong_folder_or_option_are_refused() {
     let server = &Server::start(&FLAGS);
     let site = Site::new();
     let _recorder = site.record(server, FOLLOW);
-    site.moment(server);
+    site.restore_point(server);
     for (words, code, text) in [
         ("--to past --follow", 1, "another recorder is writing to it"),
         ("--to other --follow", 1, "another recorder keeps a history"),

@@ -67,7 +67,7 @@ impl Site {
     }
 
     /// Waits for a moment that has all writes so far, and returns its time in UTC.
-    pub(crate) fn moment(&self, server: &Server) -> String {
+    pub(crate) fn restore_point(&self, server: &Server) -> String {
         let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis();
         let mut own = Resp::connect(server.address());
         eventually_some("a new moment is recorded", || {

@@ -6,8 +6,8 @@ use std::net::SocketAddr;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use cluster::history::{
-    ChainEnd, Moment, MomentId, PAUSE_MAX, Position, Range, Read, RecorderId, Refusal, Reply,
-    Request, Settle, Stored, Take,
+    ChainEnd, PAUSE_MAX, Position, Range, Read, RecorderId, Refusal, Reply, Request, RestorePoint,
+    RestorePointId, Settle, Stored, Take,
 };
 use cluster::{Bytes, Lsn, ServerId};
 use harness::line::stated;
@@ -27,18 +27,22 @@ fn ask(address: SocketAddr, request: &Request) -> Reply {
 
 fn take(recorder: RecorderId) -> Request {
     let pause_max_ms = PAUSE_MAX.as_millis().try_into().unwrap();
-    Request::Take(Take { id: MomentId(fastrand::u64(..)), recorder: Some(recorder), pause_max_ms })
+    Request::Take(Take {
+        id: RestorePointId(fastrand::u64(..)),
+        recorder: Some(recorder),
+        pause_max_ms,
+    })
 }
 
-fn exact_moment(address: SocketAddr) -> Moment {
+fn exact_restore_point(address: SocketAddr) -> RestorePoint {
     eventually_some("a moment is exact", || match ask(address, &take(RECORDER)) {
-        Reply::Moment(moment) if moment.is_exact() => Some(moment),
+        Reply::RestorePoint(restore_point) if restore_point.is_exact() => Some(restore_point),
         _ => None,
     })
 }
 
-fn servers(moment: &Moment) -> impl Iterator<Item = (ServerId, SocketAddr)> {
-    moment.servers.iter().map(|(id, address)| (*id, address.parse().unwrap()))
+fn servers(restore_point: &RestorePoint) -> impl Iterator<Item = (ServerId, SocketAddr)> {
+    restore_point.servers.iter().map(|(id, address)| (*id, address.parse().unwrap()))
 }
 
 /// A history in memory.
@@ -50,59 +54,64 @@ struct Follower {
 
 impl Follower {
     /// Reads the base of a moment, whose points become the positions.
-    fn begin(address: SocketAddr, moment: &Moment) -> Self {
+    fn begin(address: SocketAddr, restore_point: &RestorePoint) -> Self {
         let mut follower = Self::default();
-        follower.read(address, moment, None, |point| {
+        follower.read(address, restore_point, None, |point| {
             Some(Range { slot: point.slot, epoch: point.epoch, above: Lsn(0), upto: point.commit })
         });
-        follower.store(address, moment);
+        follower.store(address, restore_point);
         follower
     }
 
     /// Reads a moment's increment. Returns the values at that moment, and how many changes of
     /// votes they have.
-    fn follow(&mut self, address: SocketAddr, moment: &Moment) -> (Values, usize) {
+    fn follow(&mut self, address: SocketAddr, restore_point: &RestorePoint) -> (Values, usize) {
         let positions = self.positions.clone();
-        self.read(address, moment, Some(moment.id), |point| {
+        self.read(address, restore_point, Some(restore_point.id), |point| {
             point.range_above(positions[usize::from(point.slot.index())]).unwrap()
         });
         let mut values = self.values.clone();
         let mut settled_count = 0;
-        for (id, server) in Self::servers(address, moment) {
-            let voted = moment.slots.iter().filter(|it| it.primary == id && it.has_votes);
+        for (id, server) in Self::servers(address, restore_point) {
+            let voted = restore_point.slots.iter().filter(|it| it.primary == id && it.has_votes);
             let slots = voted.map(|it| it.slot).collect();
-            let committed = moment.committed.clone();
-            let settle = Settle { moment: moment.id, left_out: 0, slots, committed };
+            let committed = restore_point.committed.clone();
+            let settle = Settle { restore_point: restore_point.id, left_out: 0, slots, committed };
             let Reply::Settled(edits) = ask(server, &Request::Settle(settle)) else { panic!() };
             settled_count += edits.len();
             values.extend(edits.into_iter().map(|(_, edit)| (edit.key, edit.value)));
         }
-        self.store(address, moment);
+        self.store(address, restore_point);
         (values, settled_count)
     }
 
     /// A standalone server is asked where it was found.
-    fn servers(address: SocketAddr, moment: &Moment) -> Vec<(ServerId, SocketAddr)> {
-        match &moment.servers[..] {
+    fn servers(address: SocketAddr, restore_point: &RestorePoint) -> Vec<(ServerId, SocketAddr)> {
+        match &restore_point.servers[..] {
             [(id, _)] => vec![(*id, address)],
-            _ => servers(moment).collect(),
+            _ => servers(restore_point).collect(),
         }
     }
 
     fn read(
         &mut self,
         address: SocketAddr,
-        moment: &Moment,
-        id: Option<MomentId>,
+        restore_point: &RestorePoint,
+        id: Option<RestorePointId>,
         range_of: impl Fn(&cluster::history::SlotPoint) -> Option<Range>,
     ) {
-        for (server_id, server) in Self::servers(address, moment) {
-            let led = moment.slots.iter().filter(|point| point.primary == server_id);
+        for (server_id, server) in Self::servers(address, restore_point) {
+            let led = restore_point.slots.iter().filter(|point| point.primary == server_id);
             let mut ranges: Vec<Range> = led.filter_map(&range_of).collect();
             while !ranges.is_empty() {
-                let source = moment.source;
-                let read =
-                    Read { source, moment: id, left_out: 0, len_max: 500, ranges: ranges.clone() };
+                let source = restore_point.source;
+                let read = Read {
+                    source,
+                    restore_point: id,
+                    left_out: 0,
+                    len_max: 500,
+                    ranges: ranges.clone(),
+                };
                 let reply = ask(server, &Request::Read(read));
                 let Reply::Page(page) = reply else { panic!("{reply:?}") };
                 for (range, slot) in ranges.iter_mut().zip(page.slots) {
@@ -115,16 +124,16 @@ impl Follower {
         }
     }
 
-    fn store(&mut self, address: SocketAddr, moment: &Moment) {
-        self.positions = moment.slots.iter().map(|point| point.position()).collect();
+    fn store(&mut self, address: SocketAddr, restore_point: &RestorePoint) {
+        self.positions = restore_point.slots.iter().map(|point| point.position()).collect();
         let report = Stored {
             recorder: RECORDER,
             positions: self.positions.clone(),
-            restorable_at_ms: Some(moment.at_ms),
+            restorable_at_ms: Some(restore_point.at_ms),
             chain_ended_at_ms: None,
         };
-        let stored = Request::Stored(moment.source.store, report);
-        for (_, server) in Self::servers(address, moment) {
+        let stored = Request::Stored(restore_point.source.store, report);
+        for (_, server) in Self::servers(address, restore_point) {
             assert_eq!(ask(server, &stored), Reply::Done);
         }
     }
@@ -139,18 +148,18 @@ fn balances(values: &Values) -> Vec<i64> {
 /// Follows a busy bank. Returns the microseconds of the moments' pauses, sorted.
 fn follow_bank(addresses: &[SocketAddr], needs_votes: bool) -> Vec<u64> {
     let address = addresses[0];
-    let mut follower = Follower::begin(address, &exact_moment(address));
+    let mut follower = Follower::begin(address, &exact_restore_point(address));
     let mut pauses_us = Vec::new();
     let mut settled_count = 0;
     Bank::serve_while(addresses, |bank| {
         while pauses_us.len() < 10 || needs_votes && settled_count == 0 {
-            let moment = exact_moment(address);
+            let restore_point = exact_restore_point(address);
             // These replace most records of the moment.
             bank.wait_for_transfers();
-            let (values, count) = follower.follow(address, &moment);
+            let (values, count) = follower.follow(address, &restore_point);
             assert_eq!(balances(&values).iter().sum::<i64>(), 0);
             settled_count += count;
-            pauses_us.push(moment.pause_us);
+            pauses_us.push(restore_point.pause_us);
             assert!(pauses_us.len() < 200, "no moment has a committed vote");
         }
     });
@@ -181,9 +190,9 @@ fn a_server_that_commits_alone_has_moments_too_r128() {
 fn a_standalone_server_serves_one_recorder_whose_chain_ends_with_a_restart_r132_r133() {
     let mut server = Server::start(&[]);
     assert_eq!(Resp::connect(server.address()).words("SET account1 5"), "+OK\r\n");
-    let moment = exact_moment(server.address());
-    assert_eq!(balances(&Follower::begin(server.address(), &moment).values), [5]);
-    assert_eq!(figure(&server.ask("info"), "history_restorable_at_ms"), moment.at_ms);
+    let restore_point = exact_restore_point(server.address());
+    assert_eq!(balances(&Follower::begin(server.address(), &restore_point).values), [5]);
+    assert_eq!(figure(&server.ask("info"), "history_restorable_at_ms"), restore_point.at_ms);
     let mut link = server.connect();
     let report = Stored {
         recorder: RECORDER,
@@ -194,7 +203,7 @@ fn a_standalone_server_serves_one_recorder_whose_chain_ends_with_a_restart_r132_
     let refused = Reply::Refused(Refusal::OtherRecorder);
     // The server may notice the end of an earlier connection only now.
     eventually("a second recorder is refused", || {
-        link.ask(&stated(&Request::Stored(moment.source.store, report.clone()).to_line()));
+        link.ask(&stated(&Request::Stored(restore_point.source.store, report.clone()).to_line()));
         ask(server.address(), &take(RecorderId(8))) == refused
     });
     drop(link);
@@ -203,12 +212,17 @@ fn a_standalone_server_serves_one_recorder_whose_chain_ends_with_a_restart_r132_
 
     server.kill();
     server.start_again();
-    let read =
-        Read { source: moment.source, moment: None, left_out: 0, len_max: 1, ranges: vec![] };
+    let read = Read {
+        source: restore_point.source,
+        restore_point: None,
+        left_out: 0,
+        len_max: 1,
+        ranges: vec![],
+    };
     let ended = Reply::Refused(Refusal::ChainEnded(ChainEnd::OtherSource));
     assert_eq!(ask(server.address(), &Request::Read(read)), ended);
-    let moment = exact_moment(server.address());
-    assert_eq!(balances(&Follower::begin(server.address(), &moment).values), [5]);
+    let restore_point = exact_restore_point(server.address());
+    assert_eq!(balances(&Follower::begin(server.address(), &restore_point).values), [5]);
 }
 
 #[test]
@@ -216,23 +230,23 @@ fn a_chain_survives_a_failover_but_not_a_restart_of_all_servers_r133() {
     let mut cluster = Setup::of(3).start_with_past();
     cluster.wait_until_level();
     let address = cluster.servers[0].address();
-    let first = exact_moment(address);
-    let ends = |moment: &Moment| {
-        let pairs = moment.slots.iter().zip(&first.slots);
+    let first = exact_restore_point(address);
+    let ends = |restore_point: &RestorePoint| {
+        let pairs = restore_point.slots.iter().zip(&first.slots);
         pairs.filter(|(point, old)| point.range_above(old.position()).is_err()).count()
     };
 
     cluster.servers[1].kill();
-    assert_eq!(ends(&exact_moment(address)), 0);
+    assert_eq!(ends(&exact_restore_point(address)), 0);
     cluster.servers[1].start_again();
     cluster.wait_until_settled();
-    assert_eq!(ends(&exact_moment(address)), 0);
+    assert_eq!(ends(&exact_restore_point(address)), 0);
 
     cluster.servers.iter_mut().for_each(Server::kill);
     eventually("the ECS misses them", || cluster.status().servers.iter().all(|it| !it.is_seen));
     cluster.servers.iter_mut().for_each(Server::start_again);
     cluster.wait_until_settled();
-    assert_eq!(ends(&exact_moment(cluster.servers[0].address())), first.slots.len());
+    assert_eq!(ends(&exact_restore_point(cluster.servers[0].address())), first.slots.len());
 }
 
 #[test]
@@ -244,13 +258,13 @@ fn a_pulled_copy_has_the_keys_of_its_moment_and_no_later_write_r128() {
         let (mut line, mut redis) = (server.connect(), Resp::connect(server.address()));
         assert_eq!(redis.words("MSET changed early1 deleted early2"), "+OK\r\n");
         assert_eq!(line.ask(&stated("cut pull")), "cut_success null");
-        let moment = exact_moment(server.address());
+        let restore_point = exact_restore_point(server.address());
         for request in ["SET changed late", "DEL deleted", "SET added late", "FLUSHALL"] {
             assert!(!redis.words(request).starts_with('-'));
         }
 
-        let at_ms = moment.at_ms;
-        let slots = line.ask(&format!("cut at {}", Reply::Moment(moment).to_line()));
+        let at_ms = restore_point.at_ms;
+        let slots = line.ask(&format!("cut at {}", Reply::RestorePoint(restore_point).to_line()));
         assert_eq!(slots.matches(',').count() + 1, 4096, "{slots}");
         assert_eq!(line.ask("cut hold"), format!("cut_success {at_ms}"));
         assert!(line.ask("cut databases 1").starts_with("cut_success"));

@@ -42,7 +42,7 @@ impl Site {
     fn wait_for_standby(&self, server: &Server, metric: &str) {
         let begun_at = std::time::Instant::now();
         eventually("the follower is ready", || self.standby_metric("ready") == 1.0);
-        self.moment(server);
+        self.restore_point(server);
         eventually("the follower has a new moment", || {
             execute(server, "SELECT 15, SET tick 1");
             // The elapsed time is read first, so a slow answer cannot make a moment seem newer.
@@ -81,9 +81,9 @@ fn a_folder_is_built_once_for_any_time_and_a_server_starts_on_it_r209() {
     let login = format!("AUTH {}", site.add(server, "shop --queue"));
     execute(server, &format!("SET word old, {login}, RPUSH jobs a b"));
     let recorder = site.record(server, FOLLOW);
-    let before = site.moment(server);
+    let before = site.restore_point(server);
     execute(server, "SET word new");
-    site.moment(server);
+    site.restore_point(server);
     stop(recorder);
 
     for (words, word) in [(format!("then --at {before}"), "old"), ("now".to_owned(), "new")] {
@@ -132,7 +132,7 @@ fn keys_that_do_not_fit_into_one_server_are_refused_with_the_way_out_r212() {
     let pairs: String = (0..20_000).map(|number| format!(" key{number} v")).collect();
     execute(server, &format!("MSET{pairs}"));
     let recorder = site.record(server, FOLLOW);
-    site.moment(server);
+    site.restore_point(server);
     stop(recorder);
     for words in ["restore past next", STANDBY] {
         let texts = ["does not fit into this machine", "restore --cluster"];
@@ -148,7 +148,7 @@ fn a_delayed_folder_is_promoted_before_a_mistake_without_its_history_r208() {
     let recorder = site.record(server, FOLLOW);
     let mut follower = site.follow(server, " --delay 1h");
     execute(server, "SET word good");
-    let before = site.moment(server);
+    let before = site.restore_point(server);
     execute(server, "FLUSHALL");
     site.wait_for_standby(server, "fetched_age_seconds");
     stop(recorder);
@@ -163,9 +163,9 @@ fn a_delayed_folder_is_promoted_before_a_mistake_without_its_history_r208() {
     site.fails(server, "restore past next --finish --at 2099-01-01T00:00Z", 1, &["in the future"]);
     assert!(follower.ended().is_none());
 
-    let moment = site.promote(server, &format!(" --at {before}"));
+    let restore_point = site.promote(server, &format!(" --at {before}"));
     assert!(eventually_some("the follower ends", || follower.ended()).success());
-    assert_eq!(site.promote(server, ""), moment);
+    assert_eq!(site.promote(server, ""), restore_point);
     site.fails(server, "restore past next --finish --at 2h", 1, &["which is after --at"]);
     assert_eq!(text(&site.serve("next"), "GET word").as_deref(), Some("good"));
 }
@@ -180,7 +180,7 @@ fn a_standby_folder_merges_away_what_the_source_has_replaced_r205() {
     site.wait_for_standby(server, "moment_age_seconds");
     for letter in ["a", "b", "c", "d", "e", "f"] {
         execute(server, &format!("SET large {}", letter.repeat(VALUE_LEN)));
-        site.moment(server);
+        site.restore_point(server);
     }
     site.wait_for_standby(server, "moment_age_seconds");
     eventually("the old values are merged away", || {
@@ -207,7 +207,7 @@ fn a_promotion_is_refused_if_the_history_is_a_wrong_one_or_lacks_a_file_r209() {
     stop(follower);
     for word in ["first", "second", "last"] {
         execute(server, &format!("SET word {word}"));
-        site.moment(server);
+        site.restore_point(server);
     }
     stop(recorder);
     let other = &Server::start(&FLAGS);
@@ -378,7 +378,7 @@ fn a_follower_that_is_killed_at_random_is_promoted_to_what_a_restore_of_its_mome
     let recorder = site.record(server, FOLLOW);
     let change = |requests: &str| {
         execute(server, requests);
-        site.moment(server);
+        site.restore_point(server);
     };
     let turns = AtomicU64::new(0);
     let is_over = AtomicBool::new(false);
@@ -403,16 +403,16 @@ fn a_follower_that_is_killed_at_random_is_promoted_to_what_a_restore_of_its_mome
         site.run(server, "app set mail --durability synced --policy noeviction");
         change(&format!("{}, RPUSH jobs last", logins[3]));
         eventually("a new base has the queue", || site.files(".base").len() > 1);
-        site.moment(server);
+        site.restore_point(server);
     });
     eventually("the brief sets have expired", || execute(server, "KEYS brief*") == ["*0\r\n"]);
-    site.moment(server);
+    site.restore_point(server);
     stop(recorder);
 
-    let moment = site.promote(server, "");
+    let restore_point = site.promote(server, "");
     let promoted = &site.serve("next");
     let restored = &Server::start(&FLAGS);
-    site.run(restored, &format!("restore past --at {moment}"));
+    site.run(restored, &format!("restore past --at {restore_point}"));
     for application in names.map(Some).into_iter().chain([None]) {
         let keys = site.exported(promoted, application);
         assert_eq!(keys, site.exported(restored, application), "{application:?}");
@@ -437,7 +437,7 @@ fn a_queue_that_has_become_a_cache_is_promoted_empty_r207() {
     site.wait_for_standby(server, "moment_age_seconds");
     site.run(server, "app set mail --durability relaxed --policy allkeys-lru");
     eventually("the history leaves the cache out", || {
-        site.moment(server);
+        site.restore_point(server);
         let said = site.run(server, "verify past --newest");
         (said.stdout + &said.stderr).contains("cache mail")
     });

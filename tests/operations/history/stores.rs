@@ -28,7 +28,7 @@ fn a_store_that_is_deployed_anew_is_recorded_only_when_an_operator_says_so_r133(
     execute(&old, "SET text old");
     let follow = format!("{FOLLOW} --keep 1s");
     let recorder = site.record(&old, &follow);
-    site.moment(&old);
+    site.restore_point(&old);
     old.kill();
     let mut new = Launch::new(&FLAGS).at(address).start();
     let store = other_store(&site, 1);
@@ -45,7 +45,7 @@ fn a_store_that_is_deployed_anew_is_recorded_only_when_an_operator_says_so_r133(
 
     let recorder = site.record(&new, &format!("{FOLLOW} --store {store}"));
     execute(&new, "SET text new");
-    site.moment(&new);
+    site.restore_point(&new);
     stop(recorder);
     let target = &Server::start(&FLAGS);
     let refused = run(&mut site.command(target, "restore --cluster past"));
@@ -65,7 +65,7 @@ fn a_store_that_is_deployed_anew_is_recorded_only_when_an_operator_says_so_r133(
     new.terminate();
     new.start_again();
     let _recorder = site.record(&new, FOLLOW);
-    site.moment(&new);
+    site.restore_point(&new);
     site.fails(&new, &format!("{FOLLOW} --store 12"), 2, &["32 hexadecimal digits"]);
 }
 
@@ -76,7 +76,7 @@ fn a_copy_of_a_standalone_folder_is_another_store_and_a_renamed_folder_is_not_r1
     let mut original = start_on("data");
     execute(&original, "SET text original");
     let recorder = site.record(&original, FOLLOW);
-    site.moment(&original);
+    site.restore_point(&original);
     stop(recorder);
     original.terminate();
     run(Command::new("cp").arg("-a").args([site.path("data"), site.path("copy")])).succeeded();
@@ -84,7 +84,7 @@ fn a_copy_of_a_standalone_folder_is_another_store_and_a_renamed_folder_is_not_r1
 
     let renamed = start_on("renamed");
     let recorder = site.record(&renamed, FOLLOW);
-    site.moment(&renamed);
+    site.restore_point(&renamed);
     stop(recorder);
     assert!(!site.log().contains("--store"), "{}", site.log());
 
@@ -101,7 +101,7 @@ fn a_copy_of_a_standalone_folder_is_another_store_and_a_renamed_folder_is_not_r1
     copy.terminate();
     let copy = start_on("copy");
     let _recorder = site.record(&copy, &format!("{FOLLOW} --store {store}"));
-    site.moment(&copy);
+    site.restore_point(&copy);
 }
 
 #[test]
@@ -137,19 +137,19 @@ fn another_store_at_the_address_of_a_lost_server_costs_no_chain_and_gets_no_repo
     let mut cluster = Setup::of(3).with_servers(&FLAGS).start_with_past();
     let site = Site::new();
     let recorder = site.record(&cluster.servers[0], FOLLOW);
-    site.moment(&cluster.servers[1]);
+    site.restore_point(&cluster.servers[1]);
     let address = cluster.servers[0].address();
     cluster.servers[0].kill();
     let other = Launch::new(&FLAGS).at(address).start();
     execute(&other, "SET text other");
     let server = &cluster.servers[1];
-    site.moment(server);
+    site.restore_point(server);
     stop(recorder);
     let _recorder = site.record(&other, &format!("-s {} {FOLLOW}", server.address()));
     other_store(&site, 1);
-    site.moment(server);
+    site.restore_point(server);
     execute(server, "SET text own");
-    site.moment(server);
+    site.restore_point(server);
 
     let target = &Server::start(&FLAGS);
     site.run(target, "restore --cluster past");
@@ -164,7 +164,7 @@ fn a_cluster_is_the_same_store_after_its_ecs_is_rebuilt_and_after_a_recovery_r13
     let mut cluster = Setup::of(3).with_servers(&FLAGS).with_launch(2, survivor).start();
     let site = Site::new();
     let _recorder = site.record(&cluster.servers[2], FOLLOW);
-    site.moment(&cluster.servers[2]);
+    site.restore_point(&cluster.servers[2]);
 
     cluster.ecs.kill();
     let rebuilt = site.path("rebuilt");
@@ -174,7 +174,7 @@ fn a_cluster_is_the_same_store_after_its_ecs_is_rebuilt_and_after_a_recovery_r13
     let ecs = Launch::new(&[]).of("ecs").on(&rebuilt);
     cluster.ecs = ecs.at(cluster.ecs.given_address()).start();
     cluster.wait_until_settled();
-    site.moment(&cluster.servers[2]);
+    site.restore_point(&cluster.servers[2]);
 
     let lost = [0, 1].map(|index| cluster.servers[index].address().to_string()).join(" ");
     cluster.servers.iter_mut().for_each(Server::kill);
@@ -182,7 +182,7 @@ fn a_cluster_is_the_same_store_after_its_ecs_is_rebuilt_and_after_a_recovery_r13
     let server = &cluster.servers[2];
     let recover = format!("cluster recover --yes {lost}");
     eventually("it is recovered", || run(&mut site.command(server, &recover)).code() == 0);
-    site.moment(server);
+    site.restore_point(server);
     assert!(site.log().contains("the chain has ended") && !site.log().contains("--store"));
     site.run(&Server::start(&FLAGS), "restore --cluster past");
 }
@@ -193,7 +193,7 @@ fn a_recorder_on_a_copy_of_the_folder_is_refused_until_the_first_is_killed_r132(
     let server = &cluster.servers[0];
     let site = Site::new();
     let mut recorder = site.record(server, FOLLOW);
-    site.moment(server);
+    site.restore_point(server);
     let copy = Site::new();
     fs::create_dir(copy.path("past")).unwrap();
     for file in site.files("").iter().filter(|name| !name.starts_with('.')) {
@@ -204,11 +204,11 @@ fn a_recorder_on_a_copy_of_the_folder_is_refused_until_the_first_is_killed_r132(
     let files = copy.files("");
     copy.fails(server, FOLLOW, 1, &["another recorder keeps a history"]);
     assert_eq!(copy.files(""), files);
-    site.moment(server);
+    site.restore_point(server);
 
     recorder.kill();
     let _recorder = copy.record(server, FOLLOW);
-    copy.moment(server);
+    copy.restore_point(server);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::process::{Command, Stdio};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use cluster::history::{MomentId, PAUSE_USUAL, RecorderId, Reply, Request, Stored, Take};
+use cluster::history::{PAUSE_USUAL, RecorderId, Reply, Request, RestorePointId, Stored, Take};
 use harness::binaries::binary;
 use harness::cluster::free_address;
 use harness::line::stated;
@@ -21,9 +21,9 @@ fn ask(server: &Server, request: &Request) -> Option<Reply> {
 /// Tells a server these times, as a recorder does.
 pub(crate) fn report_history(server: &Server, moment_ms: u64, chain_ended_at_ms: Option<u64>) {
     let store = eventually_some("a moment names the store", || {
-        let take = Take { id: MomentId(fastrand::u64(..)), recorder: None, pause_max_ms: 50 };
+        let take = Take { id: RestorePointId(fastrand::u64(..)), recorder: None, pause_max_ms: 50 };
         match ask(server, &Request::Take(take)) {
-            Some(Reply::Moment(moment)) => Some(moment.source.store),
+            Some(Reply::RestorePoint(restore_point)) => Some(restore_point.source.store),
             _ => None,
         }
     });
@@ -87,8 +87,8 @@ fn a_recorder_that_is_gone_is_noticed_over_restarts_of_all_servers_until_the_his
 fn a_standalone_server_shows_its_history_from_the_first_request_and_the_end_of_a_chain() {
     let mut server = Launch::new(&["--sync", "never"]).at(free_address()).start();
     let pause_max_ms = PAUSE_USUAL.as_millis().try_into().unwrap();
-    let take = Take { id: MomentId(1), recorder: Some(RecorderId(7)), pause_max_ms };
-    assert!(matches!(ask(&server, &Request::Take(take)), Some(Reply::Moment(_))));
+    let take = Take { id: RestorePointId(1), recorder: Some(RecorderId(7)), pause_max_ms };
+    assert!(matches!(ask(&server, &Request::Take(take)), Some(Reply::RestorePoint(_))));
     server.kill();
     server.start_again();
     assert!(says(&server, "health").contains("; the history has no restore point yet"));

@@ -9,7 +9,7 @@ use harness::resp::Resp;
 use harness::{eventually, run};
 
 use super::bucket::{Machine, start_server};
-use crate::operations::moving::Running;
+use crate::operations::migrations::Running;
 
 #[test]
 #[ignore = "heavy: needs rclone, age and zstd"]

@@ -14,7 +14,7 @@ use harness::wait::DEADLINE;
 use harness::{Ended, Server, eventually, folder, has_command, run, skip};
 use tempfile::TempDir;
 
-use crate::operations::moving::Running;
+use crate::operations::migrations::Running;
 
 const REFUSAL: &str = "<Error><Code>AccessDenied</Code><Message>Access Denied</Message></Error>";
 

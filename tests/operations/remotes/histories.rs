@@ -42,8 +42,9 @@ impl Machine {
 
     /// Returns the times of the moments in a folder.
     fn times_in(&self, folder: &str) -> Vec<u64> {
-        let moments = self.names_in(folder).into_iter().filter(|name| name.contains(".moment"));
-        moments.map(|name| name[28..41].parse().unwrap()).collect()
+        let restore_points =
+            self.names_in(folder).into_iter().filter(|name| name.contains(".moment"));
+        restore_points.map(|name| name[28..41].parse().unwrap()).collect()
     }
 
     /// Makes a folder with a base and `count` moments, whose bytes mean nothing.
@@ -140,10 +141,13 @@ fn a_restore_fetches_only_its_moment_and_an_archived_old_file_stops_nothing_r169
     assert_eq!(stop(recorder), Some(0), "{}", machine.log());
     let names = machine.names_in(STORED);
     let old_chain = &names[0][..13];
-    let old_moments: Vec<_> =
+    let old_restore_points: Vec<_> =
         names.iter().filter(|it| it.starts_with(old_chain) && it.contains(".moment")).collect();
-    let old_time =
-        format!("date -u +%FT%T.%3NZ -d @{}.{}", &old_moments[1][28..38], &old_moments[1][38..41]);
+    let old_time = format!(
+        "date -u +%FT%T.%3NZ -d @{}.{}",
+        &old_restore_points[1][28..38],
+        &old_restore_points[1][38..41]
+    );
     let at_old_time = format!("{RESTORE} --at {}", machine.shell(&old_time).trim());
     assert_eq!(restored_word(&machine, &at_old_time), "old");
 
@@ -152,13 +156,13 @@ fn a_restore_fetches_only_its_moment_and_an_archived_old_file_stops_nothing_r169
     machine.refuse(move |request| request == reading);
     machine.forget_requests();
     assert_eq!(restored_word(&machine, RESTORE), "new");
-    assert!(machine.requests(&format!("GET /bucket/history/{}", old_moments[1])).is_empty());
+    assert!(machine.requests(&format!("GET /bucket/history/{}", old_restore_points[1])).is_empty());
     machine.ends(&start_server(), &at_old_time, 1, "AccessDenied");
     machine.ends(&server, "fetch s3:bucket/history copy --identity backup.key", 1, &archived);
     assert_eq!(machine.names_in("copy").len(), names.len() - 1);
     assert_eq!(restored_word(&machine, "restore --cluster copy"), "new");
 
-    let old_end = format!("GET /bucket/history/{}", old_moments.last().unwrap());
+    let old_end = format!("GET /bucket/history/{}", old_restore_points.last().unwrap());
     machine.refuse(move |request| request == old_end);
     machine.ends(&server, VERIFY, 1, "AccessDenied");
     let verified = machine.run(&server, &format!("{VERIFY} --newest")).succeeded();

@@ -1,6 +1,6 @@
 //! Limits of data, eviction and flushes of single databases, at whole servers (R93, R94).
 
-mod figures;
+mod live_data;
 
 use std::ops::Range;
 use std::slice;

@@ -26,7 +26,7 @@ mod culprit;
 mod pinned;
 mod together;
 
-use crate::operations::moving::Redis;
+use crate::operations::migrations::Redis;
 use crate::redis::clients::install_clients;
 use harness::addresses::{Address, KINDS};
 use harness::binaries::scratch;
@@ -139,7 +139,8 @@ fn with_binaries(setup: Setup) -> Setup {
 /// An application, with a folder for what its programs write.
 struct Application {
     name: &'static str,
-    /// What stands before the host in its address. A plain client has nothing there.
+    /// What stands before the host in its address. A client without an application has nothing
+    /// there.
     login: String,
     home: TempDir,
 }

@@ -3,7 +3,7 @@
 //! BullMQ and Sidekiq run 100,000 jobs each, through a kill, a join and a rolling restart.
 
 use super::{Application, draw, given_binaries, launch, wait_until, with_binaries};
-use crate::operations::moving::Running;
+use crate::operations::migrations::Running;
 use harness::binaries::binary;
 use harness::cluster::free_address;
 use harness::resp::Resp;

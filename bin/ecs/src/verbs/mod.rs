@@ -143,8 +143,8 @@
 //!
 //! **May call** the host, for the cluster's state and the coordinator's decisions.
 
-mod forms;
 mod leave;
+mod placements;
 
 use std::net::SocketAddr;
 
@@ -156,7 +156,7 @@ use cluster::coordinator::{
 use cluster::{Map, ServerId, Time};
 use net::{Next, Replies};
 use protocol::{AUTH_SUCCESS, Credentials, Range, write_ranges};
-use record_names::Form;
+use record_names::Placement;
 use serde::Serialize;
 
 use crate::host::{Host, Unanswered};
@@ -250,8 +250,8 @@ fn execute(host: &Host, at: SocketAddr, verb: &str, words: &[&str]) -> Reply {
         ("remove_node", [node]) => remove_node(host, node)?,
         ("spread", []) => spread::answer(host)?,
         ("raise_level", []) => outcome(verb, "", decide(host, Command::RaiseLevel)?),
-        ("pin", [database]) => forms::answer(host, verb, database, Form::Pinned)?,
-        ("unpin", [database]) => forms::answer(host, verb, database, Form::Spread)?,
+        ("pin", [database]) => placements::answer(host, verb, database, Placement::Pinned)?,
+        ("unpin", [database]) => placements::answer(host, verb, database, Placement::Spread)?,
         ("recover", words) => recover::answer(host, words)?,
         ("rebalance", by) => match parse_level_by(by) {
             Some(by) => outcome(verb, "", decide(host, Command::Rebalance(by))?),

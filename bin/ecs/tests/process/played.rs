@@ -3,7 +3,7 @@
 
 use cluster::coordinator::{Status, WholeMap};
 use cluster::lines::{
-    Announcement, GroupOpening, Secret, Welcome, read_from_ecs, read_welcome, write_level,
+    Announcement, GroupHandshake, Secret, Welcome, read_from_ecs, read_welcome, write_level,
     write_to_ecs,
 };
 use cluster::{Change, Delta, FromEcs, Incarnation, Map, Number, ServerId, ToEcs};
@@ -197,7 +197,7 @@ pub(crate) fn open(ecs: &Ecs, name: u128, secret: Option<&str>) -> (Line, Welcom
     let mut line = ecs.connect();
     let secret = secret.map(|secret| Secret::new(secret.as_bytes()).unwrap());
     let mut opening = Vec::new();
-    GroupOpening::Follow { from: ServerId(name), secret }.write(&mut opening);
+    GroupHandshake::Follow { from: ServerId(name), secret }.write(&mut opening);
     line.write(&opening);
     let answer = line.line();
     let welcome = read_welcome(answer.as_bytes()).unwrap_or_else(|e| panic!("{e}: {answer}"));

@@ -8,8 +8,8 @@ use transfer::admin::adding::add_new;
 use transfer::admin::addresses::Addresses;
 use transfer::admin::connection::Admin;
 use transfer::admin::ecs::is_cluster;
-use transfer::admin::forms;
 use transfer::admin::passwords::{Passwords, add_one};
+use transfer::admin::placements;
 use transfer::admin::report::Report;
 
 use super::args::{AddArgs, Copying, Keeping};
@@ -28,7 +28,7 @@ pub(super) fn run_add(admin: &mut Admin<'_>, args: &AddArgs) -> Result<Report, A
         return apply(admin, args, Some(given.as_slice()), Copying::default(), Keeping::default());
     }
     let passwords = Passwords::of(given.as_deref());
-    let options = forms::with_first_form(admin, options, present.as_ref())?;
+    let options = placements::with_first_placement(admin, options, present.as_ref())?;
     Ok(add_new(admin, &args.name, &options, &passwords, present.as_ref())?.1)
 }
 
@@ -60,7 +60,7 @@ fn apply(
             return Err(Answer::failed(Status::Usage, message));
         }
         other => {
-            let options = forms::with_first_form(admin, options, other.as_ref())?;
+            let options = placements::with_first_placement(admin, options, other.as_ref())?;
             return Ok(add_new(admin, &args.name, &options, &passwords, other.as_ref())?.1);
         }
     };

@@ -6,7 +6,7 @@ use terminal::confirmation::confirm;
 use terminal::show;
 use transfer::admin::connection::{Admin, Unconfirmed};
 use transfer::admin::ecs::is_cluster;
-use transfer::admin::forms;
+use transfer::admin::placements;
 use transfer::admin::removal::{release, remove_now};
 use transfer::admin::report::{Report, joined, size};
 
@@ -34,8 +34,8 @@ pub(super) fn apply(
     copying: Copying,
 ) -> Result<Unconfirmed, Answer> {
     let present = &reshape::run_if_needed(admin, present, options, copying)?;
-    forms::prepare(admin, &present.name, options, Some(present))?;
-    let failure = admin.change(&["SET", &present.name, &forms::to_json(options)])?;
+    placements::prepare(admin, &present.name, options, Some(present))?;
+    let failure = admin.change(&["SET", &present.name, &placements::to_json(options)])?;
     let held_count = present.databases.len() + present.reserved.len();
     if options.database_count.is_some_and(|it| usize::from(it) < held_count) {
         release(admin, present);

@@ -88,7 +88,7 @@ pub(super) fn swap(
         vec![line],
         json!({ "name": name, "other": other, "was_swapped_before": was_swapped }),
     );
-    report.notes.extend(worker.align_forms(admin).err().map(|answer| answer.lines.concat()));
+    report.notes.extend(worker.align_placements(admin).err().map(|answer| answer.lines.concat()));
     Ok(Report { worker: Some(worker), ..report })
 }
 

@@ -8,7 +8,7 @@ use std::time::UNIX_EPOCH;
 use applications::{Description, Durability, Stage};
 use cluster::coordinator::{
     Activity, ApplicationStats, ApplicationStatus, CommonError, Gathered, IndexStatus,
-    LargeCollection, ShareStatus, SlowCommand, UnownedDatabase,
+    LargeCollection, QuotaStatus, SlowCommand, UnownedDatabase,
 };
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -89,7 +89,7 @@ pub(super) fn show(admin: &mut Admin<'_>, name: &str) -> Result<Report, Answer> 
     add_part(&mut lines, details(&application, status));
     add_part(&mut lines, warnings(&application, status));
     add_part(&mut lines, legend(admin, std::slice::from_ref(&application))?);
-    add_part(&mut lines, status.map(|status| share_lines(&status.shares)).unwrap_or_default());
+    add_part(&mut lines, status.map(|status| quota_lines(&status.quotas)).unwrap_or_default());
     add_part(&mut lines, status.map(|it| index_lines(&it.indexes)).unwrap_or_default());
     add_part(&mut lines, status.map(|it| error_lines(&it.common_errors)).unwrap_or_default());
     add_part(&mut lines, slow.as_deref().map(slow_lines).unwrap_or_default());
@@ -109,7 +109,7 @@ fn legend(admin: &mut Admin<'_>, all: &[Description]) -> Result<Option<String>, 
 
 fn to_json(application: &Description, status: Option<&ApplicationStatus>) -> Value {
     let mut json = status.map_or(json!({}), |status| json!(status));
-    extend(&mut json, json!({ "form": status.map(ApplicationStatus::form) }));
+    extend(&mut json, json!({ "form": status.map(ApplicationStatus::placement) }));
     extend(&mut json, fields(application));
     json
 }
@@ -126,7 +126,7 @@ fn overview<'a>(
         vec![
             printable(&application.name),
             application.kind.name().to_owned(),
-            cell(|it| it.form().to_owned()),
+            cell(|it| it.placement().to_owned()),
             application.rule.policy.name().to_owned(),
             application.durability.name().to_owned(),
             cell(|it| size(it.bytes)) + &limit,
@@ -203,16 +203,16 @@ fn details(application: &Description, status: Option<&ApplicationStatus>) -> Vec
     lines
 }
 
-fn share_lines(shares: &[ShareStatus]) -> Vec<String> {
-    if shares.is_empty() {
+fn quota_lines(quotas: &[QuotaStatus]) -> Vec<String> {
+    if quotas.is_empty() {
         return Vec::new();
     }
-    let rows = shares.iter().map(|share| {
-        let amount = |count| if share.of == "connections" { number(count) } else { size(count) };
-        vec![printable(&share.of), amount(share.used), amount(share.max), printable(&share.server)]
+    let rows = quotas.iter().map(|quota| {
+        let amount = |count| if quota.of == "connections" { number(count) } else { size(count) };
+        vec![printable(&quota.of), amount(quota.used), amount(quota.max), printable(&quota.server)]
     });
     let mut lines = table(&["<quota", ">used", ">of", "<at"], rows);
-    if shares.iter().any(|share| share.of == "disk") {
+    if quotas.iter().any(|quota| quota.of == "disk") {
         lines.push(
             "keys that can be evicted do not count towards the quotas of disk and memory"
                 .to_owned(),

@@ -16,7 +16,7 @@ use terminal::show;
 use transfer::admin::connection::Admin;
 use transfer::admin::report::size;
 use transfer::admin::worker::{Worker, check_exchangeable, has_swapped, remove_leftovers};
-use transfer::admin::{forms, room};
+use transfer::admin::{free_space, placements};
 use transfer::compare::copies;
 use transfer::connections::routes::Routes;
 use transfer::connections::scope::Scope;
@@ -44,7 +44,7 @@ pub(super) fn run_if_needed(
     copying: Copying,
 ) -> Result<Description, Answer> {
     let name = &present.name;
-    let Some(is_pinned) = forms::wanted_form(Some(present), options) else {
+    let Some(is_pinned) = placements::wanted_placement(Some(present), options) else {
         return Ok(present.clone());
     };
     let task = Task::Reshape { is_pinned };
@@ -52,7 +52,7 @@ pub(super) fn run_if_needed(
     if let Some(why) = present.busy().filter(|_| !is_begun) {
         return Err(refused(why.to_string()));
     }
-    if !is_begun && forms::form_of_copy(admin, present, options)?.is_none() {
+    if !is_begun && placements::placement_of_copy(admin, present, options)?.is_none() {
         remove_leftovers(admin, name)?;
         return Ok(present.clone());
     }
@@ -65,12 +65,12 @@ pub(super) fn run_if_needed(
     // Clients notice nothing yet.
     let worker = Worker::begin(admin, name, &task)?;
     if !was_swapped && !copying.empty {
-        room::check_copy(admin, &worker, other_way(present))
+        free_space::check_copy(admin, &worker, other_way(present))
             .map_err(|answer| worker.give_up(admin, answer))?;
     }
     let fill = |client: &mut Client, worker: &Worker| copy(client, worker, copying);
     let worker = worker.swap(admin, fill)?;
-    let aligned = worker.align_forms(admin);
+    let aligned = worker.align_placements(admin);
     worker.end(admin)?;
     aligned?;
     let sibling = worker.target();

@@ -59,7 +59,7 @@ pub(super) fn applications(status: &Status) -> Vec<String> {
         };
         let cells = vec![
             printable(&application.name) + if application.is_closed { " (closed)" } else { "" },
-            application.form().to_owned(),
+            application.placement().to_owned(),
             number(application.keys),
             data,
             policy_cell(&application.policy, application.is_relaxed),
@@ -89,7 +89,7 @@ pub(super) fn databases(status: &Status) -> Vec<String> {
         let cells = vec![
             database.database.to_string()
                 + if database.has_unowned_keys() { " (no owner)" } else { "" },
-            database.form().to_owned(),
+            database.placement().to_owned(),
             number(database.keys),
             bytes(database.bytes),
             policy_cell(&database.policy, database.is_relaxed),

@@ -10,7 +10,7 @@ use std::io;
 use applications::{Durability, Stage};
 use client::Client;
 use terminal::exit_status::complain;
-use transfer::admin::cache_settings::read_plain_settings;
+use transfer::admin::cache_settings::read_shared_settings;
 use transfer::connections::redis_connection::RedisConnection;
 use transfer::connections::{scope, server_info};
 
@@ -61,7 +61,7 @@ fn left_out(client: &mut Client) -> io::Result<BTreeSet<LeftOut>> {
 }
 
 fn read_left_out(connection: &mut RedisConnection) -> io::Result<BTreeSet<LeftOut>> {
-    let plain = read_plain_settings(connection)?;
+    let plain = read_shared_settings(connection)?;
     let mut relaxed = plain.relaxed.clone();
     let mut left_out = BTreeSet::new();
     for application in scope::applications(connection)? {

@@ -37,7 +37,7 @@ use crate::session::Session;
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 /// How long repairs and comparisons may make no progress after a server's scrub has ended.
-const STANDSTILL_MAX: Duration = Duration::from_secs(15);
+const STALL_MAX: Duration = Duration::from_secs(15);
 
 /// How long the map may still mark a copy as differing after a comparison has found it equal.
 const UNMARK_MAX: Duration = Duration::from_secs(3);
@@ -164,7 +164,7 @@ impl Check {
         let Ok(report) = &self.report else { return true };
         let is_at_work =
             report.damaged_files + report.damaged_records > 0 || !report.comparison.left.is_empty();
-        !report.is_reading && (!is_at_work || self.changed_at.elapsed() >= STANDSTILL_MAX)
+        !report.is_reading && (!is_at_work || self.changed_at.elapsed() >= STALL_MAX)
     }
 
     /// Returns the addresses of the primaries from which the server differs, one for each slot.

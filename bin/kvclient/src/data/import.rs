@@ -18,7 +18,7 @@ use transfer::inventory::Inventory;
 use transfer::inventory::dump::DumpInventory;
 use transfer::inventory::gaps::Without;
 use transfer::inventory::present::{Brought, Present};
-use transfer::moves::unfinished::Unfinished;
+use transfer::migrations::unfinished::Unfinished;
 use transfer::preflight::admission::{Admission, Intake};
 use transfer::sources::open::Origin;
 use transfer::sources::source::Amount;

@@ -5,14 +5,14 @@ use std::path::Path;
 
 use client::Interrupt;
 use eviction::Databases;
-use history::{Audit, Catalog, Fault, FileName, Flaw, Folder, Moment, Search};
+use history::{Audit, Catalog, Fault, FileName, Flaw, Folder, RestorePoint, Search};
 use indicatif::HumanBytes;
 use terminal::exit_status::{Status, complain};
 use terminal::signals::Signals;
 use terminal::{progress, show};
 use transfer::backups::checks::shown_application;
-use transfer::histories::moment_store::Survey;
 use transfer::histories::proof;
+use transfer::histories::restore_point_store::Survey;
 use transfer::histories::times::Now;
 use transfer::restores::history_point::{
     foreign_files, lacking, left_out_caches, shown_span, shown_store,
@@ -128,13 +128,13 @@ impl<'f> Check<'f> {
             let unneeded = |fault| format!("{fault}. The newest restore point does not need it");
             self.lines.extend(self.audit.faults().into_iter().map(unneeded));
             self.lines.extend(foreign_files(&self.audit.catalog));
-            (Some(plan.moment), plan.files)
+            (Some(plan.restore_point), plan.files)
         } else {
             self.report_files();
-            (self.audit.catalog.newest_moments().last().copied(), Vec::new())
+            (self.audit.catalog.newest_restore_points().last().copied(), Vec::new())
         };
-        if let Some(moment) = newest {
-            self.examine(moment)?;
+        if let Some(restore_point) = newest {
+            self.examine(restore_point)?;
         }
         let len = files.iter().filter_map(|name| self.audit.catalog.files.get(name)).sum();
         let files = show::count(files.len(), "file");
@@ -157,14 +157,14 @@ impl<'f> Check<'f> {
         }
         progress.finish_and_clear();
         self.report_files();
-        let moments = self.audit.catalog.moments();
-        let newest = moments.last().copied();
-        if let Some(moment) = newest {
-            self.examine(moment)?;
+        let restore_points = self.audit.catalog.restore_points();
+        let newest = restore_points.last().copied();
+        if let Some(restore_point) = newest {
+            self.examine(restore_point)?;
         }
         let is_pair =
-            |pair: &&[Moment]| matches!(pair, [old, new] if old.increment == new.increment);
-        if let Some(&[old, new]) = moments.windows(2).rfind(is_pair) {
+            |pair: &&[RestorePoint]| matches!(pair, [old, new] if old.increment == new.increment);
+        if let Some(&[old, new]) = restore_points.windows(2).rfind(is_pair) {
             self.compare([old, new])?;
         }
         let spans = self.audit.catalog.spans();
@@ -175,7 +175,11 @@ impl<'f> Check<'f> {
 
     /// Adds the list of stores to the report, and the verdict on the files that `checked`
     /// describes.
-    fn conclude(mut self, checked: &str, newest: Option<Moment>) -> (Vec<String>, Vec<String>) {
+    fn conclude(
+        mut self,
+        checked: &str,
+        newest: Option<RestorePoint>,
+    ) -> (Vec<String>, Vec<String>) {
         let stores = self.audit.stores();
         if stores.len() > 1 {
             self.lines.extend(stores.iter().map(|store| shown_store(store, &self.now)));
@@ -185,7 +189,7 @@ impl<'f> Check<'f> {
             count => show::count(count, "problem"),
         };
         self.lines.push(format!("checked {checked}: {verdict}"));
-        match newest.map(|moment| self.now.show(moment.time_ms())) {
+        match newest.map(|restore_point| self.now.show(restore_point.time_ms())) {
             None => self.problems.push(
                 "there is no restore point yet; the first one follows when a base is complete"
                     .to_owned(),
@@ -214,11 +218,11 @@ impl<'f> Check<'f> {
         let catalog = &self.audit.catalog;
         self.problems.extend(foreign_files(catalog));
         self.has_bad_files = !self.problems.is_empty();
-        let moments = catalog.newest_moments();
+        let restore_points = catalog.newest_restore_points();
         let names: Vec<FileName> = catalog.files.keys().copied().collect();
         for chain in names.chunk_by(|one, next| one.chain == next.chain) {
             let Some(first) = chain.first() else { continue };
-            if moments.iter().all(|moment| moment.base.chain != first.chain) {
+            if restore_points.iter().all(|restore_point| restore_point.base.chain != first.chain) {
                 self.lines.push(format!("the chain that begins with {first} has no restore point"));
             }
         }
@@ -235,8 +239,8 @@ impl<'f> Check<'f> {
     }
 
     /// Builds a restore point, and reports what it holds.
-    fn examine(&mut self, moment: Moment) -> io::Result<()> {
-        let Some(plan) = self.audit.plan(moment) else { return Ok(()) };
+    fn examine(&mut self, restore_point: RestorePoint) -> io::Result<()> {
+        let Some(plan) = self.audit.plan(restore_point) else { return Ok(()) };
         let survey = Survey::of(self.folder, &plan)?;
         let examined = proof::examine(self.folder, &plan, &survey, self.interrupt)?;
         let key_count =
@@ -252,7 +256,7 @@ impl<'f> Check<'f> {
         let left_out = Databases(plan.left_out);
         self.lines.extend(left_out_caches(&survey.contents, left_out, None));
         self.problems.extend(lacking(&survey.contents, left_out, |_| true));
-        let time = self.now.show(moment.time_ms());
+        let time = self.now.show(restore_point.time_ms());
         self.lines
             .push(format!("built the newest restore point, {time}, and read its collections"));
         self.problems.extend(examined.broken.iter().map(|why| format!("at {time}, {why}")));
@@ -261,12 +265,14 @@ impl<'f> Check<'f> {
 
     /// Builds the same restore point from two different bases, and reports whether the results
     /// agree.
-    fn compare(&mut self, moments: [Moment; 2]) -> io::Result<()> {
-        let [Some(old), Some(new)] = moments.map(|moment| self.audit.plan(moment)) else {
+    fn compare(&mut self, restore_points: [RestorePoint; 2]) -> io::Result<()> {
+        let [Some(old), Some(new)] =
+            restore_points.map(|restore_point| self.audit.plan(restore_point))
+        else {
             return Ok(());
         };
-        let time = self.now.show(new.moment.time_ms());
-        let bases = format!("{} and from {}", old.moment.base, new.moment.base);
+        let time = self.now.show(new.restore_point.time_ms());
+        let bases = format!("{} and from {}", old.restore_point.base, new.restore_point.base);
         let differences = proof::compare(self.folder, [old, new], self.interrupt)?;
         if differences.count == 0 {
             self.lines.push(format!("the restore point {time} is the same from {bases}"));

@@ -19,7 +19,7 @@ use transfer::formats::part::Part;
 use super::history::{History, RemoteName};
 use super::plan::{Host, Machine, Plan};
 use super::{flags, settings};
-use crate::certificates::{Authority, Holder, LOOPBACK_NAMES};
+use crate::certificates::{CertificateAuthority, Holder, LOOPBACK_NAMES};
 
 const PLAN: &str = "deployment.json";
 const OPERATOR: &str = "operator.env";
@@ -59,7 +59,7 @@ enum Readers {
 /// The folder of a deployment, locked so that no other command changes it meanwhile.
 pub(super) struct Folder {
     root: PathBuf,
-    authority: Authority,
+    authority: CertificateAuthority,
     _lock: File,
 }
 
@@ -68,7 +68,8 @@ impl Folder {
     pub(super) fn create(root: &Path) -> Result<Self, String> {
         let key = KeyPair::generate().map_err(cannot_certify)?;
         write(&root.join("authority.key"), &key.serialize_pem(), Readers::Owner)?;
-        let certificate = Authority::new(AUTHORITY_NAME, key).own_certificate(AUTHORITY_LIFETIME);
+        let certificate =
+            CertificateAuthority::new(AUTHORITY_NAME, key).own_certificate(AUTHORITY_LIFETIME);
         write(&root.join("ca.pem"), &certificate.map_err(cannot_certify)?, Readers::All)?;
 
         write_password(&root.join("secret"))?;
@@ -99,7 +100,7 @@ impl Folder {
         if !certificate.windows(public_key.len()).any(|part| part == public_key) {
             return Err(format!("authority.key is not the key of {}", path.display()));
         }
-        let authority = Authority::new(AUTHORITY_NAME, key);
+        let authority = CertificateAuthority::new(AUTHORITY_NAME, key);
         Ok(Self { root: root.to_owned(), authority, _lock: lock })
     }
 

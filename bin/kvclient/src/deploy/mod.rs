@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   FOLDER/
-//!     deployment.json                  the plan: machines, roles, the one address, and flags
+//!     deployment.json                  the plan: machines, roles, the load balancer's address, and flags
 //!     authority.key, ca.pem            the key never leaves this folder
 //!     secret, users, *.password        the originals, which only `new` writes
 //!     rclone.conf, backup.key          the description of the remote, and the history's secret key

@@ -20,7 +20,7 @@ use super::caller::shown;
 use super::folder::{Folder, cannot};
 use super::process::{find, lock};
 use super::{Failure, Local, Result, refused, say};
-use crate::certificates::{Authority, Holder, LOOPBACK_NAMES, YEAR};
+use crate::certificates::{CertificateAuthority, Holder, LOOPBACK_NAMES, YEAR};
 use transfer::formats::part::Part;
 
 /// Returns the folder of the certificates, if it exists.
@@ -78,7 +78,7 @@ pub(super) fn make(local: &Local, hosts: &[String]) -> Result<()> {
 
 /// Returns the name and the text of each file.
 fn generate(names: &[String]) -> std::result::Result<Vec<(String, String)>, rcgen::Error> {
-    let authority = Authority::new("Ringcask test authority", KeyPair::generate()?);
+    let authority = CertificateAuthority::new("Ringcask test authority", KeyPair::generate()?);
     let mut files = vec![("ca.pem".to_owned(), authority.own_certificate(YEAR)?)];
     for (role, holder) in [("server", Holder::Server(names)), ("client", Holder::Client)] {
         let key = KeyPair::generate()?;

@@ -36,20 +36,20 @@ pub(super) fn run(request: &Request<'_>, interrupt: Interrupt) -> io::Result<()>
 
     let mut log = TimedLog::new();
     log.write(&format!("following the history into {}", request.dir.display()));
-    let mut is_moment_news = true;
+    let mut is_restore_point_news = true;
     let outcome = following.run(Goal::Follow { delay }, &interrupt, |observation| {
         metrics.note(&observation);
         match observation {
             Observation::Report(Report::Base(base)) => {
                 log.write(&format!("fetching the base {base}"));
-                is_moment_news = true;
+                is_restore_point_news = true;
             }
-            Observation::Report(Report::Trouble(text)) => is_moment_news |= log.warn(text),
-            Observation::Report(Report::Moment(time_ms)) if is_moment_news => {
+            Observation::Report(Report::Trouble(text)) => is_restore_point_news |= log.warn(text),
+            Observation::Report(Report::RestorePoint(time_ms)) if is_restore_point_news => {
                 log.write(&format!("the folder is at the restore point {}", log.show(time_ms)));
-                is_moment_news = false;
+                is_restore_point_news = false;
             }
-            Observation::Report(Report::Moment(_)) | Observation::Figures(..) => {}
+            Observation::Report(Report::RestorePoint(_)) | Observation::StandbyMetrics(..) => {}
         }
     })?;
     outcome.map_err(refused)?;

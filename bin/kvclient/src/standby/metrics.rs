@@ -9,7 +9,7 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use history::follower::{Figures, Report};
+use history::follower::{Report, StandbyMetrics};
 use net::{HttpReply, METRICS_TYPE, MetricsText, Site};
 use transfer::histories::standby::Observation;
 use transfer::histories::times::Now;
@@ -26,7 +26,7 @@ pub(super) struct Metrics {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Values {
-    figures: Figures,
+    metrics: StandbyMetrics,
     store_len: u64,
     failure_count: u64,
 }
@@ -39,8 +39,8 @@ impl Metrics {
     pub(super) fn note(&self, observation: &Observation) {
         let mut values = self.values.lock().unwrap_or_else(PoisonError::into_inner);
         match observation {
-            Observation::Figures(figures, store_len) => {
-                values.figures = *figures;
+            Observation::StandbyMetrics(metrics, store_len) => {
+                values.metrics = *metrics;
                 values.store_len = *store_len;
             }
             Observation::Report(Report::Trouble(_)) => values.failure_count += 1,
@@ -48,7 +48,7 @@ impl Metrics {
         }
     }
 
-    fn text(&self, Values { figures, store_len, failure_count }: Values) -> String {
+    fn text(&self, Values { metrics, store_len, failure_count }: Values) -> String {
         let now_ms = Now::local().ms();
         let age = |time_ms: Option<u64>| {
             let age_ms = now_ms.saturating_sub(time_ms.unwrap_or(self.started_ms));
@@ -62,24 +62,24 @@ impl Metrics {
         add(
             "ringcask_standby_moment_age_seconds",
             "Age of the restore point that is applied; before the first, of the follower.",
-            &age(figures.applied_ms),
+            &age(metrics.applied_ms),
         );
         add(
             "ringcask_standby_fetched_age_seconds",
             "Age of the newest restore point that has arrived; before the first, of the follower.",
-            &age(figures.fetched_ms),
+            &age(metrics.fetched_ms),
         );
         add("ringcask_standby_delay_seconds", "The value of --delay.", &self.delay.as_secs_f64());
         add(
             "ringcask_standby_ready",
             "1 if a restore point can be promoted without the history.",
-            &u8::from(figures.fetched_ms.is_some()),
+            &u8::from(metrics.fetched_ms.is_some()),
         );
         add("ringcask_standby_data_bytes", "Bytes of the folder's data files.", &store_len);
         add(
             "ringcask_standby_waiting_bytes",
             "Bytes of the fetched files that are not applied yet.",
-            &figures.waiting_len,
+            &metrics.waiting_len,
         );
         add("ringcask_standby_failures_total", "Failures to fetch or apply files.", &failure_count);
         text.into_text()
@@ -91,7 +91,7 @@ impl Site for Metrics {
         let values = *self.values.lock().unwrap_or_else(PoisonError::into_inner);
         Some(match path {
             "/metrics" => HttpReply::new(METRICS_TYPE, self.text(values)),
-            "/readyz" if values.figures.fetched_ms.is_none() => {
+            "/readyz" if values.metrics.fetched_ms.is_none() => {
                 HttpReply::unavailable("no complete restore point has arrived yet")
             }
             "/healthz" | "/readyz" => HttpReply::text("ok"),

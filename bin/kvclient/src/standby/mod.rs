@@ -82,7 +82,7 @@ impl Request<'_> {
 /// Returns the error for a follower that has ended without reaching a restore point.
 fn refused(refusal: Refusal) -> io::Error {
     io::Error::other(match refusal {
-        Refusal::NoMoment => {
+        Refusal::NoRestorePoint => {
             "no complete restore point until that time has arrived. No follower runs now".to_owned()
         }
         Refusal::Torn(time_ms) => format!(

@@ -109,7 +109,7 @@ fn tell(observation: Observation) {
     match observation {
         Observation::Report(Report::Base(base)) => complain(&format!("fetching the base {base}")),
         Observation::Report(Report::Trouble(text)) => complain(&format!("warning: {text}")),
-        Observation::Report(Report::Moment(_)) | Observation::Figures(..) => {}
+        Observation::Report(Report::RestorePoint(_)) | Observation::StandbyMetrics(..) => {}
     }
 }
 

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use bitcask::{MemoryPressure, Store};
 use cluster::memory_limit::{Allowance, MemoryLimit, Reading};
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
-use execution::{LocalIndexes, MemoryFigures, MemoryGauge, ServerContext};
+use execution::{LocalIndexes, MemoryGauge, MemoryMetrics, ServerContext};
 use net::Counters;
 
 use super::recent_maximum::RecentMaximum;
@@ -143,7 +143,7 @@ impl Watcher {
         };
         let allowance = self.machine.step(reading);
         let lasting_count = self.new_connection_count(&allowance, open_count, 1);
-        let figures = MemoryFigures {
+        let figures = MemoryMetrics {
             connection_count_max: to_usize(open_count).saturating_add(lasting_count),
             limit_len: self.limit.len,
             keys_len: reading.keys_len,
@@ -190,7 +190,7 @@ impl Watcher {
         to_usize(fitting_count.min(counted_count))
     }
 
-    fn log_change(&mut self, figures: MemoryFigures, process_len: u64) {
+    fn log_change(&mut self, figures: MemoryMetrics, process_len: u64) {
         let percent = figures.percent();
         if percent >= WARNING_PERCENT && !self.has_warned {
             log::warn!(

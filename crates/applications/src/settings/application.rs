@@ -185,7 +185,7 @@ impl Application {
     }
 
     /// Sets the application's kind, and whether its databases should be pinned.
-    pub fn set_kind_and_form(&mut self, kind: Kind, is_pinned: bool) {
+    pub fn set_kind_and_placement(&mut self, kind: Kind, is_pinned: bool) {
         self.kind = kind;
         self.pinning = Some(is_pinned).filter(|it| *it != kind.is_pinned());
     }

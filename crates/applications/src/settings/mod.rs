@@ -9,7 +9,7 @@
 //! | `stored` | the whole value |
 //! | `application`, `work` | an application's entry, and the task that an operator's command is performing on it |
 //! | `pools` | the limit and the policy that apply to each database |
-//! | `plain` | the settings of the shared databases 0 to 15, as a backup stores them |
+//! | `shared_databases` | the settings of the shared databases 0 to 15, as a backup stores them |
 //! | `durability` | when a write is acknowledged |
 //! | `site` | whether the whole site is closed to its clients |
 //!
@@ -17,16 +17,16 @@
 
 mod application;
 mod durability;
-mod plain;
 mod pools;
+mod shared_databases;
 mod site;
 mod stored;
 mod work;
 
 pub use application::{Application, Kind, Stage};
 pub use durability::Durability;
-pub use plain::PlainSettings;
 pub use pools::LEASE;
+pub use shared_databases::SharedDatabaseSettings;
 pub use site::Site;
 pub use stored::Settings;
-pub use work::{Milestone, Moment, Task, Work};
+pub use work::{Milestone, RestorePoint, Task, Work};

@@ -8,7 +8,7 @@ use crate::settings::application::Application;
 
 /// A restore point: the state of a backup or a history from which keys are restored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Moment {
+pub struct RestorePoint {
     /// The restore point's time, in milliseconds since 1970.
     pub time_ms: u64,
     /// The time as the operator typed it, such as `10m`.
@@ -28,7 +28,8 @@ pub enum Task {
     /// Replace the application's data with that of a restore point (R159).
     Rewind {
         /// The restore point.
-        moment: Moment,
+        #[serde(rename = "moment")]
+        restore_point: RestorePoint,
         /// The minimum number of databases that the sibling needs.
         database_count: usize,
     },
@@ -38,15 +39,17 @@ pub enum Task {
         is_pinned: bool,
     },
     /// Fill the empty application with the data of a restore point (R162).
-    Restore(Moment),
+    Restore(RestorePoint),
 }
 
 impl Task {
     /// Returns the restore point from which the task's keys come, if there is one.
     #[must_use]
-    pub fn moment(&self) -> Option<&Moment> {
+    pub fn restore_point(&self) -> Option<&RestorePoint> {
         match self {
-            Self::Rewind { moment, .. } | Self::Restore(moment) => Some(moment),
+            Self::Rewind { restore_point, .. } | Self::Restore(restore_point) => {
+                Some(restore_point)
+            }
             Self::Swap(_) | Self::Reshape { .. } => None,
         }
     }
@@ -56,7 +59,10 @@ impl Task {
     #[must_use]
     pub fn is_same(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::Rewind { moment: one, .. }, Self::Rewind { moment: other, .. })
+            (
+                Self::Rewind { restore_point: one, .. },
+                Self::Rewind { restore_point: other, .. },
+            )
             | (Self::Restore(one), Self::Restore(other)) => one.time_ms == other.time_ms,
             _ => self == other,
         }
@@ -118,8 +124,11 @@ impl Work {
     /// the keys before the servers find the application empty (R185).
     #[must_use]
     pub fn may_lack_keys(&self) -> bool {
-        let is_in_place = |moment: &Moment| moment.options.split(' ').any(|it| it == "--set-aside");
-        self.milestone == Milestone::FoundEmpty || self.task.moment().is_some_and(is_in_place)
+        let is_in_place = |restore_point: &RestorePoint| {
+            restore_point.options.split(' ').any(|it| it == "--set-aside")
+        };
+        self.milestone == Milestone::FoundEmpty
+            || self.task.restore_point().is_some_and(is_in_place)
     }
 
     /// Returns whether `partner` is removed if the work ends now. Clients without an application

@@ -1,6 +1,6 @@
 //! Tests of tasks, with the changes that a server makes for them.
 
-use crate::settings::{Kind, Moment};
+use crate::settings::{Kind, RestorePoint};
 use record_names::Pinned;
 
 use super::*;
@@ -14,7 +14,10 @@ struct Site {
 }
 
 fn rewind(time_ms: u64) -> Task {
-    Task::Rewind { moment: Moment { time_ms, ..Moment::default() }, database_count: 1 }
+    Task::Rewind {
+        restore_point: RestorePoint { time_ms, ..RestorePoint::default() },
+        database_count: 1,
+    }
 }
 
 impl Site {
@@ -174,7 +177,7 @@ fn a_copy_is_not_swapped_in_after_its_application_was_open_again_r159() {
 #[test]
 fn a_restore_needs_an_application_that_is_empty_after_its_closing_r162() {
     let mut site = Site::new();
-    let task = Task::Restore(Moment::default());
+    let task = Task::Restore(RestorePoint::default());
     let work = site.begin("shop", &task).unwrap();
     site.filled = vec![16];
     assert_eq!(
@@ -207,7 +210,9 @@ fn a_rewind_in_place_outlives_a_closing_that_fails_r185() {
     let mut site = Site::new();
     site.run(Closing::close("shop", None)).unwrap();
     let options = "--map-db 0:0 --set-aside today.backup".to_owned();
-    let work = site.begin("shop", &Task::Restore(Moment { options, ..Moment::default() })).unwrap();
+    let work = site
+        .begin("shop", &Task::Restore(RestorePoint { options, ..RestorePoint::default() }))
+        .unwrap();
     let mut closing = Closing::close("shop", Some(work.id));
     site.change(|settings, facts| closing.apply(ClosingChange::Undo, settings, facts)).unwrap();
     assert!(site.entry("shop").work.as_ref().is_some_and(Work::may_lack_keys));
@@ -263,7 +268,8 @@ fn an_application_keeps_its_further_databases_through_a_rewind_and_the_swap_back
 }
 
 #[test]
-fn keys_that_arrive_in_a_further_database_go_with_a_rewind_and_stay_in_a_change_of_form_r185() {
+fn keys_that_arrive_in_a_further_database_go_with_a_rewind_and_stay_in_a_change_of_placement_r185()
+{
     for (task, first, set_aside) in [
         (rewind(5), [50, 51, 52, 21], &[18, 19, 20][..]),
         (Task::Reshape { is_pinned: true }, [50, 19, 20, 21], &[18]),

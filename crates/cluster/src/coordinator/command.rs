@@ -44,8 +44,8 @@ impl Coordinator {
             }
             Command::Discard(server) => ("discard", self.command_discard(now, server, &mut draft)),
             Command::RaiseLevel => return self.raise_hold(),
-            Command::SetForm(database, form) => {
-                return self.close_database(now, database, form, actions);
+            Command::SetPlacement(database, placement) => {
+                return self.close_database(now, database, placement, actions);
             }
             Command::Retire(server) => ("retire", self.command_retire(server, &mut draft)),
             Command::ForceComplete(server) => {
@@ -62,7 +62,7 @@ impl Coordinator {
             | Command::Retire(id)
             | Command::Discard(id)
             | Command::ForceComplete(id) => format!(" {id}"),
-            Command::Rebalance(By::Bytes) | Command::RaiseLevel | Command::SetForm(..) => {
+            Command::Rebalance(By::Bytes) | Command::RaiseLevel | Command::SetPlacement(..) => {
                 String::new()
             }
             Command::Rebalance(By::Operations) => " by operations".to_owned(),

@@ -10,7 +10,7 @@ use super::event::{Action, Answer, ConnectionId, Entry, Event, Settings, Ticket}
 use super::free_space::Receiver;
 use super::mark_changes;
 use super::peers::Peers;
-use super::pinning::forms::{Closing, Count, FormRefusal};
+use super::pinning::placements::{Closing, Count, PlacementRefusal};
 use super::pinning::preferred_primaries::WriteOrigins;
 use super::ring_planner::RingPlanner;
 use super::slot_changes::Life;
@@ -60,7 +60,7 @@ pub struct Coordinator {
     pub(super) level_max: Option<Level>,
     /// The placement change in progress. Its database is closed meanwhile.
     pub(super) closing: Option<Closing>,
-    pub(super) form_refusal: Option<FormRefusal>,
+    pub(super) placement_refusal: Option<PlacementRefusal>,
     pub(super) write_origins: WriteOrigins,
 }
 
@@ -186,7 +186,7 @@ impl Coordinator {
             storable_level: Level::OWN,
             level_max: None,
             closing: None,
-            form_refusal: None,
+            placement_refusal: None,
             write_origins: WriteOrigins::default(),
         }
     }

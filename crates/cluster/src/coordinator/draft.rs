@@ -11,9 +11,9 @@ use hashring::Ring;
 use super::departures::two_copies;
 use super::event::Entry;
 use super::mark_changes;
-use crate::map::forms::Forms;
 use crate::map::level::Level;
 use crate::map::listed::{Server, Slot};
+use crate::map::placements::Placements;
 use crate::map::{Delta, Map};
 use crate::types::{ServerId, SlotId};
 
@@ -22,7 +22,7 @@ pub(super) struct Draft<'a> {
     map: &'a Map,
     servers: BTreeMap<ServerId, Server>,
     ring: Option<Ring>,
-    forms: Option<Forms>,
+    placements: Option<Placements>,
     slots: BTreeMap<SlotId, Slot>,
     /// How often each kind of slot change was made, for the log.
     counts: BTreeMap<&'static str, usize>,
@@ -37,7 +37,7 @@ impl<'a> Draft<'a> {
             map,
             servers: BTreeMap::new(),
             ring: None,
-            forms: None,
+            placements: None,
             slots: BTreeMap::new(),
             counts: BTreeMap::new(),
             about: Vec::new(),
@@ -80,8 +80,8 @@ impl<'a> Draft<'a> {
         self.ring = (ring != *self.map.ring()).then_some(ring);
     }
 
-    pub(super) fn set_forms(&mut self, forms: Forms) {
-        self.forms = Some(forms);
+    pub(super) fn set_placements(&mut self, placements: Placements) {
+        self.placements = Some(placements);
     }
 
     pub(super) fn require_two_copies(&mut self) {
@@ -138,7 +138,7 @@ impl<'a> Draft<'a> {
     pub(super) fn finish(self, why: &str) -> Option<Entry> {
         if self.servers.is_empty()
             && self.ring.is_none()
-            && self.forms.is_none()
+            && self.placements.is_none()
             && self.slots.is_empty()
         {
             return None;
@@ -161,7 +161,7 @@ impl<'a> Draft<'a> {
                 servers: self.servers.into_iter().map(server).collect(),
                 ring: self.ring.map(|ring| (to, ring)),
                 slots: self.slots.into_iter().map(slot).collect(),
-                forms: self.forms.map(|forms| (to, forms)),
+                placements: self.placements.map(|placements| (to, placements)),
                 level: self.level,
                 needs_two_copies,
             },

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use record_names::{Form, Pinned};
+use record_names::{Pinned, Placement};
 use serde::{Deserialize, Serialize};
 
 use super::elastic::{By, Elastic};
@@ -121,7 +121,7 @@ pub enum Command {
     Discard(ServerId),
     /// Close a database, and give it this placement if it turns out to be empty. The map shows the
     /// outcome.
-    SetForm(u8, Form),
+    SetPlacement(u8, Placement),
 }
 
 /// The reply to an operator's command.

@@ -21,8 +21,8 @@ use super::departures::two_copies;
 use super::draft::Draft;
 use super::event::Action;
 use super::slot_changes::{self, Life};
-use crate::map::forms::Forms;
 use crate::map::listed::Slot;
+use crate::map::placements::Placements;
 use crate::types::{Epoch, ServerId, SlotId, Time};
 
 impl Coordinator {
@@ -54,7 +54,7 @@ impl Coordinator {
         if self.is_founded() || founders.len() < self.map.replica_count() && !is_over {
             return;
         }
-        self.draft_first_forms(draft);
+        self.draft_first_placements(draft);
         let ring = draft.ring().restricted_to(&founders);
         for (id, slot) in self.map.slots() {
             draft.set_slot(id, "begun", self.begun((id, slot), &ring, draft));
@@ -72,7 +72,7 @@ impl Coordinator {
             draft.set_slot(id, "begun with data", slot_changes::begin(slot, life, said.brings));
         }
         if said.pinned != Pinned::NONE && !mutant!("brought data taken for spread") {
-            draft.set_forms(Forms { pinned: said.pinned, closed: None, change_count: 1 });
+            draft.set_placements(Placements { pinned: said.pinned, closed: None, change_count: 1 });
         }
         if self.settings.awaits_data {
             two_copies::begin_early(&self.map, draft);
@@ -89,8 +89,12 @@ impl Coordinator {
             record_names::SYSTEM_DATABASE,
             record_names::SETTINGS_KEY,
         ));
-        let pinned =
-            self.map.forms().pinned.iter().map(|it| record_names::pinned_slot(it).first_token());
+        let pinned = self
+            .map
+            .placements()
+            .pinned
+            .iter()
+            .map(|it| record_names::pinned_slot(it).first_token());
         pinned.chain([settings]).map(|token| self.map.ring().slot_of(token)).collect()
     }
 

@@ -354,7 +354,7 @@ impl Coordinator {
         }
         let noun = if shortage.slot_count == 1 { "slot" } else { "slots" };
         let mut text = format!("{noun} {}", runs.join(", "));
-        for database in self.map.forms().pinned.iter() {
+        for database in self.map.placements().pinned.iter() {
             if slots.contains(&self.map.pinned_slot(database)) {
                 text += &format!(" (pinned database {database})");
             }

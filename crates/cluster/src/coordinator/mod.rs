@@ -87,7 +87,7 @@ pub use event::{
 pub use free_space::{Shortage, Space};
 pub use journal::snapshot_of;
 pub use memory::Memory;
-pub use pinning::forms::FormRefusal;
+pub use pinning::placements::PlacementRefusal;
 pub use pinning::preferred_primaries::WriteRounds;
 pub use recover::{Holder, Recovery};
 pub use register::Objection;
@@ -95,7 +95,7 @@ pub use scale::{Decided, Next};
 pub use server_names::Preference;
 pub use status::activity::{Activity, ServerUse};
 pub use status::applications::{
-    ApplicationStats, ApplicationStatus, Gathered, LargeCollection, ShareStatus, SlowCommand,
+    ApplicationStats, ApplicationStatus, Gathered, LargeCollection, QuotaStatus, SlowCommand,
 };
 pub use status::common_errors::CommonError;
 pub use status::databases::{DatabaseStatus, UnownedDatabase};

@@ -62,7 +62,7 @@ impl Coordinator {
             }
             // Push placement changes to everyone: a database stays closed until all servers have
             // heard of the closing, and then of its new placement.
-            if self.map.forms_changed() <= since {
+            if self.map.placements_changed() <= since {
                 let chosen = self.choose_receivers(since, count_max);
                 return self.push_map_to(|server| chosen.contains(&server), actions);
             }

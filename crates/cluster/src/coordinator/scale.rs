@@ -204,7 +204,7 @@ impl Coordinator {
             rates: self.ring_planner.rates(),
             pinned_slots: self
                 .map
-                .forms()
+                .placements()
                 .pinned
                 .iter()
                 .map(|it| self.map.pinned_slot(it))
@@ -305,7 +305,7 @@ impl Coordinator {
     /// Returns the hint about a hot slot. The slot of a pinned database gets other advice than
     /// `advice`.
     fn hot_hint(&self, slot: SlotId, fact: &str, advice: &str) -> String {
-        let mut pinned = self.map.forms().pinned.iter();
+        let mut pinned = self.map.placements().pinned.iter();
         match pinned.find(|database| self.map.pinned_slot(*database) == slot) {
             Some(database) => format!(
                 "pinned database {database} {fact}: if it outgrows its servers, move it into a spread one, because more servers cannot share it"

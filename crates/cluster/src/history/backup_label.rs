@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::map::forms::Forms;
+use crate::map::placements::Placements;
 use crate::txn::steps::Name;
 
 /// A server's description of its backup.
@@ -29,7 +29,8 @@ pub struct BackupLabel {
     /// The placements of the databases, if they are known. Keys of another placement are not
     /// restored (R106).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub forms: Option<Forms>,
+    #[serde(rename = "forms")]
+    pub placements: Option<Placements>,
     /// Set if the backup's commit points are those of a snapshot taken at `began_at_ms` (R154).
     /// Lists the number and the run of each attempt that had committed by then and may have open
     /// votes.

@@ -8,11 +8,11 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use record_names::{Pinned, STORED_DATABASE_COUNT};
 
 use super::messages::{Page, Range, Read, Refusal, Reply, Request, Settle, SlotPage, Stored, Take};
-use super::moment::{
-    ChainEnd, Moment, MomentId, Position, RecorderId, Report, SlotPoint, SourceId,
+use super::restore_point::{
+    ChainEnd, Position, RecorderId, Report, RestorePoint, RestorePointId, SlotPoint, SourceId,
 };
-use crate::map::forms::Forms;
 use crate::map::level::Level;
+use crate::map::placements::Placements;
 use crate::txn::codec::{Wire, wire};
 use crate::types::{Bytes, Epoch, Record};
 
@@ -75,7 +75,7 @@ wire!(enum Request {
 });
 wire!(enum Reply {
     0 => Done,
-    1 => Moment(moment),
+    1 => RestorePoint(restore_point),
     2 => Page(page),
     3 => Settled(edits),
     4 => Released(report),
@@ -86,7 +86,7 @@ wire!(enum Reply {
 wire!(enum Refusal {
     1 => OtherRecorder,
     2 => Unavailable,
-    3 => Void,
+    3 => Incomplete,
     4 => ChainEnded(end),
 });
 wire!(enum ChainEnd {
@@ -96,17 +96,17 @@ wire!(enum ChainEnd {
 });
 wire!(struct Take { id, recorder, pause_max_ms });
 wire!(struct Range { slot, epoch, above, upto });
-wire!(struct Read { source, moment, left_out, len_max, ranges });
+wire!(struct Read { source, restore_point, left_out, len_max, ranges });
 wire!(struct Page { slots, rest_ms });
 wire!(struct SlotPage { slot, records, upto, is_readable, is_exact });
-wire!(struct Settle { moment, left_out, slots, committed });
+wire!(struct Settle { restore_point, left_out, slots, committed });
 wire!(struct Stored { recorder, positions, restorable_at_ms, chain_ended_at_ms });
 wire!(struct SourceId { store, life });
 wire!(struct Position { epoch, lsn });
 wire!(struct SlotPoint { slot, primary, epoch, commit, lost_in, has_votes, is_exact });
-wire!(struct Report { version, forms, slots, committed });
-wire!(struct Moment {
-    id, source, level, at_ms, pause_us, forms, slot_count, slots, committed, servers
+wire!(struct Report { version, placements, slots, committed });
+wire!(struct RestorePoint {
+    id, source, level, at_ms, pause_us, placements, slot_count, slots, committed, servers
 });
 
 /// Implements [`Wire`] for types that wrap one number.
@@ -123,7 +123,7 @@ macro_rules! wire_numbers {
         }
     )*};
 }
-wire_numbers!(MomentId, RecorderId, Epoch, Level);
+wire_numbers!(RestorePointId, RecorderId, Epoch, Level);
 
 /// Implements [`Wire`] for numbers of fewer than 64 bits.
 macro_rules! wire_short_numbers {
@@ -161,7 +161,7 @@ impl Wire for String {
     }
 }
 
-impl Wire for Forms {
+impl Wire for Placements {
     fn put(&self, out: &mut Vec<u8>) {
         self.pinned.0.put(out);
         self.closed.put(out);

@@ -5,14 +5,16 @@
 
 use std::fmt;
 
-use super::moment::{ChainEnd, Moment, MomentId, Position, RecorderId, Report, SourceId};
+use super::restore_point::{
+    ChainEnd, Position, RecorderId, Report, RestorePoint, RestorePointId, SourceId,
+};
 use crate::txn::steps::{Edit, Name};
 use crate::types::{Epoch, Lsn, Record, SlotId};
 
 /// A request to a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// Takes a snapshot. Any server can answer, with [`Reply::Moment`].
+    /// Takes a snapshot. Any server can answer, with [`Reply::RestorePoint`].
     Take(Take),
     /// Reads records. The answer is [`Reply::Page`].
     Read(Read),
@@ -25,10 +27,10 @@ pub enum Request {
     /// From the server that takes a snapshot: stop committing. The answer is [`Reply::Done`].
     Pause(Take),
     /// From the server that takes a snapshot: resume committing. The answer is [`Reply::Released`].
-    Release(MomentId),
+    Release(RestorePointId),
     /// From the server that takes a snapshot, before the pause: acknowledge no relaxed write before
     /// its commit (R146). The answer is [`Reply::Committed`] or [`Reply::Uncommitted`].
-    HoldReplies(MomentId),
+    HoldReplies(RestorePointId),
 }
 
 impl Request {
@@ -46,7 +48,7 @@ impl Request {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Take {
     /// The snapshot's id.
-    pub id: MomentId,
+    pub id: RestorePointId,
     /// The recorder for which the primaries preserve records (R130). `None` for a backup in one
     /// file.
     pub recorder: Option<RecorderId>,
@@ -73,7 +75,7 @@ pub struct Read {
     /// The source that the chain belongs to.
     pub source: SourceId,
     /// The snapshot that an increment is read from. `None` for a base.
-    pub moment: Option<MomentId>,
+    pub restore_point: Option<RestorePointId>,
     /// A bitmask of the databases whose keys are left out.
     pub left_out: u64,
     /// The page ends after about this many bytes of records.
@@ -115,7 +117,7 @@ pub struct SlotPage {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settle {
     /// The snapshot.
-    pub moment: MomentId,
+    pub restore_point: RestorePointId,
     /// A bitmask of the databases whose keys are left out.
     pub left_out: u64,
     /// The slots that had votes at this server.
@@ -144,7 +146,7 @@ pub enum Reply {
     /// The request was executed.
     Done,
     /// The snapshot, which may be incomplete.
-    Moment(Moment),
+    RestorePoint(RestorePoint),
     /// Records.
     Page(Page),
     /// The changes of the committed votes. They come after all records of the snapshot.
@@ -168,7 +170,7 @@ pub enum Refusal {
     /// answer.
     Unavailable,
     /// The server no longer has the snapshot, so the snapshot is incomplete.
-    Void,
+    Incomplete,
     /// The chain cannot be continued.
     ChainEnded(ChainEnd),
 }
@@ -180,7 +182,7 @@ impl fmt::Display for Refusal {
                 "another recorder keeps a history of this store; stop it first. If its machine has failed, wait for a minute"
             }
             Self::Unavailable => "the server is starting, stopping or busy",
-            Self::Void => "the server no longer has this snapshot",
+            Self::Incomplete => "the server no longer has this snapshot",
             Self::ChainEnded(end) => return end.fmt(f),
         })
     }

@@ -1,6 +1,6 @@
 //! The protocol between a recorder, which writes a continuous backup, and the servers. Also how one
-//! server takes a *snapshot* (`Moment` in the code): the commit points of all slots at one instant
-//! (R128 to R133).
+//! server takes a *snapshot* (`RestorePoint` in the code): the commit points of all slots at one
+//! instant (R128 to R133).
 //!
 //! ```text
 //! recorder ──Take──▶ one server ──Pause──▶ all primaries     they stop committing
@@ -11,7 +11,7 @@
 //!
 //! | file | what it has |
 //! |---|---|
-//! | `moment` | snapshots, positions, and what ends a chain |
+//! | `restore_point` | snapshots, positions, and what ends a chain |
 //! | `messages` | the requests and replies |
 //! | `lines` | the wire format of the requests and replies |
 //! | `jobs` | what a server's state machine leaves to its host, and the rules of that work |
@@ -28,7 +28,7 @@ pub(crate) mod backup_label;
 mod jobs;
 mod lines;
 mod messages;
-pub(crate) mod moment;
+pub(crate) mod restore_point;
 mod taker;
 
 pub use jobs::{
@@ -36,9 +36,9 @@ pub use jobs::{
 };
 pub use lines::{END_REQUEST, REPLY_PREFIX, REQUEST_PREFIX};
 pub use messages::{Page, Range, Read, Refusal, Reply, Request, Settle, SlotPage, Stored, Take};
-pub use moment::{
-    ChainEnd, Moment, MomentId, PAUSE_MAX, PAUSE_USUAL, Position, RecorderId, Report, SlotPoint,
-    SourceId,
+pub use restore_point::{
+    ChainEnd, PAUSE_MAX, PAUSE_USUAL, Position, RecorderId, Report, RestorePoint, RestorePointId,
+    SlotPoint, SourceId,
 };
 
 pub use taker::{Taker, TakerAction, TakerEvent};

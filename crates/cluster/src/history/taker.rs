@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::messages::{Refusal, Reply, Request, Take};
-use super::moment::{HOLD_MAX, Moment, PAUSE_MAX, Report, SlotPoint, SourceId};
+use super::restore_point::{HOLD_MAX, PAUSE_MAX, Report, RestorePoint, SlotPoint, SourceId};
 use crate::map::Map;
 use crate::types::{ServerId, SlotId, Time, Version};
 
@@ -73,8 +73,8 @@ pub struct Taker {
     has_other_recorder: bool,
     points: BTreeMap<SlotId, SlotPoint>,
     /// The version of the map from which the snapshot's placements come.
-    forms_version: Option<Version>,
-    moment: Moment,
+    placements_version: Option<Version>,
+    restore_point: RestorePoint,
 }
 
 impl Taker {
@@ -106,14 +106,14 @@ impl Taker {
             paused: BTreeSet::new(),
             has_other_recorder: false,
             points: BTreeMap::new(),
-            forms_version: None,
-            moment: Moment {
+            placements_version: None,
+            restore_point: RestorePoint {
                 id: take.id,
                 source,
                 level: map.level(),
                 at_ms: 0,
                 pause_us: 0,
-                forms: map.forms(),
+                placements: map.placements(),
                 slot_count: map.slot_count(),
                 slots: Vec::new(),
                 committed: Vec::new(),
@@ -187,9 +187,10 @@ impl Taker {
         if self.phase == Phase::Pausing && (self.awaited.is_empty() || now >= self.deadline) {
             self.phase = Phase::Releasing;
             self.deadline = now + RELEASE_WAIT_MAX;
-            self.moment.at_ms = now_ms;
+            self.restore_point.at_ms = now_ms;
             self.awaited = self.asked.clone();
-            let release = |id: &ServerId| TakerAction::Send(*id, Request::Release(self.moment.id));
+            let release =
+                |id: &ServerId| TakerAction::Send(*id, Request::Release(self.restore_point.id));
             actions.extend(self.asked.iter().map(release));
         }
         if self.phase == Phase::Releasing && (self.awaited.is_empty() || now >= self.deadline) {
@@ -225,11 +226,11 @@ impl Taker {
     }
 
     fn take_report(&mut self, server: ServerId, report: Report) {
-        if Some(report.version) > self.forms_version {
-            self.forms_version = Some(report.version);
-            self.moment.forms = report.forms;
+        if Some(report.version) > self.placements_version {
+            self.placements_version = Some(report.version);
+            self.restore_point.placements = report.placements;
         }
-        self.moment.committed.extend(report.committed);
+        self.restore_point.committed.extend(report.committed);
         for mut point in report.slots {
             point.is_exact &= self.paused.contains(&server);
             // The higher epoch wins, because a replaced primary may not know yet that it was
@@ -245,11 +246,12 @@ impl Taker {
         if self.has_other_recorder {
             return Reply::Refused(Refusal::OtherRecorder);
         }
-        let mut moment = self.moment.clone();
-        moment.pause_us = now.since(self.began_at).as_micros().try_into().unwrap_or(u64::MAX);
-        moment.slots = self.points.values().copied().collect();
-        moment.committed.sort_unstable();
-        moment.committed.dedup();
-        Reply::Moment(moment)
+        let mut restore_point = self.restore_point.clone();
+        restore_point.pause_us =
+            now.since(self.began_at).as_micros().try_into().unwrap_or(u64::MAX);
+        restore_point.slots = self.points.values().copied().collect();
+        restore_point.committed.sort_unstable();
+        restore_point.committed.dedup();
+        Reply::RestorePoint(restore_point)
     }
 }

@@ -17,23 +17,23 @@ use std::time::Duration;
 use super::error::LineError;
 use super::text;
 use super::words::Words;
-use crate::message::{Heartbeat, SyncTimes, Terms};
+use crate::message::{Heartbeat, HeartbeatHandshake, SyncTimes};
 use crate::types::Time;
 
 /// Appends a space and the fields of a handshake.
-pub(super) fn write_terms(out: &mut Vec<u8>, terms: &Terms) {
+pub(super) fn write_terms(out: &mut Vec<u8>, terms: &HeartbeatHandshake) {
     text::number(out, terms.life);
     write_duration(out, terms.lease);
     write_duration(out, terms.read_lease);
 }
 
 /// Parses the fields of a handshake that this version knows, and skips the rest.
-pub(super) fn read_terms(words: &mut Words<'_>) -> Result<Terms, LineError> {
+pub(super) fn read_terms(words: &mut Words<'_>) -> Result<HeartbeatHandshake, LineError> {
     let life = words.number("life")?;
     let lease = read_duration(words, "lease")?;
     let read_lease = read_duration(words, "read lease")?;
     while words.word("capability").is_ok() {}
-    Ok(Terms { life, lease, read_lease })
+    Ok(HeartbeatHandshake { life, lease, read_lease })
 }
 
 /// Appends a space and a heartbeat.

@@ -12,13 +12,13 @@
 //! sender's clock. `-` means no value or an empty list. Items of lists are separated by commas. *Marks* is a list of the words that
 //! apply, in the order given here.
 //!
-//! The first line of a connection is the handshake, an [`Opening`].
+//! The first line of a connection is the handshake, an [`PeerHandshake`].
 //!
 //! | between servers | marks | [`Message`](crate::Message) |
 //! |---|---|---|
 //! | `hello <incarnation> <session> <version>` | | `Hello` |
 //! | `beacon <sent_at> <echo> <marks> <version> <leases>` | `lease`, `reads`, `full` | `Beacon` |
-//! | `terms <life> <lease> <read_lease>` | | `Terms` |
+//! | `terms <life> <lease> <read_lease>` | | `HeartbeatHandshake` |
 //! | `heartbeat <sent_at> <echo> <wall_ms> <running> <slowest> <progress>` | | `Heartbeat` |
 //! | `pull <version>` | | `Pull` |
 //! | `push <json>` | | `Push` |
@@ -109,9 +109,9 @@ mod delta;
 mod ecs_lines;
 mod error;
 pub(crate) mod gossip_lines;
+mod handshake;
 mod heartbeat;
 mod limits;
-mod opening;
 mod peer_lines;
 mod reader;
 mod record;
@@ -127,13 +127,14 @@ pub use announcement::{
 pub use ecs_lines::{read_from_ecs, read_to_ecs, write_from_ecs, write_to_ecs};
 pub use error::{Fault, LineError};
 pub use gossip_lines::{GossipLine, read_gossip, write_gossip};
+pub use handshake::{
+    GroupHandshake, PROTOCOL_VERSION, PeerHandshake, Secret, read_opening, write_opening,
+    write_refusal,
+};
 pub use limits::{
     ADDRESS_LEN_MAX, CHANGE_COUNT_MAX, COMMIT_COUNT_MAX, DELTA_LEN_MAX, FROM_ECS_LEN_MAX,
     GOSSIP_LEN_MAX, LEASE_COUNT_MAX, LOAD_COUNT_MAX, OPENING_LEN_MAX, RECORD_COUNT_MAX,
     RECORDS_LEN_MAX, SECRET_LEN_MAX, TO_ECS_LEN_MAX, TOLD_LEN_MAX, WAIT_COUNT_MAX, message_len_max,
-};
-pub use opening::{
-    GroupOpening, Opening, PROTOCOL_VERSION, Secret, read_opening, write_opening, write_refusal,
 };
 pub use peer_lines::write_message;
 pub use reader::{Consumed, Reader};

@@ -19,7 +19,7 @@ pub fn write_message(out: &mut Vec<u8>, message: &Message) {
         Message::Slot { slot, epoch, body } => {
             return write_slot(out, (*slot, *epoch), body);
         }
-        Message::Terms(terms) => {
+        Message::HeartbeatHandshake(terms) => {
             out.extend_from_slice(b"terms");
             heartbeat::write_terms(out, terms);
         }
@@ -185,7 +185,11 @@ pub(super) fn read_first(
         }
         b"beacon" => Message::Beacon(beacon::read(&mut words)?),
         b"heartbeat" => Message::Heartbeat(heartbeat::read(&mut words)?),
-        b"terms" => return Ok(Begun::Whole(Message::Terms(heartbeat::read_terms(&mut words)?))),
+        b"terms" => {
+            return Ok(Begun::Whole(Message::HeartbeatHandshake(heartbeat::read_terms(
+                &mut words,
+            )?)));
+        }
         b"hello" => {
             let incarnation = Incarnation(words.number("incarnation")?);
             let session = Session { incarnation, number: words.number("session")? };

@@ -25,11 +25,11 @@ use hashring::Ring;
 use serde::{Deserialize, Serialize};
 
 use crate::map::feature::Feature;
-use crate::map::forms::Forms;
 use crate::map::json_map;
 use crate::map::level::Level;
 use crate::map::listed::{Server, Slot, Standing};
 use crate::map::marks::Marks;
+use crate::map::placements::Placements;
 use crate::map::replica_sets::{ReplicaSet, ReplicaSets};
 use crate::map::slot_set::SlotSet;
 use crate::types::{Epoch, ServerId, SlotId, Version};
@@ -49,8 +49,8 @@ pub struct Map {
     servers: BTreeMap<ServerId, Server>,
     ring: Ring,
     ring_changed: Version,
-    forms: Forms,
-    forms_changed: Version,
+    placements: Placements,
+    placements_changed: Version,
     slots: Vec<Slot>,
     /// The members that the ring assigns to each slot. A preferred primary comes first.
     ideal: Vec<Vec<ServerId>>,
@@ -75,7 +75,8 @@ pub struct Delta {
     pub slots: Vec<(SlotId, Slot)>,
     /// The placements of the databases, if they changed, and the version that changed them last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub forms: Option<(Version, Forms)>,
+    #[serde(rename = "forms")]
+    pub placements: Option<(Version, Placements)>,
     /// The format level of the resulting version.
     #[serde(default, skip_serializing_if = "Level::is_base")]
     pub level: Level,
@@ -111,7 +112,7 @@ impl Delta {
         let servers = self.servers.iter().map(|(_, server)| server.changed);
         let slots = self.slots.iter().map(|(_, slot)| slot.changed);
         let ring = self.ring.iter().map(|(changed, _)| *changed);
-        servers.chain(slots).chain(ring).chain(self.forms.map(|(changed, _)| changed))
+        servers.chain(slots).chain(ring).chain(self.placements.map(|(changed, _)| changed))
     }
 
     /// Returns whether the delta's versions are consistent: every part was changed after `from`,
@@ -146,7 +147,7 @@ impl Delta {
             servers: servers.into_iter().collect(),
             ring: next.ring.or(self.ring.take()),
             slots: slots.into_iter().collect(),
-            forms: next.forms.or(self.forms),
+            placements: next.placements.or(self.placements),
             level: self.level.max(next.level),
             needs_two_copies: next.needs_two_copies,
         };
@@ -177,8 +178,8 @@ impl Map {
             servers: BTreeMap::new(),
             ring: Ring::new(slot_count),
             ring_changed: Version(0),
-            forms: Forms::default(),
-            forms_changed: Version(0),
+            placements: Placements::default(),
+            placements_changed: Version(0),
             slots: vec![Slot::default(); usize::from(slot_count)],
             ideal: vec![Vec::new(); usize::from(slot_count)],
             replica_sets: ReplicaSets::default(),
@@ -274,13 +275,13 @@ impl Map {
     /// Returns the placements of the databases.
     #[must_use]
     #[inline]
-    pub fn forms(&self) -> Forms {
-        self.forms
+    pub fn placements(&self) -> Placements {
+        self.placements
     }
 
     /// Returns the version that last changed the placements.
-    pub(crate) fn forms_changed(&self) -> Version {
-        self.forms_changed
+    pub(crate) fn placements_changed(&self) -> Version {
+        self.placements_changed
     }
 
     /// Returns the slot that holds all keys of a database while the database is pinned.
@@ -292,7 +293,7 @@ impl Map {
     /// Returns the slots of the pinned databases.
     #[must_use]
     pub fn pinned_slots(&self) -> SlotSet {
-        self.forms.pinned.iter().map(|database| self.pinned_slot(database)).collect()
+        self.placements.pinned.iter().map(|database| self.pinned_slot(database)).collect()
     }
 
     /// Returns a slot. An id beyond the end of the map gives a slot without members.
@@ -354,7 +355,8 @@ impl Map {
             servers: servers.map(|(id, server)| (*id, server.clone())).collect(),
             ring: (self.ring_changed > from).then(|| (self.ring_changed, self.ring.clone())),
             slots: slots.map(|(id, slot)| (id, slot.clone())).collect(),
-            forms: (self.forms_changed > from).then_some((self.forms_changed, self.forms)),
+            placements: (self.placements_changed > from)
+                .then_some((self.placements_changed, self.placements)),
             level: self.level,
             needs_two_copies: self.needs_two_copies,
         }
@@ -392,9 +394,9 @@ impl Map {
         {
             self.set_ring(*changed, ring);
         }
-        if let Some((changed, forms)) = delta.forms {
-            self.forms = forms;
-            self.forms_changed = changed;
+        if let Some((changed, placements)) = delta.placements {
+            self.placements = placements;
+            self.placements_changed = changed;
         }
         self.version = delta.to;
         self.level = self.level.max(delta.level);
@@ -524,7 +526,7 @@ mod tests {
             servers,
             ring: ring.map(|ring| (Version(to), ring)),
             slots,
-            forms: None,
+            placements: None,
             level: if to < 4 { Level::BASE } else { Level::OWN },
             needs_two_copies: to == 4,
         };

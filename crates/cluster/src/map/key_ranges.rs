@@ -23,7 +23,7 @@ impl Map {
     /// forward its reads (R105).
     #[must_use]
     pub fn arcs_for_reads(&self) -> Vec<(Arc, Vec<ServerId>)> {
-        if !self.forms().pinned.has(0) {
+        if !self.placements().pinned.has(0) {
             return arcs_by(self.slot_count(), |slot| self.slot(slot).members().collect());
         }
         let pinned = self.slot(self.pinned_slot(0));
@@ -37,6 +37,6 @@ impl Map {
 
     /// Returns the slot that holds the keys of database 0 whose MD5 lies in `slot`.
     fn slot_for_lines(&self, slot: SlotId) -> SlotId {
-        if self.forms().pinned.has(0) { self.pinned_slot(0) } else { slot }
+        if self.placements().pinned.has(0) { self.pinned_slot(0) } else { slot }
     }
 }

@@ -17,7 +17,6 @@
 
 mod cluster_map;
 pub(crate) mod feature;
-pub(crate) mod forms;
 pub(crate) mod json_ids;
 pub(crate) mod json_map;
 mod key_ranges;
@@ -25,6 +24,7 @@ pub(crate) mod level;
 pub(crate) mod listed;
 pub(crate) mod marks;
 pub(crate) mod names;
+pub(crate) mod placements;
 pub(crate) mod replica_sets;
 pub(crate) mod slot_set;
 mod stated_level;

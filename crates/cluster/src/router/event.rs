@@ -2,7 +2,7 @@
 //! host.
 
 use hashring::Token;
-use records::budget::{Exit, Way};
+use records::budget::{ExecutionPath, Exit};
 
 use super::grouping::{Candidates, Grouped};
 use crate::event::Reply;
@@ -72,7 +72,7 @@ pub struct Route {
     /// Whether the request is a write that may add data.
     pub may_grow: bool,
     /// The request's execution path, unless a permit answers it: a short write, or a batch.
-    pub way: Way,
+    pub path: ExecutionPath,
     /// Why a run of the request has left a cheaper execution path, if that has happened.
     pub exit: Option<Exit>,
 }
@@ -80,7 +80,7 @@ pub struct Route {
 impl Route {
     /// Makes the request a batch, because a run has left its execution path for the reason `why`.
     pub fn leave(&mut self, why: Exit) {
-        self.way = Way::Batch;
+        self.path = ExecutionPath::Batch;
         self.exit = Some(why);
     }
 
@@ -156,11 +156,11 @@ impl Try {
     /// Returns the try's execution path. Reads that are sent together with writes take the same
     /// path as the writes.
     #[must_use]
-    pub fn way(&self) -> Way {
+    pub fn path(&self) -> ExecutionPath {
         match self.place {
-            Place::Coordinator => Way::Batch,
-            Place::Primary(_) if self.is_update => Way::ShortWrite,
-            Place::Primary(_) | Place::Replica => Way::Read,
+            Place::Coordinator => ExecutionPath::Batch,
+            Place::Primary(_) if self.is_update => ExecutionPath::ShortWrite,
+            Place::Primary(_) | Place::Replica => ExecutionPath::Read,
         }
     }
 }

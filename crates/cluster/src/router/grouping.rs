@@ -1,6 +1,6 @@
-//! Decides which of a connection's commands may run in a [group](crate::ways::batch) (R68),
-//! and which reads are one snapshot (R151). Both keep the order of commands in different slots
-//! without a wait for each.
+//! Decides which of a connection's commands may run in a [group](crate::execution_paths::batch)
+//! (R68), and which reads are one snapshot (R151). Both keep the order of commands in different
+//! slots without a wait for each.
 //!
 //! A snapshot that would need locks or a claim of memory is given up, and its reads go one after
 //! the other. A read that is no use of its key (R94), such as `TTL`, takes part only behind a use
@@ -168,7 +168,8 @@ fn group_of<'r>(commands: &'r [Routed], map: &Map) -> Option<&'r [Routed]> {
 fn have_one_slot(commands: &[Routed], map: &Map) -> bool {
     let Some(slot) = commands.first().map(|routed| routed.route.slot) else { return true };
     // The route of a batch has only the slot of its first key.
-    let is_pinned = map.forms().pinned.iter().any(|database| map.pinned_slot(database) == slot);
+    let is_pinned =
+        map.placements().pinned.iter().any(|database| map.pinned_slot(database) == slot);
     commands.iter().all(|routed| routed.route.slot == slot && (is_pinned || !routed.is_batch()))
 }
 

@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use records::budget::Way;
+use records::budget::ExecutionPath;
 
 use super::event::{
     Access, Grouping, Order, Place, Route, RouterAction, RouterEvent, RouterView, Settings, Try,
@@ -432,13 +432,13 @@ impl Router {
         *has_progress |= next_round == NextRound::AtOnce;
         *left_count -= 1;
         self.has_written |= routed.may_have_written();
-        let Route { way, may_run_long, shape, .. } = routed.route;
-        if way == Way::Batch && may_run_long {
+        let Route { path, may_run_long, shape, .. } = routed.route;
+        if path == ExecutionPath::Batch && may_run_long {
             // Later calls of the same script will probably need a transaction too, and finding that
             // out would cost each a round.
             for later in self.commands.iter_mut().skip(index) {
                 if later.route.shape == shape && later.is_open() && !later.is_lost {
-                    later.route.way = Way::Batch;
+                    later.route.path = ExecutionPath::Batch;
                 }
             }
         }

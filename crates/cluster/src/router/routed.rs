@@ -1,7 +1,7 @@
 //! The routing state of one command: where its next try goes, and what the outcome of a try means
 //! for it.
 
-use records::budget::Way;
+use records::budget::ExecutionPath;
 
 use super::event::{Access, Grouping, Place, Route, Settings, TryOutcome};
 use crate::event::{Refusal, Reply};
@@ -89,7 +89,7 @@ impl Routed {
     }
 
     pub(super) fn is_batch(&self) -> bool {
-        self.route.way == Way::Batch
+        self.route.path == ExecutionPath::Batch
     }
 
     /// Returns whether the command's reply waits for a sync. A relaxed write's reply does so only
@@ -170,7 +170,7 @@ impl Routed {
                 match left {
                     Refusal::Left(why) => self.route.leave(why),
                     // An older primary gives no reason, and neither does an earlier try's fence.
-                    _ => self.route.way = Way::Batch,
+                    _ => self.route.path = ExecutionPath::Batch,
                 }
                 self.has_left = true;
                 self.has_advanced = true;

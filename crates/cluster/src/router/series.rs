@@ -15,7 +15,7 @@
 //!
 //! A transaction over several slots is a series of its own.
 
-use records::budget::Way;
+use records::budget::ExecutionPath;
 
 use super::event::{Access, Order, Route, Settings};
 use crate::rules::pipelines;
@@ -68,7 +68,7 @@ impl Series {
             let number = self.number + u64::from(pipelines::waits_for_earlier_series());
             *self = Self { number, shape, ..Self::default() };
         }
-        self.last = if command.way == Way::Batch { None } else { Some(*command) };
+        self.last = if command.path == ExecutionPath::Batch { None } else { Some(*command) };
         self.has_write |= shape != Shape::Read;
         self.has_reading_script |= command.may_run_long && shape == Shape::Read;
         self.number
@@ -78,7 +78,7 @@ impl Series {
     fn takes(&self, command: &Route, order: Order) -> bool {
         let Some(last) = &self.last else { return false };
         let is_write = command.access == Access::Write;
-        if command.way == Way::Batch || self.has_reading_script && is_write {
+        if command.path == ExecutionPath::Batch || self.has_reading_script && is_write {
             return false;
         }
         if command.key.is_some() && command.key == last.key {

@@ -27,7 +27,7 @@
 //! **Owns** all state of a server but its records, which the host keeps in a
 //! [`Storage`](crate::Storage).
 //!
-//! **May call** `ways/` to run updates;
+//! **May call** `execution_paths/` to run updates;
 //! `map/` and `rules/`; `txn/` for the steps and records of transactions; `feed/` for
 //! events; `history/` for a recorder's requests.
 

@@ -141,7 +141,7 @@ impl Server {
     #[must_use]
     pub fn new(config: Config, identity: Identity, map: Map, storage: &dyn Storage) -> Self {
         let permits = Arc::new(Permits::new(usize::from(map.slot_count())));
-        permits.set_forms(map.forms());
+        permits.set_placements(map.placements());
         let mut server = Self {
             identity,
             config,

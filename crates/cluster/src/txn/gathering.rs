@@ -1,5 +1,5 @@
-//! The transaction of a [group](crate::ways::batch). Each attempt locks the hot key first, and only
-//! then collects the keys of the group's members (R66).
+//! The transaction of a [group](crate::execution_paths::batch). Each attempt locks the hot key
+//! first, and only then collects the keys of the group's members (R66).
 
 use record_names::token_of;
 use records::budget::Budget;

@@ -72,7 +72,7 @@ impl Pattern {
 
     /// Returns the slots that can have keys of the database.
     fn slots(&self, map: &Map) -> SlotSet {
-        let pinned = map.forms().pinned;
+        let pinned = map.placements().pinned;
         if pinned.has(self.database) {
             let slot = map.ring().slot_of(token_of(&pinned.name(self.database, b"")));
             return SlotSet::from_iter([slot]);

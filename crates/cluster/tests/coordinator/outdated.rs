@@ -78,7 +78,7 @@ fn all_commands_but_leave_and_raise_level_are_refused_r155() {
         Command::Retire(id(3)),
         Command::ForceComplete(id(1)),
         Command::Discard(id(1)),
-        Command::SetForm(1, record_names::Form::Pinned),
+        Command::SetPlacement(1, record_names::Placement::Pinned),
     ];
     let others = [
         Event::Spread(Ticket(1), Default::default()),

@@ -11,7 +11,7 @@ use crate::play::{Play, id, ms, slot};
 
 /// Returns a cluster of five servers in which the three that hold slot 0 are gone, with the lost
 /// and the remaining servers.
-fn ruined() -> (Play, Vec<ServerId>, Vec<ServerId>) {
+fn with_disk_loss() -> (Play, Vec<ServerId>, Vec<ServerId>) {
     let mut play = Play::with_servers(&[1, 2, 3, 4, 5]);
     let gone: Vec<ServerId> = play.map().slot(slot(0)).members().collect();
     let left: Vec<ServerId> = (1..=5).map(id).filter(|id| !gone.contains(id)).collect();
@@ -67,7 +67,7 @@ fn dead(play: &Play, left: &[ServerId]) -> Vec<SlotId> {
 
 #[test]
 fn slots_that_lost_all_members_begin_empty_and_become_whole() {
-    let (mut play, gone, left) = ruined();
+    let (mut play, gone, left) = with_disk_loss();
     let dead_slots = dead(&play, &left);
     assert!(dead_slots.contains(&slot(0)));
     let remains = remains(&gone, &[(left[0], vec![]), (left[1], vec![])]);
@@ -103,7 +103,7 @@ fn slots_that_lost_all_members_begin_empty_and_become_whole() {
 fn every_copy_that_is_left_is_a_member_and_the_latest_one_leads() {
     let at = |epoch: u32, counter| Epoch(epoch).lsn(counter).0;
     for (broken_at, leader, backup_count) in [(at(2, 9), 1, 1), (at(9, 9), 2, 0)] {
-        let (mut play, gone, left) = ruined();
+        let (mut play, gone, left) = with_disk_loss();
         play.start(id(7));
         let late = SlotCopy { last: at(90, 4), ..copy(0, at(2, 5), 10) };
         let broken = SlotCopy { is_damaged: true, ..copy(0, broken_at, 99) };
@@ -128,7 +128,7 @@ fn every_copy_that_is_left_is_a_member_and_the_latest_one_leads() {
 
 #[test]
 fn nobody_is_removed_while_copies_are_merged() {
-    let (mut play, gone, left) = ruined();
+    let (mut play, gone, left) = with_disk_loss();
     let both = [(left[0], vec![copy(0, 9, 1)]), (left[1], vec![copy(0, 5, 1)])];
     let remains = remains(&gone, &both);
     let number = look(&play, &remains).number;
@@ -148,7 +148,7 @@ fn nobody_is_removed_while_copies_are_merged() {
 
 #[test]
 fn nothing_is_recovered_while_a_complete_copy_may_come_back_r17() {
-    let (mut play, gone, left) = ruined();
+    let (mut play, gone, left) = with_disk_loss();
     let told = [(left[0], vec![]), (left[1], vec![])];
     let refusal =
         |play: &Play, remains: &SurvivingCopies| look(play, remains).refusal.unwrap_or_default();
@@ -178,7 +178,7 @@ fn nothing_is_recovered_while_a_complete_copy_may_come_back_r17() {
 
 #[test]
 fn who_was_given_up_is_turned_away_and_loses_nothing() {
-    let (mut play, gone, left) = ruined();
+    let (mut play, gone, left) = with_disk_loss();
     let remains = remains(&gone, &[(left[0], vec![]), (left[1], vec![])]);
     let number = look(&play, &remains).number;
     play.recover(remains, number);

@@ -46,12 +46,12 @@ fn a_standby_site_is_founded_only_by_a_server_that_brings_data_r210() {
 #[test]
 fn brought_databases_keep_their_forms_and_a_repeated_registration_changes_none_r210() {
     let mut play = promoted_site(small());
-    assert_eq!(play.map().forms().pinned, PINNED);
+    assert_eq!(play.map().placements().pinned, PINNED);
     play.start_with_pinned_data(id(1), Epoch(40), Pinned(1));
-    assert_eq!(play.map().forms().pinned, PINNED);
+    assert_eq!(play.map().placements().pinned, PINNED);
 
     let _planted = Planted::new("brought data taken for spread");
-    assert_eq!(promoted_site(small()).map().forms().pinned, Pinned::NONE);
+    assert_eq!(promoted_site(small()).map().placements().pinned, Pinned::NONE);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //! be written back unchanged.
 
 use cluster::lines::{
-    GroupOpening, Reader, read_from_ecs, read_gossip, read_opening, read_to_ecs, read_welcome,
+    GroupHandshake, Reader, read_from_ecs, read_gossip, read_opening, read_to_ecs, read_welcome,
     write_from_ecs, write_gossip, write_message, write_opening, write_to_ecs, write_welcome,
 };
 use protocol::Limits;
@@ -25,7 +25,7 @@ fn again(line: &[u8]) -> Option<Vec<u8>> {
     let mut reader = Reader::new(Limits::default());
     if let Some(opening) = read_opening(line) {
         write_opening(&mut out, &opening.ok()?);
-    } else if let Some(opening) = GroupOpening::read(line) {
+    } else if let Some(opening) = GroupHandshake::read(line) {
         opening.ok()?.write(&mut out);
     } else if let Ok(message) = read_to_ecs(line) {
         write_to_ecs(&mut out, &message);

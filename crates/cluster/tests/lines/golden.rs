@@ -2,7 +2,7 @@
 //! them.
 
 use cluster::lines::{
-    GroupOpening, Secret, read_from_ecs, read_gossip, read_opening, read_to_ecs, write_from_ecs,
+    GroupHandshake, Secret, read_from_ecs, read_gossip, read_opening, read_to_ecs, write_from_ecs,
     write_gossip, write_opening, write_refusal, write_to_ecs,
 };
 use protocol::Limits;
@@ -59,23 +59,23 @@ fn openings_stand_as_these_bytes() {
 
 #[test]
 fn openings_to_the_ecs_stand_as_these_bytes() {
-    let follow = |secret| GroupOpening::Follow { from: server(1), secret };
+    let follow = |secret| GroupHandshake::Follow { from: server(1), secret };
     for (opening, text) in [
         (follow(None), "follow 1 00000000000000000000000000000001\n"),
         (follow(Secret::new(b"-")), "follow 1 00000000000000000000000000000001 -\n"),
-        (GroupOpening::Node { secret: Secret::new(b"hush") }, "node 1 hush\n"),
+        (GroupHandshake::Node { secret: Secret::new(b"hush") }, "node 1 hush\n"),
     ] {
         let mut out = Vec::new();
         opening.write(&mut out);
         assert_eq!(String::from_utf8(out).unwrap(), text);
-        assert_eq!(GroupOpening::read(text.trim_end().as_bytes()), Some(Ok(opening)));
+        assert_eq!(GroupHandshake::read(text.trim_end().as_bytes()), Some(Ok(opening)));
     }
     // The ECS tells a server before version 0.1.4 to upgrade, so it must recognise that server's
     // handshake.
-    let old = GroupOpening::read(b"server 1 00000000000000000000000000000001");
+    let old = GroupHandshake::read(b"server 1 00000000000000000000000000000001");
     assert_eq!(old, Some(Ok(follow(None))));
     for line in ["follow", "follow x", "server", "node 2"] {
-        assert!(matches!(GroupOpening::read(line.as_bytes()), Some(Err(_))), "{line}");
+        assert!(matches!(GroupHandshake::read(line.as_bytes()), Some(Err(_))), "{line}");
     }
 }
 

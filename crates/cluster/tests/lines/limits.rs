@@ -6,10 +6,10 @@ use std::sync::Arc;
 use cluster::gossip::{ACCUSER_COUNT_MAX, REPORT_COUNT_MAX, RUMOR_COUNT_MAX};
 use cluster::lines::{
     ADDRESS_LEN_MAX, CHANGE_COUNT_MAX, COMMIT_COUNT_MAX, DELTA_LEN_MAX, FROM_ECS_LEN_MAX, Fault,
-    GOSSIP_LEN_MAX, LEASE_COUNT_MAX, LOAD_COUNT_MAX, OPENING_LEN_MAX, Opening, RECORD_COUNT_MAX,
-    RECORDS_LEN_MAX, Reader, SECRET_LEN_MAX, Secret, TO_ECS_LEN_MAX, WAIT_COUNT_MAX,
-    message_len_max, read_from_ecs, read_gossip, read_opening, read_to_ecs, write_from_ecs,
-    write_opening, write_to_ecs,
+    GOSSIP_LEN_MAX, LEASE_COUNT_MAX, LOAD_COUNT_MAX, OPENING_LEN_MAX, PeerHandshake,
+    RECORD_COUNT_MAX, RECORDS_LEN_MAX, Reader, SECRET_LEN_MAX, Secret, TO_ECS_LEN_MAX,
+    WAIT_COUNT_MAX, message_len_max, read_from_ecs, read_gossip, read_opening, read_to_ecs,
+    write_from_ecs, write_opening, write_to_ecs,
 };
 use cluster::{
     Beacon, Change, CommitPoint, Delta, Epoch, FromEcs, Incarnation, Lsn, Message, Number, Record,
@@ -207,7 +207,7 @@ fn a_secret_is_taken_up_to_its_limit() {
     let secret = Secret::new(&[b' '; SECRET_LEN_MAX]);
     assert!(secret.is_some());
     let mut out = Vec::new();
-    write_opening(&mut out, &Opening::Peer { from: server(1), to: server(2), secret });
+    write_opening(&mut out, &PeerHandshake::Peer { from: server(1), to: server(2), secret });
     assert!(read_opening(out.strip_suffix(b"\n").unwrap()).unwrap().is_ok());
     let longest = format!("peer 1 {0:032x} {0:032x} {1}", 1, "\\x20".repeat(SECRET_LEN_MAX));
     assert!(longest.len() <= OPENING_LEN_MAX);
@@ -251,7 +251,7 @@ fn the_whole_map_of_the_largest_cluster_fits_its_limit_twice() {
     };
     let tokens = (0..4096).map(|index| (slot(index), server(u128::from(index % 1000))));
     let delta = Delta {
-        forms: None,
+        placements: None,
         from: Version(0),
         to: Version(u64::MAX),
         servers: (0..1000).map(|number| (server(number.into()), largest(number))).collect(),

@@ -170,7 +170,7 @@ impl Maker {
         servers.dedup();
         let tokens = [(self.slot(), self.server())];
         Delta {
-            forms: None,
+            placements: None,
             from: self.version(),
             to: self.version(),
             servers: servers.into_iter().map(|id| (id, self.info())).collect(),

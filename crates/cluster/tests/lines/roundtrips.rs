@@ -4,7 +4,7 @@
 use std::fmt::Debug;
 
 use cluster::lines::{
-    LineError, Opening, Secret, read_from_ecs, read_gossip, read_opening, read_to_ecs,
+    LineError, PeerHandshake, Secret, read_from_ecs, read_gossip, read_opening, read_to_ecs,
     write_from_ecs, write_gossip, write_message, write_opening, write_to_ecs,
 };
 use cluster::{Message, SlotMessage, State};
@@ -87,7 +87,7 @@ fn openings_come_back_with_any_secret() {
     for seed in 0..COUNT / 10 {
         let secret = Secret::new(&Maker(Rng::with_seed(seed)).secret());
         assert!(secret.is_some());
-        let peer = Opening::Peer { from: server(1), to: server(2), secret };
+        let peer = PeerHandshake::Peer { from: server(1), to: server(2), secret };
         assert_comes_back(peer, write_opening, |line| read_opening(line).unwrap());
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::gossip::{self, Kind, Life, Load, Report, Rumor, Status};
-use cluster::lines::{GossipLine, Opening, Secret};
+use cluster::lines::{GossipLine, PeerHandshake, Secret};
 use cluster::{
     Beacon, Change, CommitPoint, Delta, Epoch, FromEcs, Incarnation, ListRequest, Listing, Lsn,
     Message, Number, Record, RecordName, RepairMessage, Request, ServerInfo, Session, Slot, SlotId,
@@ -416,8 +416,8 @@ pub(crate) fn gossip() -> Vec<(GossipLine, String)> {
 }
 
 /// Handshakes.
-pub(crate) fn openings() -> Vec<(Opening, &'static str)> {
-    let peer = |secret| Opening::Peer { from: server(1), to: server(2), secret };
+pub(crate) fn openings() -> Vec<(PeerHandshake, &'static str)> {
+    let peer = |secret| PeerHandshake::Peer { from: server(1), to: server(2), secret };
     vec![
         (peer(None), "peer 1 00000000000000000000000000000001 00000000000000000000000000000002\n"),
         (
@@ -425,11 +425,11 @@ pub(crate) fn openings() -> Vec<(Opening, &'static str)> {
             "peer 1 00000000000000000000000000000001 00000000000000000000000000000002 open\\ssesame\n",
         ),
         (
-            Opening::Gossip { from: server(1), to: server(2), secret: Secret::new(b"hush") },
+            PeerHandshake::Gossip { from: server(1), to: server(2), secret: Secret::new(b"hush") },
             "gossip 1 00000000000000000000000000000001 00000000000000000000000000000002 hush\n",
         ),
         (
-            Opening::Steps { from: server(1), to: server(2), secret: Secret::new(b"-") },
+            PeerHandshake::Steps { from: server(1), to: server(2), secret: Secret::new(b"-") },
             "steps 1 00000000000000000000000000000001 00000000000000000000000000000002 -\n",
         ),
     ]

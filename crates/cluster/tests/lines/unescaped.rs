@@ -1,7 +1,7 @@
 //! Tests large values that are sent unescaped, and read in pieces as they arrive.
 
 use cluster::lines::{Fault, Reader, write_message};
-use cluster::{Epoch, Message, Record, SlotId, SlotMessage, Terms};
+use cluster::{Epoch, HeartbeatHandshake, Message, Record, SlotId, SlotMessage};
 use protocol::Limits;
 
 fn record(value_len: usize) -> Record {
@@ -83,7 +83,7 @@ fn a_value_without_its_record_and_a_record_without_its_value_are_errors() {
 fn terms_of_another_version_may_say_more() {
     let (lease, read_lease) =
         (std::time::Duration::from_nanos(2), std::time::Duration::from_nanos(3));
-    let terms = Message::Terms(Terms { life: 1, lease, read_lease });
+    let terms = Message::HeartbeatHandshake(HeartbeatHandshake { life: 1, lease, read_lease });
     assert_eq!(crate::written(&terms), "terms 1 2 3\n");
     assert_eq!(read(b"terms 1 2 3 transactions groups\n", || 100), Ok((vec![terms], 0)));
 }

@@ -2,16 +2,16 @@
 //! (R66 to R68).
 
 use cluster::Durability;
+use cluster::execution_paths::batch::{
+    BatchMember, BatchTime, ConnectionMembers, Footprint, Group, MEMBER_COUNT_MAX, Progress,
+    Registry,
+};
+use cluster::execution_paths::{Allowance, Budget, CallHistory, CallKind, ExecutionPath, Exit};
 use cluster::router::{
     Access, Candidates, Grouped, Grouping, Rest, Route, Router, RouterAction, RouterEvent,
     RouterView, Settings, TryOutcome,
 };
 use cluster::txn::Plan;
-use cluster::ways::batch::{
-    BatchMember, BatchTime, ConnectionMembers, Footprint, Group, MEMBER_COUNT_MAX, Progress,
-    Registry,
-};
-use cluster::ways::{Allowance, Budget, CallHistory, CallKind, Exit, Way};
 use cluster::{Current, Entry, NewState, Records, Refusal, Reply, SlotId, Time};
 use hashring::Ring;
 
@@ -328,7 +328,11 @@ impl Offering {
                     },
                     may_run_long: matches!(name, "PUSH" | "MULTI"),
                     may_grow: !matches!(name, "GET" | "TTL"),
-                    way: if name == "MULTI" { Way::Batch } else { Way::ShortWrite },
+                    path: if name == "MULTI" {
+                        ExecutionPath::Batch
+                    } else {
+                        ExecutionPath::ShortWrite
+                    },
                     exit: None,
                 },
                 match name {

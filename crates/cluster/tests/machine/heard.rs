@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use cluster::{
-    Action, Beacon, Event, Heartbeat, Incarnation, Link, Message, Planted, ServerId, Session,
-    SyncTimes, Terms, Vitals,
+    Action, Beacon, Event, Heartbeat, HeartbeatHandshake, Incarnation, Link, Message, Planted,
+    ServerId, Session, SyncTimes, Vitals,
 };
 
 use crate::host::Host;
@@ -54,7 +54,7 @@ impl Heard {
     }
 
     fn say(self, host: &mut Host, message: Message) {
-        let terms = Terms { life: 1, lease: self.lease, read_lease: ms(400) };
+        let terms = HeartbeatHandshake { life: 1, lease: self.lease, read_lease: ms(400) };
         let link = Link::In(self.id, Session::default());
         host.step(Event::Heard { link, terms, arrived_at: host.now, message });
     }

@@ -4,12 +4,12 @@ use std::fmt;
 use std::sync::Arc;
 
 use bitcask::reserved::PREFIX;
+use cluster::execution_paths::Budget;
 use cluster::router::TryOutcome;
 use cluster::txn::{
     Answer, CopyCheck, Edit, Found, Names, Need, Plan, Read, RunHost, Step, Supply, Transaction,
     TxnAction, TxnEvent, TxnView, VotePart,
 };
-use cluster::ways::Budget;
 use cluster::{
     Ask, Bytes, Compute, Lsn, NewState, Records, Refusal, Reply, SlotId, Storage as _, Time,
 };

@@ -2,9 +2,9 @@
 //! that they may change.
 
 use bitcask::reserved::CLEARING;
+use cluster::execution_paths::Budget;
+use cluster::execution_paths::read::{Copies, Reader, Unanswered};
 use cluster::txn::FIRST_VOTE;
-use cluster::ways::Budget;
-use cluster::ways::read::{Copies, Reader, Unanswered};
 use cluster::{
     Compute, Current, Entry, Event, Link, Lsn, Record, Records, SlotId, SlotMessage, Time,
 };

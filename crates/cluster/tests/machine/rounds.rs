@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use cluster::execution_paths::Budget;
 use cluster::router::TryOutcome;
 use cluster::txn::{
     Answer, CopyCheck, Found, Name, Names, Need, Plan, Read, RunHost, Settlement, Step, StepId,
     Supply, Transaction, TxnAction, TxnEvent, TxnView,
 };
-use cluster::ways::Budget;
 use cluster::{Ask, Bytes, Compute, NewState, OpId, Records, Refusal, Reply, SlotId};
 use sim::workloads::client::slot_of;
 
@@ -60,7 +60,7 @@ pub struct Rounds {
     pub attempts: BTreeSet<Name>,
     /// Replies that coordinators receive instead of the next replies to commits. The last entry is
     /// used first.
-    pub mishaps: Vec<Reply>,
+    pub faults: Vec<Reply>,
     /// Whether the resolutions that coordinators wait for get lost.
     pub loses_resolutions: bool,
     pub budget: Budget,
@@ -88,7 +88,7 @@ impl Rounds {
             settlements,
             replies,
             attempts,
-            mishaps: Vec::new(),
+            faults: Vec::new(),
             loses_resolutions: false,
             budget: Budget::USUAL,
             own_copy: BTreeMap::new(),
@@ -158,9 +158,9 @@ impl Rounds {
                     return self.step(client, TxnEvent::Replied(id, Reply::Unknown));
                 }
                 TxnAction::Send(id, _, step) => {
-                    let mishap = self.mishaps.pop_if(|_| matches!(step, Step::Commit(_)));
+                    let fault = self.faults.pop_if(|_| matches!(step, Step::Commit(_)));
                     let op = self.send(id.slot, step);
-                    if let Some(reply) = mishap {
+                    if let Some(reply) = fault {
                         return self.step(client, TxnEvent::Replied(id, reply));
                     }
                     self.steps.insert(op, (client, id));

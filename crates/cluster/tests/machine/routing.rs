@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::execution_paths::ExecutionPath;
 use cluster::router::{
     Access, Grouping, Order, Place, Route, Router, RouterAction, RouterEvent, RouterView, Settings,
     Try, TryOutcome,
 };
 use cluster::txn::Step;
-use cluster::ways::Way;
 use cluster::{Ask, Compute, Durability, Records, Refusal, Reply, SlotId, Time, Update};
 
 use crate::heard::assert_caught;
@@ -57,7 +57,7 @@ impl Played {
                 access: if name == "GET" { Access::Read } else { Access::Write },
                 may_run_long: name == "RUN",
                 may_grow: !matches!(name, "GET" | "DEL" | "EXPIRE"),
-                way: if name == "MSET" { Way::Batch } else { Way::ShortWrite },
+                path: if name == "MSET" { ExecutionPath::Batch } else { ExecutionPath::ShortWrite },
                 exit: None,
             };
             self.step(RouterEvent::Enqueue(route, Grouping::Never, Durability::Synced));

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
+use cluster::execution_paths::Exit;
 use cluster::txn::{CHANGES_LEN_MAX, Edit, Plan, Step, TxnEvent};
-use cluster::ways::Exit;
 use cluster::{Ask, Refusal, Reply, Update};
 
 use crate::heard::assert_caught;
@@ -92,7 +92,7 @@ fn an_attempt_without_changes_keeps_all_locks_until_what_it_has_read_is_committe
 fn a_commit_whose_reply_is_lost_is_sent_until_it_is_answered_and_counts_once_r41() {
     assert_caught(&["a lost commit given up"], || {
         let mut rounds = Rounds::new();
-        rounds.mishaps = vec![Reply::Refused(Refusal::Stopped), Reply::Unknown];
+        rounds.faults = vec![Reply::Refused(Refusal::Stopped), Reply::Unknown];
         rounds.begin(0, Script(vec![key_of(0), key_of(1)], vec![1, 1]));
         let play =
             |_| rounds.play().pop().map(|it| it.1).or_else(|| rounds.step(0, TxnEvent::Tick));
@@ -108,7 +108,7 @@ fn the_commit_of_a_blocked_client_is_sent_for_110_seconds_r57() {
         [(false, 4, true), (false, 5, false), (true, 108, true), (true, 109, false)]
     {
         let mut rounds = Rounds::new();
-        rounds.mishaps = vec![Reply::Unknown; lost_count];
+        rounds.faults = vec![Reply::Unknown; lost_count];
         rounds.begin(0, Script(vec![key_of(0)], vec![1]));
         if is_blocked {
             rounds.mark_blocked(0);
@@ -129,12 +129,12 @@ fn a_lost_commit_is_not_repeated_after_its_server_has_stood_still_for_110_second
     for is_blocked in [false, true] {
         for (seconds, is_repeated) in [(109, true), (110, false)] {
             let mut rounds = Rounds::new();
-            rounds.mishaps = vec![Reply::Unknown];
+            rounds.faults = vec![Reply::Unknown];
             rounds.begin(0, Script(vec![key_of(0)], vec![1]));
             if is_blocked {
                 rounds.mark_blocked(0);
             }
-            while !rounds.mishaps.is_empty() {
+            while !rounds.faults.is_empty() {
                 assert!(rounds.play().is_empty());
             }
             rounds.host.now = rounds.host.now + ms(seconds * 1000);

@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
+use cluster::execution_paths::Exit;
 use cluster::txn::{Answer, Commit, Edit, Found, Lock, Name, Read, Settlement, Step, Wire};
-use cluster::ways::Exit;
 use cluster::{
-    Action, Ask, Bytes, Compute, Config, Epoch, Event, Forms, Lsn, Records, Refusal, Reply, Slot,
-    SlotId, SlotMessage, Standing, State, Storage as _, ToEcs, Update,
+    Action, Ask, Bytes, Compute, Config, Epoch, Event, Lsn, Placements, Records, Refusal, Reply,
+    Slot, SlotId, SlotMessage, Standing, State, Storage as _, ToEcs, Update,
 };
 use sim::hosts::disk::Disk as _;
 
@@ -591,7 +591,7 @@ fn staged_pages_wait_at_a_full_disk_only_if_eviction_can_make_space_r93() {
 }
 
 fn close_database_0(host: &mut Host) {
-    host.change_forms(Forms { closed: Some(0), ..Forms::default() });
+    host.change_placements(Placements { closed: Some(0), ..Placements::default() });
 }
 
 /// Lets time pass, and returns the counts of the closed database that the server has reported.

@@ -3,13 +3,13 @@
 use std::time::Instant;
 
 use cluster::coordinator::{
-    ApplicationStatus, CommonError, LargeCollection, ShareStatus, SlowCommand,
+    ApplicationStatus, CommonError, LargeCollection, QuotaStatus, SlowCommand,
 };
 use eviction::{Amount, Amounts, Rule};
 use node::Node;
 use redis::{KindCount, LocalApplication};
 
-use super::copy_forecast::shares_with_copy;
+use super::copy_forecast::quotas_with_copy;
 use super::databases::database_activities;
 use super::indexes::{own_indexes, remove_causes};
 use super::line::write_line;
@@ -85,21 +85,21 @@ pub fn own_applications(context: &ServerContext, node: &Node) -> Vec<Application
         let rule = rule_of(context, application);
         let amount = amounts.of(entry.mask());
         let largest = entry.databases.iter().flat_map(|it| node.own_largest_keys(*it));
-        let shares = context.redis.shares_of(application);
-        let forecast = shares_with_copy(context, node, &application.name, &entry, &shares);
-        let shares =
-            shares.iter().chain(forecast.unwrap_or_default()).map(|(of, share)| ShareStatus {
+        let quotas = context.redis.quotas_of(application);
+        let forecast = quotas_with_copy(context, node, &application.name, &entry, &quotas);
+        let quotas =
+            quotas.iter().chain(forecast.unwrap_or_default()).map(|(of, quota)| QuotaStatus {
                 of: of.to_owned(),
                 server: server.clone(),
-                used: share.held,
-                max: share.limit,
+                used: quota.held,
+                max: quota.limit,
             });
         let has_password = entry.digests().next().is_some();
         let closed_for = application.closed_for().filter(|_| has_password);
         let mut part = ApplicationStatus {
             name: application.name.clone(),
             databases: entry.databases.clone(),
-            is_pinned: node.forms().pinned.has(entry.home()),
+            is_pinned: node.placements().pinned.has(entry.home()),
             is_relaxed: node.relaxed_databases().has(entry.home()),
             is_closed: entry.is_closed,
             closed_s: closed_for.unwrap_or_default().as_secs(),
@@ -112,7 +112,7 @@ pub fn own_applications(context: &ServerContext, node: &Node) -> Vec<Application
             connections: application.connection_count() as u64,
             common_errors: common_errors(context, &entry.databases),
             indexes: own_indexes(context, node, (0..).zip(entry.databases.iter().copied())),
-            shares: shares.collect(),
+            quotas: quotas.collect(),
             ..ApplicationStatus::default()
         };
         for database in databases.iter().filter(|it| entry.mask().has(it.database)) {

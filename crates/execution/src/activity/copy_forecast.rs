@@ -4,7 +4,7 @@
 //! Limit: the estimate assumes that spread keys are distributed evenly over all slots, which is
 //! untrue of one large collection.
 
-use applications::{Application, DISK_FOR_COPY, MEMORY_FOR_COPY, Milestone, Share, Shares, Task};
+use applications::{Application, DISK_FOR_COPY, MEMORY_FOR_COPY, Milestone, Quota, Quotas, Task};
 use eviction::Databases;
 use node::Node;
 use record_names::pinned_slot;
@@ -13,13 +13,13 @@ use crate::context::server_context::ServerContext;
 
 /// Returns a sibling's memory and disk quotas, each with its name and the expected usage after the
 /// copy. Returns `None` unless a change of placement is about to fill the sibling.
-pub(super) fn shares_with_copy(
+pub(super) fn quotas_with_copy(
     context: &ServerContext,
     node: &Node,
     name: &str,
     sibling: &Application,
-    shares: &Shares,
-) -> Option<Vec<(&'static str, Share)>> {
+    quotas: &Quotas,
+) -> Option<Vec<(&'static str, Quota)>> {
     // Only a change of placement that has not started to copy gets a forecast.
     let original = context.redis.applications.by_name(sibling.sibling_of.as_deref()?)?.entry();
     let work = original.work.as_ref().filter(|work| work.partner.as_deref() == Some(name))?;
@@ -46,7 +46,7 @@ pub(super) fn shares_with_copy(
             disk_len += amount.len;
         }
     }
-    let memory = shares.key_memory.map(|it| (MEMORY_FOR_COPY, Share { held: memory_len, ..it }));
-    let disk = shares.disk.map(|it| (DISK_FOR_COPY, Share { held: disk_len, ..it }));
+    let memory = quotas.key_memory.map(|it| (MEMORY_FOR_COPY, Quota { held: memory_len, ..it }));
+    let disk = quotas.disk.map(|it| (DISK_FOR_COPY, Quota { held: disk_len, ..it }));
     Some(memory.into_iter().chain(disk).collect())
 }

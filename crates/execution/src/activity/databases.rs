@@ -78,7 +78,7 @@ pub(super) fn own_unowned_keys(context: &ServerContext, node: &Node) -> Vec<Unow
 /// applications, which tells the ECS that it may request `applications`.
 pub(crate) fn write_databases(context: &ServerContext, node: &Node, out: &mut Vec<u8>) {
     let key_counts = context.databases.key_counts(node);
-    let pinned = node.forms().pinned;
+    let pinned = node.placements().pinned;
     let unowned = unowned_databases(context);
     let mut shares = database_activities(context);
     for (share, bytes) in shares.iter_mut().zip(node.own_database_lens()) {

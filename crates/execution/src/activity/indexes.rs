@@ -48,7 +48,7 @@ pub(super) fn own_indexes(
             memory_bytes: summary.memory_len,
             left_out: summary.failure_count,
             cause: summary.failure.map(|(_, why)| why),
-            is_unloaded: summary.is_freed,
+            is_unloaded: summary.is_unloaded,
         }));
     }
     all.truncate(COUNT_MAX);

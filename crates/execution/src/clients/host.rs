@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
 
-use cluster::ways::ClientWait;
+use cluster::execution_paths::ClientWait;
 use net::Pusher;
 use node::request_counts::note_blocked;
 use node::wall_clock;

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `session` | finds the commands in one read of the socket, and turns them into requests |
 //! | `connection` | what a connection keeps between two reads |
-//! | `opening` | refuses a `kvclient` that is too old for the store |
+//! | `handshake` | refuses a `kvclient` that is too old for the store |
 //! | `window` | collects requests, and executes them together |
 //! | `output` | sends their replies in order |
 //! | `no_op_writes` | decides which writes are first tried as reads |
@@ -22,10 +22,10 @@
 
 mod collector;
 mod connection;
+mod handshake;
 mod host;
 mod key_by_key;
 mod no_op_writes;
-mod opening;
 mod output;
 pub(crate) mod session;
 mod window;

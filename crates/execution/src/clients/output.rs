@@ -6,12 +6,12 @@
 
 use std::ops::Range;
 
+use cluster::execution_paths::ExecutionPath;
+use cluster::execution_paths::read::Unanswered;
 use cluster::router::Halt;
-use cluster::ways::Way;
-use cluster::ways::read::Unanswered;
 use cluster::{Refusal, Reply};
 use net::{Replies, SMALL_REPLY_LEN};
-use node::front_end::{LocalRequest as _, Quota};
+use node::front_end::{LocalRequest as _, RoundQuota};
 use node::{Attempt, Client, Node, failed_requests};
 use redis::{Call, Exchange, Meter, Tally};
 use resp::{Protocol, Writer};
@@ -214,18 +214,18 @@ impl<'w> Output<'w> {
         no_op_writes: &mut NoOpWrites,
         buf: &mut Vec<u8>,
     ) -> usize {
-        let count = jobs.iter().take_while(|job| job.choice.way == Way::Read).count();
+        let count = jobs.iter().take_while(|job| job.choice.path == ExecutionPath::Read).count();
         if count == 0 && !jobs.first().is_some_and(|job| job.may_be_no_op(self.node)) {
             return 0;
         }
         let keys = jobs.iter().take(count).map(|job| (job.route.slot, job.key()));
         let begun_at = self.node.begin_reads(keys);
         // Each reply is sent before the next read, unless it is short. So each has the whole quota.
-        let quota = Quota { round_len: self.replies.quota_len(), ..Quota::default() };
+        let quota = RoundQuota { round_len: self.replies.quota_len(), ..RoundQuota::default() };
         let attempt = Attempt { quota, ..Attempt::default() };
         let limits = RecordRead { begun_at, len_max: quota.large_len() - 1 };
         for (index, job) in jobs.iter_mut().enumerate() {
-            let is_write = job.choice.way != Way::Read;
+            let is_write = job.choice.path != ExecutionPath::Read;
             if is_write && !(job.may_be_no_op(self.node) && no_op_writes.begin(job.route.shape)) {
                 return index;
             }

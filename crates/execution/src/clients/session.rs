@@ -14,7 +14,7 @@ use redis::{Accepted, NO_LOGIN, TOO_MANY_CLIENTS};
 use resp::{Arg, Limits, RequestReader};
 
 use super::connection::ClientConnection;
-use super::opening::Opening;
+use super::handshake::Handshake;
 use super::window::Window;
 use crate::context::endpoints::endpoints_of;
 use crate::context::server_context::ServerContext;
@@ -62,10 +62,10 @@ pub struct RespSession {
     /// The reply to a command that needs no keys.
     text: Vec<u8>,
     /// The count of placement changes that the session has already seen.
-    form_change_count: u32,
+    placement_change_count: u32,
     /// Whether the first request has found a cluster map, and has waited for the settings.
     is_set_up: bool,
-    opening: Opening,
+    handshake: Handshake,
 }
 
 impl RespSession {
@@ -97,26 +97,26 @@ impl RespSession {
             connection: ClientConnection::new(context, node, number, session.meter()),
             session,
             text: Vec::new(),
-            form_change_count: 0,
+            placement_change_count: 0,
             is_set_up: false,
-            opening: Opening::Awaited,
+            handshake: Handshake::Awaited,
         }
     }
 
     /// Tells the session if a database's placement has changed (R106).
     #[inline]
-    fn follow_forms(&mut self) {
-        let forms = self.connection.server.node.forms();
-        if forms.change_count != self.form_change_count {
-            let new_count = forms.change_count.wrapping_sub(self.form_change_count);
-            self.form_change_count = forms.change_count;
-            self.session.follow_changed_forms(forms.pinned, new_count);
+    fn follow_placements(&mut self) {
+        let placements = self.connection.server.node.placements();
+        if placements.change_count != self.placement_change_count {
+            let new_count = placements.change_count.wrapping_sub(self.placement_change_count);
+            self.placement_change_count = placements.change_count;
+            self.session.follow_changed_placements(placements.pinned, new_count);
         }
     }
 
     /// Takes all whole commands from the front of `input`, executes them, and replies.
     fn execute_commands(&mut self, input: &mut &[u8], replies: &mut Replies) -> Next {
-        let Self { session, reader, connection, text, opening, .. } = self;
+        let Self { session, reader, connection, text, handshake, .. } = self;
         replies.claim_for_parsing(0);
         let mut window = Window::new(connection, replies);
         session.cx.now_ms = now_ms();
@@ -137,10 +137,10 @@ impl RespSession {
                     break Next::Close;
                 }
             }
-            if *opening != Opening::Over
+            if *handshake != Handshake::Over
                 && !session.needs_login()
                 && let Some(why) =
-                    opening.refusal(&args, || window.connection.server.node.map().level())
+                    handshake.refusal(&args, || window.connection.server.node.map().level())
             {
                 window.push_text(&error(&why));
             } else if !args.is_empty() {
@@ -260,7 +260,7 @@ impl net::Session for RespSession {
             self.is_set_up = true;
         }
         self.session.follow_directory();
-        self.follow_forms();
+        self.follow_placements();
         self.session.input_len = input.len();
         let mut rest = input;
         let next = self.execute_commands(&mut rest, replies);

@@ -7,9 +7,9 @@
 //! A script's source does not count towards the size of a group or of a primary's queues. It does
 //! count for each call inside a `MULTI`, and for each `EVAL` (R147).
 
+use cluster::execution_paths::ExecutionPath;
+use cluster::execution_paths::batch::MEMBER_COUNT_MAX;
 use cluster::router::Access;
-use cluster::ways::Way;
-use cluster::ways::batch::MEMBER_COUNT_MAX;
 use net::{LARGE_REPLY_LEN, Replies, SMALL_REPLY_LEN};
 use node::request_counts::Kind;
 use node::{BATCH_COUNT_MAX, Pool};
@@ -286,7 +286,7 @@ fn note_writes(databases: &DatabaseUse, jobs: &[Job<'_>]) {
         let mut batch_count = 0;
         for job in run.iter().filter(|job| job.route.access == Access::Write) {
             count += 1;
-            batch_count += u64::from(job.choice.fallback == Way::Batch);
+            batch_count += u64::from(job.choice.fallback == ExecutionPath::Batch);
         }
         if let Some(first) = run.first().filter(|_| count > 0) {
             databases.note_writes(first.request.database(), count, batch_count);

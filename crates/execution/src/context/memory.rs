@@ -4,7 +4,7 @@ use std::sync::{Mutex, PoisonError};
 
 /// The last memory measurement as `info` shows it, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct MemoryFigures {
+pub struct MemoryMetrics {
     /// The memory limit of the process.
     pub limit_len: u64,
     /// The memory that the keys use.
@@ -20,7 +20,7 @@ pub struct MemoryFigures {
     pub is_full: bool,
 }
 
-impl MemoryFigures {
+impl MemoryMetrics {
     /// Returns how full the server is, in percent.
     #[must_use]
     pub fn percent(&self) -> u64 {
@@ -30,16 +30,16 @@ impl MemoryFigures {
 
 /// Shares the last measurement among all threads.
 #[derive(Debug, Default)]
-pub struct MemoryGauge(Mutex<MemoryFigures>);
+pub struct MemoryGauge(Mutex<MemoryMetrics>);
 
 impl MemoryGauge {
     /// Returns the last measurement.
-    pub fn read(&self) -> MemoryFigures {
+    pub fn read(&self) -> MemoryMetrics {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Stores a new measurement.
-    pub fn set(&self, figures: MemoryFigures) {
+    pub fn set(&self, figures: MemoryMetrics) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = figures;
     }
 }

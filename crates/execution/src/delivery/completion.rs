@@ -33,7 +33,8 @@ pub(super) fn complete(
     }
     let mut complete = settings.clone();
     complete.give_own_rules();
-    complete.pinned = Databases::PLAIN.iter().filter(|it| map.forms().pinned.has(*it)).collect();
+    complete.pinned =
+        Databases::PLAIN.iter().filter(|it| map.placements().pinned.has(*it)).collect();
     let letters = node.notification_setting().letters;
     complete.event_letters =
         redis::event_letters().filter(|it| letters.has(*it)).map(char::from).collect();

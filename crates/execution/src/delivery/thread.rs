@@ -64,7 +64,7 @@ impl SettingsDelivery {
         // Wake the thread at each change of placement, so that a backup right after the change
         // includes it.
         let weak = Arc::downgrade(context);
-        node.on_form_change(move || weak.upgrade().iter().for_each(|it| it.delivery.wake()));
+        node.on_placement_change(move || weak.upgrade().iter().for_each(|it| it.delivery.wake()));
         let thread = thread::Builder::new().name("settings".into()).spawn(move || {
             while stopped.try_recv().is_err_and(|error| error.is_empty()) {
                 let mut pause = reader.step();

@@ -53,7 +53,7 @@ pub(crate) fn answer(
     args: &[&[u8]],
 ) -> Option<Vec<u8>> {
     let head = &QuestionHead::from_bytes(head)?;
-    let login = head.rights.map(Login::with_forwarded_rights).transpose().ok()?;
+    let login = head.permissions.map(Login::with_forwarded_permissions).transpose().ok()?;
     let indexes = &context.indexes;
     let known = || indexes.get(head.id).filter(|(it, _)| it.schema.revision >= head.revision);
     if known().is_none() {
@@ -69,7 +69,7 @@ pub(crate) fn answer(
     };
     // A requester that has missed a change of placement would skip the other slots (R106).
     let pinned = Pinned::from_iter([definition.database]);
-    if head.is_pinned && !node.forms().admits(&pinned.name(definition.database, b"")) {
+    if head.is_pinned && !node.placements().admits(&pinned.name(definition.database, b"")) {
         return Some(IndexAnswer::NotNow.to_bytes());
     }
 
@@ -173,8 +173,8 @@ impl Asked<'_> {
                 drop(index.catch_up(view, records, &timer(CATCH_UP_MAX)));
                 index.summary(view)
             }
-            IndexState::Freed(_) | IndexState::Invalid => {
-                Summary { unfinished_count: slot_count, is_freed: true, ..Summary::default() }
+            IndexState::Unloaded(_) | IndexState::Invalid => {
+                Summary { unfinished_count: slot_count, is_unloaded: true, ..Summary::default() }
             }
         };
         let mut bytes = Vec::new();

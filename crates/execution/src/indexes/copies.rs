@@ -160,7 +160,7 @@ impl<'a> IndexedCopies<'a> {
         let Some(slot) = SlotId::new(place.slot) else { return Ok(None) };
         // Skip a key left over from its database's former placement, which no request can read
         // (R106).
-        if self.node.forms().is_left_over(&place.name) {
+        if self.node.placements().is_left_over(&place.name) {
             return Ok(None);
         }
         if let Some(search) = self.search

@@ -36,7 +36,7 @@ pub(crate) struct QuestionHead<'a> {
     pub(crate) is_pinned: bool,
     /// The slots that no primary has answered for yet.
     pub(crate) slots: SlotSet,
-    pub(crate) rights: Option<&'a str>,
+    pub(crate) permissions: Option<&'a str>,
     /// The keys to leave out of the result, sorted.
     pub(crate) hidden_keys: Vec<&'a [u8]>,
     pub(crate) task: IndexTask,
@@ -64,8 +64,8 @@ impl<'a> QuestionHead<'a> {
         put_number(self.id, out);
         self.is_pinned.put(out);
         self.slots.put(out);
-        put_number(self.rights.is_some().into(), out);
-        self.rights.iter().for_each(|rights| put_bytes(rights.as_bytes(), out));
+        put_number(self.permissions.is_some().into(), out);
+        self.permissions.iter().for_each(|permissions| put_bytes(permissions.as_bytes(), out));
         put_number(self.hidden_keys.len() as u64, out);
         self.hidden_keys.iter().for_each(|key| put_bytes(key, out));
         match &self.task {
@@ -90,7 +90,7 @@ impl<'a> QuestionHead<'a> {
             id: take_number(input)?,
             is_pinned: bool::take(input)?,
             slots: SlotSet::take(input)?,
-            rights: match take_number(input)? {
+            permissions: match take_number(input)? {
                 0 => None,
                 _ => Some(str::from_utf8(take_bytes(input)?).ok()?),
             },

@@ -26,7 +26,7 @@ const REBUILD_PAUSE: Duration = Duration::from_secs(30);
 pub(super) enum IndexState {
     Live(Arc<LiveIndex>),
     /// The index was unloaded at this time.
-    Freed(Instant),
+    Unloaded(Instant),
     /// The index's definition cannot be parsed.
     Invalid,
 }
@@ -168,14 +168,14 @@ impl LocalIndexes {
         let wanted: Vec<_> = self.table().by_id.values().filter(is_wanted).cloned().collect();
         let describe = |Kept { definition, state }| match state {
             IndexState::Live(index) => (definition, index.glance(view)),
-            _ => (definition, Summary { is_freed: true, ..Summary::default() }),
+            _ => (definition, Summary { is_unloaded: true, ..Summary::default() }),
         };
         wanted.into_iter().map(describe).collect()
     }
 
     /// Returns the number of indexes that are unloaded for lack of memory.
-    pub(crate) fn freed_count(&self) -> usize {
-        self.table().by_id.values().filter(|it| matches!(it.state, IndexState::Freed(_))).count()
+    pub(crate) fn unloaded_count(&self) -> usize {
+        self.table().by_id.values().filter(|it| matches!(it.state, IndexState::Unloaded(_))).count()
     }
 
     /// Returns this server's eviction report, with the indexes counted as data.
@@ -259,7 +259,7 @@ impl LocalIndexes {
 
     /// Starts to rebuild an index, if it was unloaded long enough ago.
     pub(super) fn revive(&self, id: u64) {
-        let is_due = |state: &IndexState| matches!(state, IndexState::Freed(at) if at.elapsed() >= REBUILD_PAUSE);
+        let is_due = |state: &IndexState| matches!(state, IndexState::Unloaded(at) if at.elapsed() >= REBUILD_PAUSE);
         if self.get(id).is_some_and(|(_, state)| is_due(&state)) {
             self.change(|_, kept| {
                 if let Some(kept) = kept.get_mut(&id).filter(|kept| is_due(&kept.state)) {
@@ -296,7 +296,7 @@ impl LocalIndexes {
             );
             self.change(|_, kept| {
                 kept.entry(largest.id)
-                    .and_modify(|it| it.state = IndexState::Freed(Instant::now()));
+                    .and_modify(|it| it.state = IndexState::Unloaded(Instant::now()));
             });
         }
     }

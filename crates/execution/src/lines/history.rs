@@ -62,7 +62,8 @@ pub(super) fn answer(
     if let Some(stored) = request.report() {
         link.get_or_insert_with(|| RecorderLink { node: Arc::clone(node), id: stored.recorder });
     }
-    let is_recorders_moment = matches!(&request, Request::Take(take) if take.recorder.is_some());
+    let is_recorders_restore_point =
+        matches!(&request, Request::Take(take) if take.recorder.is_some());
     if is_report && keys_len_max > 0 {
         node.limit_history(Limits::for_memory(keys_len_max));
     }
@@ -74,7 +75,9 @@ pub(super) fn answer(
     match reply {
         Reply::Done if is_report => context.history.note(node.history_status()),
         // A recorder that never writes a file never reports, and must be noticed too.
-        Reply::Moment(_) if is_recorders_moment => context.history.note(Status::default()),
+        Reply::RestorePoint(_) if is_recorders_restore_point => {
+            context.history.note(Status::default())
+        }
         _ => {}
     }
     Ok(reply.to_line())

@@ -8,7 +8,7 @@ use bitcask::{Stats, SyncPolicy};
 use node::{aside_folders, failed_requests, sync_times};
 use protocol::InfoPair;
 
-use crate::context::memory::MemoryFigures;
+use crate::context::memory::MemoryMetrics;
 use crate::context::process_usage::resident_len;
 use crate::context::server_context::ServerContext;
 use node::request_counts::Kind;
@@ -99,7 +99,7 @@ fn of_care(context: &ServerContext) -> [InfoPair<'static>; 9] {
 }
 
 fn of_memory(context: &ServerContext) -> [InfoPair<'static>; 7] {
-    let MemoryFigures { limit_len, keys_len, keys_len_max, is_full, .. } = context.memory.read();
+    let MemoryMetrics { limit_len, keys_len, keys_len_max, is_full, .. } = context.memory.read();
     [
         pair("max_memory_bytes", limit_len.to_string()),
         pair("key_memory_bytes", keys_len.to_string()),
@@ -107,7 +107,7 @@ fn of_memory(context: &ServerContext) -> [InfoPair<'static>; 7] {
         pair("client_memory_bytes", context.redis.client_held_len().to_string()),
         pair("memory_full", if is_full { "yes" } else { "no" }),
         pair("index_memory_bytes", context.indexes.memory_len().to_string()),
-        pair("indexes_freed", context.indexes.freed_count().to_string()),
+        pair("indexes_freed", context.indexes.unloaded_count().to_string()),
     ]
 }
 

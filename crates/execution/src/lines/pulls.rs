@@ -184,7 +184,8 @@ impl Pull {
             if let Some(pass) = &mut self.pass {
                 while out.len() < ANSWER_LEN_GOAL {
                     match pass.next_key() {
-                        Ok(Some((_, record))) if self.copy.forms.is_left_over(&record.key) => {}
+                        Ok(Some((_, record))) if self.copy.placements.is_left_over(&record.key) => {
+                        }
                         Ok(Some((slot, record))) => {
                             let record = with_whole_string(pass, slot, record, node)?;
                             // The copy may be older than the map, so derive the placement from the

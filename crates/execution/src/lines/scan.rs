@@ -69,7 +69,7 @@ impl Source<'_> {
     /// an empty key.
     fn may_show(&self, name: &[u8]) -> bool {
         let key = key_of(name);
-        !key.is_empty() && self.login.may_read(key) && !self.node.forms().is_left_over(name)
+        !key.is_empty() && self.login.may_read(key) && !self.node.placements().is_left_over(name)
     }
 
     /// Waits until a slot's published records are complete (R77).

@@ -195,7 +195,7 @@ impl net::Session for LineSession {
 
         // Pick up the changes of permissions and placement since the last call.
         self.login.refresh();
-        self.pinned = self.node.forms().pinned;
+        self.pinned = self.node.placements().pinned;
 
         // Answer each line. Reads and writes are only collected, and executed together.
         let context = Arc::clone(&self.context);

@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use cluster::ways::{Allowance, Budget, Way};
+use cluster::execution_paths::{Allowance, Budget, ExecutionPath};
 
 static CHOSEN: OnceLock<Budget> = OnceLock::new();
 
@@ -34,8 +34,8 @@ impl BudgetName {
     pub fn choose(self) {
         CHOSEN.get_or_init(|| match self {
             Self::Usual => Budget::USUAL,
-            Self::ShortWrites => Budget { first_way: Way::ShortWrite, ..Budget::USUAL },
-            Self::Batches => Budget { first_way: Way::Batch, ..Budget::USUAL },
+            Self::ShortWrites => Budget { first_path: ExecutionPath::ShortWrite, ..Budget::USUAL },
+            Self::Batches => Budget { first_path: ExecutionPath::Batch, ..Budget::USUAL },
             Self::Tiny => Budget::TINY,
         });
     }

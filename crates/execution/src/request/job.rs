@@ -8,12 +8,12 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::time::Instant;
 
 use bitcask::Found;
+use cluster::execution_paths::batch::{BatchMember, BatchTime};
+use cluster::execution_paths::read::Unanswered;
+use cluster::execution_paths::{Budget, Choice, ExecutionPath};
 use cluster::feed::Classes;
 use cluster::router::{self, Access, Grouping, Route};
 use cluster::txn::{KEY_COUNT_MAX, Plan};
-use cluster::ways::batch::{BatchMember, BatchTime};
-use cluster::ways::read::Unanswered;
-use cluster::ways::{Budget, Choice, Way};
 use cluster::{Compute, Durability, Extent, Records, SlotId, Time, Update};
 use eviction::Databases;
 use net::LARGE_REPLY_LEN;
@@ -28,8 +28,8 @@ use redis::run::RunSettings;
 use redis::{Notices, PresentValue, Request, RunTime, Tally};
 
 use super::budget::{STRING_READ, budget};
+use super::execution_path::route_of;
 use super::run_time;
-use super::way::route_of;
 use crate::wire::errors::error;
 use crate::wire::link_requests::{Tag, write_request};
 use crate::wire::reply_codes::read_outcome;
@@ -107,7 +107,7 @@ impl fmt::Debug for Job<'_> {
         for arg in &self.request.call().args {
             write!(formatter, "{} ", arg.escape_ascii())?;
         }
-        write!(formatter, "as {:?}", self.choice.way)
+        write!(formatter, "as {:?}", self.choice.path)
     }
 }
 
@@ -169,7 +169,7 @@ impl<'a> Job<'a> {
             && !refused.has(request.database())
             && request.noloop_client().is_none();
         Self {
-            may_split: choice.fallback == Way::Batch && request.split().is_some(),
+            may_split: choice.fallback == ExecutionPath::Batch && request.split().is_some(),
             request,
             route,
             refused,
@@ -275,7 +275,7 @@ impl<'a> Job<'a> {
                 return Ok(());
             }
         }
-        if self.choice.way != Way::Read {
+        if self.choice.path != ExecutionPath::Read {
             return Err(Unanswered::NotNow);
         }
         let ran = self.request.run_at_once(|| node.run_as_read(self, attempt, buf));
@@ -289,7 +289,7 @@ impl<'a> Job<'a> {
     pub(crate) fn may_be_no_op(&self, node: &Node) -> bool {
         !node.is_standalone()
             && self.route.access == Access::Write
-            && self.budget.first_way == Way::Read
+            && self.budget.first_path == ExecutionPath::Read
             && self.request.may_be_no_op()
             // Exclude large requests, because this path claims no memory for their changes.
             && self.request.byte_len() < LARGE_REPLY_LEN
@@ -515,8 +515,8 @@ impl RoutedRequest for Job<'_> {
         self.request.set_time(now_ms);
     }
 
-    fn follow_forms(&mut self, server: &impl ServerView) -> bool {
-        if !self.request.rename(server.permits().forms().pinned()) {
+    fn follow_placements(&mut self, server: &impl ServerView) -> bool {
+        if !self.request.rename(server.permits().placements().pinned()) {
             return false;
         }
         (self.route, self.choice) = route_of(&self.request, server, self.budget);
@@ -658,7 +658,7 @@ impl Compute for Job<'_> {
     }
 }
 
-/// A copy of a request, for the thread that leads its [group](cluster::ways::batch).
+/// A copy of a request, for the thread that leads its [group](cluster::execution_paths::batch).
 #[derive(Debug)]
 struct GroupedJob {
     job: Job<'static>,

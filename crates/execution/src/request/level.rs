@@ -19,7 +19,7 @@ pub(crate) fn scan_order_of(map: &Map) -> ScanOrder {
 /// Returns the context for a request that arrives now and belongs to no client of this server.
 pub(crate) fn present_context(mut cx: CallContext, node: &Node) -> CallContext {
     cx.now_ms = wall_clock::now_ms();
-    cx.pinned = node.forms().pinned;
+    cx.pinned = node.placements().pinned;
     cx.scan_order = scan_order_of(&node.map());
     cx
 }

@@ -2,7 +2,7 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `way` | chooses a request's execution path |
+//! | `execution_path` | chooses a request's execution path |
 //! | `job` | runs the request on each execution path |
 //! | `run_time` | the time of a run |
 //! | `budget` | the thresholds of the execution paths |
@@ -14,8 +14,8 @@
 //! **May call** `wire/` and `context/`.
 
 pub(crate) mod budget;
+mod execution_path;
 pub(crate) mod job;
 pub(crate) mod level;
 pub(crate) mod reads;
 pub(crate) mod run_time;
-mod way;

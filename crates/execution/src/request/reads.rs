@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cluster::{Refusal, Reply};
-use node::front_end::AnyWay;
+use node::front_end::AnyPath;
 use node::{BATCH_COUNT_MAX, Client, Node, Pipeline};
 use redis::Request;
 
@@ -52,7 +52,7 @@ pub(crate) fn peek(
 pub(crate) fn run_apart(
     node: &Arc<Node>,
     connection_number: u64,
-    reads: &mut [impl AnyWay],
+    reads: &mut [impl AnyPath],
 ) -> Vec<redis::Outcome<Vec<u8>>> {
     // A new pipeline has its own time limit, so the client's commands continue even if a script
     // cannot be sent to the other servers.
@@ -62,7 +62,7 @@ pub(crate) fn run_apart(
 /// Executes internal requests in `pipeline`, and returns their replies in order.
 pub(crate) fn run_in(
     mut pipeline: Pipeline,
-    reads: &mut [impl AnyWay],
+    reads: &mut [impl AnyPath],
 ) -> Vec<redis::Outcome<Vec<u8>>> {
     let mut answers = Collected(Vec::new());
     for round in reads.chunks_mut(BATCH_COUNT_MAX) {

@@ -41,7 +41,7 @@ impl Servers for ServerHandle {
     }
 
     fn pinned(&self) -> Pinned {
-        self.node.forms().pinned
+        self.node.placements().pinned
     }
 
     fn exchange(&self) -> &Exchange {

@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
+use cluster::execution_paths::ExecutionPath;
+use cluster::execution_paths::batch::BatchTime;
+use cluster::execution_paths::read::Unanswered;
 use cluster::router::{self, Access, Route};
 use cluster::txn::{Plan, Wire};
-use cluster::ways::Way;
-use cluster::ways::batch::BatchTime;
-use cluster::ways::read::Unanswered;
 use cluster::{Records, SlotId};
 use node::front_end::{BatchRequest, LocalRequest, RoutedRequest, ScriptSettings};
 use node::{Attempt, Node, OperationOutcome, Pipeline, Task};
@@ -49,7 +49,7 @@ pub(crate) fn about(database: u8, question: PrimaryQuestion, numbers: &[u64]) ->
 impl LocalRequest for RoutedQuestion<'_> {
     fn route(&self) -> Route {
         let Self { slot, .. } = *self;
-        let way = Way::ShortWrite;
+        let path = ExecutionPath::ShortWrite;
         Route {
             slot,
             key: None,
@@ -57,7 +57,7 @@ impl LocalRequest for RoutedQuestion<'_> {
             access: Access::Read,
             may_run_long: false,
             may_grow: false,
-            way,
+            path,
             exit: None,
         }
     }

@@ -54,7 +54,7 @@ fn expected_end(node: &Node, search: KeySearch<'_>, slot: SlotId, key_count: u64
     let slot_count = u64::from(node.map().slot_count());
     let span = if scan_hash_in(search.cursor).is_some() {
         1
-    } else if node.forms().pinned.has(search.database) {
+    } else if node.placements().pinned.has(search.database) {
         slot_count
     } else {
         // Keys are distributed randomly, so a margin of two standard deviations is nearly always
@@ -104,7 +104,7 @@ fn ask_for_arc(
 /// Returns a random key of a pinned database, if its primary finds one quickly.
 pub(crate) fn sample_key(server: &ServerHandle, database: u8) -> redis::Outcome<Option<Vec<u8>>> {
     let node = &server.node;
-    if !node.forms().pinned.has(database) {
+    if !node.placements().pinned.has(database) {
         return Ok(None);
     }
     let answer =

@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_of_form_drops_the_answers_so_far_r176() {
+    fn a_change_of_placement_drops_the_answers_so_far_r176() {
         let mut rounds = SearchRounds::new(IndexTask::Whole, placement(false, 0..12));
         let pinned = || placement(true, 3..4);
         assert_eq!(rounds.step(Duration::ZERO, vec![given(0..6)], pinned), Next::AskLater);

@@ -60,7 +60,7 @@ impl Indexes for ServerHandle {
 
 /// Returns a database's current placement.
 fn placement_of(server: &ServerHandle, database: u8) -> Placement {
-    let is_pinned = server.node.forms().pinned.has(database);
+    let is_pinned = server.node.placements().pinned.has(database);
     let map = server.node.map();
     // A slot that never had an epoch was never written (R17).
     let mut slots = map.slots_like(|slot| map.slot(slot).epoch > Epoch(0));
@@ -131,7 +131,7 @@ fn gather<T>(
     len_max: Option<usize>,
     take: fn(&mut &[u8]) -> Option<T>,
 ) -> redis::Outcome<Vec<T>> {
-    let IndexQuestion { definition, rights, hidden_keys } = question;
+    let IndexQuestion { definition, permissions, hidden_keys } = question;
     definition.check()?;
     let name = definition.name.escape_ascii();
     let placement = || placement_of(server, definition.database);
@@ -147,7 +147,7 @@ fn gather<T>(
             revision: definition.schema.revision,
             is_pinned,
             slots,
-            rights,
+            permissions,
             hidden_keys: hidden_keys.to_vec(),
             task: rounds.task(),
             len_max,

@@ -1,7 +1,7 @@
 //! A primary's reply to a forwarded request, independent of its encoding on the link.
 
+use cluster::execution_paths::Exit;
 use cluster::router::{self, Access};
-use cluster::ways::Exit;
 use cluster::{Refusal, Reply};
 
 /// The prefix of all coded errors.

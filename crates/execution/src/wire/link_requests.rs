@@ -10,7 +10,7 @@
 
 use cluster::Durability;
 use node::Attempt;
-use node::front_end::Quota;
+use node::front_end::RoundQuota;
 use resp::{Arg, Protocol, Writer, push_decimal};
 
 /// More than the longest tag that this version writes.
@@ -102,7 +102,7 @@ impl Tag {
         let is_first = field()? == 0;
         let is_retry = field()? == 1;
         let _capabilities = field()?;
-        let quota = Quota { round_len: limit_of(field()?), share_len: limit_of(field()?) };
+        let quota = RoundQuota { round_len: limit_of(field()?), share_len: limit_of(field()?) };
         let attempt =
             Attempt { is_update: false, request, is_retry, may_be_large, is_first, quota };
         let relaxed = fields.next().and_then(|database| database.parse().ok());
@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn a_tag_has_the_fields_that_the_last_release_reads() {
-        let quota = Quota { round_len: 4096, ..Quota::default() };
+        let quota = RoundQuota { round_len: 4096, ..RoundQuota::default() };
         let attempt =
             Attempt { request: Some((7, 9)), is_first: true, quota, ..Attempt::default() };
         let tag = Tag::new(Protocol::Resp3, attempt);

@@ -157,7 +157,7 @@ mod tests {
 
     #[test]
     fn each_reply_travels_in_the_form_of_the_last_release() {
-        let why = cluster::ways::Exit::Time;
+        let why = cluster::execution_paths::Exit::Time;
         for (reply, text, outcome) in [
             (LinkReply::Refused(Refusal::FewCopies), "!REFUSED 4", refused(Refusal::FewCopies)),
             (LinkReply::Refused(Refusal::Full), "!REFUSED 5", refused(Refusal::Full)),

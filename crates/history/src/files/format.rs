@@ -15,7 +15,7 @@
 use std::io::{self, Read};
 
 use cluster::history::{Position, SourceId};
-use cluster::{Epoch, Forms, Level, Lsn, Record, SlotId};
+use cluster::{Epoch, Level, Lsn, Placements, Record, SlotId};
 use record_names::varint::{put_bytes, put_number, take_bytes, take_len, take_number};
 use serde::{Deserialize, Serialize};
 
@@ -67,7 +67,8 @@ pub struct Head {
     /// A bit mask of the databases omitted by the newest base or by any file since.
     pub incomplete: u64,
     /// The placements of the databases at the increment's restore point.
-    pub forms: Forms,
+    #[serde(rename = "forms")]
+    pub placements: Placements,
 }
 
 impl Head {
@@ -305,7 +306,8 @@ mod tests {
     use super::*;
     use crate::files::{Kind, MemoryFolder};
 
-    const NAME: FileName = FileName { chain: 7, number: 0, kind: Kind::Moment { time_ms: 9 } };
+    const NAME: FileName =
+        FileName { chain: 7, number: 0, kind: Kind::RestorePoint { time_ms: 9 } };
 
     fn records() -> Vec<Record> {
         let tombstone = Record::tombstone(Lsn::new(3, 1), b"\xff\0"[..].into());
@@ -351,7 +353,7 @@ mod tests {
     fn a_renamed_file_and_one_of_a_newer_level_are_refused_r135() {
         assert_eq!(check(&folder_at(Level(Level::OWN.0 + 1)), NAME), Err(Flaw::TooNew));
         let mut folder = folder_at(Level::OWN);
-        let later = FileName { kind: Kind::Moment { time_ms: 10 }, ..NAME };
+        let later = FileName { kind: Kind::RestorePoint { time_ms: 10 }, ..NAME };
         for name in [later, FileName { chain: 8, ..NAME }] {
             folder.files.insert(name.to_string(), folder.files[&NAME.to_string()].clone());
             assert_eq!(check(&folder, name), Err(Flaw::Foreign));

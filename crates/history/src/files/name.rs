@@ -39,12 +39,12 @@ pub enum Kind {
         first: u64,
     },
     /// An increment that ends at a restore point.
-    Moment {
+    RestorePoint {
         /// The time of the restore point.
         time_ms: u64,
     },
     /// An incomplete increment. Later increments need it, but it cannot be restored by itself.
-    Void {
+    Incomplete {
         /// The time at which the increment was taken.
         time_ms: u64,
     },
@@ -61,8 +61,8 @@ impl FileName {
         let last = numbers.next()??;
         let kind = match ending {
             "base" => Kind::Base { first: last },
-            "moment" => Kind::Moment { time_ms: last },
-            "void" => Kind::Void { time_ms: last },
+            "moment" => Kind::RestorePoint { time_ms: last },
+            "void" => Kind::Incomplete { time_ms: last },
             _ => return None,
         };
         let name = Self { chain, number, kind };
@@ -87,7 +87,7 @@ impl FileName {
     pub fn time_ms(self) -> u64 {
         match self.kind {
             Kind::Base { .. } => 0,
-            Kind::Moment { time_ms } | Kind::Void { time_ms } => time_ms,
+            Kind::RestorePoint { time_ms } | Kind::Incomplete { time_ms } => time_ms,
         }
     }
 }
@@ -96,8 +96,8 @@ impl fmt::Display for FileName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (last, ending) = match self.kind {
             Kind::Base { first } => (first, "base"),
-            Kind::Moment { time_ms } => (time_ms, "moment"),
-            Kind::Void { time_ms } => (time_ms, "void"),
+            Kind::RestorePoint { time_ms } => (time_ms, "moment"),
+            Kind::Incomplete { time_ms } => (time_ms, "void"),
         };
         write!(f, "{:013}-{:013}-{last:013}.{ending}", self.chain, self.number)
     }
@@ -125,9 +125,9 @@ mod tests {
     fn names_sort_as_text_as_they_do_as_values_and_others_are_not_taken_for_them() {
         let time_ms = 1_799_071_370_123;
         let names = [
-            (9, Kind::Void { time_ms }),
+            (9, Kind::Incomplete { time_ms }),
             (10, Kind::Base { first: 12 }),
-            (10, Kind::Moment { time_ms }),
+            (10, Kind::RestorePoint { time_ms }),
         ];
         let names = names.map(|(number, kind)| FileName { chain: time_ms, number, kind });
         let texts = names.map(String::from);

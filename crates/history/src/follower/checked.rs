@@ -1,7 +1,7 @@
 //! Verifies a fetched file, and extracts the metadata that the follower needs.
 
 use applications::Settings;
-use cluster::{Forms, SlotId};
+use cluster::{Placements, SlotId};
 use record_names::{SETTINGS_KEY, SYSTEM_DATABASE};
 
 use crate::files::{Body, FileName, FileReader, Flaw, Folder, Link};
@@ -20,7 +20,7 @@ pub struct Checked {
     /// A bit mask of the databases that are not caches, if the file holds a record of the settings.
     pub kept: Option<u64>,
     /// The placements of the databases at the file's restore point.
-    pub forms: Forms,
+    pub placements: Placements,
     /// The file's size in bytes.
     pub len: u64,
 }
@@ -57,7 +57,7 @@ impl Checked {
             link: end.link,
             left_out: reader.head.left_out,
             kept,
-            forms: reader.head.forms,
+            placements: reader.head.placements,
             len: reader.offset(),
         })
     }

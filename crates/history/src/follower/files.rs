@@ -9,14 +9,14 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Duration;
 
 use super::checked::Checked;
-use super::interface::{Applied, Figures, Goal, Step};
+use super::interface::{Applied, Goal, StandbyMetrics, Step};
 use super::route::{Progress, route};
 use crate::files::{FileName, Kind, News};
 use crate::reading::{Catalog, Place, place_of};
 
 /// The maximum number of restore points in one step. A step's files, and the records that it
 /// replaces, need disk space.
-const STEP_MOMENT_COUNT_MAX: usize = 256;
+const STEP_RESTORE_POINT_COUNT_MAX: usize = 256;
 
 /// A store that is this many bases behind is rebuilt, because the increments then outweigh a base
 /// (R134).
@@ -149,9 +149,10 @@ impl Files {
     }
 
     /// Returns whether a known restore point up to `until_ms` is later than the applied one.
-    pub(super) fn lacks_moment_until(&self, until_ms: Option<u64>) -> bool {
+    pub(super) fn lacks_restore_point_until(&self, until_ms: Option<u64>) -> bool {
         let due = self.last_until(until_ms);
-        let is_due = |it: &FileName| matches!(it.kind, Kind::Moment { .. }) && Some(*it) <= due;
+        let is_due =
+            |it: &FileName| matches!(it.kind, Kind::RestorePoint { .. }) && Some(*it) <= due;
         self.known.iter().copied().rfind(is_due) > self.position()
     }
 
@@ -176,41 +177,44 @@ impl Files {
         let position = self.position();
         let later = || usable.iter().copied().filter(|it| Some(*it) > position);
         let due = self.last_until(until_ms);
-        let mut moments = match self.progress() {
+        let mut restore_points = match self.progress() {
             Some(progress) => route(Some(progress), later(), &self.fetched),
             None => Vec::new(),
         };
-        if self.should_begin_anew(&moments, due)
+        if self.should_begin_anew(&restore_points, due)
             && let Some(base) = newest_base_for(later(), due)
         {
             let anew = route(None, later().filter(|it| *it >= base), &self.fetched);
             // The new base may turn out to lack keys that an older one has, so check that the route
             // uses it.
-            if anew.first().is_some_and(|it| it.base == base) || moments.is_empty() {
-                moments = anew;
+            if anew.first().is_some_and(|it| it.base == base) || restore_points.is_empty() {
+                restore_points = anew;
             }
         }
         let end = match goal {
             Goal::Follow { .. } => self.known.last().copied(),
             Goal::Finish { .. } => due.max(self.applied.and_then(|it| it.begun)),
         };
-        moments.retain(|it| Some(it.last) <= end);
+        restore_points.retain(|it| Some(it.last) <= end);
 
         let mut files = Vec::from_iter(usable.iter().copied().find(|it| Some(*it) == position));
-        for of_base in moments.chunk_by(|one, next| one.base == next.base) {
+        for of_base in restore_points.chunk_by(|one, next| one.base == next.base) {
             files.extend(of_base.last().into_iter().flat_map(|it| self.files_to(*it)));
         }
         files.retain(|name| !self.fetched.contains_key(name) && !self.damaged.contains_key(name));
-        let is_moment = |it: &FileName| matches!(it.kind, Kind::Moment { .. }) && Some(*it) <= end;
-        let newest = self.known.iter().copied().rfind(is_moment);
-        Wanted { files, is_stuck: newest > moments.last().map(|it| it.last).or(position) }
+        let is_restore_point =
+            |it: &FileName| matches!(it.kind, Kind::RestorePoint { .. }) && Some(*it) <= end;
+        let newest = self.known.iter().copied().rfind(is_restore_point);
+        Wanted { files, is_stuck: newest > restore_points.last().map(|it| it.last).or(position) }
     }
 
     /// Returns whether the restore point at `due` should be rebuilt from its newest base, instead
     /// of applied to the existing store.
-    fn should_begin_anew(&self, moments: &[Progress], due: Option<FileName>) -> bool {
+    fn should_begin_anew(&self, restore_points: &[Progress], due: Option<FileName>) -> bool {
         let Some(progress) = self.progress() else { return true };
-        let Some(target) = moments.iter().rfind(|it| Some(it.last) <= due) else { return false };
+        let Some(target) = restore_points.iter().rfind(|it| Some(it.last) <= due) else {
+            return false;
+        };
         let between = || self.known.range(progress.last..=target.last);
         let missing = between().skip_while(|it| it.is_base() || self.fetched.contains_key(it));
         target.base != progress.base
@@ -234,7 +238,7 @@ impl Files {
     }
 
     /// Returns the restore points that can be reached with the fetched files alone.
-    fn fetched_moments(&self) -> Vec<Progress> {
+    fn fetched_restore_points(&self) -> Vec<Progress> {
         let position = self.position();
         let later = self.fetched.keys().copied().filter(|it| Some(*it) > position);
         route(self.progress(), later, &self.fetched)
@@ -245,28 +249,28 @@ impl Files {
         // A step that has begun cannot be undone, so it is due regardless of the time.
         let begun = self.applied.and_then(|it| it.begun);
         let due = self.last_until(until_ms).max(begun);
-        let mut moments = self.fetched_moments();
-        moments.retain(|it| Some(it.last) <= due);
-        let base = moments.last()?.base;
+        let mut restore_points = self.fetched_restore_points();
+        restore_points.retain(|it| Some(it.last) <= due);
+        let base = restore_points.last()?.base;
         let is_build = self.progress().is_none_or(|it| it.base != base);
-        moments.retain(|it| it.base == base && (is_build || Some(it.last) >= begun));
-        moments.truncate(STEP_MOMENT_COUNT_MAX);
-        let progress = *moments.last()?;
+        restore_points.retain(|it| it.base == base && (is_build || Some(it.last) >= begun));
+        restore_points.truncate(STEP_RESTORE_POINT_COUNT_MAX);
+        let progress = *restore_points.last()?;
         let mut files: Vec<_> = self.files_to(progress).collect();
         files.retain(|name| self.fetched.contains_key(name));
         Some(Step {
             len: files.iter().filter_map(|name| Some(self.fetched.get(name)?.len)).sum(),
-            forms: self.fetched.get(&progress.last)?.forms,
+            placements: self.fetched.get(&progress.last)?.placements,
             files,
             progress,
         })
     }
 
-    pub(super) fn figures(&self) -> Figures {
+    pub(super) fn metrics(&self) -> StandbyMetrics {
         let position = self.position();
         let waiting = self.fetched.iter().filter(|(name, _)| Some(**name) > position);
-        let newest = self.fetched_moments().last().map(|it| it.last).or(position);
-        Figures {
+        let newest = self.fetched_restore_points().last().map(|it| it.last).or(position);
+        StandbyMetrics {
             applied_ms: position.map(FileName::time_ms),
             fetched_ms: newest.map(FileName::time_ms),
             waiting_len: waiting.map(|(_, checked)| checked.len).sum(),
@@ -281,7 +285,8 @@ fn newest_base_for(
     due: Option<FileName>,
 ) -> Option<FileName> {
     let catalog = Catalog { files: files.map(|name| (name, 0)).collect(), ..Catalog::default() };
-    let moments = catalog.newest_moments();
-    let moment = moments.iter().rfind(|it| Some(it.increment) <= due).or(moments.first());
-    moment.map(|it| it.base)
+    let restore_points = catalog.newest_restore_points();
+    let restore_point =
+        restore_points.iter().rfind(|it| Some(it.increment) <= due).or(restore_points.first());
+    restore_point.map(|it| it.base)
 }

@@ -54,7 +54,7 @@ pub struct Step {
     /// The store's progress after the step.
     pub progress: Progress,
     /// The placements of the databases after the step.
-    pub forms: cluster::Forms,
+    pub placements: cluster::Placements,
 }
 
 impl Step {
@@ -170,7 +170,7 @@ pub enum Report {
     /// This base is being fetched for a new store.
     Base(FileName),
     /// The store has reached the restore point with this time.
-    Moment(u64),
+    RestorePoint(u64),
     /// Something has failed. The text gives details.
     Trouble(String),
 }
@@ -179,7 +179,7 @@ pub enum Report {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refusal {
     /// No complete restore point up to the goal's time has arrived.
-    NoMoment,
+    NoRestorePoint,
     /// The store has begun to apply the restore point with this time, and one of its files is lost.
     Torn(u64),
     /// The store is at the restore point with this time, but the history may have a later one.
@@ -190,7 +190,7 @@ pub enum Refusal {
 
 /// The metrics of a standby folder, for monitoring.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Figures {
+pub struct StandbyMetrics {
     /// The time of the applied restore point.
     pub applied_ms: Option<u64>,
     /// The time of the newest restore point that could be promoted from the fetched files alone.

@@ -35,7 +35,8 @@ use crate::files::{FileName, News};
 pub use checked::Checked;
 use files::{Files, Wanted};
 pub use interface::{
-    Action, Applied, Clocks, Event, Fetched, Figures, Goal, Job, Refusal, Report, Step, StepError,
+    Action, Applied, Clocks, Event, Fetched, Goal, Job, Refusal, Report, StandbyMetrics, Step,
+    StepError,
 };
 use lane::Lane;
 pub use records::{Ending, read_records};
@@ -65,7 +66,7 @@ pub struct Follower {
     goal: Goal,
     now: Clocks,
     files: Files,
-    figures: Figures,
+    metrics: StandbyMetrics,
     polls: Lane,
     listings: Lane,
     increments: Lane,
@@ -104,7 +105,7 @@ impl Follower {
             goal,
             now: Clocks::default(),
             files: Files::new(applied, store),
-            figures: Figures::default(),
+            metrics: StandbyMetrics::default(),
             polls: Lane::default(),
             listings: Lane::default(),
             increments: Lane::default(),
@@ -125,8 +126,8 @@ impl Follower {
 
     /// Returns the folder's metrics.
     #[must_use]
-    pub fn figures(&self) -> Figures {
-        self.figures
+    pub fn metrics(&self) -> StandbyMetrics {
+        self.metrics
     }
 
     /// Handles an event, and returns the actions for the host to execute.
@@ -314,7 +315,7 @@ impl Follower {
         self.files.applied = applied;
         self.steps.succeed();
         let Some(error) = error else {
-            let reports = applied.map(|it| Report::Moment(it.progress.last.time_ms()));
+            let reports = applied.map(|it| Report::RestorePoint(it.progress.last.time_ms()));
             self.actions.extend(reports.map(Action::Tell));
             return Ok(());
         };
@@ -342,11 +343,11 @@ impl Follower {
         if !obsolete.is_empty() {
             self.actions.push(Action::Delete(obsolete));
         }
-        let figures = self.files.figures();
-        if figures.fetched_ms != self.figures.fetched_ms {
+        let metrics = self.files.metrics();
+        if metrics.fetched_ms != self.metrics.fetched_ms {
             self.advanced_at = now;
         }
-        self.figures = figures;
+        self.metrics = metrics;
 
         if self.has_polled && !self.is_offline {
             let wanted = self.files.wanted(now, self.goal, self.until_ms());
@@ -412,7 +413,7 @@ impl Follower {
 
     /// Returns the restore point at which a promotion ends, or why it is refused.
     fn outcome(&self) -> Result<Progress, Refusal> {
-        let applied = self.files.applied.ok_or(Refusal::NoMoment)?;
+        let applied = self.files.applied.ok_or(Refusal::NoRestorePoint)?;
         match applied.begun {
             Some(begun) if !mutant!("a promotion in the middle of a step") => {
                 Err(Refusal::Torn(begun.time_ms()))
@@ -426,6 +427,7 @@ impl Follower {
     fn may_be_behind(&self) -> bool {
         let Goal::Finish { at_ms, accepts_loss: false } = self.goal else { return false };
         let has_answered = !self.is_offline && self.files.is_in_history();
-        self.files.lacks_moment_until(at_ms) || !(has_answered || self.files.reaches_past(at_ms))
+        self.files.lacks_restore_point_until(at_ms)
+            || !(has_answered || self.files.reaches_past(at_ms))
     }
 }

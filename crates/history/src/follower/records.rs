@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use cluster::history::is_left_out;
-use cluster::{Bytes, Forms, Lsn, Record, SlotId};
+use cluster::{Bytes, Lsn, Placements, Record, SlotId};
 
 use super::interface::Step;
 use crate::files::{Body, FileName, FileReader, Flaw, Folder};
@@ -14,7 +14,7 @@ use crate::reading::Fault;
 #[derive(Clone, Debug, Default)]
 pub struct Ending {
     /// The placements of the databases.
-    pub forms: Forms,
+    pub placements: Placements,
     /// For each slot of the ring, its position: all records of later increments have higher lsns.
     pub positions: Vec<Lsn>,
     /// The changes of the committed votes, which apply to this restore point only (R129). They have
@@ -30,7 +30,7 @@ impl Ending {
     pub fn read(folder: &dyn Folder, file: FileName, left_out: u64) -> Result<Self, Fault> {
         let fault = |flaw: Flaw| Fault { file, flaw };
         let mut reader = FileReader::open(folder, file).map_err(fault)?;
-        let mut ending = Self { forms: reader.head.forms, ..Self::default() };
+        let mut ending = Self { placements: reader.head.placements, ..Self::default() };
         loop {
             match reader.next(&|_| true).map_err(fault)? {
                 Body::Records(..) => {}
@@ -63,7 +63,7 @@ pub fn read_records<E: From<Fault>>(
         // them back, and a recovery begins a new chain.
         let is_wanted = |name: &[u8]| {
             !is_left_out(name, step.progress.left_out)
-                && !(file.is_base() && step.forms.is_left_over(name))
+                && !(file.is_base() && step.placements.is_left_over(name))
         };
         loop {
             match reader.next(&|_| true).map_err(fault)? {

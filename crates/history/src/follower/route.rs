@@ -46,9 +46,9 @@ impl Progress {
     pub fn of_plan(plan: &Plan, store: u128) -> Self {
         Self {
             store,
-            last: plan.moment.increment,
+            last: plan.restore_point.increment,
             left_out: plan.left_out,
-            ..Self::begin(plan.moment.base, None)
+            ..Self::begin(plan.restore_point.base, None)
         }
     }
 
@@ -81,7 +81,7 @@ impl Progress {
             // the files too.
             lacks_keys = self.left_out & (self.kept | !checked.left_out) != 0;
         }
-        matches!(increment.kind, Kind::Moment { .. })
+        matches!(increment.kind, Kind::RestorePoint { .. })
             && self.base.kind <= Kind::Base { first: increment.number }
             && (!lacks_keys || mutant!("a former cache followed without its keys"))
     }
@@ -94,7 +94,7 @@ pub(super) fn route(
     files: impl Iterator<Item = FileName>,
     fetched: &BTreeMap<FileName, Checked>,
 ) -> Vec<Progress> {
-    let mut moments = Vec::new();
+    let mut restore_points = Vec::new();
     let mut current = start;
     // The stores that could be built from later bases, newest last.
     let mut spares: Vec<Progress> = Vec::new();
@@ -111,12 +111,12 @@ pub(super) fn route(
             }
         }
         if current.as_mut().is_some_and(|it| it.advance(name, checked)) {
-            moments.extend(current);
+            restore_points.extend(current);
         } else if let Some(spare) = newest_spare {
             current = Some(spare);
             spares.retain(|it| it.base > spare.base);
-            moments.push(spare);
+            restore_points.push(spare);
         }
     }
-    moments
+    restore_points
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
 
-use super::catalog::{Catalog, GAP_MS, Moment};
+use super::catalog::{Catalog, GAP_MS, RestorePoint};
 use super::replay::Plan;
 use super::timeline::{Place, place_of};
 use crate::files::{FileName, FileReader, Flaw, Folder, Head, Kind, Link};
@@ -122,9 +122,9 @@ impl<'f> Audit<'f> {
     #[must_use]
     pub fn stores(&self) -> Vec<Store> {
         let mut stores: Vec<Store> = Vec::new();
-        for moment in self.listed.newest_moments() {
-            let Some(id) = self.store_of(moment.increment) else { continue };
-            let time_ms = moment.time_ms();
+        for restore_point in self.listed.newest_restore_points() {
+            let Some(id) = self.store_of(restore_point.increment) else { continue };
+            let time_ms = restore_point.time_ms();
             match stores.iter_mut().find(|store| store.id == id) {
                 Some(store) => store.last_ms = time_ms,
                 None => stores.push(Store { id, first_ms: time_ms, last_ms: time_ms }),
@@ -206,17 +206,17 @@ impl<'f> Audit<'f> {
     }
 
     /// Checks the files of a restore point. If they are intact, returns the plan for reading it.
-    pub fn plan(&mut self, moment: Moment) -> Option<Plan> {
-        let files = self.catalog.files_of(moment);
+    pub fn plan(&mut self, restore_point: RestorePoint) -> Option<Plan> {
+        let files = self.catalog.files_of(restore_point);
         self.folder.prefetch(&files);
         if !files.iter().all(|name| self.check(*name)) {
             return None;
         }
         let mut heads = files.iter().filter_map(|name| Some(&self.checked.get(name)?.0));
         Some(Plan {
-            moment,
+            restore_point,
             left_out: heads.clone().fold(0, |mask, head| mask | head.left_out),
-            forms: heads.next_back()?.forms,
+            placements: heads.next_back()?.placements,
             len: files.iter().filter_map(|name| self.catalog.files.get(name)).sum(),
             files,
         })
@@ -240,12 +240,12 @@ impl<'f> Audit<'f> {
             Place::Doubtful(increments) => return self.doubt(&increments),
         };
         let plan = loop {
-            let Some(moment) = self.last_moment_until(until) else { break None };
-            if let Some(plan) = self.plan(moment) {
+            let Some(restore_point) = self.last_restore_point_until(until) else { break None };
+            if let Some(plan) = self.plan(restore_point) {
                 break Some(plan);
             }
         };
-        let found = plan.as_ref().map(|plan| plan.moment.increment);
+        let found = plan.as_ref().map(|plan| plan.restore_point.increment);
         let next = known.iter().copied().find(|name| Some(*name) > until);
         let is_exact = until.map(FileName::time_ms) == time_ms;
         let faults = self.faults_between(found, until, next.filter(|_| !is_exact));
@@ -253,21 +253,22 @@ impl<'f> Audit<'f> {
             _ if !faults.is_empty() => {
                 Search::Lost { faults, last_ms: found.map(FileName::time_ms) }
             }
-            Some(plan) if time_ms.is_none_or(|it| self.stands_for(plan.moment, it)) => {
+            Some(plan) if time_ms.is_none_or(|it| self.stands_for(plan.restore_point, it)) => {
                 Search::Found(plan)
             }
             _ => Search::Outside,
         }
     }
 
-    fn last_moment_until(&self, until: Option<FileName>) -> Option<Moment> {
-        self.catalog.newest_moments().into_iter().rfind(|it| Some(it.increment) <= until)
+    fn last_restore_point_until(&self, until: Option<FileName>) -> Option<RestorePoint> {
+        self.catalog.newest_restore_points().into_iter().rfind(|it| Some(it.increment) <= until)
     }
 
     /// Returns the restore points that an ambiguous time may mean.
     fn doubt(&self, increments: &[FileName]) -> Search {
-        let moments = increments.iter().filter_map(|it| self.last_moment_until(Some(*it)));
-        let mut times_ms: Vec<u64> = moments.map(Moment::time_ms).collect();
+        let restore_points =
+            increments.iter().filter_map(|it| self.last_restore_point_until(Some(*it)));
+        let mut times_ms: Vec<u64> = restore_points.map(RestorePoint::time_ms).collect();
         times_ms.dedup();
         if times_ms.is_empty() { Search::Outside } else { Search::Doubtful(times_ms) }
     }
@@ -280,8 +281,9 @@ impl<'f> Audit<'f> {
         until: Option<FileName>,
         next: Option<FileName>,
     ) -> Vec<Fault> {
-        let is_wanted =
-            |name: &FileName| matches!(name.kind, Kind::Moment { .. }) && Some(*name) <= until;
+        let is_wanted = |name: &FileName| {
+            matches!(name.kind, Kind::RestorePoint { .. }) && Some(*name) <= until
+        };
         let wanted = self.listed.increments().rfind(is_wanted);
         let mut faults = self.faults();
         faults.retain(|Fault { file, flaw }| match flaw {
@@ -298,11 +300,12 @@ impl<'f> Audit<'f> {
 
     /// Returns whether `moment` is a valid answer for the later time `time_ms`: it is recent
     /// enough, and no new chain begins after it.
-    fn stands_for(&self, moment: Moment, time_ms: u64) -> bool {
-        let moments = self.catalog.newest_moments();
-        let next = moments.iter().find(|it| it.increment > moment.increment);
-        let is_chain_end = next.is_some_and(|next| next.increment.chain != moment.increment.chain);
-        let age_ms = time_ms.abs_diff(moment.time_ms());
+    fn stands_for(&self, restore_point: RestorePoint, time_ms: u64) -> bool {
+        let restore_points = self.catalog.newest_restore_points();
+        let next = restore_points.iter().find(|it| it.increment > restore_point.increment);
+        let is_chain_end =
+            next.is_some_and(|next| next.increment.chain != restore_point.increment.chain);
+        let age_ms = time_ms.abs_diff(restore_point.time_ms());
         age_ms == 0 || (age_ms <= GAP_MS && !is_chain_end)
     }
 }

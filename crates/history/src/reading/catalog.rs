@@ -15,14 +15,14 @@ pub(super) const GAP_MS: u64 = 90_000;
 
 /// A restore point, and a base from which it can be built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Moment {
+pub struct RestorePoint {
     /// The base.
     pub base: FileName,
     /// The increment that ends at the restore point.
     pub increment: FileName,
 }
 
-impl Moment {
+impl RestorePoint {
     /// Returns the restore point's time in Unix milliseconds.
     #[must_use]
     pub fn time_ms(self) -> u64 {
@@ -109,27 +109,27 @@ impl Catalog {
     /// Returns each restore point once for each base from which it can be built. They are sorted by
     /// the order in which they were taken, and then by base.
     #[must_use]
-    pub fn moments(&self) -> Vec<Moment> {
-        let mut moments = Vec::new();
-        self.visit_moments(|increment, bases| {
-            moments.extend(bases.iter().map(|&base| Moment { base, increment }));
+    pub fn restore_points(&self) -> Vec<RestorePoint> {
+        let mut restore_points = Vec::new();
+        self.visit_restore_points(|increment, bases| {
+            restore_points.extend(bases.iter().map(|&base| RestorePoint { base, increment }));
         });
-        moments
+        restore_points
     }
 
     /// Returns each restore point with its newest base, in the order in which they were taken.
     #[must_use]
-    pub fn newest_moments(&self) -> Vec<Moment> {
-        let mut moments = Vec::new();
-        self.visit_moments(|increment, bases| {
-            moments.extend(bases.last().map(|&base| Moment { base, increment }));
+    pub fn newest_restore_points(&self) -> Vec<RestorePoint> {
+        let mut restore_points = Vec::new();
+        self.visit_restore_points(|increment, bases| {
+            restore_points.extend(bases.last().map(|&base| RestorePoint { base, increment }));
         });
-        moments
+        restore_points
     }
 
     /// Calls `visit` with each increment that ends at a restore point, and the bases that can
     /// restore it.
-    fn visit_moments(&self, mut visit: impl FnMut(FileName, &[FileName])) {
+    fn visit_restore_points(&self, mut visit: impl FnMut(FileName, &[FileName])) {
         let mut bases: Vec<FileName> = Vec::new();
         let mut before: Option<FileName> = None;
         for &name in self.files.keys() {
@@ -142,8 +142,8 @@ impl Catalog {
             }
             match name.kind {
                 Kind::Base { .. } => bases.push(name),
-                Kind::Void { .. } => {}
-                Kind::Moment { .. } => {
+                Kind::Incomplete { .. } => {}
+                Kind::RestorePoint { .. } => {
                     let counts = |base: &FileName| base.kind <= Kind::Base { first: name.number };
                     let count = bases.iter().take_while(|base| counts(base)).count();
                     visit(name, bases.split_at(count).0);
@@ -185,29 +185,30 @@ impl Catalog {
     /// Returns the spans of time that can be restored.
     #[must_use]
     pub fn spans(&self) -> Vec<Span> {
-        let moments = self.newest_moments();
-        let is_one_span = |one: &Moment, next: &Moment| {
+        let restore_points = self.newest_restore_points();
+        let is_one_span = |one: &RestorePoint, next: &RestorePoint| {
             let between = self.files.range(one.increment..next.increment);
             let increment_count = between.filter(|(name, _)| !name.is_base()).count() as u64;
             one.increment.chain == next.increment.chain
                 && one.increment.number + increment_count == next.increment.number
                 && runs_on(one.increment, next.increment)
         };
-        let span = |moments: &[Moment]| {
+        let span = |restore_points: &[RestorePoint]| {
             Some(Span {
-                first_ms: moments.first()?.time_ms(),
-                last_ms: moments.last()?.time_ms(),
-                count: moments.len() as u64,
+                first_ms: restore_points.first()?.time_ms(),
+                last_ms: restore_points.last()?.time_ms(),
+                count: restore_points.len() as u64,
             })
         };
-        moments.chunk_by(is_one_span).filter_map(span).collect()
+        restore_points.chunk_by(is_one_span).filter_map(span).collect()
     }
 
     /// Returns the base and the increments of a restore point, in the order in which they are read.
     #[must_use]
-    pub fn files_of(&self, moment: Moment) -> Vec<FileName> {
-        let between = self.files.range(moment.base..=moment.increment).map(|(name, _)| *name);
-        between.filter(|name| *name == moment.base || !name.is_base()).collect()
+    pub fn files_of(&self, restore_point: RestorePoint) -> Vec<FileName> {
+        let between =
+            self.files.range(restore_point.base..=restore_point.increment).map(|(name, _)| *name);
+        between.filter(|name| *name == restore_point.base || !name.is_base()).collect()
     }
 
     /// Returns the files that no restore point of the last `keep_ms` needs, oldest first. They all
@@ -221,7 +222,7 @@ impl Catalog {
         let too_old = ages_ms.into_iter().rev().take_while(|(_, age_ms)| *age_ms >= keep_ms);
         let Some((old, _)) = too_old.last() else { return Vec::new() };
         let mut kept =
-            self.newest_moments().iter().rfind(|it| it.increment <= old).map(|it| it.base);
+            self.newest_restore_points().iter().rfind(|it| it.increment <= old).map(|it| it.base);
         if mutant!("the only base deleted") {
             kept = self.increments().find(|name| *name > old);
         }

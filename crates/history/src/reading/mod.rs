@@ -17,6 +17,6 @@ mod replay;
 mod timeline;
 
 pub use audit::{Audit, Fault, Search, Store};
-pub use catalog::{Catalog, Moment, Span};
+pub use catalog::{Catalog, RestorePoint, Span};
 pub use replay::{Plan, Replay, live_records};
 pub(crate) use timeline::{Place, place_of};

@@ -15,10 +15,10 @@ use std::collections::BTreeMap;
 
 use bitcask::reserved::{clearing_over, is_clearing};
 use cluster::history::is_left_out;
-use cluster::{Bytes, Forms, Lsn, Record, SlotId};
+use cluster::{Bytes, Lsn, Placements, Record, SlotId};
 
 use super::audit::Fault;
-use super::catalog::Moment;
+use super::catalog::RestorePoint;
 use crate::files::{Body, FileName, FileReader, Flaw, Folder};
 
 /// The lsn given to a settled change. It is higher than those of all records of the slot.
@@ -28,7 +28,7 @@ const SETTLED_LSN: Lsn = Lsn(u64::MAX);
 #[derive(Clone, Debug)]
 pub struct Plan {
     /// The restore point and its base.
-    pub moment: Moment,
+    pub restore_point: RestorePoint,
     /// The base and the increments.
     pub files: Vec<FileName>,
     /// The total size of the files.
@@ -37,7 +37,7 @@ pub struct Plan {
     pub left_out: u64,
     /// The placements of the databases at the restore point. Keys of another placement are not read
     /// (R106).
-    pub forms: Forms,
+    pub placements: Placements,
 }
 
 /// An iterator over the records of a restore point, in file order. Each item holds some records of
@@ -65,7 +65,7 @@ impl Plan {
     /// Returns whether the restore point includes records with this name.
     #[must_use]
     pub fn has(&self, name: &[u8]) -> bool {
-        !is_left_out(name, self.left_out) && !self.forms.is_left_over(name)
+        !is_left_out(name, self.left_out) && !self.placements.is_left_over(name)
     }
 }
 
@@ -79,7 +79,7 @@ impl Replay<'_> {
         loop {
             match reader.next(self.is_wanted)? {
                 Body::Records(slot, records) => return Ok(Some((slot, records))),
-                Body::Settled(slot, mut records) if file == self.plan.moment.increment => {
+                Body::Settled(slot, mut records) if file == self.plan.restore_point.increment => {
                     records.iter_mut().for_each(|record| record.lsn = SETTLED_LSN);
                     return Ok(Some((slot, records)));
                 }

@@ -139,7 +139,7 @@ mod tests {
         let name = |(number, time_s): (u64, &u64)| FileName {
             chain: 1,
             number,
-            kind: Kind::Moment { time_ms: time_s * 1000 },
+            kind: Kind::RestorePoint { time_ms: time_s * 1000 },
         };
         match place_of(&(0..).zip(times_s).map(name).collect::<Vec<_>>(), time_s * 1000) {
             Place::After(it) => (vec![it.number], true),

@@ -57,7 +57,7 @@ impl Chain {
 
     /// Returns whether the next restore point would lack the keys of a database that is not in
     /// `left_out` (R131).
-    pub(super) fn spoils_next_moment(&self, left_out: u64) -> bool {
+    pub(super) fn spoils_next_restore_point(&self, left_out: u64) -> bool {
         self.lacks_wanted_keys(left_out) || self.older_incomplete & !left_out != 0
     }
 

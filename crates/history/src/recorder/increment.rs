@@ -7,7 +7,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 
-use cluster::history::{ChainEnd, Edit, Moment, Page, Position, Range, Read, Request, Settle};
+use cluster::history::{
+    ChainEnd, Edit, Page, Position, Range, Read, Request, RestorePoint, Settle,
+};
 use cluster::{Lsn, Record, ServerId, SlotId};
 
 use super::requests::{Purpose, RANGE_COUNT_MAX, Requests};
@@ -25,9 +27,12 @@ pub(super) struct Changes {
 impl Changes {
     /// Compares a restore point with the chain's positions, and raises their epochs to those of the
     /// restore point.
-    pub(super) fn find(moment: &Moment, positions: &mut [Position]) -> Result<Self, ChainEnd> {
+    pub(super) fn find(
+        restore_point: &RestorePoint,
+        positions: &mut [Position],
+    ) -> Result<Self, ChainEnd> {
         let mut changes = Self::default();
-        for point in &moment.slots {
+        for point in &restore_point.slots {
             let position = positions.get_mut(usize::from(point.slot.index()));
             let position = position.ok_or(ChainEnd::OtherSource)?;
             let range = point.range_above(*position)?;
@@ -35,7 +40,7 @@ impl Changes {
             if let Some(range) = range {
                 changes.ranges.entry(point.primary).or_default().push_back(range);
             }
-            if point.has_votes && moment.is_exact() && !moment.committed.is_empty() {
+            if point.has_votes && restore_point.is_exact() && !restore_point.committed.is_empty() {
                 changes.votes.entry(point.primary).or_default().push(point.slot);
             }
         }
@@ -71,12 +76,16 @@ impl Increment {
     }
 
     /// Sends the first requests.
-    pub(super) fn begin(&mut self, moment: &Moment, requests: &mut Requests) {
-        self.is_exact = moment.is_exact();
+    pub(super) fn begin(&mut self, restore_point: &RestorePoint, requests: &mut Requests) {
+        self.is_exact = restore_point.is_exact();
         for (server, slots) in std::mem::take(&mut self.changes.votes) {
-            let committed = moment.committed.clone();
-            let settle =
-                Settle { moment: moment.id, left_out: self.read.left_out, slots, committed };
+            let committed = restore_point.committed.clone();
+            let settle = Settle {
+                restore_point: restore_point.id,
+                left_out: self.read.left_out,
+                slots,
+                committed,
+            };
             requests.ask(server, Purpose::Settle, Request::Settle(settle));
         }
         for &server in self.changes.ranges.keys() {

@@ -124,7 +124,7 @@ pub enum Trouble {
     /// This server has not answered properly, for this reason.
     NoAnswer(String, String),
     /// A restore point is incomplete, although all servers that were asked have answered.
-    Void,
+    Incomplete,
     /// A database is no longer a cache, and no base has its keys yet.
     FormerCache,
     /// This server cannot read a slot for the base now.
@@ -155,7 +155,7 @@ impl fmt::Display for Trouble {
         match self {
             Self::Refused(server, refusal) => write!(f, "{server} refused: {refusal}"),
             Self::NoAnswer(server, why) => write!(f, "no answer from {server}: {why}"),
-            Self::Void => f.write_str(
+            Self::Incomplete => f.write_str(
                 "a restore point is incomplete, as during a flush, a failover or a move of slots, or if a server is slow",
             ),
             Self::FormerCache => f.write_str(

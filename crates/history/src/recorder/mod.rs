@@ -32,8 +32,8 @@ use std::io;
 use std::time::Duration;
 
 use cluster::history::{
-    ChainEnd, Moment, MomentId, PAUSE_USUAL, Read, RecorderId, Refusal, Reply, Request, SourceId,
-    Stored, Take,
+    ChainEnd, PAUSE_USUAL, Read, RecorderId, Refusal, Reply, Request, RestorePoint, RestorePointId,
+    SourceId, Stored, Take,
 };
 use cluster::{ServerId, SlotId, Time};
 
@@ -62,7 +62,7 @@ pub struct Recorder {
     /// not refused in favour of another recorder.
     is_admitted: bool,
     pause_limit: PauseLimit,
-    last_moment_id: u64,
+    last_restore_point_id: u64,
     requests: Requests,
     /// The server that is asked to take restore points.
     taker: String,
@@ -107,7 +107,7 @@ impl Recorder {
             store: config.store.or_else(recorded_store),
             is_admitted: false,
             pause_limit: PauseLimit(PAUSE_USUAL),
-            last_moment_id: random,
+            last_restore_point_id: random,
             requests: Requests::new(config.timeout),
             taker: config.servers.first().cloned().unwrap_or_default(),
             list_at: Time::default(),
@@ -140,7 +140,7 @@ impl Recorder {
             None
         });
         self.time_ms = self.catalog.increments().next_back().map_or(0, FileName::time_ms);
-        self.restorable_at_ms = self.catalog.newest_moments().last().map(|it| it.time_ms());
+        self.restorable_at_ms = self.catalog.newest_restore_points().last().map(|it| it.time_ms());
         self.is_admitted = true;
         Ok(())
     }
@@ -206,8 +206,8 @@ impl Recorder {
 
     fn begin_round(&mut self) {
         self.round_at = self.requests.now + self.config.every;
-        self.last_moment_id = self.last_moment_id.wrapping_add(1);
-        let id = MomentId(self.last_moment_id);
+        self.last_restore_point_id = self.last_restore_point_id.wrapping_add(1);
+        let id = RestorePointId(self.last_restore_point_id);
         let take = Take { id, recorder: Some(self.id), pause_max_ms: millis(self.pause_limit.0) };
         let taker = self.taker.clone();
         self.requests.ask_at(taker, Purpose::Take, Request::Take(take), self.config.timeout);
@@ -233,7 +233,9 @@ impl Recorder {
 
     fn take_answer(&mut self, open: Open, answer: Result<Reply, String>, folder: &mut dyn Folder) {
         let Open { purpose, server, .. } = open;
-        let is_foreign = |moment: &Moment| self.store.is_some_and(|it| it != moment.source.store);
+        let is_foreign = |restore_point: &RestorePoint| {
+            self.store.is_some_and(|it| it != restore_point.source.store)
+        };
         let increment = self.increment.as_mut().map(|(increment, _)| increment);
         let written = match (purpose, answer, increment, &mut self.base) {
             (Purpose::Stored, ..) => Ok(()),
@@ -244,13 +246,17 @@ impl Recorder {
             {
                 return self.end_chain(Trouble::ChainEnded(end), folder);
             }
-            (Purpose::Take, Ok(Reply::Moment(moment)), ..) if is_foreign(&moment) => {
-                let store = moment.source.store;
+            (Purpose::Take, Ok(Reply::RestorePoint(restore_point)), ..)
+                if is_foreign(&restore_point) =>
+            {
+                let store = restore_point.source.store;
                 self.requests.complain(Trouble::OtherStore { server, store });
                 self.change_taker();
                 return self.retry_soon();
             }
-            (Purpose::Take, Ok(Reply::Moment(moment)), ..) => self.take_moment(&moment, folder),
+            (Purpose::Take, Ok(Reply::RestorePoint(restore_point)), ..) => {
+                self.take_restore_point(&restore_point, folder)
+            }
             (Purpose::Increment(id), Ok(Reply::Page(page)), Some(increment), _) => increment
                 .take_page(id, page, &mut self.requests)
                 .and_then(|()| increment.writer.write(folder)),
@@ -300,72 +306,82 @@ impl Recorder {
     }
 
     /// Begins to read a restore point's increment, unless no file is needed.
-    fn take_moment(&mut self, moment: &Moment, folder: &mut dyn Folder) -> io::Result<()> {
+    fn take_restore_point(
+        &mut self,
+        restore_point: &RestorePoint,
+        folder: &mut dyn Folder,
+    ) -> io::Result<()> {
         if !self.is_admitted {
             self.resume(folder)?;
         }
-        self.note_moment(moment);
+        self.note_restore_point(restore_point);
         self.list_if_due(folder)?;
         if self.chain.as_ref().is_some_and(|chain| chain.head.chain < self.chain_min) {
             self.end_chain(Trouble::LaterChainAtRemote, folder);
         }
-        let source = source_name(moment.source);
+        let source = source_name(restore_point.source);
         let mut positions = self.chain.as_ref().map(|it| it.positions.clone()).unwrap_or_default();
         let changes = match &self.chain {
             Some(chain) if chain.head.source != source => Err(ChainEnd::OtherSource),
-            Some(_) => Changes::find(moment, &mut positions),
+            Some(_) => Changes::find(restore_point, &mut positions),
             None => Ok(Changes::default()),
         };
         let changes = changes.unwrap_or_else(|end| {
             self.end_chain(Trouble::ChainEnded(end), folder);
             Changes::default()
         });
-        if changes.is_empty() && !self.needs_file(moment) {
-            self.end_round(moment.is_exact(), folder);
+        if changes.is_empty() && !self.needs_file(restore_point) {
+            self.end_round(restore_point.is_exact(), folder);
             return Ok(());
         }
         if self.chain.is_none() {
-            positions = moment.slots.iter().map(|point| point.position()).collect();
+            positions = restore_point.slots.iter().map(|point| point.position()).collect();
         }
-        let head = Head { level: moment.level, forms: moment.forms, ..self.next_head() };
+        let head = Head {
+            level: restore_point.level,
+            placements: restore_point.placements,
+            ..self.next_head()
+        };
         let writer = FileWriter::new(Draft::Increment, &head)?;
-        let mut increment = Increment::new(writer, positions, changes, self.read(Some(moment.id)));
-        increment.begin(moment, &mut self.requests);
+        let mut increment =
+            Increment::new(writer, positions, changes, self.read(Some(restore_point.id)));
+        increment.begin(restore_point, &mut self.requests);
         self.increment = Some((increment, head));
         Ok(())
     }
 
-    fn note_moment(&mut self, moment: &Moment) {
-        self.requests.learn_servers(moment, &self.taker);
-        self.primaries.extend(moment.slots.iter().map(|point| (point.slot, point.primary)));
+    fn note_restore_point(&mut self, restore_point: &RestorePoint) {
+        self.requests.learn_servers(restore_point, &self.taker);
+        self.primaries.extend(restore_point.slots.iter().map(|point| (point.slot, point.primary)));
         if self.source == SourceId::default() {
-            self.requests.tell(Notice::Store(moment.source.store));
+            self.requests.tell(Notice::Store(restore_point.source.store));
         }
-        self.source = moment.source;
-        self.store = Some(moment.source.store);
-        self.pause_limit.follow(moment);
-        self.time_ms = match self.time_ms.checked_sub(moment.at_ms) {
+        self.source = restore_point.source;
+        self.store = Some(restore_point.source.store);
+        self.pause_limit.follow(restore_point);
+        self.time_ms = match self.time_ms.checked_sub(restore_point.at_ms) {
             Some(..CLOCK_STEP_MS) => self.time_ms + 1,
-            _ => moment.at_ms,
+            _ => restore_point.at_ms,
         };
         // Slots are missing. The server that was asked may itself be cut off, so ask another next
         // time.
-        if moment.slots.len() < usize::from(moment.slot_count) {
+        if restore_point.slots.len() < usize::from(restore_point.slot_count) {
             self.change_taker();
         }
     }
 
     /// Returns whether a restore point without changes still needs a file.
-    fn needs_file(&self, moment: &Moment) -> bool {
+    fn needs_file(&self, restore_point: &RestorePoint) -> bool {
         let Some(chain) = &self.chain else {
-            return moment.slots.len() == usize::from(moment.slot_count);
+            return restore_point.slots.len() == usize::from(restore_point.slot_count);
         };
-        let Some(base) = self.catalog.newest_base().filter(|_| moment.is_exact()) else {
+        let Some(base) = self.catalog.newest_base().filter(|_| restore_point.is_exact()) else {
             return false;
         };
-        let is_recent = matches!(chain.last.name.kind, Kind::Moment { time_ms }
+        let is_recent = matches!(chain.last.name.kind, Kind::RestorePoint { time_ms }
             if self.time_ms.abs_diff(time_ms) < millis(self.config.idle_every));
-        let is_same = (chain.head.forms, chain.head.left_out) == (moment.forms, self.left_out);
+        let is_same = (chain.head.placements, chain.head.left_out)
+            == (restore_point.placements, self.left_out);
         !is_recent || !is_same || chain.is_awaited_by(base)
     }
 
@@ -395,9 +411,15 @@ impl Recorder {
     }
 
     /// Returns the template for page requests, without ranges.
-    fn read(&self, moment: Option<MomentId>) -> Read {
+    fn read(&self, restore_point: Option<RestorePointId>) -> Read {
         let len_max = self.config.page_len_max;
-        Read { source: self.source, moment, left_out: self.left_out, len_max, ranges: Vec::new() }
+        Read {
+            source: self.source,
+            restore_point,
+            left_out: self.left_out,
+            len_max,
+            ranges: Vec::new(),
+        }
     }
 
     /// Finishes the increment that has been read, if there is one, and gives it its final name.
@@ -405,13 +427,14 @@ impl Recorder {
         let Some((mut increment, mut head)) = self.increment.take() else { return };
         let Head { chain, number, .. } = head;
         let time_ms = self.time_ms;
-        let mut name = FileName { chain, number, kind: Kind::Moment { time_ms } };
-        let lacks_keys = self.chain.as_ref().is_some_and(|it| it.spoils_next_moment(head.left_out));
+        let mut name = FileName { chain, number, kind: Kind::RestorePoint { time_ms } };
+        let lacks_keys =
+            self.chain.as_ref().is_some_and(|it| it.spoils_next_restore_point(head.left_out));
         if lacks_keys {
             self.requests.complain(Trouble::FormerCache);
         }
         if lacks_keys || !increment.is_exact || !self.catalog.would_restore(name) {
-            name.kind = Kind::Void { time_ms };
+            name.kind = Kind::Incomplete { time_ms };
         }
         let last = match increment.writer.finish(name, &increment.positions, folder) {
             Ok(link) => link,
@@ -448,10 +471,10 @@ impl Recorder {
         let last = self.chain.as_ref().map(|chain| chain.last.name);
         let base = self.catalog.newest_base();
         if !is_exact {
-            self.requests.complain(Trouble::Void);
+            self.requests.complain(Trouble::Incomplete);
             self.retry_soon();
         } else if base.is_some()
-            && let Some(FileName { kind: Kind::Moment { time_ms }, .. }) = last
+            && let Some(FileName { kind: Kind::RestorePoint { time_ms }, .. }) = last
         {
             self.retry_after = self.config.retry_after;
             self.restorable_at_ms = Some(self.time_ms);

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use cluster::Time;
-use cluster::history::{Moment, PAUSE_MAX, PAUSE_USUAL};
+use cluster::history::{PAUSE_MAX, PAUSE_USUAL, RestorePoint};
 
 /// This many bases may begin at once, and this many more per `base_every_min`. So a few restarts
 /// cause no wait, and chains that keep ending cannot fill the disk.
@@ -20,11 +20,11 @@ pub(super) struct PauseLimit(pub(super) Duration);
 impl PauseLimit {
     /// Adapts the limit to the time that `moment` has taken. That time is two round trips, and a
     /// pause needs one. The limit at most doubles, so that one slow answer costs little.
-    pub(super) fn follow(&mut self, moment: &Moment) {
+    pub(super) fn follow(&mut self, restore_point: &RestorePoint) {
         // Adapt only if all slots answered. A longer pause would not help with a server that does
         // not answer, and it stops all writes.
-        if moment.slots.len() == usize::from(moment.slot_count) {
-            let taken = Duration::from_micros(moment.pause_us);
+        if restore_point.slots.len() == usize::from(restore_point.slot_count) {
+            let taken = Duration::from_micros(restore_point.pause_us);
             self.0 = taken.clamp(PAUSE_USUAL, (self.0 * 2).min(PAUSE_MAX));
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cluster::history::{Moment, Request};
+use cluster::history::{Request, RestorePoint};
 use cluster::{ServerId, Time};
 
 use super::interface::{Action, Notice, Ticket, Trouble};
@@ -56,10 +56,10 @@ impl Requests {
     }
 
     /// Records the servers of a restore point that the server `asked` has taken.
-    pub(super) fn learn_servers(&mut self, moment: &Moment, asked: &str) {
-        self.addresses = moment.servers.iter().cloned().collect();
+    pub(super) fn learn_servers(&mut self, restore_point: &RestorePoint, asked: &str) {
+        self.addresses = restore_point.servers.iter().cloned().collect();
         // A standalone server does not know the address at which others reach it.
-        if moment.source.is_standalone() {
+        if restore_point.source.is_standalone() {
             self.addresses.values_mut().for_each(|address| asked.clone_into(address));
         }
     }

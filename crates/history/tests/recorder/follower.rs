@@ -248,7 +248,7 @@ impl Standby {
 }
 
 fn newest_ms(world: &World) -> u64 {
-    Catalog::read(&world.folder).unwrap().newest_moments().last().unwrap().time_ms()
+    Catalog::read(&world.folder).unwrap().newest_restore_points().last().unwrap().time_ms()
 }
 
 /// Follows a history while injecting faults into the source, the history and the follower. Returns
@@ -284,7 +284,7 @@ fn follow_through_faults(seed: u64) -> Vec<String> {
     }
 
     // Everything that has been fetched can be promoted without the history.
-    let fetched_ms = standby.follower.figures().fetched_ms;
+    let fetched_ms = standby.follower.metrics().fetched_ms;
     standby.is_reachable = false;
     if standby.finish(&world, None).ok() < fetched_ms {
         standby.violations.push(format!("R205: {:?} is before {fetched_ms:?}", standby.outcome));
@@ -431,7 +431,7 @@ fn a_promotion_that_may_lack_a_later_moment_is_refused_unless_the_loss_is_accept
     let mut world = World::new();
     let mut standby = Standby::new(1, Goal::Follow { delay: 5 * SECOND });
     standby.run(&mut world, 15);
-    let fetched_ms = standby.follower.figures().fetched_ms.unwrap();
+    let fetched_ms = standby.follower.metrics().fetched_ms.unwrap();
     world.run(2, busy);
 
     standby.is_reachable = false;
@@ -451,7 +451,7 @@ fn a_promotion_is_refused_if_the_last_file_that_the_news_name_is_missing_r209() 
     world.run(2, busy);
     let catalog = Catalog::read(&world.folder).unwrap();
     standby.old_news = Some(catalog.news());
-    let last = catalog.newest_moments().last().unwrap().increment;
+    let last = catalog.newest_restore_points().last().unwrap().increment;
     world.folder.files.remove(&last.to_string());
 
     let goal = Goal::Finish { at_ms: None, accepts_loss: false };

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use bitcask::reserved::CLEARING;
 use cluster::history::{
-    ChainEnd, Edit, Moment, MomentId, Name, Page, Read, Refusal, Reply, Request, SlotPage,
-    SlotPoint, SourceId, is_recorded,
+    ChainEnd, Edit, Name, Page, Read, Refusal, Reply, Request, RestorePoint, RestorePointId,
+    SlotPage, SlotPoint, SourceId, is_recorded,
 };
-use cluster::{Bytes, Epoch, Forms, Level, Lsn, Record, ServerId, SlotId, Time};
+use cluster::{Bytes, Epoch, Level, Lsn, Placements, Record, ServerId, SlotId, Time};
 use history::{
     Action, Audit, Config, Draft, Event, FileName, Folder as _, MemoryFolder, Notice, Recorder,
     Search, Ticket, Trouble, live_records,
@@ -148,7 +148,7 @@ impl World {
             Request::Take(_) if self.has_other_recorder => Reply::Refused(Refusal::OtherRecorder),
             Request::Take(take) => {
                 self.pause_max_ms = take.pause_max_ms;
-                Reply::Moment(self.take(take.id))
+                Reply::RestorePoint(self.take(take.id))
             }
             Request::Stored(store, stored) => {
                 assert_eq!(store, self.store);
@@ -167,7 +167,7 @@ impl World {
         }
     }
 
-    fn take(&mut self, id: MomentId) -> Moment {
+    fn take(&mut self, id: RestorePointId) -> RestorePoint {
         self.kept = self.table.clone();
         self.kept_vote = self.vote.clone();
         let votes = self.vote.iter().filter_map(|it| Some((it.key.clone(), it.value.clone()?)));
@@ -182,13 +182,13 @@ impl World {
             has_votes: self.vote.is_some(),
             is_exact: self.is_exact && self.round_trip_ms < self.pause_max_ms,
         };
-        Moment {
+        RestorePoint {
             id,
             source: SourceId { store: self.store, life: self.life },
             level: Level::OWN,
             at_ms: self.time_ms(),
             pause_us: (self.round_trip_ms.min(self.pause_max_ms) + self.round_trip_ms) * 1000,
-            forms: Forms::default(),
+            placements: Placements::default(),
             slot_count: 2,
             slots: slots().map(point).collect(),
             committed: vec![Name { number: 1, run: 1 }],
@@ -199,14 +199,14 @@ impl World {
     /// Returns the first range's records: three for a base, and all for an increment.
     fn page(&self, read: &Read) -> Page {
         let range = read.ranges[0];
-        let is_kept = read.moment.is_some() && self.is_exact;
+        let is_kept = read.restore_point.is_some() && self.is_exact;
         let table = if is_kept { &self.kept } else { &self.table };
         let of_slot = table.iter().filter(|((slot, _), _)| *slot == range.slot).map(|(_, it)| it);
         let mut records: Vec<Record> =
             of_slot.filter(|it| range.above < it.lsn && it.lsn <= range.upto).cloned().collect();
         records.sort_by_key(|record| record.lsn);
         let mut upto = range.upto;
-        if read.moment.is_none() && records.len() > 3 {
+        if read.restore_point.is_none() && records.len() > 3 {
             records.truncate(3);
             upto = records[2].lsn;
         }
@@ -219,14 +219,19 @@ impl World {
     /// Checks each restore point from each of its bases, and returns the restore points' times.
     fn check(&self) -> Vec<u64> {
         let mut audit = Audit::begin(&self.folder).unwrap();
-        for moment in audit.catalog.moments() {
-            let records = live_records(&self.folder, &audit.plan(moment).unwrap()).unwrap();
+        for restore_point in audit.catalog.restore_points() {
+            let records = live_records(&self.folder, &audit.plan(restore_point).unwrap()).unwrap();
             let live: BTreeMap<_, _> =
                 records.into_values().map(|it| (it.key, it.value.unwrap())).collect();
-            assert_eq!(self.truth[&moment.time_ms()], live, "{moment:?}");
+            assert_eq!(self.truth[&restore_point.time_ms()], live, "{restore_point:?}");
         }
         assert_eq!(audit.faults(), []);
-        audit.catalog.newest_moments().iter().map(|moment| moment.time_ms()).collect()
+        audit
+            .catalog
+            .newest_restore_points()
+            .iter()
+            .map(|restore_point| restore_point.time_ms())
+            .collect()
     }
 
     /// Checks all restore points, and that the newest is recent.
@@ -390,7 +395,7 @@ fn a_restarted_source_ends_the_chain_and_the_time_between_the_chains_is_a_gap_r1
         (new.last_ms + 90_001, None),
     ] {
         match audit.search(Some(time_ms)) {
-            Search::Found(plan) => assert_eq!(Some(plan.moment.time_ms()), found_ms),
+            Search::Found(plan) => assert_eq!(Some(plan.restore_point.time_ms()), found_ms),
             other => assert!(matches!(other, Search::Outside) && found_ms.is_none(), "{other:?}"),
         }
     }
@@ -428,7 +433,7 @@ fn an_older_base_stands_in_for_a_damaged_one_r135() {
     let newest = world.names().into_iter().rfind(|name| name.is_base()).unwrap();
     world.folder.files.get_mut(&newest.to_string()).unwrap().pop();
     let mut audit = Audit::begin(&world.folder).unwrap();
-    assert!(matches!(audit.search(None), Search::Found(plan) if plan.moment.base < newest));
+    assert!(matches!(audit.search(None), Search::Found(plan) if plan.restore_point.base < newest));
     assert_eq!(audit.faults()[0].file, newest);
 }
 
@@ -440,7 +445,7 @@ fn a_lost_file_leads_to_a_new_base_and_a_damaged_last_one_to_a_new_chain_r135() 
     world.folder.delete(lost).unwrap();
     world.run(10, busy);
     let found = Audit::begin(&world.folder).unwrap().search(None);
-    assert!(matches!(found, Search::Found(plan) if plan.moment.base > lost));
+    assert!(matches!(found, Search::Found(plan) if plan.restore_point.base > lost));
     assert_eq!(world.chain_count(), 1);
 
     world.folder.files.last_entry().unwrap().get_mut().pop();
@@ -465,10 +470,10 @@ fn no_moment_counts_until_a_new_base_has_a_database_that_is_no_longer_left_out_r
         world.step(Event::LeaveOut(0b100));
         world.run(10, busy);
         let mut audit = Audit::begin(&world.folder).unwrap();
-        let mut moments = audit.catalog.newest_moments();
-        moments.retain(|it| it.time_ms() > changed_at_ms);
+        let mut restore_points = audit.catalog.newest_restore_points();
+        restore_points.retain(|it| it.time_ms() > changed_at_ms);
         let mut masks: Vec<u64> =
-            moments.iter().map(|it| audit.plan(*it).unwrap().left_out).collect();
+            restore_points.iter().map(|it| audit.plan(*it).unwrap().left_out).collect();
         masks.dedup();
         assert_eq!(masks, [0b100], "{key_count} keys");
         assert!(world.notices.contains(&Notice::Trouble(Trouble::FormerCache)));
@@ -549,7 +554,7 @@ fn a_clock_that_jumps_deletes_and_hides_no_moment_r134() {
         let wishes = times_ms.iter().map(|it| (*it, *it)).chain([(newest_ms + 1, newest_ms)]);
         for (wish_ms, time_ms) in wishes {
             match audit.search(Some(wish_ms)) {
-                Search::Found(plan) => assert_eq!(plan.moment.time_ms(), time_ms),
+                Search::Found(plan) => assert_eq!(plan.restore_point.time_ms(), time_ms),
                 Search::Doubtful(times_ms) if ahead_ms == -5_025 && wish_ms != time_ms => {
                     assert!(times_ms.contains(&time_ms));
                 }

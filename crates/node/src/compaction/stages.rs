@@ -34,11 +34,11 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 /// How long the wait for commit points or floors may make no progress. This outlasts a failover,
 /// and several of a recorder's restore points.
-const STANDSTILL_MAX: Duration = Duration::from_secs(60);
+const STALL_MAX: Duration = Duration::from_secs(60);
 
 /// How long the wait for the sweeper may make no progress. The sweeper deletes a collection of 30
 /// GB in this time.
-const SWEEP_STANDSTILL_MAX: Duration = Duration::from_mins(10);
+const SWEEP_STALL_MAX: Duration = Duration::from_mins(10);
 
 /// The longest wait for expiry. A stored reply expires in three minutes, unless a clock is wrong.
 const EXPIRY_WAIT_MAX: Duration = Duration::from_mins(10);
@@ -116,12 +116,8 @@ impl Compaction<'_> {
     }
 
     /// Polls `look`, which returns how much is left to wait for, until the result is zero or has
-    /// not fallen for `standstill_max`. Returns the last result.
-    fn wait(
-        &self,
-        standstill_max: Duration,
-        mut look: impl FnMut() -> Option<usize>,
-    ) -> Option<usize> {
+    /// not fallen for `stall_max`. Returns the last result.
+    fn wait(&self, stall_max: Duration, mut look: impl FnMut() -> Option<usize>) -> Option<usize> {
         let mut least_count = usize::MAX;
         let mut fallen_at = Instant::now();
         loop {
@@ -130,7 +126,7 @@ impl Compaction<'_> {
                 least_count = left_count;
                 fallen_at = Instant::now();
             }
-            if left_count == 0 || fallen_at.elapsed() >= standstill_max {
+            if left_count == 0 || fallen_at.elapsed() >= stall_max {
                 return Some(left_count);
             }
             self.pause(LOOK_EVERY)?;
@@ -147,7 +143,7 @@ impl Compaction<'_> {
         let mut waiting: Vec<_> = ring_slots(bitcask::SlotId::all().collect()).collect();
         let mut complete = Vec::new();
         let mut points = BTreeMap::new();
-        let left_count = self.wait(STANDSTILL_MAX, || {
+        let left_count = self.wait(STALL_MAX, || {
             waiting.retain(is_stored);
             for (slot, point) in peers::commit_points(node, token) {
                 points.entry(slot).or_insert(point);
@@ -183,7 +179,7 @@ impl Compaction<'_> {
             store.anchors(engine_slot(slot)).into_iter().map(move |id| (slot, PagesId(id)))
         };
         let mut waiting: Vec<_> = slots.iter().flat_map(anchors_of).collect();
-        let left_count = self.wait(SWEEP_STANDSTILL_MAX, || {
+        let left_count = self.wait(SWEEP_STALL_MAX, || {
             for some in std::mem::take(&mut waiting).chunks(ANCHOR_COUNT as usize) {
                 let is_garbage = |(slot, id): &&(SlotId, PagesId)| {
                     awaits_sweep(store, *slot, *id, self.begun_at_ms)
@@ -228,7 +224,7 @@ impl Compaction<'_> {
             Some((slot, store.newest_tombstone(slot, self.begun_at_ms)?))
         };
         let mut waiting: Vec<_> = slots.iter().filter_map(newest).collect();
-        let left_count = self.wait(STANDSTILL_MAX, || {
+        let left_count = self.wait(STALL_MAX, || {
             waiting.retain(|(slot, lsn)| !store.may_remove_tombstone(*slot, *lsn));
             if !waiting.is_empty() {
                 peers::hurry_floors(self.node);

@@ -12,7 +12,9 @@
 use bitcask::{ScanHash, SlotId, Store};
 use cluster::lines::Welcome;
 use hashring::{Ring, SLOT_COUNT};
-use record_names::{Form, Pinned, STORED_DATABASE_COUNT, database_and_form, pinned_slot, token_of};
+use record_names::{
+    Pinned, Placement, STORED_DATABASE_COUNT, database_and_placement, pinned_slot, token_of,
+};
 
 use super::standalone;
 use crate::storage::conversions::engine_slot;
@@ -51,20 +53,21 @@ impl Layout {
         let ring = Ring::new(layout.slot_count);
         for database in 0..STORED_DATABASE_COUNT {
             let own_slot = engine_slot(ring.slot_of(pinned_slot(database).first_token()));
-            let has_pinned_key = has_key(store, own_slot, database, Form::Pinned);
+            let has_pinned_key = has_key(store, own_slot, database, Placement::Pinned);
             if !has_pinned_key && !noted.has(database) {
                 continue;
             }
             // Look for a spread key. The pinned keys' slot comes last, because it may take a scan
             // of all those keys.
             let others = SlotId::all().filter(|slot| *slot != own_slot);
-            let has_spread_key =
-                others.chain([own_slot]).any(|slot| has_key(store, slot, database, Form::Spread));
+            let has_spread_key = others
+                .chain([own_slot])
+                .any(|slot| has_key(store, slot, database, Placement::Spread));
             if has_pinned_key && has_spread_key {
-                layout.mixed = layout.mixed.with(database, Form::Pinned);
+                layout.mixed = layout.mixed.with(database, Placement::Pinned);
             }
             if !has_spread_key || (has_pinned_key && !unpinned.contains(&database)) {
-                layout.pinned = layout.pinned.with(database, Form::Pinned);
+                layout.pinned = layout.pinned.with(database, Placement::Pinned);
             }
         }
         layout
@@ -78,9 +81,9 @@ impl Layout {
     /// Warns of the keys that the server does not serve.
     pub fn log(self) {
         for database in self.mixed.iter() {
-            let (served, change) = match self.pinned.form_of(database) {
-                Form::Pinned => ("pinned", "with"),
-                Form::Spread => ("spread", "without"),
+            let (served, change) = match self.pinned.placement_of(database) {
+                Placement::Pinned => ("pinned", "with"),
+                Placement::Spread => ("spread", "without"),
             };
             log::warn!(
                 "database {database} has both pinned and spread keys in this folder: only the {served} ones are read, exported and backed up. For the others, start {change} --unpin {database}"
@@ -114,8 +117,8 @@ fn fits(store: &Store, ring: &Ring) -> bool {
 
 /// Returns whether a slot holds a key of `database` with the placement `form`. Pending records are
 /// included, because the server commits them at its start.
-fn has_key(store: &Store, slot: SlotId, database: u8, form: Form) -> bool {
-    let is_wanted = |name: &[u8]| database_and_form(name) == Some((database, form));
+fn has_key(store: &Store, slot: SlotId, database: u8, placement: Placement) -> bool {
+    let is_wanted = |name: &[u8]| database_and_placement(name) == Some((database, placement));
     let mut next = Some(ScanHash::FIRST);
     while let Some(from) = next {
         let names;

@@ -9,7 +9,7 @@
 use std::path::Path;
 use std::{fs, io};
 
-use cluster::Forms;
+use cluster::Placements;
 use serde::{Deserialize, Serialize};
 
 /// The subfolder that holds all files until the data folder is promoted.
@@ -28,7 +28,8 @@ pub struct Promotion {
     pub time_ms: u64,
     /// The placement of each database. It is stored here because an empty database has no key to
     /// show that it is pinned.
-    pub forms: Forms,
+    #[serde(rename = "forms")]
+    pub placements: Placements,
     /// Whether the old site was closed to its clients, so that the restore point contains all
     /// writes.
     pub was_closed: bool,

@@ -14,7 +14,7 @@ use std::time::Duration;
 use bitcask::{Lsn, Store};
 use cluster::coordinator::{Action, ConnectionId, Coordinator, Event, Settings};
 use cluster::lines::Welcome;
-use cluster::{Config, Epoch, Forms, FromEcs, Level, Time, ToEcs};
+use cluster::{Config, Epoch, FromEcs, Level, Placements, Time, ToEcs};
 use record_names::Pinned;
 
 pub use super::layout::Layout;
@@ -50,7 +50,7 @@ impl StandaloneEcs {
         self.machine.step(now, Event::Received(ME, message), &mut self.actions);
         let pinned = self.pinned;
         self.actions.drain(..).filter_map(move |action| match action {
-            Action::Send(_, message) => Some(with_forms(message, pinned)),
+            Action::Send(_, message) => Some(with_placements(message, pinned)),
             Action::Log(_) | Action::Close(_) | Action::Answer(..) | Action::Note(_) => None,
         })
     }
@@ -58,11 +58,11 @@ impl StandaloneEcs {
 
 /// Marks the folder's pinned databases in the server's first map. The coordinator cannot do that,
 /// because it pins only empty databases.
-fn with_forms(mut message: FromEcs, pinned: Pinned) -> FromEcs {
+fn with_placements(mut message: FromEcs, pinned: Pinned) -> FromEcs {
     if let FromEcs::Registered { delta, .. } = &mut message
         && pinned != Pinned::NONE
     {
-        delta.forms = Some((delta.to, Forms { pinned, closed: None, change_count: 1 }));
+        delta.placements = Some((delta.to, Placements { pinned, closed: None, change_count: 1 }));
     }
     message
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use cluster::ServerId;
 use cluster::leader_search::OPENING_MAX;
 use cluster::lines::{
-    FROM_ECS_LEN_MAX, Fault, GroupOpening, LineError, NO_CLUSTER, Secret, Welcome, read_welcome,
+    FROM_ECS_LEN_MAX, Fault, GroupHandshake, LineError, NO_CLUSTER, Secret, Welcome, read_welcome,
 };
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use net::{Next, Peer, Refusal, Replies};
@@ -36,7 +36,7 @@ pub(crate) fn dial(
 
 /// Sends the handshake.
 pub(crate) fn send_opening(to: &net::Sender, from: ServerId, secret: Option<Secret>) {
-    to.queue(|line| GroupOpening::Follow { from, secret }.write(line));
+    to.queue(|line| GroupHandshake::Follow { from, secret }.write(line));
     to.flush();
 }
 

@@ -91,7 +91,7 @@ fn choose(
     base_rate: u64,
 ) -> Result<Prepared, ChainEnd> {
     let len_max = usize::try_from(read.len_max).unwrap_or(usize::MAX).clamp(1, PAGE_LEN_MAX);
-    let moment = read.moment.map(|id| id.0);
+    let moment = read.restore_point.map(|id| id.0);
     let mut slots = Vec::new();
     let mut len = 0;
     for &range in &read.ranges {
@@ -152,9 +152,10 @@ fn read_slot(store: &Store, range: Range, chosen: &[Chosen], left_out: u64) -> O
 fn read_votes(store: &Store, settle: &Settle) -> Reply {
     let mut all = Vec::new();
     for &slot in &settle.slots {
-        let read = |key: &[u8]| store.internal_value_at(settle.moment.0, engine_slot(slot), key);
+        let read =
+            |key: &[u8]| store.internal_value_at(settle.restore_point.0, engine_slot(slot), key);
         let Ok(edits) = settled_edits(&settle.committed, read) else {
-            return Reply::Refused(Refusal::Void);
+            return Reply::Refused(Refusal::Incomplete);
         };
         let recorded = edits.into_iter().filter(|edit| is_recorded(&edit.key, settle.left_out));
         all.extend(recorded.map(|edit| (slot, edit)));

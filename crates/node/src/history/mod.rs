@@ -7,7 +7,7 @@
 //! |---|---|
 //! | this one | gives each request to its state machine |
 //! | `jobs` | reads pages and votes from the storage engine |
-//! | `moments` | runs the state machine that takes a restore point |
+//! | `restore_points` | runs the state machine that takes a restore point |
 //!
 //! **Owns** nothing that outlasts a request.
 //!
@@ -15,7 +15,7 @@
 //! `storage/` for its conversions.
 
 pub(crate) mod jobs;
-mod moments;
+mod restore_points;
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ impl Node {
     /// Executes the part of a request that takes locks. `finish_history` then reads the records.
     pub fn prepare_history(self: &Arc<Self>, request: Request) -> Prepared {
         if let Request::Take(take) = request {
-            return self.take_moment(take).into();
+            return self.take_restore_point(take).into();
         }
         match self.answer_history(request) {
             Answer::Now(reply) => reply.into(),

@@ -166,7 +166,7 @@ impl Node {
             let server_count = self.map().servers().count();
             let has_sole_copies = server_count == 1 || self.welcome.replica_count == 1;
             self.host.has_sole_copies.store(has_sole_copies, Ordering::Relaxed);
-            self.report_forms();
+            self.report_placements();
         }
         if let Some(obstacle) = effects.leave_obstacle {
             self.report_end(End::Staying(obstacle));

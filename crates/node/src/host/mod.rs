@@ -24,12 +24,12 @@
 mod accept_watch;
 mod effects;
 mod file_changes;
-mod form_watch;
 mod inbox;
 pub(crate) mod lifecycle;
 mod lock;
 pub(crate) mod machine;
 mod open_operations;
+mod placement_watch;
 pub(crate) mod start;
 mod stepping;
 mod submit;
@@ -44,10 +44,10 @@ use arc_swap::ArcSwap;
 use cluster::{Map, PageTicket};
 use crossbeam_channel::Sender;
 
-use crate::host::form_watch::FormWatch;
 use crate::host::inbox::Inbox;
 use crate::host::lifecycle::End;
 use crate::host::machine::Core;
+use crate::host::placement_watch::PlacementWatch;
 use crate::host::turns::Turns;
 use crate::node::Node;
 
@@ -67,7 +67,7 @@ pub(crate) struct Host {
     /// Whether no other server holds copies of this server's slots.
     has_sole_copies: AtomicBool,
     /// The callback for changes of a database's placement.
-    form_watch: Mutex<Option<FormWatch>>,
+    placement_watch: Mutex<Option<PlacementWatch>>,
     /// Whether writes waited for flow-control credit at the last tick.
     is_throttled: AtomicBool,
     /// Whether a peer's disk was full at the last tick.
@@ -90,7 +90,7 @@ impl Host {
             core: Mutex::new(core),
             inbox,
             has_sole_copies: AtomicBool::new(false),
-            form_watch: Mutex::default(),
+            placement_watch: Mutex::default(),
             is_throttled: AtomicBool::new(false),
             has_full_peer: AtomicBool::new(false),
             well_at: AtomicU64::new(0),

@@ -1,6 +1,6 @@
 //! This crate's part of the reply to `info`.
 
-use cluster::ways::Exit;
+use cluster::execution_paths::Exit;
 use cluster::{Map, Standing};
 
 use crate::host::machine::Core;

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use cluster::ServerId;
-use cluster::lines::{GroupOpening, Opening, read_opening};
+use cluster::lines::{GroupHandshake, PeerHandshake, read_opening};
 use net::{Next, Replies};
 
 use crate::node::Node;
@@ -60,7 +60,7 @@ enum Admission {
     Client,
     Peer {
         from: ServerId,
-        handshake: Opening,
+        handshake: PeerHandshake,
     },
     /// A server that is refused for this reason.
     Refused(String),
@@ -97,15 +97,17 @@ impl Node {
         replies.limit_stranger(false);
         replies.mark_privileged();
         Accepted::Peer(Box::new(PeerConnection(match handshake {
-            Opening::Peer { .. } => {
+            PeerHandshake::Peer { .. } => {
                 Kind::Records(PeerSession::new(Arc::clone(self), from, None, replies))
             }
-            Opening::Gossip { .. } => Kind::Gossip(GossipSession::accepted(self, from, replies)),
-            Opening::Heartbeats { .. } => {
+            PeerHandshake::Gossip { .. } => {
+                Kind::Gossip(GossipSession::accepted(self, from, replies))
+            }
+            PeerHandshake::Heartbeats { .. } => {
                 Kind::Heartbeats(HeartbeatSession::accepted(self, from, replies))
             }
-            Opening::Steps { .. } => Kind::Steps(StepSession::accepted(self, from, replies)),
-            Opening::Redis { .. } => return Accepted::Forwarder(from),
+            PeerHandshake::Steps { .. } => Kind::Steps(StepSession::accepted(self, from, replies)),
+            PeerHandshake::Redis { .. } => return Accepted::Forwarder(from),
         })))
     }
 
@@ -116,7 +118,7 @@ impl Node {
             return Admission::Client;
         }
         let line = line.strip_suffix(b"\n").unwrap_or(line);
-        if GroupOpening::read(line).is_some_and(|opening| opening.is_ok()) {
+        if GroupHandshake::read(line).is_some_and(|opening| opening.is_ok()) {
             return Admission::Refused("this is no ECS but a server".into());
         }
         let handshake = match read_opening(line) {
@@ -124,11 +126,11 @@ impl Node {
             Some(Err(error)) => return Admission::Refused(error.to_string()),
             Some(Ok(handshake)) => handshake,
         };
-        let (Opening::Peer { from, to, secret }
-        | Opening::Gossip { from, to, secret }
-        | Opening::Heartbeats { from, to, secret }
-        | Opening::Steps { from, to, secret }
-        | Opening::Redis { from, to, secret }) = &handshake;
+        let (PeerHandshake::Peer { from, to, secret }
+        | PeerHandshake::Gossip { from, to, secret }
+        | PeerHandshake::Heartbeats { from, to, secret }
+        | PeerHandshake::Steps { from, to, secret }
+        | PeerHandshake::Redis { from, to, secret }) = &handshake;
         if *to != self.id {
             return Admission::Refused("another server listens here now".into());
         }

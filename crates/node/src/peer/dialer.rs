@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::lines::{Opening, message_len_max, write_opening, write_refusal};
+use cluster::lines::{PeerHandshake, message_len_max, write_opening, write_refusal};
 use cluster::{Event, Link, ServerId};
 use net::{Peer, Refusal, Replies};
 
@@ -173,16 +173,16 @@ struct Dialer<C, F> {
 }
 
 impl<C, F: Fn(&Arc<Node>, DialFailure)> Dialer<C, F> {
-    fn first_line(&self) -> Opening {
+    fn first_line(&self) -> PeerHandshake {
         let from = self.node.id;
         let to = self.target.to;
         let secret = self.node.secret.clone();
         match self.target.purpose {
-            Purpose::Replication => Opening::Peer { from, to, secret },
-            Purpose::Heartbeats => Opening::Heartbeats { from, to, secret },
-            Purpose::Gossip => Opening::Gossip { from, to, secret },
-            Purpose::Requests => Opening::Redis { from, to, secret },
-            Purpose::Steps => Opening::Steps { from, to, secret },
+            Purpose::Replication => PeerHandshake::Peer { from, to, secret },
+            Purpose::Heartbeats => PeerHandshake::Heartbeats { from, to, secret },
+            Purpose::Gossip => PeerHandshake::Gossip { from, to, secret },
+            Purpose::Requests => PeerHandshake::Redis { from, to, secret },
+            Purpose::Steps => PeerHandshake::Steps { from, to, secret },
         }
     }
 

@@ -7,7 +7,7 @@
 //! opened there:  that line ─▶ own terms ─▶ the peer's terms ─▶ heartbeats
 //! ```
 //!
-//! `Terms` is the message that serves as a connection's handshake.
+//! `HeartbeatHandshake` is the message that serves as a connection's handshake.
 //!
 //! The thread that sends heartbeats is also a watchdog: it ends the process if the state machine's
 //! lock is never released.
@@ -18,7 +18,7 @@ use std::thread;
 use std::time::Duration;
 
 use cluster::lines::{Reader, message_len_max, write_message};
-use cluster::{Event, Heartbeats, Link, Message, ServerId, Session, Terms};
+use cluster::{Event, HeartbeatHandshake, Heartbeats, Link, Message, ServerId, Session};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use net::{Next, Replies};
 
@@ -38,7 +38,7 @@ const LAST_LINE_MAX: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct HeartbeatState {
     /// The handshake that this server sends on each connection.
-    terms: Terms,
+    terms: HeartbeatHandshake,
     /// The time between two heartbeats.
     interval: Duration,
     state: Mutex<State>,
@@ -59,7 +59,7 @@ struct State {
 impl HeartbeatState {
     /// Returns the state without connections, and the channel that tells the ticker of lease
     /// renewals.
-    pub(crate) fn new(terms: Terms, interval: Duration) -> (Self, Receiver<()>) {
+    pub(crate) fn new(terms: HeartbeatHandshake, interval: Duration) -> (Self, Receiver<()>) {
         let (ticker, wakeups) = bounded(1);
         let heartbeats = Heartbeats::new(interval);
         let senders = BTreeMap::new();
@@ -182,9 +182,9 @@ impl HeartbeatSession {
         state.accepted_count += 1;
         let link = Link::In(from, Session { number: state.accepted_count, ..Session::default() });
         drop(state);
-        replies
-            .sender()
-            .queue(|line| write_message(line, &Message::Terms(node.peers.heartbeats.terms)));
+        replies.sender().queue(|line| {
+            write_message(line, &Message::HeartbeatHandshake(node.peers.heartbeats.terms))
+        });
         Self::new(node, link, replies)
     }
 
@@ -195,7 +195,9 @@ impl HeartbeatSession {
                 continue;
             }
             match self.reader.read(line.strip_suffix(b"\n").unwrap_or(line)) {
-                Ok(Some(Message::Terms(terms))) if !self.has_handshake => self.begin(terms),
+                Ok(Some(Message::HeartbeatHandshake(terms))) if !self.has_handshake => {
+                    self.begin(terms)
+                }
                 Ok(Some(message @ (Message::Heartbeat(_) | Message::Beacon(_)))) => {
                     let is_lease_renewal = matches!(message, Message::Beacon(_));
                     self.node.peers.heartbeats.lock().heartbeats.receive(
@@ -219,12 +221,12 @@ impl HeartbeatSession {
     }
 
     /// Starts sending heartbeats, now that the peer's handshake has arrived.
-    fn begin(&mut self, terms: Terms) {
+    fn begin(&mut self, terms: HeartbeatHandshake) {
         self.has_handshake = true;
         let (shared, link) = (&self.node.peers.heartbeats, self.link);
         let mut state = shared.lock();
         if let Link::Out(..) = link {
-            state.queue(link, &Message::Terms(shared.terms));
+            state.queue(link, &Message::HeartbeatHandshake(shared.terms));
             shared.wake_ticker();
         }
         if let Some(first) = state.heartbeats.open(clock::now(), link, terms, self.node.vitals()) {

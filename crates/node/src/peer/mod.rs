@@ -10,7 +10,7 @@
 //! | `forwarding` | carries clients' requests to their primaries; a front end serves its other end |
 //! | `step_link` | carries the steps of transactions |
 //! | `fence` | stamps both, and shuts out a server that has missed a change of the applications |
-//! | `moment_links` | pause and release the primaries, to take all commit points at one instant |
+//! | `restore_point_links` | pause and release the primaries, to take all commit points at one instant |
 //! | `broadcast`, `audience` | carry messages and hints to all servers |
 //! | `moved` | finds a server whose IP address has changed |
 //! | `unreachable` | logs which servers cannot be reached |
@@ -29,9 +29,9 @@ pub(crate) mod fence;
 pub(crate) mod forwarding;
 pub(crate) mod gossip;
 pub(crate) mod heartbeats;
-pub(crate) mod moment_links;
 mod moved;
 pub(crate) mod replication;
+pub(crate) mod restore_point_links;
 pub(crate) mod step_link;
 pub(crate) mod unreachable;
 

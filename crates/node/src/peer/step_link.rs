@@ -34,9 +34,9 @@ const FRAMING_LEN_MAX: usize = 16;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct StepTag(u64);
 
-/// The tag of the requests that take a restore point (`moment_links.rs`). The counter of ordinary
-/// tags never reaches this value.
-pub(super) const MOMENT_TAG: StepTag = StepTag(u64::MAX);
+/// The tag of the requests that take a restore point (`restore_point_links.rs`). The counter of
+/// ordinary tags never reaches this value.
+pub(super) const RESTORE_POINT_TAG: StepTag = StepTag(u64::MAX);
 
 /// The tag of a [stamp](super::fence).
 const STAMP_TAG: StepTag = StepTag(u64::MAX - 1);
@@ -99,9 +99,9 @@ impl StepSession {
 
     /// Executes `frame` and returns `true` if it is a request that belongs to taking a restore
     /// point.
-    fn answer_moment(&self, frame: &[u8]) -> bool {
+    fn answer_restore_point(&self, frame: &[u8]) -> bool {
         let Some(mut bytes) = frame.splitn(2, |byte| *byte == b'\n').nth(1) else { return false };
-        if u64::take(&mut bytes) != Some(MOMENT_TAG.0) {
+        if u64::take(&mut bytes) != Some(RESTORE_POINT_TAG.0) {
             return false;
         }
         let Some(request) = Wire::take(&mut bytes) else { return false };
@@ -147,7 +147,7 @@ impl net::Session for StepSession {
                 Ok(Some((_, len))) => input.split_off(..len),
                 Err(_) => None,
             };
-            if request.is_some_and(|frame| self.answer_moment(frame)) {
+            if request.is_some_and(|frame| self.answer_restore_point(frame)) {
                 continue;
             }
             if let Some((STAMP_TAG, stamp)) = request.and_then(read_frame::<Stamp>) {

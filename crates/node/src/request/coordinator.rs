@@ -1,5 +1,5 @@
-//! Coordinates the [batches](cluster::ways::batch) of this server's clients. A batch runs
-//! requests as one transaction at the client's server, so they can use keys of any slot.
+//! Coordinates the [batches](cluster::execution_paths::batch) of this server's clients. A batch
+//! runs requests as one transaction at the client's server, so they can use keys of any slot.
 //!
 //! A connection's thread drives the batch's state machine: it sends the transaction's steps to the
 //! primaries (`steps.rs`), waits for their replies, and runs the requests. When a run needs a
@@ -13,11 +13,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use cluster::execution_paths::CallHistory;
+use cluster::execution_paths::batch::{Batch, ConnectionMembers, GroupId, Shared};
 use cluster::txn::{
     Answer, CopyCheck, Need, Plan, Read, RunHost, Supply, TxnAction, TxnEvent, TxnView,
 };
-use cluster::ways::CallHistory;
-use cluster::ways::batch::{Batch, ConnectionMembers, GroupId, Shared};
 use cluster::{SlotId, Time, TransactionCounts, router};
 use net::LARGE_REPLY_LEN;
 

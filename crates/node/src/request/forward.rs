@@ -11,7 +11,7 @@ use cluster::{Durability, Map, ServerId};
 
 use crate::node::Node;
 use crate::peer::forwarding::{Lane, Route};
-use crate::request::front_end::{AnyWay, Attempt, Tries};
+use crate::request::front_end::{AnyPath, Attempt, Tries};
 use crate::request::outcomes::ReplyTo;
 
 /// Writes to one server count as large from this many bytes on, as they do in flow control.
@@ -19,7 +19,7 @@ const LARGE_WRITES_LEN: usize = 64 << 10;
 
 impl Node {
     /// Sends one connection's tries to their primary in one write, without waiting.
-    pub(super) fn forward_tries<R: AnyWay>(
+    pub(super) fn forward_tries<R: AnyPath>(
         self: &Arc<Self>,
         to: ServerId,
         map: &Map,

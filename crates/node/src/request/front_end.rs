@@ -5,18 +5,18 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::execution_paths::Budget;
+use cluster::execution_paths::batch::{BatchMember, BatchTime};
+use cluster::execution_paths::read::Unanswered;
 use cluster::router::{Grouping, Route};
 use cluster::txn::Plan;
-use cluster::ways::Budget;
-use cluster::ways::batch::{BatchMember, BatchTime};
-use cluster::ways::read::Unanswered;
 use cluster::{Durability, Records, Reply, Write, router};
 use net::SMALL_REPLY_LEN;
 
 use crate::node::Node;
 use crate::request::operations::Task;
 use crate::request::outcomes::{OperationOutcome, Outcomes};
-pub use crate::request::quota::Quota;
+pub use crate::request::quota::RoundQuota;
 use crate::request::server::ServerView;
 
 /// How a request is tried.
@@ -33,7 +33,7 @@ pub struct Attempt {
     /// Whether this is the first of the tries that a connection sends to this server together.
     pub is_first: bool,
     /// The memory that the reply may take.
-    pub quota: Quota,
+    pub quota: RoundQuota,
 }
 
 /// The script settings of a request that runs alone in its batch.
@@ -132,7 +132,7 @@ pub trait RoutedRequest {
 
     /// Renames the request's keys if a database's placement, pinned or spread, has changed (R106).
     /// Returns whether the placement has changed, in which case the route may have changed too.
-    fn follow_forms(&mut self, _server: &impl ServerView) -> bool {
+    fn follow_placements(&mut self, _server: &impl ServerView) -> bool {
         false
     }
 }
@@ -182,9 +182,9 @@ pub trait BatchRequest {
 }
 
 /// A request that any server can execute on any path: as a read, a short write or a batch.
-pub trait AnyWay: LocalRequest + RoutedRequest + BatchRequest {}
+pub trait AnyPath: LocalRequest + RoutedRequest + BatchRequest {}
 
-impl<R: LocalRequest + RoutedRequest + BatchRequest> AnyWay for R {}
+impl<R: LocalRequest + RoutedRequest + BatchRequest> AnyPath for R {}
 
 /// The tries of a round that go to one server, in the client's order.
 pub struct Tries<'t, R> {
@@ -194,7 +194,7 @@ pub struct Tries<'t, R> {
     pub outcomes: &'t Arc<Outcomes>,
     pub(super) first_index: usize,
     pub(super) requests: &'t [R],
-    pub(super) quota: Quota,
+    pub(super) quota: RoundQuota,
 }
 
 impl<'t, R> Tries<'t, R> {
@@ -210,7 +210,10 @@ impl<'t, R> Tries<'t, R> {
                 // A small reply that was only postponed to this round has no claim.
                 may_be_large: claimed_len >= SMALL_REPLY_LEN,
                 is_first: position == 0,
-                quota: Quota { share_len: quota.share_len.saturating_add(claimed_len), ..quota },
+                quota: RoundQuota {
+                    share_len: quota.share_len.saturating_add(claimed_len),
+                    ..quota
+                },
             };
             let Some(request) = requests.get(id.index) else { unreachable!("it was submitted") };
             (first_index + position, request, attempt)

@@ -1,6 +1,7 @@
-//! Runs [groups](cluster::ways::batch) for this server's clients: requests that wait for the
-//! same keys, and commit as one transaction. The first connection of a group leads it. Its thread
-//! coordinates the transaction and runs all members, while the other connections' threads wait.
+//! Runs [groups](cluster::execution_paths::batch) for this server's clients: requests that wait for
+//! the same keys, and commit as one transaction. The first connection of a group leads it. Its
+//! thread coordinates the transaction and runs all members, while the other connections' threads
+//! wait.
 //!
 //! The reads of one connection run in the same way when they form a snapshot, but no other
 //! connection joins them.
@@ -9,15 +10,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cluster::Reply;
+use cluster::execution_paths::batch::{
+    Batch, ConnectionMembers, Footprint, Group, GroupId, Lead, Registry,
+};
+use cluster::execution_paths::{Budget, CallKind};
 use cluster::router::{Candidates, Grouped, Rest, Settings};
 use cluster::txn::Plan;
-use cluster::ways::batch::{Batch, ConnectionMembers, Footprint, Group, GroupId, Lead, Registry};
-use cluster::ways::{Budget, CallKind};
 use smallvec::SmallVec;
 
 use crate::node::Node;
 use crate::request::coordinator::{Coordinator, complete_plan};
-use crate::request::front_end::{AnyWay, Client};
+use crate::request::front_end::{AnyPath, Client};
 use crate::request::mailbox::{Address, GroupResult, Mailbox};
 use crate::request::server::{RequestHost, RequestState, ServerView};
 use crate::simulation::GroupEnd;
@@ -71,7 +74,7 @@ impl Drop for KeysInUse {
 /// slots with it, is full, because each request must then be admitted separately (R65). On a
 /// standalone server without syncs no request waits, so a group pays off only if several of the
 /// requests edit strings.
-pub(super) fn forms_groups(server: &impl ServerView, requests: &[impl AnyWay]) -> bool {
+pub(super) fn forms_groups(server: &impl ServerView, requests: &[impl AnyPath]) -> bool {
     (!server.requests().waits_for_nobody || requests.iter().filter(|it| it.is_edit()).count() > 1)
         && !server.write_rules().has_full_disk
 }
@@ -79,7 +82,7 @@ pub(super) fn forms_groups(server: &impl ServerView, requests: &[impl AnyWay]) -
 /// Executes the candidates in a group, unless they are quicker without one. In that case nothing is
 /// executed, and the result includes a guard for their keys, which the caller holds until it has
 /// executed the requests itself.
-pub(super) fn execute_in_group<R: AnyWay>(
+pub(super) fn execute_in_group<R: AnyPath>(
     host: &Arc<impl RequestHost>,
     connection_number: u64,
     candidates: &Candidates,
@@ -118,7 +121,7 @@ pub(super) fn execute_in_group<R: AnyWay>(
 }
 
 /// Executes reads as one snapshot (R151).
-pub(super) fn execute_as_snapshot<R: AnyWay>(
+pub(super) fn execute_as_snapshot<R: AnyPath>(
     host: &Arc<impl RequestHost>,
     connection_number: u64,
     requests: &[R],
@@ -137,7 +140,7 @@ pub(super) fn execute_as_snapshot<R: AnyWay>(
 fn members_of(
     shared: &RequestState,
     mailbox: &Arc<Mailbox>,
-    requests: &[impl AnyWay],
+    requests: &[impl AnyPath],
     quota_len: usize,
 ) -> ConnectionMembers<Address> {
     let mut members = ConnectionMembers::new(Address(Arc::clone(mailbox)));
@@ -164,7 +167,7 @@ fn await_replies(host: &impl RequestHost, mailbox: &Mailbox, request_count: usiz
 fn try_ungrouped(
     shared: &RequestState,
     candidates: &Candidates,
-    requests: &[impl AnyWay],
+    requests: &[impl AnyPath],
 ) -> Option<GroupId> {
     if candidates.is_group {
         return None;
@@ -185,7 +188,7 @@ fn try_ungrouped(
 
 /// Coordinates a group's transactions, and sends each of its connections the outcome. A snapshot has
 /// no `keys` in use, and does not count as a group.
-fn lead_group<H: RequestHost, R: AnyWay>(
+fn lead_group<H: RequestHost, R: AnyPath>(
     host: &Arc<H>,
     batch: Batch<'_, Address>,
     keys: Option<KeysInUse>,

@@ -74,13 +74,13 @@ impl Search<'_> {
         let cursor = cursors.start.max(self.node.slot_start(slot.index().into()));
         let store = &self.node.store;
         let slot = engine_slot(slot);
-        let forms = self.node.forms();
+        let placements = self.node.placements();
         let mut found = SlotKeys::default();
         let visit = |name: &[u8]| {
             let key = key_in(name);
             found.seen_count += 1;
             // No request can read a key left over from its database's former placement (R106).
-            if self.needle.find(key).is_some() && !forms.is_left_over(name) {
+            if self.needle.find(key).is_some() && !placements.is_left_over(name) {
                 put_bytes(key, &mut found.keys);
             }
         };
@@ -179,7 +179,7 @@ impl Node {
             let random = fastrand::u64(..);
             let mut keys = self.store.sample(engine_slot(slot), SAMPLE_COUNT, random, is_wanted);
             keys.retain(|sampled| sampled.lives_until_ms > wall_clock::now_ms());
-            keys.retain(|sampled| !self.forms().is_left_over(&sampled.key));
+            keys.retain(|sampled| !self.placements().is_left_over(&sampled.key));
             fastrand::choice(keys)
         };
         let (_, sampled) = self.list_slots(&[slot], sample).pop()?;

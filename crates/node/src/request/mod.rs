@@ -69,9 +69,9 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use cluster::execution_paths::{CallHistory, WaitReporter};
 use cluster::router;
 use cluster::txn::Names;
-use cluster::ways::{CallHistory, WaitReporter};
 
 use crate::request::client_ids::FreeIds;
 use crate::request::groups::Groups;

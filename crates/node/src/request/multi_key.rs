@@ -6,12 +6,12 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
+use cluster::execution_paths::batch::BatchTime;
+use cluster::execution_paths::read::Unanswered;
+use cluster::execution_paths::{Budget, ExecutionPath};
 use cluster::feed::{Announcer, Classes, Event};
 use cluster::router::{self, Access, Route};
 use cluster::txn::{Plan, READ_LEN_MAX};
-use cluster::ways::batch::BatchTime;
-use cluster::ways::read::Unanswered;
-use cluster::ways::{Budget, Way};
 use cluster::{Current, Lsn, NewState, Records, Refusal, Reply, SlotId};
 use net::Replies;
 use protocol::{COLLECTION_REASON, Change, Dialect, MultiKeyReply, Snapshot, Transaction};
@@ -357,7 +357,7 @@ impl<'a> MultiKeyJob<'a> {
     pub fn new(request: MultiKey<'a>, server: &impl ServerView) -> Self {
         let mut job = Self {
             request,
-            pinned: server.permits().forms().pinned(),
+            pinned: server.permits().placements().pinned(),
             slot: SlotId::FIRST,
             now_ms: wall_clock::now_ms(),
             event_classes: server.write_rules().event_classes,
@@ -416,7 +416,7 @@ impl LocalRequest for MultiKeyJob<'_> {
             access,
             may_run_long: false,
             may_grow: self.as_write().is_some_and(has_put),
-            way: Way::Batch,
+            path: ExecutionPath::Batch,
             exit: None,
         }
     }
@@ -470,8 +470,8 @@ impl RoutedRequest for MultiKeyJob<'_> {
         self.now_ms = now_ms;
     }
 
-    fn follow_forms(&mut self, server: &impl ServerView) -> bool {
-        let pinned = server.permits().forms().pinned();
+    fn follow_placements(&mut self, server: &impl ServerView) -> bool {
+        let pinned = server.permits().placements().pinned();
         let has_changed = std::mem::replace(&mut self.pinned, pinned) != pinned;
         if has_changed {
             self.name_keys(server);

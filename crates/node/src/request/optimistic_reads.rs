@@ -75,8 +75,8 @@ pub fn answer_by_permit(
         if misses.all(|(key, _)| may_report_miss(records, slot, key)) { Some(answer) } else { None }
     };
     let answer = with_permit(permits, slot, &read.keys, now(), answer, || true, now)?;
-    let forms = permits.forms();
-    read.keys.iter().all(|key| forms.admits(key)).then_some(answer)
+    let placements = permits.placements();
+    read.keys.iter().all(|key| placements.admits(key)).then_some(answer)
 }
 
 /// Returns whether a read by a permit may report that a key has no value. Returns `false` if the

@@ -1,6 +1,6 @@
 //! Collects the outcomes of operations that one connection waits for together. They finish on other
 //! threads, and in any order. The host calls such a collection a *batch*; it is not a
-//! [batch of requests](cluster::ways::batch).
+//! [batch of requests](cluster::execution_paths::batch).
 //!
 //! Any thread may add outcomes: one that steps the state machine, or one that reads another
 //! server's replies. The connection's thread waits for all of them, or leaves a callback for the

@@ -2,7 +2,7 @@
 //! slot may be read while its leases last. It is checked before and after each read.
 
 use bitcask::{CACHED_LEN_MAX, Found, Intent};
-use cluster::{Extent, Forms, SlotId, Time, has_just_expired};
+use cluster::{Extent, Placements, SlotId, Time, has_just_expired};
 use record_names::SinglePage;
 
 use crate::clock;
@@ -71,7 +71,7 @@ impl Node {
         let map = self.borrow_map();
         let slot = map.slot(read.slot);
         if !slot.is_member(self.id) {
-            return map.forms().pinned.has(0);
+            return map.placements().pinned.has(0);
         }
         if slot.primary_id() == Some(self.id) {
             return false;
@@ -90,7 +90,7 @@ impl Node {
         KeyRead { slot, key, begun_at }: KeyRead<'_>,
         read: impl FnOnce() -> Option<T>,
     ) -> Option<T> {
-        let read = || read().filter(|_| self.permits.forms().admits(key));
+        let read = || read().filter(|_| self.permits.placements().admits(key));
         let await_sync = || self.await_slot_sync(slot);
         with_permit(&self.permits, slot, &[key], begun_at, read, await_sync, clock::now)
     }
@@ -99,8 +99,8 @@ impl Node {
 impl Node {
     /// Returns the databases' placements in this server's map, without taking a lock.
     #[inline]
-    pub fn forms(&self) -> Forms {
-        self.permits.forms().get()
+    pub fn placements(&self) -> Placements {
+        self.permits.placements().get()
     }
 
     /// Like [`read_by_permit`](Self::read_by_permit), but reads only the given extent of a long

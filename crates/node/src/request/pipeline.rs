@@ -6,22 +6,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client_memory::LargeValue;
+use cluster::execution_paths::ExecutionPath;
+use cluster::execution_paths::batch::GroupId;
 use cluster::router::{
     Access, Candidates, Grouping, Halt, Memory, Place, Route, Router, RouterAction, RouterEvent,
     RouterView, Try,
 };
-use cluster::ways::Way;
-use cluster::ways::batch::GroupId;
 use cluster::{Map, ServerId, Time};
 use net::SMALL_REPLY_LEN;
 use record_names::Pinned;
 
 use crate::node::Node;
-use crate::request::front_end::{AnyWay, Client, Tries};
+use crate::request::front_end::{AnyPath, Client, Tries};
 use crate::request::groups::{KeysInUse, execute_as_snapshot, execute_in_group, forms_groups};
 use crate::request::outcomes::Outcomes;
 use crate::request::pool::Pool;
-use crate::request::quota::Quota;
+use crate::request::quota::RoundQuota;
 use crate::request::server::{BorrowedMap, RequestHost, wait_until};
 use crate::request::single::execute_single;
 use crate::{clock, wall_clock};
@@ -129,9 +129,9 @@ impl<H: RequestHost> Pipeline<H> {
     }
 
     /// Returns whether the last requests ran as one group, which saves a sync for each change of
-    /// slot or command (R68). If more of that pipeline follows, a cluster takes it in parts of up to
-    /// [`cluster::ways::batch::MEMBER_COUNT_MAX`] requests. Always `false` on a standalone
-    /// server.
+    /// slot or command (R68). If more of that pipeline follows, a cluster takes it in parts of up
+    /// to [`cluster::execution_paths::batch::MEMBER_COUNT_MAX`] requests. Always `false` on a
+    /// standalone server.
     #[must_use]
     pub fn is_grouped(&self) -> bool {
         self.is_grouped && !self.host.requests().routing.is_standalone
@@ -165,15 +165,15 @@ impl<H: RequestHost> Pipeline<H> {
 
     /// Executes and answers requests in order (R30). Drops the remaining ones if the client is
     /// gone.
-    pub fn run<R: AnyWay>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
+    pub fn run<R: AnyPath>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
         self.count_writes(requests);
         self.run_uncounted(requests, client);
     }
 
     /// Counts a client's writes, so that the primaries of pinned slots can follow them (R196).
-    fn count_writes(&self, requests: &[impl AnyWay]) {
+    fn count_writes(&self, requests: &[impl AnyPath]) {
         let permits = self.host.permits();
-        if permits.forms().pinned() == Pinned::NONE {
+        if permits.placements().pinned() == Pinned::NONE {
             return;
         }
         for route in requests.iter().map(|request| request.route()) {
@@ -183,7 +183,7 @@ impl<H: RequestHost> Pipeline<H> {
         }
     }
 
-    fn run_uncounted<R: AnyWay>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
+    fn run_uncounted<R: AnyPath>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
         let mut spare = SPARE.take();
         self.swap_memory(&mut spare);
         self.is_grouped = false;
@@ -205,13 +205,13 @@ impl<H: RequestHost> Pipeline<H> {
 
     /// Like [`run`](Self::run), for requests that are parts of one command or of the server's own
     /// work. Only requests of the same slot take effect in order.
-    pub fn run_parts<R: AnyWay>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
+    pub fn run_parts<R: AnyPath>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
         self.router.order_by_slot();
         self.run_uncounted(requests, client);
     }
 
     /// Steps the router until all requests are answered, or the client is gone.
-    fn run_rounds<R: AnyWay>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
+    fn run_rounds<R: AnyPath>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
         if self.host.requests().routing.is_standalone && self.host.write_rules().has_full_disk {
             self.router.order_one_by_one();
         }
@@ -254,7 +254,7 @@ impl<H: RequestHost> Pipeline<H> {
                 map = self.step(clock::now(), [event]);
             } else if let Some(wake_at) = needs.wake_at {
                 if self.router.is_paused() {
-                    self.follow_forms(requests, answered_count);
+                    self.follow_placements(requests, answered_count);
                     if let Some(search_max) = self.host.search_max_if_shut_out(self.number) {
                         self.router.give_up(clock::now(), search_max);
                     }
@@ -270,10 +270,10 @@ impl<H: RequestHost> Pipeline<H> {
     /// Renames and reroutes the unanswered requests if a database's placement, pinned or spread,
     /// has changed. The primaries would refuse the keys' old names for ever (R106).
     #[cold]
-    fn follow_forms<R: AnyWay>(&mut self, requests: &mut [R], answered_count: usize) {
+    fn follow_placements<R: AnyPath>(&mut self, requests: &mut [R], answered_count: usize) {
         let mut has_changed = false;
         for request in requests.iter_mut().skip(answered_count) {
-            has_changed |= request.follow_forms(&*self.host);
+            has_changed |= request.follow_placements(&*self.host);
         }
         if has_changed {
             let open = requests.iter().enumerate().skip(answered_count);
@@ -284,7 +284,7 @@ impl<H: RequestHost> Pipeline<H> {
 
     /// Runs candidates in a group if that is quicker, waits for the outcome, and gives it to the
     /// router.
-    fn group<R: AnyWay>(
+    fn group<R: AnyPath>(
         &mut self,
         candidates: &Candidates,
         requests: &[R],
@@ -365,7 +365,7 @@ impl<H: RequestHost> Pipeline<H> {
     }
 
     /// Waits for the outcomes of the round, at most until `wake_at`, and gives them to the router.
-    fn wait<R: AnyWay>(
+    fn wait<R: AnyPath>(
         &mut self,
         wake_at: Time,
         requests: &[R],
@@ -394,7 +394,7 @@ impl<H: RequestHost> Pipeline<H> {
     }
 
     /// Starts the tries of a round on their execution path.
-    fn begin_tries<R: AnyWay>(
+    fn begin_tries<R: AnyPath>(
         &mut self,
         requests: &mut [R],
         map: &Map,
@@ -403,21 +403,23 @@ impl<H: RequestHost> Pipeline<H> {
         Outcomes::renew(&mut self.batch, self.tries.len(), self.number);
         let Some(first) = self.tries.first() else { return };
         let quota_len = client.quota_len();
-        match first.way() {
+        match first.path() {
             // A batch is the only try of its round, and this thread coordinates it.
-            Way::Batch => {
+            ExecutionPath::Batch => {
                 let Some(request) = requests.get_mut(first.id.index) else {
                     unreachable!("the request was submitted")
                 };
                 let raise_claim = &mut |len| client.raise_claim(len);
                 execute_single(&self.host, request, first, quota_len, &self.batch, raise_claim);
             }
-            Way::Read | Way::ShortWrite => self.send_tries(requests, map, quota_len),
+            ExecutionPath::Read | ExecutionPath::ShortWrite => {
+                self.send_tries(requests, map, quota_len)
+            }
         }
     }
 
     /// Forwards the tries for other servers, and then executes those for this one.
-    fn send_tries<R: AnyWay>(&mut self, requests: &[R], map: &Map, quota_len: usize) {
+    fn send_tries<R: AnyPath>(&mut self, requests: &[R], map: &Map, quota_len: usize) {
         let own = self.host.requests().routing.own;
         let target = |tried: &Try| other_server(tried, own);
         // This server comes last, because this thread may sync the disk for the local tries. The
@@ -426,8 +428,11 @@ impl<H: RequestHost> Pipeline<H> {
         let server_count = self.tries.chunk_by(|a, b| target(a) == target(b)).count();
         let needs_share =
             |tried: &&Try| requests.get(tried.id.index).is_some_and(|it| it.route().may_run_long);
-        let quota =
-            Quota::divide(quota_len, server_count, self.tries.iter().filter(needs_share).count());
+        let quota = RoundQuota::divide(
+            quota_len,
+            server_count,
+            self.tries.iter().filter(needs_share).count(),
+        );
         let mut first_index = 0;
         for tries in self.tries.chunk_by(|a, b| target(a) == target(b)) {
             let to = tries.first().and_then(target).unwrap_or(own);

@@ -19,20 +19,20 @@ const SHARE_LEN_MIN: usize = 512;
 
 /// The bytes that replies may take without a further claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Quota {
+pub struct RoundQuota {
     /// The limit for all tries of the round at one server.
     pub round_len: usize,
     /// The limit for this try, if it is a script, a transaction or a command on a collection.
     pub share_len: usize,
 }
 
-impl Default for Quota {
+impl Default for RoundQuota {
     fn default() -> Self {
         Self { round_len: usize::MAX, share_len: usize::MAX }
     }
 }
 
-impl Quota {
+impl RoundQuota {
     /// Divides `len` bytes among a round's servers, and among its requests that need a share.
     pub(super) fn divide(len: usize, server_count: usize, sharer_count: usize) -> Self {
         Self {
@@ -56,7 +56,7 @@ pub(super) struct RoundReplies {
 
 impl RoundReplies {
     /// Returns whether `more_len` further bytes would exceed the quota. The first reply never does.
-    pub(super) fn would_exceed(&self, quota: Quota, more_len: usize) -> bool {
+    pub(super) fn would_exceed(&self, quota: RoundQuota, more_len: usize) -> bool {
         self.len > 0 && self.len.saturating_add(more_len) > quota.round_len
     }
 

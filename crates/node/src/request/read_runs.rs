@@ -1,12 +1,12 @@
 //! Executes a request that reads several records, without taking the state machine's lock. The
-//! [read path](cluster::ways::read) implements the logic, and this file connects it to the server's
-//! store, permits and clock.
+//! [read path](cluster::execution_paths::read) implements the logic, and this file connects it to
+//! the server's store, permits and clock.
 
 use std::sync::Arc;
 
+use cluster::execution_paths::read::{Copies, Reader, Unanswered};
 use cluster::router::Access;
 use cluster::txn::READ_LEN_MAX;
-use cluster::ways::read::{Copies, Reader, Unanswered};
 use cluster::{Compute, Current, Entry, Refusal, Reply, SlotId, Time};
 use net::LARGE_REPLY_LEN;
 use record_names::token_of;

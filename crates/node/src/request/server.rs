@@ -14,7 +14,7 @@ use crate::clock;
 pub use crate::host::BorrowedMap;
 use crate::node::Node;
 pub use crate::request::RequestState;
-use crate::request::front_end::{AnyWay, Tries};
+use crate::request::front_end::{AnyPath, Tries};
 use crate::request::optimistic_reads::{answer_by_permit, answer_unchecked};
 pub use crate::request::outcomes::ReplyTo;
 use crate::request::outcomes::park;
@@ -62,7 +62,7 @@ pub trait RequestHost: ServerView {
     fn park(&self, limit: Duration);
 
     /// Sends tries to a server, which may be this one.
-    fn send_tries<R: AnyWay>(self: &Arc<Self>, to: ServerId, map: &Map, tries: Tries<'_, R>);
+    fn send_tries<R: AnyPath>(self: &Arc<Self>, to: ServerId, map: &Map, tries: Tries<'_, R>);
 
     /// Sends the steps of a transaction to a server, which may be this one.
     fn send_steps(
@@ -184,7 +184,7 @@ impl RequestHost for Node {
         park(limit);
     }
 
-    fn send_tries<R: AnyWay>(self: &Arc<Self>, to: ServerId, map: &Map, tries: Tries<'_, R>) {
+    fn send_tries<R: AnyPath>(self: &Arc<Self>, to: ServerId, map: &Map, tries: Tries<'_, R>) {
         if to == self.id {
             let mut is_halted = false;
             self.try_here(tries.iter(), tries.outcomes, &mut is_halted);

@@ -4,13 +4,13 @@ use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cluster::ways::CallKind;
-use cluster::ways::batch::{self, BatchMember, BatchTime};
+use cluster::execution_paths::CallKind;
+use cluster::execution_paths::batch::{self, BatchMember, BatchTime};
 use cluster::{Records, router};
 
 use crate::clock;
 use crate::request::coordinator::{Coordinator, complete_plan};
-use crate::request::front_end::{AnyWay, ScriptSettings};
+use crate::request::front_end::{AnyPath, ScriptSettings};
 use crate::request::outcomes::{OperationOutcome, Outcomes};
 use crate::request::server::RequestHost;
 
@@ -26,7 +26,7 @@ impl<R> fmt::Debug for Single<'_, R> {
     }
 }
 
-impl<R: AnyWay> BatchMember for Single<'_, R> {
+impl<R: AnyPath> BatchMember for Single<'_, R> {
     /// The request's bytes stay with the connection, so the batch counts none.
     fn byte_len(&self) -> usize {
         0
@@ -51,7 +51,7 @@ impl<R: AnyWay> BatchMember for Single<'_, R> {
 
 /// Executes a request as a batch, and waits for its outcome, which goes to position 0 of
 /// `outcomes`.
-pub(super) fn execute_single<H: RequestHost, R: AnyWay>(
+pub(super) fn execute_single<H: RequestHost, R: AnyPath>(
     host: &Arc<H>,
     request: &mut R,
     tried: &router::Try,

@@ -4,7 +4,7 @@
 
 use std::sync::{Arc, MutexGuard, PoisonError};
 
-use cluster::ways::{ClientWait, WaitReporter};
+use cluster::execution_paths::{ClientWait, WaitReporter};
 
 use crate::clock;
 use crate::node::Node;

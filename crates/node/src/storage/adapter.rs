@@ -37,7 +37,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use bitcask::{Error, KeptRange, MemoryPressure, Prepared, Share, Store};
-use cluster::history::{Kept, MomentId};
+use cluster::history::{Kept, RestorePointId};
 use cluster::txn::Urgency;
 use cluster::{
     Bytes, Current, Entry, Extent, Lsn, Page, PendingInfo, Position, Record, RecordName, Refused,
@@ -599,7 +599,7 @@ impl Storage for NodeStorage {
         page(&self.store, slot, above, len_max)
     }
 
-    fn begin_moment(&mut self, id: MomentId, slots: &[Kept], len_max: usize) {
+    fn begin_moment(&mut self, id: RestorePointId, slots: &[Kept], len_max: usize) {
         self.flush();
         let range = |&Kept { slot, above, upto, has_votes }: &Kept| KeptRange {
             slot: engine_slot(slot),

@@ -27,8 +27,8 @@ use std::thread;
 use std::time::Duration;
 
 use bitcask::OpenBackup;
-use cluster::history::{Moment, Reply};
-use cluster::{BackupLabel, Epoch, Forms, Role, SlotId, Time};
+use cluster::history::{Reply, RestorePoint};
+use cluster::{BackupLabel, Epoch, Placements, Role, SlotId, Time};
 use crossbeam_channel::{Receiver, Sender, bounded};
 
 use super::conversions::engine_slot;
@@ -171,7 +171,7 @@ impl Cutter {
         let standings = self.standings();
         let first_step = self.answer(CutProgress::Done);
         if first_step.starts_with(AT_STEP) || first_step.starts_with(COPIES_STEP) {
-            return self.copy_at_moment(&backup, target, first_step, standings, turn);
+            return self.copy_at_restore_point(&backup, target, first_step, standings, turn);
         }
         expect(&first_step, &["pause"])?;
         loop {
@@ -179,7 +179,7 @@ impl Cutter {
             let pause = Pause::begin(node);
             self.next(CutProgress::Done, &["mark"])?;
             let began_at_ms = now_ms();
-            let forms = node.forms();
+            let placements = node.placements();
             let marks =
                 node.inspect_stored(|machine, storage| machine.mark_slots(clock::now(), storage));
             self.next(CutProgress::Done, &["seal"])?;
@@ -191,7 +191,7 @@ impl Cutter {
                 marks.into_iter().filter(is_whole).map(|(slot, ..)| slot).collect()
             });
             drop(pause);
-            if node.forms() != forms {
+            if node.placements() != placements {
                 // A database was pinned or unpinned meanwhile, so the sealed files may have either
                 // placement. The client tries again.
                 whole.clear();
@@ -203,18 +203,18 @@ impl Cutter {
                 continue;
             }
             let Some(target) = target else {
-                let copy = HeldCopy::new(files.hold(), began_at_ms, forms, turn);
+                let copy = HeldCopy::new(files.hold(), began_at_ms, placements, turn);
                 return Ok(CutProgress::Held(Box::new(copy)));
             };
             let copy = target.link(files)?;
-            write_label(&node.label(target, began_at_ms, slots, Some(forms)), &copy.folder)?;
+            write_label(&node.label(target, began_at_ms, slots, Some(placements)), &copy.folder)?;
             return Ok(CutProgress::Linked(copy));
         }
     }
 
     /// Seals the files for each snapshot that the client names, and links or holds the files of the
     /// last snapshot. `standings` were read before the first snapshot.
-    fn copy_at_moment(
+    fn copy_at_restore_point(
         &self,
         backup: &OpenBackup<'_>,
         target: Option<&Target>,
@@ -223,15 +223,15 @@ impl Cutter {
         turn: Turn,
     ) -> Answer {
         let last_step = last_step(target);
-        let (moment, mut files, slots) = loop {
-            let mut moment = moment_in(&step)
+        let (restore_point, mut files, slots) = loop {
+            let mut restore_point = restore_point_in(&step)
                 .ok_or_else(|| format!("the next step was at <moment> or {last_step}"))?;
             let files = self.node.store.persist_commit_points().and_then(|()| backup.seal());
             let files = files.map_err(|error| error.to_string())?;
 
             let earlier = std::mem::replace(&mut standings, self.standings());
             let counts_replicas = step.starts_with(COPIES_STEP);
-            moment.slots.retain(|point| {
+            restore_point.slots.retain(|point| {
                 let index = usize::from(point.slot.index());
                 let Some((before, after)) = earlier.get(index).zip(standings.get(index)) else {
                     return false;
@@ -246,29 +246,31 @@ impl Cutter {
                 let was_member = before.read_epoch == Some(point.epoch) && before == after;
                 point.primary == self.node.id || counts_replicas && was_member
             });
-            let slots = self.of_whole_ring(&moment.slots.iter().map(|point| point.slot).collect());
+            let slots =
+                self.of_whole_ring(&restore_point.slots.iter().map(|point| point.slot).collect());
             step = self.answer(CutProgress::Whole(slots.clone()));
             if step == last_step.as_bytes() {
-                break (moment, files, slots);
+                break (restore_point, files, slots);
             }
         };
 
-        for point in &moment.slots {
+        for point in &restore_point.slots {
             files.rewind(engine_slot(point.slot), point.commit);
         }
         let Some(target) = target else {
-            let mut copy = HeldCopy::new(files.hold(), moment.at_ms, moment.forms, turn);
-            copy.committed = Some(moment.committed);
+            let mut copy =
+                HeldCopy::new(files.hold(), restore_point.at_ms, restore_point.placements, turn);
+            copy.committed = Some(restore_point.committed);
             return Ok(CutProgress::Held(Box::new(copy)));
         };
         let copy = target.link(files)?;
-        let committed = moment.committed.iter().map(|name| (name.number, name.run));
+        let committed = restore_point.committed.iter().map(|name| (name.number, name.run));
         let label = BackupLabel {
             committed_at_moment: Some(committed.collect()),
             // An older program may split transactions, because it would also restore the pending
             // records.
             may_split_transactions: true,
-            ..self.node.label(target, moment.at_ms, slots, Some(moment.forms))
+            ..self.node.label(target, restore_point.at_ms, slots, Some(restore_point.placements))
         };
         write_label(&label, &copy.folder)?;
         Ok(CutProgress::Linked(copy))
@@ -320,10 +322,10 @@ fn expect(step: &[u8], allowed: &[&'static str]) -> Result<&'static str, String>
 }
 
 /// Returns the snapshot that a step names.
-fn moment_in(step: &[u8]) -> Option<Moment> {
+fn restore_point_in(step: &[u8]) -> Option<RestorePoint> {
     let line = step.strip_prefix(AT_STEP).or_else(|| step.strip_prefix(COPIES_STEP))?;
     match Reply::from_line(line)? {
-        Reply::Moment(moment) => Some(moment),
+        Reply::RestorePoint(restore_point) => Some(restore_point),
         _ => None,
     }
 }
@@ -365,7 +367,7 @@ impl Node {
         // (R13, R14), and keeps them while it is a member. So the label lists the slots that this
         // server may read before the backup, and of which it is still a member afterwards.
         let (began_at_ms, mut slots) = (now_ms(), self.slots_where(|status| status.can_read));
-        let forms = self.forms();
+        let placements = self.placements();
         self.store.persist_commit_points().map_err(|error| error.to_string())?;
         let backup = self.store.begin_backup();
         let copy = target.link(backup.seal().map_err(|error| error.to_string())?)?;
@@ -373,8 +375,12 @@ impl Node {
         let held = self.slots_where(|status| matches!(status.role, Role::Primary | Role::Backup));
         slots.retain(|slot| held.binary_search(slot).is_ok());
         let may_split_transactions = self.cluster().is_some();
-        let label =
-            self.label(&target, began_at_ms, slots, (self.forms() == forms).then_some(forms));
+        let label = self.label(
+            &target,
+            began_at_ms,
+            slots,
+            (self.placements() == placements).then_some(placements),
+        );
         write_label(&BackupLabel { may_split_transactions, ..label }, folder).map(|()| copy)
     }
 
@@ -383,7 +389,7 @@ impl Node {
         target: &Target,
         began_at_ms: u64,
         slots: Vec<u16>,
-        forms: Option<Forms>,
+        placements: Option<Placements>,
     ) -> BackupLabel {
         let cluster = self.cluster().map(|cluster| format!("{cluster:032x}")).unwrap_or_default();
         let keys = self.store.stats().key_count as u64;
@@ -394,7 +400,7 @@ impl Node {
             keys,
             slots,
             may_split_transactions: false,
-            forms,
+            placements,
             committed_at_moment: None,
         }
     }

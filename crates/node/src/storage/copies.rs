@@ -6,7 +6,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use bitcask::{Config, Lsn, Op, Result, ScanHash, SlotId, Store, Write};
-use cluster::Forms;
+use cluster::Placements;
 use cluster::history::settled_edits;
 use cluster::txn::{Edit, Name, committed_edits};
 use record_names::PagedString;
@@ -67,7 +67,7 @@ pub fn settle(store: &Store, slot: SlotId) -> Result<BTreeSet<SlotId>> {
 ///
 /// # Errors
 /// A vote cannot be read, or its changes cannot be appended.
-pub fn settle_at_moment(store: &Store, slot: SlotId, committed: &[Name]) -> Result<()> {
+pub fn settle_at_restore_point(store: &Store, slot: SlotId, committed: &[Name]) -> Result<()> {
     if !store.has_slot(slot) {
         return Ok(());
     }
@@ -95,7 +95,7 @@ fn apply(store: &Store, slot: SlotId, edits: &[Edit]) -> Result<()> {
 ///
 /// # Errors
 /// The copy cannot be written.
-pub fn delete_left_overs(store: &Store, forms: Forms) -> Result<()> {
+pub fn delete_left_overs(store: &Store, placements: Placements) -> Result<()> {
     let lsn = Lsn(store.highest_lsn().0.saturating_add(1));
     for slot in SlotId::all().filter(|slot| store.has_slot(*slot)) {
         publish_pending(store, slot);
@@ -104,7 +104,7 @@ pub fn delete_left_overs(store: &Store, forms: Forms) -> Result<()> {
             while let Some(from) = next {
                 let names;
                 (names, next) = store.keys_from(database, slot, from, DELETE_COUNT_MAX);
-                let left_overs = names.iter().filter(|name| forms.is_left_over(name));
+                let left_overs = names.iter().filter(|name| placements.is_left_over(name));
                 let writes: Vec<_> =
                     left_overs.map(|name| Write::delete(slot, lsn, name)).collect();
                 if !writes.is_empty() {

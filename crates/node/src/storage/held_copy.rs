@@ -13,7 +13,7 @@
 use std::collections::{BTreeSet, HashSet};
 
 use bitcask::{Clock, Config, Record, Result, ScanHash, SlotId, Snapshot, Store};
-use cluster::Forms;
+use cluster::Placements;
 use cluster::txn::Name;
 use record_names::{DATABASE_COUNT, PagesId};
 
@@ -25,7 +25,7 @@ use super::pass_plan::{PassMemory, Planned, Share, plan};
 const NAME_COUNT_MAX: usize = 1 << 14;
 
 /// The databases that are read if the client chooses none: the shared databases.
-const PLAIN_DATABASES: u64 = (1 << DATABASE_COUNT) - 1;
+const SHARED_DATABASES: u64 = (1 << DATABASE_COUNT) - 1;
 
 /// A server's data at the time of a cut. No other cut can begin while this copy exists.
 #[derive(Debug)]
@@ -37,7 +37,7 @@ pub struct HeldCopy {
     /// The time of the cut. Keys that expire later are in the copy.
     pub cut_at_ms: u64,
     /// The placement of each database at the cut.
-    pub forms: Forms,
+    pub placements: Placements,
     /// A bit for each database whose keys the passes return.
     pub databases: u64,
     /// The chosen slots and the memory for them, until their passes are planned.
@@ -94,13 +94,18 @@ struct NamePage {
 }
 
 impl HeldCopy {
-    pub(super) fn new(snapshot: Snapshot, cut_at_ms: u64, forms: Forms, turn: Turn) -> Self {
+    pub(super) fn new(
+        snapshot: Snapshot,
+        cut_at_ms: u64,
+        placements: Placements,
+        turn: Turn,
+    ) -> Self {
         Self {
             snapshot,
             committed: None,
             cut_at_ms,
-            forms,
-            databases: PLAIN_DATABASES,
+            placements,
+            databases: SHARED_DATABASES,
             unplanned: None,
             passes: Vec::new().into_iter(),
             _turn: turn,
@@ -202,7 +207,7 @@ impl Pass {
             // A standalone server's cut may have open votes, whose outcome is in another slot (R69).
             for slot in &slots {
                 match committed {
-                    Some(committed) => copies::settle_at_moment(&store, *slot, committed)?,
+                    Some(committed) => copies::settle_at_restore_point(&store, *slot, committed)?,
                     None => opened.extend(copies::settle(&store, *slot)?),
                 }
             }

@@ -20,7 +20,7 @@ const USED_LEN_MAX: usize = 1 << 30;
 
 /// An execution path, from the cheapest to the most general.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Way {
+pub enum ExecutionPath {
     /// Without locks, at any server that has a permit.
     Read,
     /// Under the lock of the primary's state machine.
@@ -33,7 +33,7 @@ pub enum Way {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Budget {
     /// The cheapest execution path that may be chosen. Only tests raise it.
-    pub first_way: Way,
+    pub first_path: ExecutionPath,
     /// What a read may spend without a claim of memory.
     pub read: Allowance,
     /// What a short write may spend.
@@ -89,7 +89,7 @@ const TINY: Allowance =
 impl Budget {
     /// The thresholds of a server.
     pub const USUAL: Self = Self {
-        first_way: Way::Read,
+        first_path: ExecutionPath::Read,
         read: Allowance { memory_len: 1 << 20, ..SHORT_WRITE },
         short_write: SHORT_WRITE,
         shared: Allowance {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use applications::Application;
 
-use super::shares::Usage;
+use super::quotas::Usage;
 use crate::base::memory_limits::ClientBudget;
 use crate::functions::KnownCatalog;
 use crate::script::cache::ScriptCache;

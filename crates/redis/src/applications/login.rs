@@ -18,15 +18,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use access::{ApplicationRights, DEFAULT_USER, application_password};
+use access::{ApplicationPermissions, DEFAULT_USER, application_password};
 use applications::{ConnectionId, Grant};
 use protocol::Credentials;
 use record_names::Numbering;
 
 use super::directory::Admitted;
 use super::local::LocalApplication;
+use super::quotas::Place;
 use super::selection::Selection;
-use super::shares::Place;
 use crate::base::failure::Outcome;
 use crate::call::Call;
 use crate::connection::permissions::WRONG_PASSWORD;
@@ -80,9 +80,9 @@ impl Membership {
 
     /// Returns the connection's permissions; `None` if the entry is damaged. Denied commands do not
     /// apply to an administrator, or nobody could flush or restore the application (R161).
-    fn rights(&self) -> Option<ApplicationRights<'_>> {
+    fn permissions(&self) -> Option<ApplicationPermissions<'_>> {
         let entry = &self.admitted.entry;
-        Some(ApplicationRights {
+        Some(ApplicationPermissions {
             numbering: entry.numbering()?,
             is_read_only: self.digest.as_ref().is_some_and(|it| !entry.passwords.contains(it)),
             denied: if self.digest.is_some() { &entry.denied } else { &[] },
@@ -218,7 +218,7 @@ impl Session {
             return Err(WRONG_PASSWORD.into());
         };
         if has_password && !self.is_sentinel {
-            self.count_for_share(&application)?;
+            self.count_for_quota(&application)?;
         }
         self.registration.change(|info| info.user.clone_from(&application.name));
         if !is_inside {
@@ -236,20 +236,20 @@ impl Session {
     /// Gives the connection the databases and the permissions of its membership.
     fn follow_membership(&mut self) {
         let Some(membership) = &self.membership else { return };
-        let Some(rights) = membership.rights() else { return };
+        let Some(permissions) = membership.permissions() else { return };
         let name = &membership.admitted.application.name;
         if membership.digest.is_some() {
-            self.login.enter_application(name, rights);
+            self.login.enter_application(name, permissions);
         } else {
-            self.login.use_application(name, rights);
+            self.login.use_application(name, permissions);
         }
         self.cx.settings_revision = membership.admitted.revision;
-        self.set_numbering(rights.numbering);
+        self.set_numbering(permissions.numbering);
     }
 
     /// Counts the connection against the application's connection quota, or refuses it if the quota
     /// is used up (R123).
-    fn count_for_share(&mut self, application: &Arc<LocalApplication>) -> Outcome<()> {
+    fn count_for_quota(&mut self, application: &Arc<LocalApplication>) -> Outcome<()> {
         if self.membership.as_ref().is_some_and(|membership| membership.place.is_some()) {
             return Ok(());
         }

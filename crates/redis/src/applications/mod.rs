@@ -13,7 +13,7 @@
 //! | `visits` | refuses all clients access to the data of a closed site |
 //! | `endings` | ends the connections whose application or site is no longer available |
 //! | `selection` | keeps a connection out of the databases that it has not asked for |
-//! | `shares` | enforces an application's quotas of connections, disk and memory |
+//! | `quotas` | enforces an application's quotas of connections, disk and memory |
 //!
 //! **Owns** this server's copy of the applications, and the record of each connection's
 //! application.
@@ -25,8 +25,8 @@ mod directory;
 mod endings;
 mod local;
 mod login;
+mod quotas;
 mod selection;
-mod shares;
 mod visits;
 mod waiting;
 

@@ -11,7 +11,7 @@ use record_names::Numbering;
 use resp::Arg;
 
 use super::local::LocalApplication;
-use super::shares::Place;
+use super::quotas::Place;
 use crate::base::failure::Outcome;
 use crate::base::flag::Flag;
 use crate::connection::session::Session;
@@ -90,7 +90,7 @@ impl Session {
         }
         // A change of placement may have given the application new pinned or spread databases
         // meanwhile.
-        self.follow_forms(connection.servers().pinned());
+        self.follow_placements(connection.servers().pinned());
         self.follow_directory();
         Ok(())
     }

@@ -19,7 +19,7 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use applications::Share;
+use applications::Quota;
 use client_memory::{Pool, RUN_LEN_MIN, SPARE};
 
 use crate::base::failure::{Failure, Outcome};
@@ -35,7 +35,7 @@ pub const NO_MEMORY: &str =
 const NO_CLIENT_MEMORY: &str = "OOM transactions, watched keys and subscriptions hold all the memory \
                                 that --buffer-bytes and --max-memory allow";
 
-const NO_SHARE: &str = "OOM this application's transactions, watched keys, subscriptions and \
+const OVER_QUOTA: &str = "OOM this application's transactions, watched keys, subscriptions and \
                         cursors hold its share of the memory that --buffer-bytes and --max-memory allow";
 
 /// Claims up to this size are not counted, so ordinary transactions succeed however much memory
@@ -129,18 +129,18 @@ impl ClientBudget {
     }
 
     /// Returns the application's usage and quota.
-    pub(crate) fn share(&self) -> Share {
-        self.share_with(self.application_len.as_ref().map_or(0, |len| len.load(Relaxed)))
+    pub(crate) fn quota(&self) -> Quota {
+        self.quota_with(self.application_len.as_ref().map_or(0, |len| len.load(Relaxed)))
     }
 
-    fn share_with(&self, own_len: usize) -> Share {
-        Share::of(self.len_max() as u64, self.held_len() as u64, own_len as u64)
+    fn quota_with(&self, own_len: usize) -> Quota {
+        Quota::of(self.len_max() as u64, self.held_len() as u64, own_len as u64)
     }
 
     fn take(&self, len: usize) -> Outcome<()> {
         if let Some(own) = &self.application_len {
-            let grown = |held| self.share_with(held).admits(len as u64).then_some(held + len);
-            own.try_update(Relaxed, Relaxed, grown).or(Err(NO_SHARE))?;
+            let grown = |held| self.quota_with(held).admits(len as u64).then_some(held + len);
+            own.try_update(Relaxed, Relaxed, grown).or(Err(OVER_QUOTA))?;
         }
         let len_max = self.len_max();
         let grown = |held_len: usize| Some(held_len + len).filter(|sum| *sum <= len_max);
@@ -259,8 +259,8 @@ mod tests {
         assert!(claim.grow(UNCOUNTED_LEN_MAX + 20, &first).is_ok());
         assert!(claim.grow(41, &second).is_err());
         assert!(claim.grow(40, &second).is_ok());
-        assert_eq!((first.share().held, second.share().held, plain.held_len()), (0, 60, 60));
+        assert_eq!((first.quota().held, second.quota().held, plain.held_len()), (0, 60, 60));
         drop(claim);
-        assert_eq!((second.share(), plain.held_len()), (Share { held: 0, limit: 75 }, 0));
+        assert_eq!((second.quota(), plain.held_len()), (Quota { held: 0, limit: 75 }, 0));
     }
 }

@@ -276,7 +276,7 @@ impl Session {
 
     /// Adopts the new set of pinned databases after a change of placement, which fails all watches
     /// (R106).
-    pub fn follow_forms(&mut self, pinned: record_names::Pinned) {
+    pub fn follow_placements(&mut self, pinned: record_names::Pinned) {
         self.cx.pinned = pinned;
         self.queue.fail_watches();
     }
@@ -284,12 +284,12 @@ impl Session {
     /// Adopts the new set of pinned databases after `change_count` changes of placement. The
     /// watches stay valid if every change is accounted for by a database that the connection cannot
     /// select.
-    pub fn follow_changed_forms(&mut self, pinned: record_names::Pinned, change_count: u32) {
+    pub fn follow_changed_placements(&mut self, pinned: record_names::Pinned, change_count: u32) {
         let changed = self.cx.pinned.0 ^ pinned.0;
         if changed.count_ones() == change_count && changed & self.cx.numbering.mask() == 0 {
             self.cx.pinned = pinned;
         } else {
-            self.follow_forms(pinned);
+            self.follow_placements(pinned);
         }
     }
 

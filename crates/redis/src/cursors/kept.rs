@@ -38,7 +38,7 @@ pub(crate) struct Owner {
     /// database, because the alias may have moved to another index.
     pub(crate) index_ids: Vec<u64>,
     /// The user's permissions as text; `None` if the user may read all keys.
-    pub(crate) rights: Option<String>,
+    pub(crate) permissions: Option<String>,
 }
 
 /// A request for the next page.
@@ -103,7 +103,8 @@ impl Cursor {
 
     fn is_named(&self, owner: &Owner, id: CursorId) -> bool {
         (self.id == id || self.previous_id == Some(id))
-            && (self.owner.database, &self.owner.rights) == (owner.database, &owner.rights)
+            && (self.owner.database, &self.owner.permissions)
+                == (owner.database, &owner.permissions)
             && self.owner.index_ids.iter().all(|index_id| owner.index_ids.contains(index_id))
     }
 
@@ -236,7 +237,7 @@ mod tests {
     const IDLE_MS: u64 = 50;
 
     fn owner() -> Owner {
-        Owner { database: 0, index_ids: vec![1], rights: None }
+        Owner { database: 0, index_ids: vec![1], permissions: None }
     }
 
     /// Opens a cursor with one key in each page, and returns its id.

@@ -6,8 +6,8 @@
 //! cursor-delete <database> <index,…> <rights> <id>
 //! ```
 //!
-//! `<rights>` is `*` for all keys, and otherwise `=` followed by the text of the permissions. A
-//! count of 0 means the cursor's own count. The answer to a read is either empty, or holds a flag
+//! `<permissions>` is `*` for all keys, and otherwise `=` followed by the text of the permissions.
+//! A count of 0 means the cursor's own count. The answer to a read is either empty, or holds a flag
 //! (1 for the last page) and the client's whole reply. If the reply exceeds the claimed length, the
 //! answer holds only the reply's length.
 
@@ -45,15 +45,15 @@ fn parse<T: FromStr>(word: &[u8]) -> Option<T> {
 }
 
 fn words_of(owner: &Owner, id: CursorId) -> Vec<Arg<'static>> {
-    let rights = owner.rights.as_ref().map_or("*".to_owned(), |text| format!("={text}"));
+    let permissions = owner.permissions.as_ref().map_or("*".to_owned(), |text| format!("={text}"));
     let index_ids = Vec::from_iter(owner.index_ids.iter().map(u64::to_string)).join(",");
-    vec![word(owner.database), word(index_ids), word(rights), word(id.0)]
+    vec![word(owner.database), word(index_ids), word(permissions), word(id.0)]
 }
 
-fn cursor_in([database, index_ids, rights, id]: &[Arg<'_>; 4]) -> Option<(Owner, CursorId)> {
-    let rights = str::from_utf8(rights).ok()?.strip_prefix('=').map(str::to_owned);
+fn cursor_in([database, index_ids, permissions, id]: &[Arg<'_>; 4]) -> Option<(Owner, CursorId)> {
+    let permissions = str::from_utf8(permissions).ok()?.strip_prefix('=').map(str::to_owned);
     let index_ids = index_ids.split(|byte| *byte == b',').map(parse).collect::<Option<_>>()?;
-    let owner = Owner { database: parse(database)?, index_ids, rights };
+    let owner = Owner { database: parse(database)?, index_ids, permissions };
     Some((owner, CursorId(parse(id)?)))
 }
 

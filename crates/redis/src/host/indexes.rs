@@ -11,7 +11,7 @@ pub struct IndexQuestion<'a> {
     /// The definition of the index.
     pub definition: &'a Definition,
     /// The user's permissions as text; `None` if the user may read all keys.
-    pub rights: Option<&'a str>,
+    pub permissions: Option<&'a str>,
     /// The keys to leave out, sorted.
     pub hidden_keys: &'a [&'a [u8]],
 }

@@ -153,7 +153,7 @@ impl<'a> ParsedSearch<'a> {
         let hidden_keys = Vec::from_iter(own.iter().flat_map(|own| &own.keys).map(Vec::as_slice));
         let question = IndexQuestion {
             definition: &self.definition,
-            rights: if self.is_unrestricted { None } else { cx.limited_rights() },
+            permissions: if self.is_unrestricted { None } else { cx.limited_permissions() },
             hidden_keys: &hidden_keys,
         };
         let mut parts = cx.caches().indexes().search(question, &self.args, scope, len_max)?;

@@ -206,8 +206,8 @@ impl Shared {
         let room = self.connection_room(None);
         let mut crowded = Databases::default();
         for application in self.applications.all() {
-            let share = application.connection_share(room.free_count);
-            if !share.admits(1 + share.limit / SPARE_PART as u64) {
+            let quota = application.connection_quota(room.free_count);
+            if !quota.admits(1 + quota.limit / SPARE_PART as u64) {
                 crowded.0 |= application.entry().mask().0;
             }
         }

@@ -38,9 +38,9 @@ impl Inquiry<'_> {
     }
 
     /// Returns the user's permissions as text; `None` if the user may read all keys.
-    pub(crate) fn limited_rights(&self) -> Option<&str> {
+    pub(crate) fn limited_permissions(&self) -> Option<&str> {
         // Permissions are key prefixes, and only the empty prefix covers the empty key.
-        self.login.filter(|login| !login.may_read(b""))?.rights_to_forward()
+        self.login.filter(|login| !login.may_read(b""))?.permissions_to_forward()
     }
 
     pub(crate) fn check_database(&self, database: u8) -> Outcome<()> {

@@ -234,9 +234,9 @@ fn read_call<'a>(mut args: Vec<Arg<'a>>, cx: CallContext, shared: &Shared) -> Ou
 fn read_login(text: &[u8]) -> Outcome<Option<Box<Login>>> {
     match text {
         [] | [b'+'] => Ok(None),
-        [b'=', rights @ ..] => {
-            let rights = str::from_utf8(rights).or(Err(Failure::SYNTAX))?;
-            let login = Login::with_forwarded_rights(rights).or(Err(UNKNOWN))?;
+        [b'=', permissions @ ..] => {
+            let permissions = str::from_utf8(permissions).or(Err(Failure::SYNTAX))?;
+            let login = Login::with_forwarded_permissions(permissions).or(Err(UNKNOWN))?;
             Ok(Some(Box::new(login)))
         }
         _ => Err(Failure::SYNTAX),
@@ -251,8 +251,8 @@ impl<'a> Request<'a> {
         if !self.calls().any(|call| call.command.is(Flag::AnyKeys)) {
             return form.into();
         }
-        match self.login.as_deref().and_then(Login::rights_to_forward) {
-            Some(rights) => [form, b"=", rights.as_bytes()].concat().into(),
+        match self.login.as_deref().and_then(Login::permissions_to_forward) {
+            Some(permissions) => [form, b"=", permissions.as_bytes()].concat().into(),
             None => [form, b"+"].concat().into(),
         }
     }
@@ -334,8 +334,8 @@ impl<'a> Request<'a> {
         };
         let form = next()?;
         let is_array = form.starts_with(b"*");
-        let rights = form.get(1..).unwrap_or_default();
-        let login = read_login(rights)?;
+        let permissions = form.get(1..).unwrap_or_default();
+        let login = read_login(permissions)?;
         let mut transaction = Multi::default();
         for _ in 0..count(next()?)?.min(KEY_COUNT_MAX) {
             let (key, version) = (next()?, next()?);
@@ -360,7 +360,7 @@ impl<'a> Request<'a> {
         // A server whose own map is outdated sends no permissions with its scripts. That must not
         // become a way to bypass them.
         let may_use_any = |step: &MultiStep<'_>| matches!(step, MultiStep::Call(call) if call.command.is(Flag::AnyKeys));
-        if rights.is_empty() && transaction.steps.iter().any(may_use_any) {
+        if permissions.is_empty() && transaction.steps.iter().any(may_use_any) {
             return Err(UNKNOWN.into());
         }
 

@@ -18,7 +18,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use applications::Share;
+use applications::Quota;
 use foldhash::HashMap;
 use foldhash::fast::RandomState;
 use lru::LruCache;
@@ -186,23 +186,23 @@ impl ScriptCache {
     }
 
     /// Returns this cache's usage and quota for the scripts of `SCRIPT LOAD`.
-    pub(crate) fn loaded_share(&self) -> Share {
-        self.share_in(&self.lock())
+    pub(crate) fn loaded_quota(&self) -> Quota {
+        self.quota_in(&self.lock())
     }
 
-    fn share_in(&self, caches: &Caches) -> Share {
+    fn quota_in(&self, caches: &Caches) -> Quota {
         let held = caches.by_number.get(&self.number).map_or(0, |known| known.loaded_len) as u64;
         let whole = self.space.loaded_len_max as u64;
         let all_held = caches.loaded_len as u64;
         if self.number == PLAIN_NUMBER {
-            return Share { held, limit: whole - (all_held - held) };
+            return Quota { held, limit: whole - (all_held - held) };
         }
-        Share::of(whole, all_held, held)
+        Quota::of(whole, all_held, held)
     }
 
     /// Returns the error of a `SCRIPT LOAD` for which there is no space.
     pub(crate) fn no_space(&self) -> Failure {
-        let len_max = self.loaded_share().limit;
+        let len_max = self.loaded_quota().limit;
         let whose = if self.number == PLAIN_NUMBER { "" } else { " (this application's share)" };
         let text = format!(
             "ERR the scripts of SCRIPT LOAD have at most {len_max} bytes together{whose}; \
@@ -216,7 +216,7 @@ impl ScriptCache {
         let sha = sha1_hex(source);
         let len = ENTRY_LEN + source.len();
         let caches = &mut *self.lock();
-        let has_space = self.share_in(caches).admits(len as u64);
+        let has_space = self.quota_in(caches).admits(len as u64);
         let known = caches.by_number.entry(self.number).or_default();
         if !known.loaded.contains_key(&sha) {
             if !has_space {
@@ -318,7 +318,8 @@ mod tests {
     }
 
     #[test]
-    fn an_application_loads_its_share_and_not_one_byte_more_and_plain_clients_the_rest_r123() {
+    fn an_application_loads_its_share_and_not_one_byte_more_and_clients_without_an_application_the_rest_r123()
+     {
         // That leaves 16,000 bytes for `SCRIPT LOAD`.
         let plain = ScriptCache::within(20_000);
         let [first, second] = [(); 2].map(|()| plain.for_application());
@@ -327,7 +328,7 @@ mod tests {
             assert!(cache.add(&source(0, len_max)).is_some());
         }
         drop(first);
-        assert_eq!(second.loaded_share(), Share { held: 3000, limit: 11_250 });
+        assert_eq!(second.loaded_quota(), Quota { held: 3000, limit: 11_250 });
     }
 
     #[test]

@@ -141,7 +141,7 @@ impl Table {
         if self.is_outdated(name, version_of) {
             self.invalidate(name, writer, due);
         }
-        if let Some(earlier) = record_names::in_other_form(name) {
+        if let Some(earlier) = record_names::in_other_placement(name) {
             self.invalidate(&earlier, writer, due);
         }
     }

@@ -41,7 +41,7 @@ use std::sync::Arc;
 
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
-use record_names::Form;
+use record_names::Placement;
 use roaring::RoaringBitmap;
 
 use crate::document::{Document, Entry, FieldEntry, Misfit, Values};
@@ -133,7 +133,7 @@ pub(crate) struct Index {
 
 /// Returns whether a stored name belongs to a pinned database.
 fn is_pinned(name: &[u8]) -> bool {
-    matches!(record_names::database_and_form(name), Some((_, Form::Pinned)))
+    matches!(record_names::database_and_placement(name), Some((_, Placement::Pinned)))
 }
 
 impl Row {
@@ -190,8 +190,8 @@ impl Index {
     }
 
     /// Returns whether all stored names in the index have this placement.
-    pub(crate) fn has_only(&self, form: Form) -> bool {
-        self.pinned_count == if form == Form::Pinned { self.ids.len() } else { 0 }
+    pub(crate) fn has_only(&self, placement: Placement) -> bool {
+        self.pinned_count == if placement == Placement::Pinned { self.ids.len() } else { 0 }
     }
 
     fn row(&self, id: DocumentId) -> &Row {

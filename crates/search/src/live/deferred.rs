@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use record_names::Form;
+use record_names::Placement;
 
 use crate::document::Document;
 use crate::error::Result;
@@ -44,13 +44,15 @@ pub(super) struct Supplement {
 impl Deferred {
     /// Returns whether the names in `main`, in the deferred changes and in `changes` all have the
     /// same placement.
-    fn have_one_form(&self, main: &Index, changes: &[Change<'_>]) -> bool {
+    fn have_one_placement(&self, main: &Index, changes: &[Change<'_>]) -> bool {
         // One deferred change is enough, because all have the same placement.
         let places = self.documents.keys().take(1).chain(changes.iter().map(|(place, _)| *place));
-        let forms =
-            places.filter_map(|it| record_names::database_and_form(&it.name)).map(|it| it.1);
-        let is_only = |form| main.has_only(form) && forms.clone().all(|other| other == form);
-        [Form::Spread, Form::Pinned].into_iter().any(is_only)
+        let placements =
+            places.filter_map(|it| record_names::database_and_placement(&it.name)).map(|it| it.1);
+        let is_only = |placement| {
+            main.has_only(placement) && placements.clone().all(|other| other == placement)
+        };
+        [Placement::Spread, Placement::Pinned].into_iter().any(is_only)
     }
 
     /// Defers all of these changes to `main`, or none if they do not fit. Returns whether it
@@ -63,7 +65,7 @@ impl Deferred {
         let fits = len <= LEN_MAX && self.documents.len() + changes.len() <= COUNT_MAX;
         // Documents are hidden by key, which would also hide that key in the other placement
         // (R106).
-        if !fits || !self.have_one_form(main, changes) {
+        if !fits || !self.have_one_placement(main, changes) {
             return false;
         }
         self.documents.extend(changes.iter().map(|(place, it)| ((*place).clone(), it.cloned())));
@@ -164,7 +166,7 @@ mod tests {
         let body = Body::Hash(Vec::new());
         let document = &Document { version: 1, expires_at_ms: None, changes_at_ms: None, body };
         let [spread, pinned] = &[Pinned::default(), Pinned::from_iter([1])]
-            .map(|forms| Place { slot: 0, name: forms.name(1, b"key").to_vec() });
+            .map(|placements| Place { slot: 0, name: placements.name(1, b"key").to_vec() });
         let main = &mut Index::new(schema);
         main.put(spread, document, document.entry(schema));
         let mut deferred = Deferred::default();

@@ -66,10 +66,10 @@ pub struct Args {
 
     /// Have a database pinned and spread again while it is used
     #[arg(long = "pinned", global = true, conflicts_with_all = ["is_elastic", "has_clearings", "is_standalone"])]
-    pub has_forms: bool,
+    pub has_placement_changes: bool,
 
     /// Have applications added, closed, swapped, restored and removed while they are used
-    #[arg(long = "applications", global = true, conflicts_with_all = ["is_elastic", "has_clearings", "has_forms", "is_standalone"])]
+    #[arg(long = "applications", global = true, conflicts_with_all = ["is_elastic", "has_clearings", "has_placement_changes", "is_standalone"])]
     pub has_applications: bool,
 
     /// Have transactions in every seed

@@ -36,7 +36,7 @@
 )]
 
 mod args;
-mod figures;
+mod metrics;
 mod mutants;
 mod seeds;
 #[cfg(test)]
@@ -62,7 +62,7 @@ fn main() -> ExitCode {
     let outcome = match &args.command {
         None => seeds::run(&args),
         Some(Command::Mutants { names, seeds_max }) => mutants::run(&args, names, *seeds_max),
-        Some(Command::Measure { runs }) => figures::run(*runs),
+        Some(Command::Measure { runs }) => metrics::run(*runs),
         Some(Command::Check { file }) => check_file(file),
     };
     match outcome {

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use cluster::{
     APPLICATION_MUTANTS, CACHE_MUTANTS, COLLECTION_MUTANTS, EXPIRY_MUTANTS, FEED_MUTANTS,
-    FORM_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, HISTORY_MUTANTS, LINEAGE_MUTANTS,
-    LISTING_MUTANTS, MUTANTS, OPEN_BATCH_MUTANTS, Planted, RELAXED_MUTANTS, REPAIR_MUTANTS,
+    GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, HISTORY_MUTANTS, LINEAGE_MUTANTS, LISTING_MUTANTS,
+    MUTANTS, OPEN_BATCH_MUTANTS, PLACEMENT_MUTANTS, Planted, RELAXED_MUTANTS, REPAIR_MUTANTS,
     STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 
@@ -43,7 +43,7 @@ pub fn run(args: &Args, words: &[String], seeds_max: u64) -> Outcome {
         _ if args.has_caches => CACHE_MUTANTS,
         _ if args.has_events => FEED_MUTANTS,
         _ if args.has_close_deadlines => EXPIRY_MUTANTS,
-        _ if args.has_forms => FORM_MUTANTS,
+        _ if args.has_placement_changes => PLACEMENT_MUTANTS,
         _ if args.has_applications => APPLICATION_MUTANTS,
         _ if args.has_images => LINEAGE_MUTANTS,
         _ if args.has_rot => REPAIR_MUTANTS,

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use cluster::{
     APPLICATION_MUTANTS, CACHE_MUTANTS, COLLECTION_MUTANTS, EXPIRY_MUTANTS, FEED_MUTANTS,
-    FORM_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, HISTORY_MUTANTS, LINEAGE_MUTANTS,
-    LISTING_MUTANTS, MUTANTS, OPEN_BATCH_MUTANTS, Planted, RELAXED_MUTANTS, REPAIR_MUTANTS,
+    GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, HISTORY_MUTANTS, LINEAGE_MUTANTS, LISTING_MUTANTS,
+    MUTANTS, OPEN_BATCH_MUTANTS, PLACEMENT_MUTANTS, Planted, RELAXED_MUTANTS, REPAIR_MUTANTS,
     STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 use indicatif::{ProgressBar, ProgressStyle};
@@ -87,7 +87,7 @@ fn plan_of_mode(seed: u64, args: &Args) -> Plan {
     if args.has_images {
         return Plan::with_images(seed);
     }
-    if args.has_forms {
+    if args.has_placement_changes {
         return Plan::with_pinned(seed);
     }
     if args.has_applications {
@@ -150,7 +150,7 @@ fn known_mutant(name: &str) -> Result<&'static str, String> {
         CACHE_MUTANTS,
         REPAIR_MUTANTS,
         LINEAGE_MUTANTS,
-        FORM_MUTANTS,
+        PLACEMENT_MUTANTS,
         APPLICATION_MUTANTS,
         EXPIRY_MUTANTS,
         HISTORY_MUTANTS,
@@ -223,7 +223,7 @@ fn tell(seed: u64, report: &Report, args: &Args) {
     say(&format!("seed {seed} FAILED: {violation}"));
     let pairs = if args.has_pairs { " --pairs" } else { "" };
     let clearings = if args.has_clearings { " --clearings" } else { "" };
-    let pinned = if args.has_forms { " --pinned" } else { "" };
+    let pinned = if args.has_placement_changes { " --pinned" } else { "" };
     let applications = if args.has_applications { " --applications" } else { "" };
     let transactions = if args.has_transactions { " --transactions" } else { "" };
     let lists = if args.has_lists { " --lists" } else { "" };
@@ -312,9 +312,9 @@ impl Sum {
             ("slots served from an old image", all.forks.to_string()),
             ("… whose loss no commit point showed", all.undecidable.to_string()),
             ("deleted values that came back, and were logged", all.revived.to_string()),
-            ("moments of a history", all.moments.to_string()),
-            ("… restored from a base and compared", all.restored_moments.to_string()),
-            ("void moments", all.void_moments.to_string()),
+            ("moments of a history", all.restore_points.to_string()),
+            ("… restored from a base and compared", all.restored_points.to_string()),
+            ("void moments", all.incomplete_restore_points.to_string()),
             ("chains that ended", all.chain_ends.to_string()),
             ("violations", self.violations.to_string()),
         ];

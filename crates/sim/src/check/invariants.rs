@@ -357,7 +357,7 @@ impl World {
                 self.fail(text);
             }
         }
-        self.check_form_of_commit(record);
+        self.check_placement_of_commit(record);
         self.check_owner_of_commit(record);
         if *record.key == *CLEARING {
             self.clearing_committed(slot, record);

@@ -5,7 +5,7 @@
 //! |---|---|---|
 //! | `linear` | is every key a linearizable register? | todc-utils' search |
 //! | `unique` | is every write-once key present until it is deleted, and absent ever after? | one test of each read |
-//! | `mortal` | is every expiring value present until its expiry, and absent afterwards? | one test of each read |
+//! | `expiring` | is every expiring value present until its expiry, and absent afterwards? | one test of each read |
 //! | `order` | do versions only rise, and is no value read before it is written? | one sweep over a key's events |
 //! | `once` | did every write take effect at most once, and every acknowledged one exactly once? | values, versions, counters |
 //!
@@ -24,6 +24,7 @@
 mod copies;
 #[cfg(feature = "simulator")]
 pub mod early_replies;
+mod expiring;
 #[cfg(feature = "simulator")]
 pub mod forks;
 pub mod history;
@@ -32,7 +33,6 @@ pub mod invariants;
 mod linear;
 #[cfg(feature = "simulator")]
 pub mod losses;
-mod mortal;
 mod once;
 mod order;
 #[cfg(test)]
@@ -100,7 +100,7 @@ fn check_key(key: &[u8], operations: &OfKey<'_>, summary: &mut Summary) -> Resul
         summary.unread_count += usize::from(!unique::check(operations)?);
     }
     match key.starts_with(b"m") {
-        true => mortal::check(operations),
+        true => expiring::check(operations),
         false => linear::check(operations),
     }
 }

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use super::OfKey;
 use super::order::sightings;
 use crate::check::history::{If, Kind, Operation, Status, Told};
-use crate::workloads::wishes::count_of;
+use crate::workloads::key_workload::count_of;
 
 /// Checks one key.
 pub fn check(key: &[u8], operations: &OfKey<'_>) -> Result<(), String> {

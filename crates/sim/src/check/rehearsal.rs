@@ -39,7 +39,7 @@ enum Flaw {
     /// A condition is ignored.
     Unconditional,
     /// A value is returned after its expiry.
-    Immortal,
+    Unexpired,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -151,7 +151,7 @@ impl World {
             Ask::Get => {
                 let entry = self.entries.entry(key.clone()).or_default();
                 let is_over = entry.ends.is_some_and(|ends| ends <= self.now);
-                if is_over && !(is_wrong && self.flaw == Flaw::Immortal) {
+                if is_over && !(is_wrong && self.flaw == Flaw::Unexpired) {
                     return Reply::Value(None);
                 }
                 let is_stale = is_wrong && self.flaw == Flaw::Stale;
@@ -274,7 +274,7 @@ fn a_server_that_is_rarely_wrong_is_found_out() {
         Flaw::Resurrected,
         Flaw::RefusedAndDone,
         Flaw::Unconditional,
-        Flaw::Immortal,
+        Flaw::Unexpired,
     ] {
         let seed = (0..60).find(|seed| rehearse(*seed, flaw).1.is_err());
         assert!(seed.is_some(), "{flaw:?}");

@@ -3,7 +3,7 @@
 //! | file | what it does |
 //! |---|---|
 //! | `schedule` | draws faults from the plan, begins them and ends them |
-//! | `ambush`, `hang` | one-way partitions at a hand-over; servers that stall |
+//! | `one_way_partition`, `hang` | one-way partitions at a hand-over; servers that stall |
 //! | `load`, `strain` | heavy writers, little bandwidth and slow disks |
 //! | `restarts`, `zones` | orderly stops; servers that change their zones |
 //! | `rot` | bits that flip in several copies |
@@ -15,10 +15,10 @@
 //!
 //! **May call** `hosts/`, to break and repair them; `check/`, to tell it what a fault has done.
 
-pub mod ambush;
 pub mod hang;
 pub mod images;
 pub mod load;
+pub mod one_way_partition;
 pub mod operator;
 pub mod relaxed;
 pub mod restarts;

@@ -8,8 +8,8 @@ use cluster::coordinator::{Command, Entry};
 use cluster::{ServerId, SlotId};
 use fastrand::Rng;
 
-use crate::faults::ambush::Ambush;
 use crate::faults::hang::Watch;
+use crate::faults::one_way_partition::OneWayPartition;
 use crate::faults::operator::OPERATOR_AFTER;
 use crate::hosts::disk::Crash;
 use crate::hosts::node::{Host, State};
@@ -57,8 +57,8 @@ pub struct Faults {
     lost_at: Nanos,
     /// Servers that were asked to leave.
     pub leaving: BTreeSet<usize>,
-    /// The ambush in progress.
-    pub ambush: Option<Ambush>,
+    /// The one-way partition in progress.
+    pub one_way_partition: Option<OneWayPartition>,
     /// The stall that is being watched.
     pub watch: Option<Watch>,
     /// When a fault last followed an early reply.
@@ -81,7 +81,7 @@ impl Faults {
             lost_count: 0,
             lost_at: 0,
             leaving: BTreeSet::new(),
-            ambush: None,
+            one_way_partition: None,
             watch: None,
             struck_at: 0,
             is_over: false,

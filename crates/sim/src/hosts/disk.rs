@@ -21,12 +21,12 @@
 
 mod damage;
 mod expiry;
-mod moments;
+mod restore_points;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bitcask::{MemoryPressure, ScanHash, Store};
-use cluster::history::{Kept, MomentId};
+use cluster::history::{Kept, RestorePointId};
 use cluster::{
     Bytes, Entry, Lsn, Page, PendingInfo, Position, Record, RecordName, Refused, Request,
     RequestEntry, SlotId, Storage, Write,
@@ -36,7 +36,7 @@ use fastrand::Rng;
 use super::reserve::Reserve;
 use damage::Damage;
 pub use expiry::Renewals;
-use moments::KeptSlot;
+use restore_points::KeptSlot;
 
 /// The memory that a key needs besides its bytes, as in the engine.
 const KEY_HEAD_LEN: u64 = 33;
@@ -213,7 +213,7 @@ struct Slot {
     /// The first tombstone of each key that was removed in this incarnation.
     gone: BTreeMap<Bytes, Record>,
     /// The slot's records in a recorder's snapshot.
-    moment: Option<KeptSlot>,
+    restore_point: Option<KeptSlot>,
 }
 
 /// A change that is in effect but not durable yet, with the data needed to undo it.
@@ -621,7 +621,7 @@ impl Slot {
         let gone = std::mem::take(&mut self.gone).into_values();
         self.held.extend(gone.map(|record| (name(&record), Held { position: 0, record })));
         self.damage.restart();
-        self.moment = None;
+        self.restore_point = None;
         self.index(rng);
     }
 
@@ -912,12 +912,12 @@ impl Storage for SimStorage {
         self.has_unnamed_damage
     }
 
-    fn begin_moment(&mut self, id: MomentId, slots: &[Kept], len_max: usize) {
-        self.keep_moment(id, slots, len_max);
+    fn begin_moment(&mut self, id: RestorePointId, slots: &[Kept], len_max: usize) {
+        self.keep_restore_point(id, slots, len_max);
     }
 
     fn end_moment(&mut self) {
-        self.keep_moment(MomentId(0), &[], 0);
+        self.keep_restore_point(RestorePointId(0), &[], 0);
     }
 
     fn tombstones_len(&self) -> u64 {

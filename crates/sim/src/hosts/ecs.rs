@@ -260,12 +260,12 @@ impl World {
         self.tally.elastic += u64::from(entry.why.starts_with("elastic"));
         self.tally.preferences += u64::from(entry.why.starts_with("the clients of slot"));
         self.strike_at_change(&entry);
-        self.ambush(&entry);
+        self.one_way_partition(&entry);
         self.ecs.has_recovered |= entry.why.starts_with("operator: recover");
         self.check_decision(&entry);
         self.check_marks(&entry);
         self.check_new_members(&entry);
-        self.check_form_change(&entry);
+        self.check_placement_change(&entry);
         self.check_own_leave(&entry);
         let needed_two = self.ecs.map.needs_two_copies();
         self.ecs.map.apply(&entry.delta).expect("the log has a gap");

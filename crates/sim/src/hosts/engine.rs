@@ -29,7 +29,7 @@ use bitcask::{
     Config, CrashMode, Error, Fault, FaultKind, MemoryPressure, MergeConfig, ScanHash, SimWorld,
     Store, SyncPolicy,
 };
-use cluster::history::{Kept, MomentId};
+use cluster::history::{Kept, RestorePointId};
 use cluster::{
     Bytes, Current, Entry, Lsn, Page, PendingInfo, Position, Record, RecordName, Refused, Request,
     RequestEntry, SlotId, Storage, Write,
@@ -725,7 +725,7 @@ impl Storage for EngineStorage {
         self.adapter().has_unnamed_damage()
     }
 
-    fn begin_moment(&mut self, id: MomentId, slots: &[Kept], len_max: usize) {
+    fn begin_moment(&mut self, id: RestorePointId, slots: &[Kept], len_max: usize) {
         self.adapter_mut().begin_moment(id, slots, len_max);
     }
 

@@ -46,7 +46,7 @@ pub struct Feeds {
     asked_node: usize,
     pub in_force_at: Option<Nanos>,
     /// How many messages in a thousand are lost. As many again are late.
-    mishap_rate: u32,
+    message_fault_rate: u32,
     /// The maximum extra delay of the feed's messages, compared with other messages.
     jitter: Nanos,
     rng: Rng,
@@ -152,7 +152,7 @@ impl Feeds {
             asked_at: FAULTS_FROM - 100 * MS + delay,
             asked_node: rng.usize(..count),
             in_force_at: None,
-            mishap_rate: if is_calm { 0 } else { [0, 0, 3, 30][rng.usize(..4)] },
+            message_fault_rate: if is_calm { 0 } else { [0, 0, 3, 30][rng.usize(..4)] },
             jitter: [0, 100 * MS][rng.usize(..2)],
             rng,
         }
@@ -310,11 +310,12 @@ impl World {
             if !is_listed
                 || host.machine.is_none()
                 || self.net.is_cut(from, to)
-                || self.has_feed_mishap()
+                || self.has_feed_message_fault()
             {
                 continue;
             }
-            let late_max = if self.has_feed_mishap() { 1200 * MS } else { self.feeds.jitter };
+            let late_max =
+                if self.has_feed_message_fault() { 1200 * MS } else { self.feeds.jitter };
             let late = self.feeds.rng.u64(..=late_max);
             let arrival = self.feeds.last_arrivals.entry((from, to)).or_default();
             *arrival = (self.now + self.net.delay() + late).max(*arrival);
@@ -326,8 +327,8 @@ impl World {
         }
     }
 
-    fn has_feed_mishap(&mut self) -> bool {
-        !self.faults.is_over && self.feeds.rng.u32(..1000) < self.feeds.mishap_rate
+    fn has_feed_message_fault(&mut self) -> bool {
+        !self.faults.is_over && self.feeds.rng.u32(..1000) < self.feeds.message_fault_rate
     }
 
     fn take_letter(&mut self, index: usize) {

@@ -131,7 +131,7 @@ impl World {
         let peer = self.servers[c.nodes[1 - end]].id;
         let link = if end == 0 { Link::Out(peer, session) } else { Link::In(peer, session) };
         let host = &mut self.servers[node];
-        let own = Message::Terms(host.machine.as_ref().unwrap().terms());
+        let own = Message::HeartbeatHandshake(host.machine.as_ref().unwrap().terms());
         let (now, boot) = (host.local(self.now), host.boot);
         match parcel {
             _ if c.is_closed[end] => {}
@@ -139,7 +139,7 @@ impl World {
                 host.links.push((link, conn));
                 self.send(node, link, own);
             }
-            Parcel::Peer(Message::Terms(terms)) => {
+            Parcel::Peer(Message::HeartbeatHandshake(terms)) => {
                 let first = host.beats.state.open(now, link, terms, host.beats.vitals(self.now));
                 for message in (end == 0).then_some(own).into_iter().chain(first) {
                     self.send(node, link, message);

@@ -45,7 +45,7 @@
 //!   `node/src/storage/backups.rs`, `transfer/src/sources/cluster`. Tests:
 //!   `tests/operations/backups_of_transactions.rs`, `tests/operations/history/one_file.rs`.
 //! * How long links wait, which databases are caches, and how a restore point becomes a store.
-//!   Code: `node/src/history/moments.rs`, `node/src/peer/moment_links.rs`,
+//!   Code: `node/src/history/restore_points.rs`, `node/src/peer/restore_point_links.rs`,
 //!   `transfer/src/histories`; any restore point of a standalone server. Tests:
 //!   `tests/operations/history`.
 //! * Which request waits for memory. Code: large values and quotas in `node/src/request` and `net`.
@@ -56,9 +56,9 @@
 //! * When a server continues to read from a link. Code: `execution/src/forwarded`. Tests:
 //!   `tests/exclusive/groups.rs`, the fault suite.
 //! * When a run asks the servers, and when it becomes long. Code: `redis/src/queries`,
-//!   `redis/src/script/deadline.rs`, `node/src/request/lock_keeper.rs`. Tests: `tests/redis/ways`.
+//!   `redis/src/script/deadline.rs`, `node/src/request/lock_keeper.rs`. Tests: `tests/redis/execution_paths`.
 //! * How waits reach primaries; simulated blocked clients have a model of the store. Code:
-//!   `node/src/request/waits.rs`. Tests: `cluster/tests/machine/ways.rs`, `tests/redis/ways`.
+//!   `node/src/request/waits.rs`. Tests: `cluster/tests/machine/execution_paths.rs`, `tests/redis/execution_paths`.
 //! * Which server Sentinel clients get. Code: `redis/src/sentinel`, `redis/src/peers`. Tests: unit
 //!   tests, `tests/redis/failover.rs`.
 //! * What `WAITAOF` reports after a relaxed write, and when a server learns the setting. Code:

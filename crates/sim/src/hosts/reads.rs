@@ -124,7 +124,8 @@ impl World {
         let key = &self.attempts[attempt].key;
         match found {
             Ok(value)
-                if permits.is_some_and(|it| it.confirm(look, now) && it.forms().admits(key)) =>
+                if permits
+                    .is_some_and(|it| it.confirm(look, now) && it.placements().admits(key)) =>
             {
                 tell!(self, "s{} answers op {attempt} by its permit", node + 1);
                 self.tally.permitted += 1;

@@ -9,7 +9,7 @@
 
 use std::sync::Arc;
 
-use cluster::history::{Kept, MomentId};
+use cluster::history::{Kept, RestorePointId};
 use cluster::{
     Entry, Lsn, Page, PendingInfo, Permits, Position, Record, RecordName, Refused, RequestEntry,
     Role, Server, SlotId, Storage, Time, Write,
@@ -262,7 +262,7 @@ impl Storage for Watch<'_> {
         self.disk.has_unnamed_damage()
     }
 
-    fn begin_moment(&mut self, id: MomentId, slots: &[Kept], len_max: usize) {
+    fn begin_moment(&mut self, id: RestorePointId, slots: &[Kept], len_max: usize) {
         self.disk.begin_moment(id, slots, len_max);
     }
 

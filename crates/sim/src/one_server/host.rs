@@ -226,9 +226,12 @@ impl Host {
     }
 
     /// Delivers the databases' new placements from the coordinator.
-    pub fn change_forms(&mut self, forms: cluster::Forms) {
+    pub fn change_placements(&mut self, placements: cluster::Placements) {
         let delta = self.delta(vec![], vec![]);
-        self.step(Event::FromEcs(FromEcs::Push(Delta { forms: Some((delta.to, forms)), ..delta })));
+        self.step(Event::FromEcs(FromEcs::Push(Delta {
+            placements: Some((delta.to, placements)),
+            ..delta
+        })));
     }
 
     /// Delivers a new ring from the coordinator, with the slots that changed with it.

@@ -48,7 +48,7 @@ impl World {
     /// Notes a request that the recorder sends.
     pub(super) fn note_request(&mut self, request: &Request) {
         if let Request::Take(take) = request {
-            self.recording.moments.note_asked(take.id.0);
+            self.recording.restore_points.note_asked(take.id.0);
             self.recording.host.id = take.recorder;
         }
         if let Some(report) = request.report() {
@@ -140,7 +140,7 @@ impl World {
 
     /// Returns what the history still lacks. Call it once the cluster has recovered from the
     /// faults.
-    pub fn missing_moment(&mut self) -> Option<String> {
+    pub fn missing_restore_point(&mut self) -> Option<String> {
         // A snapshot needs all slots.
         if self.plan.recorder.is_none() || self.truth.iter().any(|truth| truth.is_excused) {
             return None;
@@ -154,7 +154,7 @@ impl World {
         }
         let recording = &mut self.recording;
         let whole_at = *recording.chains.whole_at.get_or_insert(self.now);
-        let newest = recording.moments.restorable;
+        let newest = recording.restore_points.restorable;
         let is_new = newest
             .is_some_and(|it| it.at >= whole_at && it.left_out & !recording.host.left_out == 0);
         (!is_new).then(|| "R134: no new moment comes".to_owned())

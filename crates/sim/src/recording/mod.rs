@@ -8,7 +8,7 @@
 //! | `folder` | the recorder's folder, where it may die between two writes |
 //! | `servers` | what a server's host does with a request |
 //! | `takers` | the host of the production [`cluster::history::Taker`] |
-//! | `moment_checks` | the checks of the restore points in the folder |
+//! | `restore_point_checks` | the checks of the restore points in the folder |
 //! | `chain_checks` | why a chain may end, and that a new restore point follows the faults |
 //!
 //! Each restore point is restored from each of its bases, and compared with what was committed at
@@ -26,9 +26,9 @@
 
 mod chain_checks;
 mod folder;
-mod moment_checks;
 mod plan;
 mod recorder;
+mod restore_point_checks;
 mod servers;
 mod takers;
 
@@ -41,10 +41,10 @@ use crate::plan::Plan;
 use crate::queue::Nanos;
 use crate::world::World;
 use chain_checks::Chains;
-use moment_checks::Moments;
 pub use plan::RecorderPlan;
 pub use recorder::Happening;
 use recorder::RecorderHost;
+use restore_point_checks::RestorePoints;
 use servers::Task;
 use takers::Taking;
 
@@ -60,7 +60,7 @@ pub struct Recording {
     takings: BTreeMap<u64, Taking>,
     /// The latest time until which each server may stay paused.
     paused_until: BTreeMap<usize, Nanos>,
-    moments: Moments,
+    restore_points: RestorePoints,
     chains: Chains,
 }
 
@@ -73,14 +73,14 @@ impl Recording {
             tasks: Vec::new(),
             takings: BTreeMap::new(),
             paused_until: BTreeMap::new(),
-            moments: Moments::default(),
+            restore_points: RestorePoints::default(),
             chains: Chains::default(),
         }
     }
 
     /// Returns the instant of the newest restore point.
     pub fn restorable_at(&self) -> Option<Nanos> {
-        self.moments.restorable.map(|newest| newest.at)
+        self.restore_points.restorable.map(|newest| newest.at)
     }
 }
 

@@ -97,13 +97,13 @@ impl World {
                 if boot != host.boot {
                     return;
                 }
-                if let Ok(Reply::Moment(moment)) = &mut reply {
+                if let Ok(Reply::RestorePoint(restore_point)) = &mut reply {
                     if self.recording.plan.has_clock_jumps && self.recording.rng.u8(..4) == 0 {
                         host.clock_error_ms = *self.recording.rng.choice(&CLOCK_ERRORS_MS).unwrap();
                     }
-                    moment.at_ms += (CLOCK_START_MS + host.clock_error_ms).cast_unsigned();
+                    restore_point.at_ms += (CLOCK_START_MS + host.clock_error_ms).cast_unsigned();
                     let left_out = host.left_out;
-                    self.recording.moments.ever_left_out |= left_out;
+                    self.recording.restore_points.ever_left_out |= left_out;
                     self.step_recorder(Event::LeaveOut(left_out));
                 }
                 self.step_recorder(Event::Answer(ticket, reply));
@@ -208,7 +208,7 @@ impl World {
         tell!(self, "the recorder logs {notice:?}");
         match notice {
             Notice::Restorable(_) => self.check_restorable(),
-            Notice::Trouble(Trouble::Void) => self.tally.void_moments += 1,
+            Notice::Trouble(Trouble::Incomplete) => self.tally.incomplete_restore_points += 1,
             Notice::Trouble(Trouble::ChainEnded(end)) => self.check_chain_end(*end),
             Notice::Trouble(other @ Trouble::OtherStore { .. }) => {
                 self.fail(format!("R133: {other}"))

@@ -19,10 +19,10 @@
 //! If another attempt is open, it may still be executed later, so these replies leave the outcome
 //! unknown. A write without a request id is not sent again after an attempt whose outcome is open.
 //!
-//! **The operations** are drawn in `wishes.rs`. Most are retried until their deadline. A few writes
-//! are not retried, and accept the first definite refusal as their answer. The values of those
-//! writes must never be seen. A [reader](Client::reader) reads given keys at the end of the run,
-//! each at its primary and at a random member.
+//! **The operations** are drawn in `key_workload.rs`. Most are retried until their deadline. A few
+//! writes are not retried, and accept the first definite refusal as their answer. The values of
+//! those writes must never be seen. A [reader](Client::reader) reads given keys at the end of the
+//! run, each at its primary and at a random member.
 //!
 //! Connections are left out. The world delays, breaks and pairs them, and an attempt is one request
 //! on one of them.
@@ -33,8 +33,8 @@ use cluster::{Ask, Bytes, Condition, Lsn, Map, Refusal, Reply, ServerId, SlotId}
 use fastrand::Rng;
 
 use crate::check::history::{History, If, Kind, Operation, Status, Told, Version};
-pub use crate::workloads::wishes::Mix;
-use crate::workloads::wishes::Wishes;
+use crate::workloads::key_workload::KeyWorkload;
+pub use crate::workloads::key_workload::Mix;
 
 const MS: u64 = 1_000_000;
 /// How long a reply may take before the client sends again.
@@ -122,7 +122,7 @@ pub struct Client {
     id: u32,
     rng: Rng,
     mix: Mix,
-    wishes: Wishes,
+    wishes: KeyWorkload,
     slot_count: u16,
     map: Option<Box<Map>>,
     is_stopped: bool,
@@ -139,7 +139,7 @@ impl Client {
         let mut rng = Rng::with_seed(seed ^ (u64::from(id) << 40));
         Self {
             id,
-            wishes: Wishes::new(id, mix, &mut rng),
+            wishes: KeyWorkload::new(id, mix, &mut rng),
             next_at: rng.u64(0..=mix.think),
             rng,
             mix: mix.clone(),

@@ -2,12 +2,12 @@
 //!
 //! | file | its clients |
 //! |---|---|
-//! | `client`, `wishes` | send one operation of the line protocol at a time |
+//! | `client`, `key_workload` | send one operation of the line protocol at a time |
 //! | `pipelines` | send pipelines through the production router |
 //! | `transactions/` | use keys of several slots at once, or lists |
 //! | `queues/` | block, publish and scan, on a model of the store |
 //! | `pairs`, `clearings` | change two keys together; clear slots |
-//! | `forms`, `scans` | use a database while its placement changes; scan a pinned one |
+//! | `placements`, `scans` | use a database while its placement changes; scan a pinned one |
 //! | `busy_servers` | appear to write to the pinned slots through one server |
 //! | `applications/` | use applications while those are added and removed |
 //!
@@ -24,16 +24,16 @@ pub mod busy_servers;
 pub mod clearings;
 #[cfg(feature = "simulator")]
 pub mod client;
-#[cfg(feature = "simulator")]
-pub mod forms;
+pub mod key_workload;
 #[cfg(feature = "simulator")]
 pub mod pairs;
 #[cfg(feature = "simulator")]
 pub mod pipelines;
+#[cfg(feature = "simulator")]
+pub mod placements;
 #[cfg(feature = "simulator")]
 pub mod queues;
 #[cfg(feature = "simulator")]
 pub mod scans;
 #[cfg(feature = "simulator")]
 pub mod transactions;
-pub mod wishes;

@@ -15,8 +15,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use cluster::execution_paths::ExecutionPath;
 use cluster::router::{Access, Place, Route, RouterEvent, Try, TryId, TryOutcome};
-use cluster::ways::Way;
 use cluster::{Ask, Bytes, Compute, NewState, Records, Reply, SlotId, Update};
 use fastrand::Rng;
 use hashring::Token;
@@ -159,7 +159,7 @@ impl Pipelines {
                 access: if kind == Kind::Read { Access::Read } else { Access::Write },
                 may_run_long: false,
                 may_grow: kind != Kind::Read,
-                way: Way::ShortWrite,
+                path: ExecutionPath::ShortWrite,
                 exit: None,
             });
             self.sent.push(Sent { client, kind, key, after, reply: None, may_repeat: false });

@@ -33,7 +33,7 @@ impl World {
         let database = self.plan.scanned_database();
         let name_of = |key: u8| Bytes::from(&*Pinned::from_iter([database]).name(database, &[key]));
         let has_parts = self.plan.storage == crate::plan::Under::Engine;
-        if !has_parts || !self.ecs.map.forms().pinned.has(database) {
+        if !has_parts || !self.ecs.map.placements().pinned.has(database) {
             return;
         }
         let name = name_of(self.net_rng.u8(..KEY_COUNT));

@@ -45,7 +45,7 @@ fn applications_keep_their_data_and_meet_no_other_r126_r156_to_r162() {
         ("closings", sum.closings, 1),
         ("swaps", sum.swaps, 1),
         ("rewinds", sum.rewinds, 1),
-        ("changes of form", sum.reshapes, 1),
+        ("changes of placement", sum.reshapes, 1),
         ("restores", sum.application_restores, 1),
     ] {
         assert!(count >= count_min, "{count} {what}");

@@ -22,10 +22,13 @@ fn each_moment_has_what_was_committed_at_its_instant_r128() {
         assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
         sum.add(&report);
     }
-    let Report { moments, restored_moments, void_moments, chain_ends, .. } = sum;
+    let Report { restore_points, restored_points, incomplete_restore_points, chain_ends, .. } = sum;
     assert!(
-        moments >= 200 && restored_moments >= 200 && void_moments >= 50 && chain_ends >= 3,
-        "{moments} moments, {restored_moments} restored, {void_moments} void, {chain_ends} ends"
+        restore_points >= 200
+            && restored_points >= 200
+            && incomplete_restore_points >= 50
+            && chain_ends >= 3,
+        "{restore_points} moments, {restored_points} restored, {incomplete_restore_points} void, {chain_ends} ends"
     );
 }
 
@@ -76,8 +79,8 @@ fn every_planted_defect_of_histories_is_found() {
 
     let by_hand = concat!(
         include_str!("history.rs"),
-        include_str!("ruin.rs"),
-        include_str!("../../../cluster/tests/machine/commits/moments.rs")
+        include_str!("disk_loss.rs"),
+        include_str!("../../../cluster/tests/machine/commits/restore_points.rs")
     );
     for (name, _) in HISTORY_MUTANTS {
         assert!(by_hand.contains(&format!("\"{name}\"")), "no test plants {name:?}");

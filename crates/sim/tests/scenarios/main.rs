@@ -19,26 +19,26 @@
 //!   `simulate --images mutants` searches for.
 //! * **The scrub:** `bitcask/tests/engine/mutants.rs`, and the unit tests of
 //!   `node/src/scrub/schedule.rs`.
-//! * **Migrations from Redis:** `tests/operations/moving/mutants.rs`, which plants them in
+//! * **Migrations from Redis:** `tests/operations/migrations/mutants.rs`, which plants them in
 //!   `kvclient` by the variable `RINGCASK_MUTANT`.
 //! * **Transactions and lists:** the seeds in `sim/tests/scenarios/transactions.rs`.
 //! * **Open batches:** `cluster/tests/machine/commits/open_batches.rs`; `simulate --crowds --lists
 //!   mutants` searches whole clusters for them.
 //! * **Listings:** the seeds in `sim/tests/scenarios/listings.rs`, and
 //!   `cluster/tests/machine/commits/listings.rs`.
-//! * **Pinned databases:** the seeds in `sim/tests/scenarios/forms.rs`. No transaction meets a
+//! * **Pinned databases:** the seeds in `sim/tests/scenarios/placements.rs`. No transaction meets a
 //!   change of placement there, so also `cluster/tests/machine/votes.rs`. Two defects that few
 //!   seeds find are in `sweeps.rs` and `large_transactions.rs` beside it, and one is in
-//!   `cluster/tests/coordinator/forms.rs`.
+//!   `cluster/tests/coordinator/placements.rs`.
 //! * **Preferred primaries:** `sim/tests/scenarios/preferred_primaries.rs`, without faults.
 //! * **Relaxed databases:** the seeds in `sim/tests/scenarios/relaxed.rs`; two defects that few
 //!   seeds find, and the limits of R143, are in `cluster/tests/machine/commits/early_replies.rs`.
 //! * **Applications:** the seeds in `sim/tests/scenarios/applications.rs`, which
 //!   `simulate --applications mutants` searches for.
 //! * **Restore points and histories:** the seeds in `sim/tests/scenarios/history.rs`, which
-//!   `simulate --history mutants` searches for. No seed has a forced recovery, so `ruin.rs` beside
+//!   `simulate --history mutants` searches for. No seed has a forced recovery, so `disk_loss.rs` beside
 //!   it finds the defects that need a data loss. Leases, waiting moves, unverified copies and a
-//!   standalone server's restart are in `cluster/tests/machine/commits/moments.rs`.
+//!   standalone server's restart are in `cluster/tests/machine/commits/restore_points.rs`.
 //! * **Blocking, messages and restores:** `sim/src/workloads/queues/tests.rs`.
 //! * **The data limit:** `sim/src/limits/tests.rs`.
 //! * **A standalone server:** `sim/src/standalone/tests.rs`, which tries seeds until each is found.
@@ -70,16 +70,17 @@ mod caches;
 mod clearings;
 mod copies;
 mod deaf;
+mod disk_loss;
 mod drills;
 mod ecs_group;
 mod events;
 mod expiry;
-mod forms;
 mod history;
 mod images;
 mod listings;
 mod memory;
 mod outages;
+mod placements;
 mod planted;
 mod preferred_primaries;
 mod promises;
@@ -87,6 +88,5 @@ mod relaxed;
 mod reserve;
 mod restarts;
 mod rot;
-mod ruin;
 mod transactions;
 mod zones;

@@ -75,8 +75,11 @@ fn a_moment_has_every_write_that_was_answered_before_it_r146() {
         assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
         sum.add(&report);
     }
-    let Report { promises, moments, .. } = sum;
-    assert!(promises >= 200 && moments >= 50, "{promises} early replies, {moments} moments");
+    let Report { promises, restore_points, .. } = sum;
+    assert!(
+        promises >= 200 && restore_points >= 50,
+        "{promises} early replies, {restore_points} moments"
+    );
 
     let _planted = Planted::new("a moment before the reply points");
     let mut violations = (1..=200).filter_map(|seed| run(&plan(seed)).violation);

@@ -9,8 +9,8 @@ use terminal::answer::{Answer, refused};
 use super::addresses::Addresses;
 use super::connection::{Admin, unfinished};
 use super::ecs::is_cluster;
-use super::forms;
 use super::passwords::Passwords;
+use super::placements;
 use super::report::Report;
 
 const WITHOUT_USERS: &str = "without kvserver --users, anybody can enter any application";
@@ -60,7 +60,7 @@ pub fn add_new(
         ))));
     }
     let mut steps = || -> Result<_, Answer> {
-        forms::prepare(admin, name, options, present)?;
+        placements::prepare(admin, name, options, present)?;
         // Nothing may fail between storing a new password and printing it.
         let description = admin.get(name)?;
         let is_cluster = is_cluster(admin.client)?;

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use applications::PlainSettings;
+use applications::SharedDatabaseSettings;
 use eviction::{Policy, Rule};
 use resp::Reply;
 use terminal::answer::printable;
@@ -73,16 +73,18 @@ pub fn read_setting(connection: &mut RedisConnection, name: &str) -> io::Result<
 }
 
 /// Reads the settings of the shared databases. The result does not say which databases are pinned.
-pub fn read_plain_settings(connection: &mut RedisConnection) -> io::Result<PlainSettings> {
+pub fn read_shared_settings(
+    connection: &mut RedisConnection,
+) -> io::Result<SharedDatabaseSettings> {
     let pools = read_status(connection)?.pools;
     let shared = pools.iter().find(|pool| pool.database.is_none());
     let numbers = |list: String| list.split(',').filter_map(|it| it.parse().ok()).collect();
-    Ok(PlainSettings {
+    Ok(SharedDatabaseSettings {
         cluster: shared.map(|pool| pool.rule).unwrap_or_default(),
         databases: pools.iter().filter_map(|pool| Some((pool.database?, pool.rule))).collect(),
         own_channels: numbers(read_setting(connection, "own-channels-databases")?),
         relaxed: numbers(read_setting(connection, "relaxed-databases")?),
         event_letters: read_setting(connection, "notify-keyspace-events")?,
-        ..PlainSettings::default()
+        ..SharedDatabaseSettings::default()
     })
 }

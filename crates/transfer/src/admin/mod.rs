@@ -5,24 +5,24 @@
 //! | `connection`, `ecs` | send the command `APP`, and requests to the ECS |
 //! | `adding`, `passwords`, `addresses` | add an application, and find where its clients connect |
 //! | `removal` | removes an application |
-//! | `forms` | pins or spreads an application's databases |
+//! | `placements` | pins or spreads an application's databases |
 //! | `worker` | executes the steps of a swap, a rewind, a change of placement or a restore |
-//! | `room` | checks whether a sibling's copy fits |
+//! | `free_space` | checks whether a sibling's copy fits |
 //! | `cache_settings` | reads the settings of the shared databases |
 //! | `report` | a command's result, as text and as JSON |
 //!
 //! **Owns** an administrator's connection, and the task that a command has begun.
 //!
-//! **May call** `connections/`, and `moves/` to find an unfinished migration.
+//! **May call** `connections/`, and `migrations/` to find an unfinished migration.
 
 pub mod adding;
 pub mod addresses;
 pub mod cache_settings;
 pub mod connection;
 pub mod ecs;
-pub mod forms;
+pub mod free_space;
 pub mod passwords;
+pub mod placements;
 pub mod removal;
 pub mod report;
-pub mod room;
 pub mod worker;

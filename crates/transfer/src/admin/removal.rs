@@ -4,7 +4,7 @@ use applications::Description;
 use terminal::answer::Answer;
 
 use super::connection::Admin;
-use super::forms;
+use super::placements;
 
 /// Removes an application without asking for confirmation.
 pub fn remove_now(admin: &mut Admin<'_>, present: &Description) -> Result<(), Answer> {
@@ -21,6 +21,6 @@ pub fn remove_now(admin: &mut Admin<'_>, present: &Description) -> Result<(), An
 pub fn release(admin: &mut Admin<'_>, before: &Description) {
     if before.is_pinned() {
         // A standalone server has no ECS, and a database that stays pinned does no harm.
-        drop(forms::release(admin, &[&before.databases[..], &before.reserved].concat()));
+        drop(placements::release(admin, &[&before.databases[..], &before.reserved].concat()));
     }
 }

@@ -47,11 +47,12 @@ impl Report {
     /// Returns a report that names the application's `state` and settings.
     pub fn of(application: &Description, state: &str, is_cluster: bool) -> Self {
         let is_pinned = is_cluster && application.is_pinned();
-        let form = if is_pinned { "pinned" } else { "spread" };
-        let shown_form = if is_cluster { format!("{form}, ") } else { String::new() };
-        let line = format!("{} {state}: {shown_form}{}", application.name, settings(application));
+        let placement = if is_pinned { "pinned" } else { "spread" };
+        let shown_placement = if is_cluster { format!("{placement}, ") } else { String::new() };
+        let line =
+            format!("{} {state}: {shown_placement}{}", application.name, settings(application));
         let mut json = fields(application);
-        extend(&mut json, json!({ "form": form }));
+        extend(&mut json, json!({ "form": placement }));
         let mut report = Self::new(vec![line], json);
         if application.durability == Durability::Relaxed {
             report.notes.push(relaxed_note(&application.name, is_cluster));

@@ -11,9 +11,9 @@ use terminal::exit_status::Status;
 
 use super::connection::{Admin, explain};
 use super::report::size;
-use super::{forms, removal};
+use super::{placements, removal};
 use crate::connections::scope::Scope;
-use crate::moves::unfinished::Unfinished;
+use crate::migrations::unfinished::Unfinished;
 
 /// A task that this command has begun, or has taken over.
 #[derive(Debug)]
@@ -115,19 +115,19 @@ impl Worker {
     fn prepare(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
         let Progress { work, application, .. } = &self.progress;
         self.flush_target(admin)?;
-        let keeps_forms = !matches!(work.task, Task::Reshape { .. });
-        forms::prepare_sibling(admin, self.target(), keeps_forms.then_some(application))
+        let keeps_placements = !matches!(work.task, Task::Reshape { .. });
+        placements::prepare_sibling(admin, self.target(), keeps_placements.then_some(application))
     }
 
     /// After a swap, changes the placement of the databases that an application kept to match its
     /// new databases (R185).
-    pub fn align_forms(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
+    pub fn align_placements(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
         if !self.is_uneven {
             return Ok(());
         }
-        forms::align(admin, &self.progress.application)?;
+        placements::align(admin, &self.progress.application)?;
         match self.progress.work.task {
-            Task::Swap(_) => forms::align(admin, self.target()),
+            Task::Swap(_) => placements::align(admin, self.target()),
             _ => Ok(()),
         }
     }

@@ -3,8 +3,8 @@
 //!
 //! **Owns** a connection to each side, and the summaries of one step of a scan.
 //!
-//! **May call** `connections/`, `inventory/`, `keys/`, `sources/`, and `moves/` for an unfinished
-//! migration.
+//! **May call** `connections/`, `inventory/`, `keys/`, `sources/`, and `migrations/` for an
+//! unfinished migration.
 
 pub mod copies;
 pub mod sides;

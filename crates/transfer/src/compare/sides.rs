@@ -11,7 +11,7 @@ use crate::connections::clock::Clock;
 use crate::connections::redis_connection::integer;
 use crate::inventory::Inventory;
 use crate::inventory::server::ServerInventory;
-use crate::moves::checkpoint;
+use crate::migrations::checkpoint;
 use crate::sources::redis_keys::RedisKeys;
 use crate::sources::source::Source as _;
 

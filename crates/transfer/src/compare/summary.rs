@@ -17,7 +17,7 @@ use std::time::Duration;
 use crate::keys::entry::{End, Found};
 use crate::keys::piece::{Part, Piece, Row};
 use crate::keys::skew::Skew;
-use crate::moves::deadlines;
+use crate::migrations::deadlines;
 use crate::sources::source::Source;
 
 /// The difference that is reported for a key that the Redis lacks.

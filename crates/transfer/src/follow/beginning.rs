@@ -5,9 +5,9 @@ use super::options::{Options, START_OVER};
 use super::report::say;
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_databases::DatabaseMap;
-use crate::moves::checkpoint::{self, Checkpoint};
-use crate::moves::mutants::is_planted;
-use crate::moves::stop::Stop;
+use crate::migrations::checkpoint::{self, Checkpoint};
+use crate::migrations::mutants::is_planted;
+use crate::migrations::stop::Stop;
 use crate::writer::eviction_pause;
 use crate::writer::target::Target;
 

@@ -7,7 +7,7 @@ use super::libraries;
 use crate::inventory::Inventory;
 use crate::inventory::gaps::{Gap, Kind};
 use crate::inventory::present::{Brought, Present};
-use crate::moves::stop::Stop;
+use crate::migrations::stop::Stop;
 use crate::writer::target::Target;
 
 /// The source's inventory, compared with the target's contents.

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_connection::RedisConnection;
 use crate::inventory::gaps::library_clash;
-use crate::moves::stop::Stop;
+use crate::migrations::stop::Stop;
 use crate::writer::target::Target;
 
 /// Returns the names of the libraries that the migration owns.

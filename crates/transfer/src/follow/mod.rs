@@ -11,7 +11,7 @@
 //!
 //! **Owns** the choice of method, the start of a migration, and the migrated function libraries.
 //!
-//! **May call** `compare/`, `connections/`, `inventory/`, `keys/`, `moves/`, `preflight/`,
+//! **May call** `compare/`, `connections/`, `inventory/`, `keys/`, `migrations/`, `preflight/`,
 //! `sources/` and `writer/`.
 
 mod beginning;
@@ -28,8 +28,8 @@ pub use options::Options;
 
 use crate::connections::redis_address::Redis;
 use crate::inventory::Inventory;
-use crate::moves::checkpoint::Phase;
-use crate::moves::stop::Stop;
+use crate::migrations::checkpoint::Phase;
+use crate::migrations::stop::Stop;
 use crate::preflight::{self, Way};
 use crate::writer::target::Target;
 use options::BY_EVENTS;

@@ -6,7 +6,7 @@
 
 use std::fmt;
 
-use applications::{Application, Durability, Kind, PlainSettings, Settings, Stage, Work};
+use applications::{Application, Durability, Kind, Settings, SharedDatabaseSettings, Stage, Work};
 use eviction::Policy;
 use record_names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
 use serde::{Deserialize, Serialize};
@@ -133,7 +133,7 @@ pub struct Contents {
     /// The shared databases.
     pub plain: Vec<u8>,
     /// The settings of the shared databases, as far as the backup includes them.
-    pub plain_settings: PlainSettings,
+    pub shared_settings: SharedDatabaseSettings,
     /// The applications, each with its databases.
     pub applications: Vec<SavedApplication>,
     /// Whether the backup holds a single application and nothing else.
@@ -147,7 +147,7 @@ impl Default for Contents {
     fn default() -> Self {
         Self {
             plain: (0..DATABASE_COUNT).collect(),
-            plain_settings: PlainSettings::default(),
+            shared_settings: SharedDatabaseSettings::default(),
             applications: Vec::new(),
             is_partial: false,
             store: None,
@@ -165,7 +165,7 @@ impl Contents {
     /// Three kinds of application are omitted: a half-added one has no keys yet, and the keys of a
     /// half-removed one or of a temporary sibling are about to be deleted.
     pub(crate) fn of(settings: &Settings) -> Self {
-        let mut contents = Self { plain_settings: settings.plain(), ..Self::default() };
+        let mut contents = Self { shared_settings: settings.plain(), ..Self::default() };
         for (name, entry) in &settings.applications {
             if entry.stage != Stage::Adding {
                 contents.plain.retain(|database| !entry.databases.contains(database));
@@ -183,7 +183,7 @@ impl Contents {
         self.applications.retain(|application| application.name == name);
         (!self.applications.is_empty()).then_some(Self {
             plain: Vec::new(),
-            plain_settings: PlainSettings::default(),
+            shared_settings: SharedDatabaseSettings::default(),
             is_partial: true,
             ..self
         })
@@ -191,13 +191,13 @@ impl Contents {
 
     /// Returns whether the contents include settings that version 0.1.15 would omit.
     pub(crate) fn has_later_settings(&self) -> bool {
-        self.plain_settings != PlainSettings::default()
+        self.shared_settings != SharedDatabaseSettings::default()
             || self.applications.iter().any(|it| it.later != LaterSettings::default())
     }
 
     /// Returns whether a stored database is relaxed and may evict any key (R131).
     pub fn is_cache(&self, database: u8) -> bool {
-        let plain = &self.plain_settings;
+        let plain = &self.shared_settings;
         let owner = self.applications.iter().find(|it| it.databases.contains(&database));
         let is_relaxed = plain.relaxed.contains(&database)
             || owner.is_some_and(|it| it.durability == Durability::Relaxed);

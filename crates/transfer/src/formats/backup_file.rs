@@ -10,10 +10,10 @@
 //!
 //! | frame | body |
 //! |---|---|
-//! | head | the format's version; the time of the cut in Unix milliseconds. In version 3 also whether the backup is of one application, the plain databases as bytes, and the number of applications. In version 4 also the settings of the plain databases, as JSON. Last, in any version, the store's id as hexadecimal text; files before 0.1.17 lack it |
+//! | head | the format's version; the time of the cut in Unix milliseconds. In version 3 also whether the backup is of one application, the shared databases as bytes, and the number of applications. In version 4 also the settings of the shared databases, as JSON. Last, in any version, the store's id as hexadecimal text; files before 0.1.17 lack it |
 //! | application | a [`SavedApplication`] as JSON; the source of each of its libraries; an array for each of its indexes |
-//! | library | `library`; the source of one of the plain clients' libraries of functions |
-//! | index | `index`; an array for an index of the plain databases: its database, its name, and its [aliases and arguments](SavedIndex::to_words) |
+//! | library | `library`; the source of one of the shared databases' libraries of functions |
+//! | index | `index`; an array for an index of the shared databases: its database, its name, and its [aliases and arguments](SavedIndex::to_words) |
 //! | piece | see `redis::piece_body` |
 //! | end | empty |
 //!
@@ -27,7 +27,7 @@ use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::Path;
 
-use applications::PlainSettings;
+use applications::SharedDatabaseSettings;
 use cluster::{Feature, Level};
 use history::frames::{FrameError, Framer, Frames, OVERHEAD_LEN};
 use record_names::STORED_DATABASE_COUNT;
@@ -83,7 +83,7 @@ impl<W: Write> BackupWriter<W> {
             encode::write_uint(&mut body, contents.applications.len() as u64)?;
         }
         if version >= VERSION_WITH_ALL_SETTINGS {
-            encode::write_bin(&mut body, &serde_json::to_vec(&contents.plain_settings)?)?;
+            encode::write_bin(&mut body, &serde_json::to_vec(&contents.shared_settings)?)?;
         }
         // Older readers ignore a string at the end of the head, so adding the id needs no new
         // version.
@@ -258,16 +258,16 @@ impl<R: Read> BackupReader<R> {
         let is_partial = decode::read_bool(head).ok().ok_or_else(malformed)?;
         let plain = take_bytes(head).ok_or_else(malformed)?.to_vec();
         let count: u8 = decode::read_int(head).ok().ok_or_else(malformed)?;
-        let mut plain_settings = PlainSettings::default();
+        let mut shared_settings = SharedDatabaseSettings::default();
         if version >= VERSION_WITH_ALL_SETTINGS {
             let json = take_bytes(head).ok_or_else(malformed)?;
-            plain_settings = serde_json::from_slice(json).ok().ok_or_else(malformed)?;
+            shared_settings = serde_json::from_slice(json).ok().ok_or_else(malformed)?;
         }
         let mut applications = Vec::new();
         for _ in 0..count {
             applications.push(parse_application(self.read_frame()?).ok_or_else(malformed)?);
         }
-        let contents = Contents { plain, plain_settings, applications, is_partial, store: None };
+        let contents = Contents { plain, shared_settings, applications, is_partial, store: None };
         if contents.is_valid() { Ok(contents) } else { Err(malformed()) }
     }
 
@@ -458,7 +458,10 @@ mod tests {
     fn each_key_of_a_file_with_applications_has_exactly_one_owner_r127() {
         let contents = |name: &str, databases: &[u8]| Contents {
             plain: vec![0, 1],
-            plain_settings: PlainSettings { pinned: [1].into(), ..PlainSettings::default() },
+            shared_settings: SharedDatabaseSettings {
+                pinned: [1].into(),
+                ..SharedDatabaseSettings::default()
+            },
             is_partial: false,
             store: Some(7),
             applications: vec![SavedApplication {

@@ -93,22 +93,22 @@ impl Manifest {
         match Self::read(folder) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Self::of_labels(folder),
             Err(error) => Err(format!("cannot read {}: {error}", file.display())),
-            Ok(manifest) => manifest.check_moment(folder).map(|()| manifest),
+            Ok(manifest) => manifest.check_snapshot(folder).map(|()| manifest),
         }
     }
 
     /// If any copy in `folder` belongs to a snapshot, checks that all belong to the same snapshot
     /// (R154). Operators gather the copies by hand, and a server's copy from another day has the
     /// same name.
-    fn check_moment(&self, folder: &Path) -> Result<(), String> {
+    fn check_snapshot(&self, folder: &Path) -> Result<(), String> {
         let paths = self.copies.iter().map(|copy| folder.join(&copy.name));
-        let moment_of = |path: &Path| {
+        let restore_point_of = |path: &Path| {
             let label = label_of(path).filter(|label| label.committed_at_moment.is_some());
             label.map(|label| label.began_at_ms)
         };
-        let moments: BTreeSet<_> =
-            paths.filter(|path| is_store(path)).map(|path| moment_of(&path)).collect();
-        if moments.len() > 1 {
+        let snapshots: BTreeSet<_> =
+            paths.filter(|path| is_store(path)).map(|path| restore_point_of(&path)).collect();
+        if snapshots.len() > 1 {
             return Err(format!(
                 "the copies in {} are of different snapshots, or one has lost its {}; put only those of one backup there",
                 folder.display(),
@@ -142,8 +142,8 @@ impl Manifest {
         let has_strangers =
             clusters.len() > 1 || labelled.len() > 1 && clusters.iter().any(|id| id.is_empty());
         // All copies of one snapshot carry exactly the snapshot's time.
-        let has_moment = labelled.iter().any(|(_, label)| label.committed_at_moment.is_some());
-        let spread_max_ms = if has_moment { 0 } else { SPREAD_MAX_MS };
+        let is_snapshot = labelled.iter().any(|(_, label)| label.committed_at_moment.is_some());
+        let spread_max_ms = if is_snapshot { 0 } else { SPREAD_MAX_MS };
         if has_strangers || last - first > spread_max_ms {
             return Err(format!(
                 "the copies in {shown} are of different clusters or times; put only those of one backup there"

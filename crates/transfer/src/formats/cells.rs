@@ -77,8 +77,8 @@ fn is_guarded(part: &str) -> bool {
 
 /// Decodes a cell into its original bytes.
 pub(crate) fn read(name: &str, cell: &[u8], written_as: &str) -> Result<Vec<u8>, String> {
-    let forms = written_as.split_ascii_whitespace().rev();
-    let mut own = forms.filter_map(|form| form.strip_prefix(name)?.strip_prefix(':'));
+    let placements = written_as.split_ascii_whitespace().rev();
+    let mut own = placements.filter_map(|form| form.strip_prefix(name)?.strip_prefix(':'));
     let lost =
         || format!("the {name} has lost the apostrophe that its column {WRITTEN_AS} tells of");
     own.try_fold(cell.to_vec(), |cell, form| match form {

@@ -8,8 +8,8 @@
 //! | `disk_folder` | a history's folder on a disk |
 //! | `times` | parses and formats times for the user |
 //! | `live_records` | finds the records that are live at a restore point, using little memory |
-//! | `moment_store` | builds a restore point in temporary stores, some slots at a time (R136) |
-//! | `moment_source` | reads the keys of these stores, for a restore |
+//! | `restore_point_store` | builds a restore point in temporary stores, some slots at a time (R136) |
+//! | `restore_point_source` | reads the keys of these stores, for a restore |
 //! | `proof` | reads all collections of a restore point, and compares the results of building it from two bases |
 //! | `standby/` | keeps a data folder that follows a history, and promotes it |
 //!
@@ -20,10 +20,10 @@
 pub mod disk_folder;
 pub mod ending;
 mod live_records;
-pub mod moment_source;
-pub mod moment_store;
 pub mod proof;
 pub mod recording;
+pub mod restore_point_source;
+pub mod restore_point_store;
 pub mod standby;
 mod start;
 pub mod times;

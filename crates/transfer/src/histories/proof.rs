@@ -11,7 +11,7 @@ use cluster::SKEW_MAX_MS;
 use history::{Folder, Plan};
 use record_names::STORED_DATABASE_COUNT;
 
-use super::moment_store::{Survey, build};
+use super::restore_point_store::{Survey, build};
 use crate::keys::piece::shown_key;
 use crate::sources::cluster::stored;
 
@@ -37,7 +37,7 @@ pub fn examine(
     for slots in &survey.passes {
         let built = build(folder, plan, slots, interrupt)?;
         examined.broken.extend(stored::broken_collections(built.path(), |_| true)?);
-        visit_live(&stored::open(built.path())?, plan.moment.time_ms(), |_, record| {
+        visit_live(&stored::open(built.path())?, plan.restore_point.time_ms(), |_, record| {
             let database =
                 record_names::users_key_in(&record.key).map(|(database, _)| usize::from(database));
             if let Some(count) = database.and_then(|it| examined.key_counts.get_mut(it)) {
@@ -84,7 +84,7 @@ impl Differences {
     fn add(&mut self, [old, new]: [&Path; 2], plan: &Plan) -> io::Result<()> {
         let [old, new] = [stored::open(old)?, stored::open(new)?];
         // A server whose clock is ahead may have dropped a value before a base was read.
-        let time_ms = plan.moment.time_ms().saturating_add(SKEW_MAX_MS);
+        let time_ms = plan.restore_point.time_ms().saturating_add(SKEW_MAX_MS);
         for (is_old, store, other) in [(true, &old, &new), (false, &new, &old)] {
             visit_live(store, time_ms, |slot, record| {
                 let twin = other.record(slot, &record.key).map_err(io::Error::other)?;

@@ -197,7 +197,7 @@ impl Recording {
         let answers = self.answers.0.clone();
         let work = move || {
             let mut answered = ask(ticket, link, &request);
-            if let (Ok(Reply::Moment(_)), Some(find)) = (&answered.reply, find_caches) {
+            if let (Ok(Reply::RestorePoint(_)), Some(find)) = (&answered.reply, find_caches) {
                 let config = Config { timeout: LIST_TIMEOUT, ..config };
                 let connection = RedisConnection::to(&server, &config);
                 answered.left_out = connection.and_then(|mut it| find(&mut it)).ok();

@@ -13,7 +13,7 @@
 //! **Owns** the inventories of source and target. Only `events` changes anything, and only at the
 //! target.
 //!
-//! **May call** `connections/`, and `moves/` to find unfinished migrations.
+//! **May call** `connections/`, and `migrations/` to find unfinished migrations.
 
 pub mod dump;
 pub mod events;

@@ -19,7 +19,7 @@ use crate::connections::redis_connection::{
 use crate::connections::redis_databases::keys_in;
 use crate::connections::redis_info::Info;
 use crate::connections::scope;
-use crate::moves::unfinished::Unfinished;
+use crate::migrations::unfinished::Unfinished;
 
 /// The contents of one server.
 #[derive(Clone, Debug)]

@@ -106,7 +106,7 @@ impl Admission {
     /// The keys of a cache need not fit.
     pub fn compare_with_backup(&mut self, contents: &Contents) {
         let is_cache =
-            |database: &&u8| contents.plain_settings.rule_of(**database).policy.evicts_any_key();
+            |database: &&u8| contents.shared_settings.rule_of(**database).policy.evicts_any_key();
         self.caches.extend(contents.plain.iter().filter(is_cache));
         for saved in &contents.applications {
             let policy = Policy(saved.policy.name().to_owned());

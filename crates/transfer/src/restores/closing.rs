@@ -2,7 +2,7 @@
 //! (R162). Otherwise a client could find a key missing and write it, and the restore would
 //! overwrite that write.
 
-use applications::{Description, Error, Milestone, Moment, Stage, Task};
+use applications::{Description, Error, Milestone, RestorePoint, Stage, Task};
 use client::Client;
 use terminal::answer::Answer;
 use terminal::exit_status::{Status, complain};
@@ -19,12 +19,12 @@ use crate::connections::scope::Scope;
 /// replaces all keys.
 pub(super) fn check_are_free(
     plan: &Plan,
-    moment: &Moment,
+    restore_point: &RestorePoint,
     selection: &Selection,
 ) -> Result<(), String> {
     let is_finished_by_this = |task: &Task| {
-        matches!(task, Task::Restore(earlier) if earlier.time_ms == moment.time_ms
-            && (earlier.options == moment.options || selection.replaces_all()))
+        matches!(task, Task::Restore(earlier) if earlier.time_ms == restore_point.time_ms
+            && (earlier.options == restore_point.options || selection.replaces_all()))
     };
     let is_own = |it: &Description| it.work.iter().all(|(_, work)| is_finished_by_this(&work.task));
     let mut others =
@@ -39,10 +39,10 @@ pub(super) fn check_are_free(
 
 /// Returns whether this restore repeats an interrupted one with the same options. The interrupted
 /// restore found the target empty.
-pub(super) fn is_repetition(plan: &Plan, moment: &Moment) -> bool {
+pub(super) fn is_repetition(plan: &Plan, restore_point: &RestorePoint) -> bool {
     let work = plan.wanted.iter().filter_map(|it| it.present.as_ref()?.work.as_ref());
-    let mut moments = work.filter_map(|(_, work)| work.task.moment());
-    moments.any(|earlier| earlier.options == moment.options)
+    let mut restore_points = work.filter_map(|(_, work)| work.task.restore_point());
+    restore_points.any(|earlier| earlier.options == restore_point.options)
 }
 
 /// Returns the wanted applications that have no keys in the target, or only keys from an earlier
@@ -88,13 +88,13 @@ impl Closed {
         client: &mut Client,
         plan: &mut Plan,
         names: &[String],
-        moment: &Moment,
+        restore_point: &RestorePoint,
         must_be_empty: bool,
     ) -> Result<(), String> {
         for wanted in plan.wanted.iter_mut().filter(|it| names.contains(&it.name)) {
             let name = &wanted.name;
 
-            wanted.present = match self.take(client, name, moment) {
+            wanted.present = match self.take(client, name, restore_point) {
                 Ok(closed) => Some(closed),
                 Err(why) if why != Error::NotEmpty(name.clone()).to_string() => {
                     return Err(format!("nothing was restored: cannot close {name}: {why}"));
@@ -112,12 +112,12 @@ impl Closed {
         &mut self,
         client: &mut Client,
         name: &str,
-        moment: &Moment,
+        restore_point: &RestorePoint,
     ) -> Result<Description, String> {
         let admin = &mut Admin::new(client);
         let failed = |answer: Answer| answer.lines.join("; ");
         let mut worker =
-            Worker::begin(admin, name, &Task::Restore(moment.clone())).map_err(failed)?;
+            Worker::begin(admin, name, &Task::Restore(restore_point.clone())).map_err(failed)?;
         if worker.progress.work.milestone == Milestone::Begun {
             self.untouched.push(name.to_owned());
         }

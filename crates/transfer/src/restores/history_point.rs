@@ -17,8 +17,8 @@ use terminal::{progress, show};
 use super::request::{Backup, Request};
 use crate::connections::clock::Clock;
 use crate::formats::backup_contents::{Contents, SavedApplication};
-use crate::histories::moment_source::{MomentSource, time_of_part};
-use crate::histories::moment_store::Survey;
+use crate::histories::restore_point_source::{RestorePointSource, time_of_part};
+use crate::histories::restore_point_store::Survey;
 use crate::histories::times::Now;
 use crate::sources::source::{Amount, Source};
 
@@ -49,7 +49,7 @@ pub(super) fn open(
     sign.finish_and_clear();
     let (plan, survey, notes) =
         found.map_err(|why| format!("nothing was restored from {}: {why}", path.display()))?;
-    let time_ms = plan.moment.time_ms();
+    let time_ms = plan.restore_point.time_ms();
     let age = HumanDuration(Duration::from_millis(now.ms().saturating_sub(time_ms)));
     drop(writeln!(io::stderr(), "using the restore point {} ({age} ago)", now.show(time_ms)));
     let contents = survey.contents.clone();
@@ -62,7 +62,7 @@ pub(super) fn open(
     let read = Box::new(move |_| -> io::Result<Box<dyn Source>> {
         let folder = Arc::clone(&folder);
         let interrupt = interrupt.clone();
-        Ok(Box::new(MomentSource::new(folder, plan.clone(), survey.clone(), interrupt)))
+        Ok(Box::new(RestorePointSource::new(folder, plan.clone(), survey.clone(), interrupt)))
     });
     Ok(Backup { read, amount, contents, time_ms, left_out })
 }
@@ -93,13 +93,13 @@ pub fn find(
         ));
     }
     match audit.search(time_ms) {
-        Search::Found(plan) if from_part <= 1 || Some(plan.moment.time_ms()) == time_ms => {
+        Search::Found(plan) if from_part <= 1 || Some(plan.restore_point.time_ms()) == time_ms => {
             let faults = audit
                 .faults()
                 .into_iter()
                 .map(|it| format!("{it}. This restore point does not need it"));
             let mut notes: Vec<String> = faults.chain(foreign_files(&audit.catalog)).collect();
-            let id = audit.store_of(plan.moment.increment);
+            let id = audit.store_of(plan.restore_point.increment);
             if let Some(store) = stores.iter().find(|it| stores.len() > 1 && Some(it.id) == id) {
                 let store = shown_store(store, now);
                 notes.push(format!(

@@ -20,7 +20,7 @@
 
 use std::io::{self, Write};
 
-use applications::{Description, Moment, Options, Restored, Stage};
+use applications::{Description, Options, RestorePoint, Restored, Stage};
 use client::Client;
 use terminal::answer::Answer;
 use terminal::exit_status::complain;
@@ -46,7 +46,7 @@ pub(super) fn provide(
     client: &mut Client,
     wanted: &Wanted,
     free: &[u8],
-    moment: &Moment,
+    restore_point: &RestorePoint,
     out: &mut dyn Write,
 ) -> Result<Description, String> {
     let Wanted { saved, name, present } = wanted;
@@ -58,7 +58,7 @@ pub(super) fn provide(
         None => Vec::new(),
     };
     let is_moved = adopted != adopted_before && *name == saved.name;
-    let options = options_of(wanted, adopted, moment);
+    let options = options_of(wanted, adopted, restore_point);
     let failed =
         |answer: Answer| format!("cannot add the application {name}: {}", answer.lines.join(" "));
     let (added, passwords) = add_with_free_passwords(client, wanted, &options).map_err(failed)?;
@@ -80,7 +80,7 @@ pub(super) fn provide(
 
 /// Returns the options that add a saved application with its `adopted` databases, closed for the
 /// restore of `moment`.
-fn options_of(wanted: &Wanted, adopted: Vec<u8>, moment: &Moment) -> Options {
+fn options_of(wanted: &Wanted, adopted: Vec<u8>, restore_point: &RestorePoint) -> Options {
     let SavedApplication {
         ref name,
         kind,
@@ -105,7 +105,7 @@ fn options_of(wanted: &Wanted, adopted: Vec<u8>, moment: &Moment) -> Options {
     // Under another name the application is new, and inherits neither passwords nor state.
     let is_same = wanted.name == *name;
     let restored = Some(Restored {
-        moment: moment.clone(),
+        restore_point: restore_point.clone(),
         stays_closed: is_closed && is_same,
         sibling_of: sibling_of.filter(|_| is_same),
         read_only_password: read_only_digest.filter(|_| is_same),

@@ -13,23 +13,24 @@
 //! | `plan`, `selection` | decide where each database goes, and which keys are stored |
 //! | `completeness` | refuses a restore that would leave out selected data |
 //! | `closing` | keeps clients out until the keys are stored |
-//! | `missing_applications`, `plain_settings` | add applications, and set the shared databases' settings |
+//! | `missing_applications`, `shared_settings` | add applications, and set the shared databases' settings |
 //! | `rewind`, `rewind_in_place`, `rewind_point` | replace an application's data |
 //!
 //! **Owns** the open backup, and the applications that a restore has closed.
 //!
 //! **May call** `admin/` for applications; `backups/`, `histories/`, `formats/`, `sources/` and
-//! `keys/` to read; `inventory/`, `moves/` and `preflight/` to check; `writer/` and `connections/`.
+//! `keys/` to read; `inventory/`, `migrations/` and `preflight/` to check; `writer/` and
+//! `connections/`.
 
 mod closing;
 mod completeness;
 pub mod history_point;
 mod missing_applications;
-mod plain_settings;
 mod plan;
 pub mod request;
 pub mod rewind;
 mod rewind_in_place;
 mod rewind_point;
 pub mod selection;
+mod shared_settings;
 pub mod steps;

@@ -5,7 +5,7 @@ use std::io::{self, BufReader, Cursor, Read, Seek as _, SeekFrom};
 use std::path::Path;
 use std::sync::Arc;
 
-use applications::{Description, Moment, Task};
+use applications::{Description, RestorePoint, Task};
 use client::Client;
 use eviction::Databases;
 use history::Folder;
@@ -98,15 +98,17 @@ impl Request<'_> {
         let tasks = concerned.filter_map(|it| it.work.as_ref()).map(|(_, work)| &work.task);
         let has_sibling = self.selection.rewind && self.selection.set_aside.is_none();
         let tasks = tasks.filter(|task| matches!(task, Task::Rewind { .. }) == has_sibling);
-        let mut moments = tasks.filter_map(Task::moment);
-        moments.find(|moment| moment.at == self.selection.at).map(|moment| moment.time_ms)
+        let mut restore_points = tasks.filter_map(Task::restore_point);
+        restore_points
+            .find(|restore_point| restore_point.at == self.selection.at)
+            .map(|restore_point| restore_point.time_ms)
     }
 
     /// Returns the restore point of an open backup, in the form that an application's entry stores.
-    pub(super) fn moment_of(&self, backup: &Backup) -> Moment {
+    pub(super) fn restore_point_of(&self, backup: &Backup) -> RestorePoint {
         let mut options = self.selection.words();
         options.extend(self.application.map(|name| format!("--app {name}")));
-        Moment {
+        RestorePoint {
             time_ms: backup.time_ms,
             at: self.selection.at.clone(),
             options: options.join(" "),

@@ -13,10 +13,10 @@ use terminal::signals::Signals;
 
 use super::request::Request;
 use super::rewind_in_place;
-use super::rewind_point::RestorePoint;
+use super::rewind_point::RewindPoint;
 use crate::admin::connection::Admin;
+use crate::admin::free_space;
 use crate::admin::report::Report;
-use crate::admin::room;
 use crate::admin::worker::{Worker, check_exchangeable, excess_for, has_swapped};
 use crate::preflight::admission::MEASURING_TIME;
 
@@ -45,7 +45,7 @@ pub fn run(
             "there is no application {name} to rewind; without --rewind the restore adds it"
         )));
     };
-    let point = RestorePoint::open(admin.client, request, &present)?;
+    let point = RewindPoint::open(admin.client, request, &present)?;
     if let Some(file) = &request.selection.set_aside {
         return rewind_in_place::run(admin, &present, point, file, signals);
     }
@@ -60,15 +60,15 @@ pub fn run(
 fn rewind_by_sibling(
     admin: &mut Admin<'_>,
     present: &Description,
-    mut point: RestorePoint<'_>,
+    mut point: RewindPoint<'_>,
     signals: &Signals,
 ) -> Result<Report, Answer> {
     let name = &present.name;
     let time = point.time();
     let time_ms = point.backup.time_ms;
-    let moment = point.request.moment_of(&point.backup);
+    let restore_point = point.request.restore_point_of(&point.backup);
     let (database_count, _) = signals.during(|| needed_count(admin, present, &mut point));
-    let task = Task::Rewind { moment, database_count: database_count? };
+    let task = Task::Rewind { restore_point, database_count: database_count? };
     if !has_swapped(present, &task) {
         point.check_policy(present)?;
         let mut lines = Vec::from_iter(check_exchangeable(admin.client, present, &task)?);
@@ -95,7 +95,7 @@ fn rewind_by_sibling(
     ];
     let json = json!({ "name": name, "sibling": sibling, "moment": time, "moment_ms": time_ms });
     let mut report = Report::new(lines, json);
-    report.notes.extend(worker.align_forms(admin).err().map(|answer| answer.lines.concat()));
+    report.notes.extend(worker.align_placements(admin).err().map(|answer| answer.lines.concat()));
     if worker.progress.application.is_closed {
         report.notes.push(format!("{name} is still closed; `kvclient app open {name}` opens it"));
     }
@@ -108,7 +108,7 @@ fn rewind_by_sibling(
 fn needed_count(
     admin: &mut Admin<'_>,
     present: &Description,
-    point: &mut RestorePoint<'_>,
+    point: &mut RewindPoint<'_>,
 ) -> Result<usize, Answer> {
     let saved_count = point.saved.databases.len();
     let held = admin.list()?.into_iter().flat_map(|it| [it.databases, it.reserved]).flatten();
@@ -123,12 +123,12 @@ fn needed_count(
 fn fill(
     client: &mut Client,
     present: &Description,
-    point: RestorePoint<'_>,
+    point: RewindPoint<'_>,
     sibling: &Description,
 ) -> Result<Option<Answer>, Answer> {
     let must_fit = point.must_fit(present);
     let failure = point.store(client, &sibling.clone().into()).map_err(|mut answer| {
-        let shortage = room::shortage(&mut Admin::new(client), &sibling.name);
+        let shortage = free_space::shortage(&mut Admin::new(client), &sibling.name);
         answer.lines.extend(shortage.map(|why| format!("{why}; {IN_PLACE_ADVICE}")));
         answer
     })?;

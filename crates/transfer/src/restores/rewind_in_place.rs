@@ -19,7 +19,7 @@ use terminal::confirmation::confirm;
 use terminal::exit_status::Status;
 use terminal::signals::Signals;
 
-use super::rewind_point::RestorePoint;
+use super::rewind_point::RewindPoint;
 use crate::admin::connection::Admin;
 use crate::admin::report::Report;
 use crate::admin::worker::{Worker, check_exchangeable};
@@ -30,7 +30,7 @@ use crate::sources::cluster::pulled_copy::{Extent, PulledCopy};
 pub(super) fn run(
     admin: &mut Admin<'_>,
     present: &Description,
-    mut point: RestorePoint<'_>,
+    mut point: RewindPoint<'_>,
     file: &Path,
     signals: &Signals,
 ) -> Result<Report, Answer> {
@@ -38,11 +38,11 @@ pub(super) fn run(
     let time = point.time();
     let time_ms = point.backup.time_ms;
     let shown = file.display();
-    let moment = point.request.moment_of(&point.backup);
+    let restore_point = point.request.restore_point_of(&point.backup);
     let is_repeated = present.work.as_ref().is_some_and(|(_, work)| {
-        matches!(&work.task, Task::Restore(it) if it.time_ms == time_ms && it.options == moment.options)
+        matches!(&work.task, Task::Restore(it) if it.time_ms == time_ms && it.options == restore_point.options)
     });
-    let task = Task::Restore(moment);
+    let task = Task::Restore(restore_point);
     if !is_repeated {
         signals.during(|| check(admin, present, &mut point, &task, file)).0?;
     }
@@ -92,7 +92,7 @@ pub(super) fn run(
 fn check(
     admin: &mut Admin<'_>,
     present: &Description,
-    point: &mut RestorePoint<'_>,
+    point: &mut RewindPoint<'_>,
     task: &Task,
     file: &Path,
 ) -> Result<(), Answer> {
@@ -194,7 +194,7 @@ fn save(admin: &mut Admin<'_>, name: &str, file: &Path) -> Result<u64, Answer> {
 fn replace(
     admin: &mut Admin<'_>,
     mut worker: Worker,
-    point: RestorePoint<'_>,
+    point: RewindPoint<'_>,
 ) -> Result<Option<Answer>, Answer> {
     worker.flush_target(admin)?;
     worker.advance(admin)?;

@@ -17,14 +17,14 @@ use crate::keys::entry::{End, Found};
 use crate::writer::store::{Rules, store_all};
 
 /// An application's state at the time of a backup.
-pub(super) struct RestorePoint<'r> {
+pub(super) struct RewindPoint<'r> {
     pub(super) request: &'r Request<'r>,
     pub(super) backup: Backup,
     pub(super) saved: SavedApplication,
     plan: Plan,
 }
 
-impl<'r> RestorePoint<'r> {
+impl<'r> RewindPoint<'r> {
     /// Opens the backup that `request` names, and finds the `present` application in it.
     pub(super) fn open(
         client: &mut Client,

@@ -23,8 +23,8 @@ use crate::connections::routes::Routes;
 use crate::connections::scope::Scope;
 use crate::formats::backup_contents::Contents;
 use crate::keys::entry::{End, Found, Place};
-use crate::moves::finished_keys::FinishedKeys;
-use crate::moves::unfinished::is_checkpoint;
+use crate::migrations::finished_keys::FinishedKeys;
+use crate::migrations::unfinished::is_checkpoint;
 use crate::sources::source::Source;
 use crate::writer::pieces::Existing;
 

@@ -7,7 +7,7 @@
 
 use std::io::{self, Write};
 
-use applications::{Description, Moment, Stage};
+use applications::{Description, RestorePoint, Stage};
 use client::Client;
 use eviction::Databases;
 use terminal::answer;
@@ -15,16 +15,16 @@ use terminal::exit_status::{Status, complain};
 use terminal::signals::Signals;
 
 use super::closing::{self, Closed};
-use super::plain_settings::PlainRestore;
 use super::plan::Plan;
 use super::request::{Backup, Pass, Request};
 use super::selection::Selected;
+use super::shared_settings::SharedSettingsRestore;
 use super::{completeness, missing_applications};
 use crate::connections::clock::Clock;
 use crate::connections::redis_connection::{RedisConnection, unless_refused};
 use crate::connections::scope::{self, Scope};
 use crate::keys::entry::{End, Found};
-use crate::moves::unfinished::Unfinished;
+use crate::migrations::unfinished::Unfinished;
 use crate::preflight::admission::{Admission, Intake};
 use crate::sources::source::{Amount, Source};
 use crate::writer::libraries::{Libraries, LibraryRule};
@@ -86,7 +86,7 @@ struct Prepared {
     amount: Amount,
     rules: Rules,
     admission: Admission,
-    plain: PlainRestore,
+    plain: SharedSettingsRestore,
 }
 
 impl Restore<'_> {
@@ -99,12 +99,12 @@ impl Restore<'_> {
         let mut backup = request.open(client, &present)?;
         let contents = backup.contents.clone();
         let mut plan = Plan::new(contents, application, selection, &present).map_err(nothing)?;
-        let moment = request.moment_of(&backup);
-        closing::check_are_free(&plan, &moment, selection).map_err(nothing)?;
+        let restore_point = request.restore_point_of(&backup);
+        closing::check_are_free(&plan, &restore_point, selection).map_err(nothing)?;
 
         let must_be_empty = selection.needs_empty_cluster() && from_part <= 1;
         let is_continued = selection.needs_empty_cluster()
-            && (from_part > 1 || closing::is_repetition(&plan, &moment));
+            && (from_part > 1 || closing::is_repetition(&plan, &restore_point));
         let is_into_empty_store =
             plan.is_whole && (is_continued || !has_plain_keys(client, must_be_empty)?);
         let empty = closing::find_empty(client, &plan, must_be_empty)?;
@@ -119,15 +119,15 @@ impl Restore<'_> {
         let forecast = admission.decide(selection.accept_risks)?;
         let source = (backup.read)(Pass::Storing).map_err(|error| request.unreadable(&error))?;
 
-        self.closed.close(client, &mut plan, &to_close, &moment, must_be_empty)?;
+        self.closed.close(client, &mut plan, &to_close, &restore_point, must_be_empty)?;
 
-        let saved = backup.contents.plain_settings.clone();
-        let mut plain = PlainRestore::default();
+        let saved = backup.contents.shared_settings.clone();
+        let mut plain = SharedSettingsRestore::default();
         if plan.is_whole {
-            plain = PlainRestore::new(saved, &present, is_into_empty_store);
+            plain = SharedSettingsRestore::new(saved, &present, is_into_empty_store);
         }
         plain.begin(client, selection.accept_risks).map_err(nothing)?;
-        let libraries = self.provide_applications(client, &mut plan, &present, &moment)?;
+        let libraries = self.provide_applications(client, &mut plan, &present, &restore_point)?;
         plan.notes.iter().for_each(|note| complain(note));
 
         let rules = Rules {
@@ -218,7 +218,7 @@ impl Restore<'_> {
         client: &mut Client,
         plan: &mut Plan,
         present: &[Description],
-        moment: &Moment,
+        restore_point: &RestorePoint,
     ) -> Result<Vec<Libraries>, String> {
         let selection = &self.request.selection;
         let no_key = |why| format!("no key was restored: {why}");
@@ -232,11 +232,12 @@ impl Restore<'_> {
         let mut libraries = Vec::new();
         for wanted in std::mem::take(&mut plan.wanted) {
             let mut application =
-                missing_applications::provide(client, &wanted, &free, moment, self.out)
+                missing_applications::provide(client, &wanted, &free, restore_point, self.out)
                     .map_err(no_key)?;
             let is_new = wanted.present.as_ref().is_none_or(|it| it.stage != Stage::Ready);
             if is_new {
-                application = self.closed.take(client, &wanted.name, moment).map_err(no_key)?;
+                application =
+                    self.closed.take(client, &wanted.name, restore_point).map_err(no_key)?;
             }
             let scope = Scope::from(application);
             plan.route(&wanted.saved, &scope, selection);

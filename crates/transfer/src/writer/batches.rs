@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use crate::keys::piece::shown_key;
 
-use crate::moves::checkpoint::Position;
+use crate::migrations::checkpoint::Position;
 
 /// The number of words at which a batch is full. A transaction has a cost for each slot, so it
 /// needs many keys per slot.

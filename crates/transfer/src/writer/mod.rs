@@ -18,7 +18,8 @@
 //!
 //! **Owns** the connections to the cluster, and the keys that wait to be written.
 //!
-//! **May call** `connections/`, `inventory/`, `keys/`, `moves/`, `preflight/`, and `sources/` for its trait.
+//! **May call** `connections/`, `inventory/`, `keys/`, `migrations/`, `preflight/`, and `sources/`
+//! for its trait.
 
 pub(crate) mod batches;
 pub(crate) mod eviction_pause;

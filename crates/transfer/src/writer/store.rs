@@ -54,7 +54,7 @@ use crate::connections::server_info::figure;
 use crate::keys::entry::{End, Entry, Found, Place};
 use crate::keys::piece::Piece;
 
-use crate::moves::unfinished::Unfinished;
+use crate::migrations::unfinished::Unfinished;
 use crate::preflight::forecast::Forecast;
 use crate::sources::source::Amount;
 use crate::sources::source::Source;

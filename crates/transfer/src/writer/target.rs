@@ -23,8 +23,8 @@ use crate::keys::command_len;
 use super::batches::{Batches, Command, Unit};
 use super::link::Link;
 use super::transaction::Transaction;
-use crate::moves::checkpoint::{self, Checkpoint, KEY, Transition, Verdict};
-use crate::moves::stop::Stop;
+use crate::migrations::checkpoint::{self, Checkpoint, KEY, Transition, Verdict};
+use crate::migrations::stop::Stop;
 
 /// The maximum number of attempts for a commit that conflicts with another process's writes to the
 /// checkpoint.

@@ -6,8 +6,9 @@
 //! | `c<r>-<i>` | counters, one up at a time on the condition of the version that was read |
 //! | `u<r>-<client>-<n>` | put once by one client, some deleted once, read at once and at the end |
 //!
-//! Values and what is certain are as the simulator's: see its `history.rs` and `wishes.rs`. A definite refusal is `fail`, an
-//! unknown outcome `info` with no end, everything else `ok`. Conditional puts name a version that this client just read.
+//! Values and what is certain are as the simulator's: see its `history.rs` and `key_workload.rs`. A
+//! definite refusal is `fail`, an unknown outcome `info` with no end, everything else `ok`.
+//! Conditional puts name a version that this client just read.
 
 use std::time::{Duration, Instant};
 
@@ -16,7 +17,7 @@ use cluster::{Bytes, Lsn};
 use fastrand::Rng;
 
 use sim::check::history::{If, Kind, Operation, Status, Told, Version};
-use sim::workloads::wishes::count_of;
+use sim::workloads::key_workload::count_of;
 
 /// How long puts may still be refused after a full disk has room again.
 const ROOM_TOLD: Duration = Duration::from_secs(2);

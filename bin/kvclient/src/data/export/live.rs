@@ -17,7 +17,7 @@ use transfer::connections::readable::Readable;
 use transfer::connections::server_info;
 use transfer::inventory::gaps::Kind;
 use transfer::keys::entry::{Entry, Found};
-use transfer::moves::unfinished::Unfinished;
+use transfer::migrations::unfinished::Unfinished;
 use transfer::sinks::sink::Sink;
 use transfer::sources::source::Source as _;
 use transfer::sources::whole_keys::WholeKeys;

@@ -9,7 +9,7 @@ use redis::indexes::SavedIndex;
 use terminal::progress;
 use transfer::formats::backup_contents::SavedApplication;
 use transfer::keys::entry::{End, Found, Place};
-use transfer::moves::unfinished::Unfinished;
+use transfer::migrations::unfinished::Unfinished;
 use transfer::sinks::sink::{self, Sink};
 use transfer::sources::cluster::pulled_copy::{Extent, PulledCopy};
 use transfer::sources::source::Source;

@@ -81,7 +81,8 @@ pub struct ApplicationStatus {
     /// The application's search indexes.
     pub indexes: Vec<IndexStatus>,
     /// The use of each quota, taken from the server where that use is highest.
-    pub shares: Vec<ShareStatus>,
+    #[serde(rename = "shares")]
+    pub quotas: Vec<QuotaStatus>,
     /// Warnings for the operator. Empty in a single server's part.
     pub warnings: Vec<String>,
 }
@@ -90,7 +91,7 @@ pub struct ApplicationStatus {
 /// applications (R123).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct ShareStatus {
+pub struct QuotaStatus {
     /// The resource, such as `connections` or `loaded scripts`.
     pub of: String,
     /// The server's address.
@@ -101,7 +102,7 @@ pub struct ShareStatus {
     pub max: u64,
 }
 
-impl ShareStatus {
+impl QuotaStatus {
     /// Returns the percentage of the quota that is used.
     #[must_use]
     pub fn percent(&self) -> u64 {
@@ -181,7 +182,7 @@ impl ApplicationStatus {
 
     /// Returns the name of the application's placement.
     #[must_use]
-    pub fn form(&self) -> &'static str {
+    pub fn placement(&self) -> &'static str {
         if self.is_pinned { "pinned" } else { "spread" }
     }
 
@@ -206,11 +207,11 @@ impl ApplicationStatus {
         let errors = self.common_errors.iter().chain(&part.common_errors);
         self.common_errors = CommonError::commonest(errors.cloned());
         IndexStatus::add_all(&mut self.indexes, &part.indexes);
-        for share in &part.shares {
-            match self.shares.iter_mut().find(|known| known.of == share.of) {
-                Some(known) if known.percent() < share.percent() => known.clone_from(share),
+        for quota in &part.quotas {
+            match self.quotas.iter_mut().find(|known| known.of == quota.of) {
+                Some(known) if known.percent() < quota.percent() => known.clone_from(quota),
                 Some(_) => {}
-                None => self.shares.push(share.clone()),
+                None => self.quotas.push(quota.clone()),
             }
         }
     }
@@ -228,8 +229,8 @@ impl ApplicationStatus {
                 "application {name} has {percent} % of its limit of data, at which its writes are refused: delete keys, or raise the limit with `kvclient app set {name} --maxmemory`"
             ));
         }
-        for share in self.shares.iter().filter(|share| share.percent() >= WARNING_PERCENT) {
-            warnings.push(self.share_warning(share));
+        for quota in self.quotas.iter().filter(|quota| quota.percent() >= WARNING_PERCENT) {
+            warnings.push(self.quota_warning(quota));
         }
         if recent.refusals > 0 {
             warnings.push(format!(
@@ -272,8 +273,8 @@ impl ApplicationStatus {
         ))
     }
 
-    fn share_warning(&self, share: &ShareStatus) -> String {
-        let advice = match &*share.of {
+    fn quota_warning(&self, quota: &QuotaStatus) -> String {
+        let advice = match &*quota.of {
             "connections" => "look for a leak, or raise the server's limit",
             "loaded scripts" => "pass values to scripts as arguments, not in their text",
             "disk" | "memory for keys" => "delete keys, or give the servers more",
@@ -284,9 +285,9 @@ impl ApplicationStatus {
         format!(
             "application {} has {} % of its quota of the {} at {}: {advice}",
             self.name,
-            share.percent(),
-            share.of,
-            share.server
+            quota.percent(),
+            quota.of,
+            quota.server
         )
     }
 }
@@ -308,22 +309,22 @@ mod tests {
         ApplicationStatus { name: "shop".into(), ..ApplicationStatus::default() }
     }
 
-    fn share(server: &str, used: u64) -> Vec<ShareStatus> {
-        vec![ShareStatus { of: "connections".into(), server: server.into(), used, max: 100 }]
+    fn quota(server: &str, used: u64) -> Vec<QuotaStatus> {
+        vec![QuotaStatus { of: "connections".into(), server: server.into(), used, max: 100 }]
     }
 
     #[test]
     fn parts_are_added_by_name_and_the_fullest_share_stands_for_all() {
         let total = Activity { requests: 5, ..Activity::default() };
         let parts = [
-            ApplicationStatus { bytes: 1, max_bytes: 9, total, shares: share("a", 7), ..shop() },
+            ApplicationStatus { bytes: 1, max_bytes: 9, total, quotas: quota("a", 7), ..shop() },
             ApplicationStatus { name: "pages".into(), keys: 3, ..shop() },
-            ApplicationStatus { bytes: 2, max_bytes: 9, total, shares: share("b", 8), ..shop() },
-            ApplicationStatus { max_bytes: 9, shares: share("c", 2), ..shop() },
+            ApplicationStatus { bytes: 2, max_bytes: 9, total, quotas: quota("b", 8), ..shop() },
+            ApplicationStatus { max_bytes: 9, quotas: quota("c", 2), ..shop() },
         ];
         let total = Activity { requests: 10, ..total };
         let sum =
-            ApplicationStatus { bytes: 3, max_bytes: 9, total, shares: share("b", 8), ..shop() };
+            ApplicationStatus { bytes: 3, max_bytes: 9, total, quotas: quota("b", 8), ..shop() };
         assert_eq!(ApplicationStatus::add_up(parts.iter()), [parts[1].clone(), sum]);
     }
 
@@ -347,9 +348,9 @@ mod tests {
             (data(80, 100, false), Some("has 80 % of its limit of data")),
             (data(100, 100, true), None),
             (data(100, 0, false), None),
-            (ApplicationStatus { shares: share("a:1", 79), ..shop() }, None),
+            (ApplicationStatus { quotas: quota("a:1", 79), ..shop() }, None),
             (
-                ApplicationStatus { shares: share("a:1", 80), ..shop() },
+                ApplicationStatus { quotas: quota("a:1", 80), ..shop() },
                 Some("has 80 % of its quota of the connections at a:1"),
             ),
             (lately(1, 0, 0), Some("is refused at a limit")),

@@ -86,7 +86,7 @@ impl UnownedDatabase {
 impl DatabaseStatus {
     /// Returns the name of the database's placement.
     #[must_use]
-    pub fn form(&self) -> &'static str {
+    pub fn placement(&self) -> &'static str {
         if self.is_pinned { "pinned" } else { "spread" }
     }
 

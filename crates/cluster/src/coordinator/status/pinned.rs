@@ -32,7 +32,7 @@ impl Coordinator {
                 bytes: self.loads().get(usize::from(slot.index())).copied().unwrap_or(0),
             }
         };
-        self.map.forms().pinned.iter().map(status_of).collect()
+        self.map.placements().pinned.iter().map(status_of).collect()
     }
 
     /// Returns a warning about a pinned database that is larger than scaling lets a server become.

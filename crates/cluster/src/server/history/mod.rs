@@ -1,6 +1,6 @@
 //! Lets a recorder or a backup copy a consistent *snapshot* of all slots, although each primary
-//! commits independently. A snapshot (`Moment` in the code) is the commit points of all slots at
-//! one instant (R128). A *recorder* takes a snapshot every few seconds, and saves the records
+//! commits independently. A snapshot (`RestorePoint` in the code) is the commit points of all slots
+//! at one instant (R128). A *recorder* takes a snapshot every few seconds, and saves the records
 //! written since the previous one.
 //!
 //! This module is each server's part of that work. [`crate::history`] defines the requests.
@@ -27,9 +27,10 @@ use recorder::Recorder;
 
 use super::server_machine::Server;
 use crate::event::Action;
-use crate::history::moment::is_lost;
+use crate::history::restore_point::is_lost;
 use crate::history::{
-    Answer, ChainEnd, Job, Limits, MomentId, Range, Read, Refusal, Reply, Request, SourceId, Status,
+    Answer, ChainEnd, Job, Limits, Range, Read, Refusal, Reply, Request, RestorePointId, SourceId,
+    Status,
 };
 use crate::map::slot_set::SlotSet;
 use crate::storage::Storage;
@@ -45,7 +46,7 @@ pub(crate) struct History {
     is_paused: bool,
     /// The last snapshot that has stopped early replies (R146), and when early replies resume if
     /// that snapshot is not released.
-    hold: Option<(MomentId, Time)>,
+    hold: Option<(RestorePointId, Time)>,
     /// The slots that may have something to commit when the pause ends.
     waiting: SlotSet,
     /// How long this server's moves wait for the next attempt at a snapshot.
@@ -115,7 +116,7 @@ impl Server {
                 Ok(Answer::Now(reply))
             }
             Request::Release(id) => {
-                let report = self.release(now, id).ok_or(Refusal::Void)?;
+                let report = self.release(now, id).ok_or(Refusal::Incomplete)?;
                 // An empty step performs the commits that the pause has held back.
                 self.step_all(now, [], storage, actions);
                 Ok(Answer::Now(Reply::Released(report)))
@@ -159,7 +160,7 @@ impl Server {
             let has_range = has_range
                 && (!self.is_unverified(slot)
                     || mutant!("an increment read from an unverified copy"));
-            if !has_range || read.moment.is_none() && self.may_read(slot, now).is_err() {
+            if !has_range || read.restore_point.is_none() && self.may_read(slot, now).is_err() {
                 unreadable.insert(slot);
             }
         }

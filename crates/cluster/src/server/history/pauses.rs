@@ -9,8 +9,8 @@
 use std::time::Duration;
 
 use super::History;
-use crate::history::moment::HOLD_MAX;
-use crate::history::{Kept, MomentId, PAUSE_MAX, Refusal, Reply, Report, SlotPoint, Take};
+use crate::history::restore_point::HOLD_MAX;
+use crate::history::{Kept, PAUSE_MAX, Refusal, Reply, Report, RestorePointId, SlotPoint, Take};
 use crate::server::replication::{LocalSlot, Phase};
 use crate::server::server_machine::Server;
 use crate::storage::Storage;
@@ -29,7 +29,7 @@ const PAUSE_COUNT_MAX: usize = 4;
 /// A snapshot that waits for its release.
 #[derive(Debug)]
 pub(super) struct Pause {
-    id: MomentId,
+    id: RestorePointId,
     /// When commits resume even without a release.
     until: Time,
     report: Report,
@@ -63,7 +63,7 @@ impl Server {
     /// Stops acknowledging relaxed writes before their commit, until the snapshot's release or a
     /// timeout (R146). The reply says whether all writes that were acknowledged early are
     /// committed.
-    pub(super) fn hold_early_replies(&mut self, now: Time, id: MomentId) -> Reply {
+    pub(super) fn hold_early_replies(&mut self, now: Time, id: RestorePointId) -> Reply {
         if self.history.hold.is_none_or(|(held, _)| held != id) {
             // The pause begins within `HOLD_MAX`. The second `HOLD_MAX` allows for the delay of the
             // request to pause.
@@ -106,7 +106,8 @@ impl Server {
         // released earlier may have resolved its vote, and the home slot may have forgotten the
         // commit (R129).
         let committed = self.committed_attempts();
-        let report = Report { version: self.version(), forms: self.map.forms(), slots, committed };
+        let report =
+            Report { version: self.version(), placements: self.map.placements(), slots, committed };
 
         // A standalone server records all commit points in this one step, so it needs no pause.
         let pause_max = Duration::from_millis(take.pause_max_ms).min(PAUSE_MAX);
@@ -136,7 +137,7 @@ impl Server {
 
     /// Ends a snapshot's pause, and returns this server's part of the snapshot. Returns `None` if
     /// the snapshot is unknown or has expired.
-    pub(super) fn release(&mut self, now: Time, id: MomentId) -> Option<Report> {
+    pub(super) fn release(&mut self, now: Time, id: RestorePointId) -> Option<Report> {
         self.history.hold.take_if(|(held, _)| *held == id);
         let index = self.history.pauses.iter().position(|pause| pause.id == id)?;
         let mut report = self.history.pauses.remove(index).report;

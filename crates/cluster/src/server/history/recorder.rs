@@ -137,15 +137,15 @@ impl Server {
         let history = &mut self.history;
         let silence_max = history.limits.silence_max;
         let is_over = |since: Time| now.since(since) >= silence_max;
-        let is_moment_over = history.kept_since.take_if(|since| is_over(*since)).is_some();
-        if is_moment_over {
+        let is_restore_point_over = history.kept_since.take_if(|since| is_over(*since)).is_some();
+        if is_restore_point_over {
             storage.end_moment();
         }
         let silent = history.recorder.as_mut().filter(|it| is_over(it.heard_at));
         let was_followed = silent.is_some_and(|it| std::mem::take(&mut it.is_followed));
         // Reading an increment also starts the tracking of changes, even if the recorder has never
         // reported a position.
-        if is_moment_over || was_followed {
+        if is_restore_point_over || was_followed {
             storage.stop_following();
         }
     }

@@ -22,8 +22,8 @@ use bitcask::reserved::PREFIX;
 
 use super::verdict::Tails;
 use crate::map::feature::Feature;
-use crate::map::forms::Forms;
 use crate::map::marks::Mark;
+use crate::map::placements::Placements;
 use crate::server::replication::LocalSlot;
 use crate::server::server_machine::Server;
 use crate::storage::Storage;
@@ -36,7 +36,7 @@ pub(super) struct Unwritten {
     /// The term of each such slot in the data folder's map.
     terms: BTreeMap<SlotId, Epoch>,
     /// The placements of the databases in the data folder's map.
-    forms: Forms,
+    placements: Placements,
 }
 
 impl Server {
@@ -44,7 +44,7 @@ impl Server {
     pub(super) fn note_terms_in_folder(&mut self) {
         let held = self.map.slots().filter(|(_, listed)| listed.is_member(self.me()));
         let terms = held.map(|(slot, listed)| (slot, listed.term)).collect();
-        self.lineage.unwritten = Unwritten { terms, forms: self.map.forms() };
+        self.lineage.unwritten = Unwritten { terms, placements: self.map.placements() };
     }
 
     /// Notes that a slot may accept writes. Does nothing if this server has not served the slot
@@ -100,12 +100,12 @@ impl Server {
     /// Returns whether it is certain that no primary after the one of `epoch` has settled a write
     /// in this slot.
     fn has_refused_writes_since(&self, local: &LocalSlot, epoch: Epoch) -> bool {
-        let Unwritten { terms, forms } = &self.lineage.unwritten;
+        let Unwritten { terms, placements } = &self.lineage.unwritten;
         // A member stores the map before it serves in a term (R9). So a later term in the folder
         // may have served, even if the crash has lost that term's commit point.
         terms.get(&local.slot()).is_some_and(|term| *term <= epoch)
             && !self.may_take_writes(local)
-            && *forms == self.map.forms()
+            && *placements == self.map.placements()
     }
 }
 

@@ -2,14 +2,14 @@
 //! not make a busy server look dead (R16, R29).
 //!
 //! A server opens such a connection to each peer, beside the data connection. Both sides begin with
-//! a handshake, their [`Terms`], and then send heartbeats. The opener also sends its lease renewals
-//! there.
+//! a handshake, their [`HeartbeatHandshake`], and then send heartbeats. The opener also sends its
+//! lease renewals there.
 //!
 //! While this connection is not open, lease renewals use the data connection.
 
 use super::peer_health::HeartbeatLink;
 use crate::event::{Action, Link};
-use crate::message::{Message, Terms, Vitals};
+use crate::message::{HeartbeatHandshake, Message, Vitals};
 use crate::rules::agreed_time;
 use crate::server::server_machine::{Context, Server};
 use crate::types::{ServerId, Session, Time};
@@ -17,10 +17,10 @@ use crate::types::{ServerId, Session, Time};
 impl Server {
     /// Returns the handshake that this server sends on its heartbeat connections.
     #[must_use]
-    pub fn terms(&self) -> Terms {
+    pub fn terms(&self) -> HeartbeatHandshake {
         let lease = self.config.lease;
         let read_lease = self.config.read_lease;
-        Terms { life: self.identity.life, lease, read_lease }
+        HeartbeatHandshake { life: self.identity.life, lease, read_lease }
     }
 
     /// Opens missing heartbeat connections, and replaces those on which nothing arrives.
@@ -100,7 +100,7 @@ impl Server {
     pub(crate) fn handle_heard(
         &mut self,
         link: Link,
-        terms: Terms,
+        terms: HeartbeatHandshake,
         arrived_at: Time,
         message: Message,
         cx: &mut Context<'_>,

@@ -206,7 +206,7 @@ impl Server {
     /// Returns how often peers' renewals showed that this machine was paused while its clock stood
     /// still.
     #[must_use]
-    pub fn standstill_count(&self) -> u64 {
+    pub fn pause_count(&self) -> u64 {
         self.liveness.clock_pauses.count
     }
 }

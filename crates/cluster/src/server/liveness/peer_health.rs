@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use crate::event::{Cause, Link};
-use crate::message::{Heartbeat, SyncTimes, Terms};
+use crate::message::{Heartbeat, HeartbeatHandshake, SyncTimes};
 use crate::rules::progress;
 use crate::types::{Number, Time};
 
@@ -29,7 +29,7 @@ pub(crate) struct Health {
     pub(super) connect_at: Time,
     /// The handshake of the peer's running process. A peer that has sent no handshake sends no
     /// heartbeats.
-    pub(super) terms: Option<Terms>,
+    pub(super) terms: Option<HeartbeatHandshake>,
     /// The peer's newest heartbeat, and when it arrived.
     newest: Option<(Heartbeat, Time)>,
     /// When this server sent the newest heartbeat that the peer has heard.

@@ -15,7 +15,7 @@ impl Server {
     /// Reports once for each map and connection. A server without such slots reports too, which
     /// shows that it has the map.
     pub(crate) fn count_closed_database(&mut self, cx: &mut Context<'_>) {
-        let Some(database) = self.map.forms().closed else { return };
+        let Some(database) = self.map.placements().closed else { return };
         let Some(incarnation) = self.membership.registered_as() else { return };
         let version = self.version();
         if !self.membership.ecs.is_ready() || self.membership.ecs.key_count_version == Some(version)

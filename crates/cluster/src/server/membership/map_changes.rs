@@ -64,7 +64,7 @@ impl Server {
             withdrawals::before_epoch(&self.permits, *slot);
         }
         if Arc::make_mut(&mut self.map).apply(&delta).is_ok() {
-            self.permits.set_forms(self.map.forms());
+            self.permits.set_placements(self.map.placements());
             cx.actions.push(Action::MapChanged(version));
             if self.membership.is_registered() {
                 self.act_on_delta(&delta, cx);

@@ -26,7 +26,7 @@ fn is_known(local_slots: &[LocalSlot], message: &Message) -> bool {
         Message::Commits(points) => points.iter().all(|point| is_known(point.slot, point.epoch)),
         Message::Hello { .. }
         | Message::Beacon(_)
-        | Message::Terms(_)
+        | Message::HeartbeatHandshake(_)
         | Message::Heartbeat(_)
         | Message::Pull { .. }
         | Message::Push(_)
@@ -230,7 +230,7 @@ impl Server {
             | Message::Commits(_)
             | Message::AskWritten { .. } => {}
             // These belong on heartbeat connections.
-            Message::Terms(_) | Message::Heartbeat(_) => {}
+            Message::HeartbeatHandshake(_) | Message::Heartbeat(_) => {}
         }
     }
 
@@ -256,7 +256,7 @@ impl Server {
         inward.received += 1;
         let position = inward.received;
         match message {
-            Message::Hello { .. } | Message::Terms(_) | Message::Heartbeat(_) => {}
+            Message::Hello { .. } | Message::HeartbeatHandshake(_) | Message::Heartbeat(_) => {}
             Message::Beacon(renewal) => {
                 self.handle_lease_renewal(id, session.incarnation, renewal, cx.now, cx);
             }

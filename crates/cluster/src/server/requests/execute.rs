@@ -19,6 +19,7 @@ use super::operation::{Begun, ClientOperation};
 use super::packed_reply;
 use super::sealing::Sharing;
 use crate::event::{OpId, Refusal, Reply};
+use crate::execution_paths::short_write::{KeyChange, PerChange, RunResult, outcome_of};
 use crate::request_id::RequestId;
 use crate::rules::old_messages;
 use crate::server::replication::Proposal;
@@ -30,7 +31,6 @@ use crate::txn::ledger::REPLY_LEN_MAX;
 use crate::txn::steps::{CHANGES_LEN_MAX, Edit};
 use crate::types::{Bytes, Request, SlotId};
 use crate::update::Compute;
-use crate::ways::short_write::{KeyChange, PerChange, RunResult, outcome_of};
 use crate::write::Write;
 
 /// What a slot keeps to answer a repetition of an update (R24, R47).

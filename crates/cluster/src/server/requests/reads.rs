@@ -22,7 +22,7 @@ impl Server {
         cx: &mut Context<'_>,
     ) -> Result<Begun, Refusal> {
         let Some(local) = self.local_slot(slot) else { return Err(Refusal::NotResponsible) };
-        self.check_form(&key)?;
+        self.check_placement(&key)?;
         let is_dirty = local.pending.is_dirty(&key);
         // Only the primary knows whether a pending record is committed, and which keys a vote
         // writes (R14, R42).

@@ -8,6 +8,7 @@
 use super::operation::ClientOperation;
 use super::packed_reply;
 use crate::event::{Ask, Reply, WriteOutcome};
+use crate::execution_paths::short_write::PerChange;
 use crate::request_id::RequestId;
 use crate::server::replication::LocalSlot;
 use crate::server::server_machine::{Context, Server};
@@ -15,7 +16,6 @@ use crate::server::txn::Intent;
 use crate::storage::Storage;
 use crate::storage_types::Refused;
 use crate::types::{SlotId, Time};
-use crate::ways::short_write::PerChange;
 use crate::write::{Effect, Write};
 
 impl Server {
@@ -82,7 +82,7 @@ impl Server {
 
     #[inline]
     fn is_free_to_write(&self, slot: SlotId, key: &[u8]) -> bool {
-        !self.is_locked(slot, key, Intent::Write) && self.check_form(key).is_ok()
+        !self.is_locked(slot, key, Intent::Write) && self.check_placement(key).is_ok()
     }
 
     /// Writes an atomic batch if this also commits it. `None`: one of its slots cannot commit at

@@ -53,7 +53,7 @@ impl Server {
         }
         let request = operation.request();
         let Ask::Update { update, .. } = &operation.ask else {
-            self.check_form(&operation.key).inspect_err(|_| self.divert_request(request))?;
+            self.check_placement(&operation.key).inspect_err(|_| self.divert_request(request))?;
             return self.put_or_delete(slot, operation, sharing, cx);
         };
         let update = update.clone();
@@ -64,7 +64,7 @@ impl Server {
         }
         if begun == Err(Refusal::Stopped) {
             self.note_refused_update(slot, cx.now);
-            if self.map.forms().closed.is_some() {
+            if self.map.placements().closed.is_some() {
                 // The database is closed for a change of its placement. It may reopen before the
                 // next write of this round arrives, which would then overtake this write (R30).
                 self.divert_request(request);
@@ -152,8 +152,8 @@ impl Server {
     /// spread) for which the name was built. After a refusal the router builds the name again from
     /// its newest map, and retries (R106).
     #[inline]
-    pub(crate) fn check_form(&self, name: &[u8]) -> Result<(), Refusal> {
-        if self.map.forms().admits(name) { Ok(()) } else { Err(Refusal::Stopped) }
+    pub(crate) fn check_placement(&self, name: &[u8]) -> Result<(), Refusal> {
+        if self.map.placements().admits(name) { Ok(()) } else { Err(Refusal::Stopped) }
     }
 
     /// Checks that this server is the slot's primary, and can accept a write to it now.

@@ -10,11 +10,11 @@
 
 use super::steps::{Outcome, reply_without_record};
 use crate::clocks::SKEW_MAX_MS;
+use crate::execution_paths::KnownWaits;
 use crate::server::server_machine::Server;
 use crate::storage::Storage;
 use crate::txn::steps::{Answer, Grant, WaitReport};
 use crate::types::{Bytes, SlotId, Time};
-use crate::ways::KnownWaits;
 
 /// Returns whether a time is as near to this server's clock as two good clocks are to each other
 /// (R29). Other times are ignored, because waiting for a time that is far ahead would stop `TIME`

@@ -70,7 +70,7 @@ impl Server {
         read: &Read,
         storage: &mut dyn Storage,
     ) -> Result<Answer, Refusal> {
-        read.keys.iter().try_for_each(|key| self.check_form(key))?;
+        read.keys.iter().try_for_each(|key| self.check_placement(key))?;
         if let Some(len) = read.len_above_limit(|key| self.stored_len(slot, key, storage)) {
             return Ok(Answer::Large(len));
         }

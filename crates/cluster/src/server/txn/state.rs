@@ -6,10 +6,10 @@ use std::time::Duration;
 use super::listing_locks::LockedListing;
 use super::lock_table::OpenVote;
 use super::lock_tables::LockTables;
+use crate::execution_paths::KnownWaits;
 use crate::map::slot_set::SlotSet;
 use crate::server::server_machine::Server;
 use crate::types::{SlotId, Time};
-use crate::ways::KnownWaits;
 
 /// The transactions in the slots with this server as primary.
 #[derive(Debug, Default)]

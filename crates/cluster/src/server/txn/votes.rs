@@ -130,7 +130,7 @@ impl Server {
         for edit in edits.filter(|edit| edit.is_record() && pages::stands_for_itself(&edit.key)) {
             let Some(&seen) = holder.keys.get(&edit.key) else { return false };
             // The database may have been closed since the key was locked (R106).
-            if self.check_form(&edit.key).is_err() && !mutant!("a vote in a closed database") {
+            if self.check_placement(&edit.key).is_err() && !mutant!("a vote in a closed database") {
                 return false;
             }
             if seen == Seen::Existence && edit.value.is_none() && holder.is_long() {

@@ -1,6 +1,6 @@
 //! Tests when a server delays the sync of relaxed records, and what ends the delay (R170).
 
-use cluster::history::{MomentId, Request};
+use cluster::history::{Request, RestorePointId};
 use cluster::{Action, Ask, Durability, Event, Link, Message, OpId, SlotMessage, Storage as _};
 
 use super::early_replies::{ask, is_answered_early, sync, unsynced, write};
@@ -66,7 +66,7 @@ fn whatever_waits_for_a_commit_or_for_credit_ends_the_delay_at_all_members_r170(
             host.machine.hurry_syncs();
             host.step(Event::Turn);
         },
-        |host| drop(ask(host, Request::HoldReplies(MomentId(1)))),
+        |host| drop(ask(host, Request::HoldReplies(RestorePointId(1)))),
         |host| {
             // Together these values fill the largest window.
             let large = put(&vec![0; 16 << 20]);

@@ -1,6 +1,6 @@
 //! Tests when a primary answers a relaxed write before the write commits (R139 to R146).
 
-use cluster::history::{Answer, MomentId, Reply as HistoryReply, Request, Take};
+use cluster::history::{Answer, Reply as HistoryReply, Request, RestorePointId, Take};
 use cluster::txn::Step;
 use cluster::{Action, Ask, Bytes, Durability, Event, Link, Message, OpId, Reply, Storage as _};
 use sim::hosts::disk::Disk as _;
@@ -12,7 +12,7 @@ use crate::reads::ms;
 use crate::stalls::{primary, promoted_after};
 use crate::votes::{lock, name, replicated, take, vote};
 
-const TAKE: Take = Take { id: MomentId(1), recorder: None, pause_max_ms: 50 };
+const TAKE: Take = Take { id: RestorePointId(1), recorder: None, pause_max_ms: 50 };
 
 /// Returns a primary that syncs only when the test says so, and the connection to its replica.
 pub fn unsynced() -> (Host, Link) {

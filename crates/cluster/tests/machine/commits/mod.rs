@@ -5,8 +5,8 @@ mod delayed_syncs;
 mod early_replies;
 mod hurried_floors;
 mod listings;
-mod moments;
 mod open_batches;
+mod restore_points;
 
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 
 use cluster::txn::FIRST_VOTE;
 use cluster::{
-    Change, CopyReport, CopyState, Epoch, Event, Forms, Mark, Record, Slot, SlotMessage,
+    Change, CopyReport, CopyState, Epoch, Event, Mark, Placements, Record, Slot, SlotMessage,
 };
 
 use super::{checked, has_given_way, lose_power, restarted_replica, wait_with_ecs};
@@ -129,7 +129,7 @@ fn a_primary_declines_a_tail_whose_writes_it_may_have_reported_as_failed_r181() 
     assert_holds_unless_planted(defect, || {
         // A database was found empty, and its placement has changed.
         let mut host = restarted_replica();
-        host.change_forms(Forms { change_count: 1, ..Forms::default() });
+        host.change_placements(Placements { change_count: 1, ..Placements::default() });
         !gives_way_to_tail(refuse_writes(host))
     });
 }

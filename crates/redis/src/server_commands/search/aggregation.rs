@@ -172,8 +172,8 @@ pub(super) fn hybrid_in_run(
 }
 
 fn owner_of(definition: &Definition, cx: &Context<'_>) -> Owner {
-    let rights = cx.inquiry().limited_rights().map(str::to_owned);
-    Owner { database: definition.database, index_ids: vec![definition.id], rights }
+    let permissions = cx.inquiry().limited_permissions().map(str::to_owned);
+    Owner { database: definition.database, index_ids: vec![definition.id], permissions }
 }
 
 /// Returns the owner and the id of the cursor that arguments 1 and 2 name; `None` if the index is

@@ -81,14 +81,14 @@ pub(super) fn alter(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>)
 /// unloaded the index instead.
 fn is_unloaded_soon(definition: &Definition, cx: &mut Context<'_>) -> bool {
     let begun_at = Instant::now();
-    let question = IndexQuestion { definition, rights: None, hidden_keys: &[] };
+    let question = IndexQuestion { definition, permissions: None, hidden_keys: &[] };
     let mut was_built = false;
     while begun_at.elapsed() < BUILD_WAIT_MAX
         && let Ok(summary) = cx.servers().caches().indexes().summary(question)
     {
         // A server checks its memory shortly after the build, so check once more.
-        if summary.is_freed || (was_built && summary.unfinished_count == 0) {
-            return summary.is_freed;
+        if summary.is_unloaded || (was_built && summary.unfinished_count == 0) {
+            return summary.is_unloaded;
         }
         was_built = summary.unfinished_count == 0;
         cx.connection.await_alarm(&Alarm::default(), BUILD_PAUSE);

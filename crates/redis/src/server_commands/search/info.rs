@@ -62,8 +62,8 @@ pub(super) fn info(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> O
     // Client libraries look for the wording of Redis 8.0, or for that of Valkey and later versions
     // of Redis.
     let definition = find(call, cx)?.ok_or("ERR Unknown index name: index not found")?;
-    let rights = cx.limited_rights();
-    let question = IndexQuestion { definition: &definition, rights, hidden_keys: &[] };
+    let permissions = cx.limited_permissions();
+    let question = IndexQuestion { definition: &definition, permissions, hidden_keys: &[] };
     let summary = cx.caches().indexes().summary(question)?;
     let schema = &definition.schema;
     let mut pairs = map([
@@ -100,14 +100,17 @@ fn describe_state(summary: &Summary) -> Vec<(String, Value<'_>)> {
         ("indexing failures", Value::Count(summary.failure_count)),
         ("last indexing error", text(failure)),
         ("last indexing error key", Value::Text(failed_key)),
-        ("background indexing status", text(if summary.is_freed { "OOM failure" } else { "OK" })),
+        (
+            "background indexing status",
+            text(if summary.is_unloaded { "OOM failure" } else { "OK" }),
+        ),
     ]);
     let unfinished = summary.unfinished_count as f64 / summary.slot_count.max(1) as f64;
     map([
         ("num_docs", Value::Count(summary.document_count)),
         ("total_index_memory_sz_mb", Value::Number(summary.memory_len as f64 / f64::from(1 << 20))),
         ("hash_indexing_failures", Value::Count(summary.failure_count)),
-        ("indexing", Value::Count((summary.unfinished_count > 0 && !summary.is_freed).into())),
+        ("indexing", Value::Count((summary.unfinished_count > 0 && !summary.is_unloaded).into())),
         ("percent_indexed", Value::Number(1.0 - unfinished)),
         ("Index Errors", Value::Map(errors)),
     ])

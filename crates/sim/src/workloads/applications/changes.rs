@@ -43,7 +43,7 @@ impl World {
             !(record_names::DATABASE_COUNT..FIRST_FREE_DATABASE).contains(&database)
                 && self.is_empty(database)
         };
-        let pinned = self.ecs.map.forms().pinned;
+        let pinned = self.ecs.map.placements().pinned;
         let facts = &mut Facts {
             new_id,
             pinned,

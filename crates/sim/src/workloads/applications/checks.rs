@@ -34,7 +34,7 @@ impl World {
 
     /// Returns what is committed for each key of these databases.
     fn contents_of(&self, databases: &[u8]) -> Vec<Option<Content>> {
-        let pinned = self.ecs.map.forms().pinned;
+        let pinned = self.ecs.map.placements().pinned;
         let content_of = |database: u8, key: &str| {
             let name = Bytes::from(&*pinned.name(database, key.as_bytes()));
             Some(self.applications.ledger.write_in(self.committed_value(&name)?)?.content)
@@ -138,7 +138,7 @@ impl World {
         let evicted = pools.iter().filter(|it| it.rule.policy.evicts());
         let mut evicted = evicted.flat_map(|pool| pool.databases.iter());
         if let Some((name, _)) = evicted.find_map(|database| new.application_of(database)) {
-            return Err(format!("R156: the plain clients' policy evicts from {name}"));
+            return Err(format!("R156: the shared databases' policy evicts from {name}"));
         }
         for (name, before) in &old.applications {
             if let Some(work) = &before.work {
@@ -168,8 +168,8 @@ impl World {
             && (after.work.is_none() || !after.is_closed)
             && !is_given_up;
         match &work.task {
-            Task::Restore(moment) if is_restore_over => {
-                if !self.has_all_keys_of(moment.time_ms, after) {
+            Task::Restore(restore_point) if is_restore_over => {
+                if !self.has_all_keys_of(restore_point.time_ms, after) {
                     return Err(format!("R162: the restore of {name} ends before its last key"));
                 }
                 self.tally.application_restores += 1;
@@ -200,8 +200,8 @@ impl World {
         let has = self.contents_of(&after.databases);
         let (is_right, count) = match task {
             Task::Swap(_) => (true, &mut self.tally.swaps),
-            Task::Rewind { moment, .. } => {
-                (self.has_all_keys_of(moment.time_ms, after), &mut self.tally.rewinds)
+            Task::Rewind { restore_point, .. } => {
+                (self.has_all_keys_of(restore_point.time_ms, after), &mut self.tally.rewinds)
             }
             Task::Reshape { .. } => (has == had, &mut self.tally.reshapes),
             Task::Restore(_) => (false, &mut self.tally.application_restores),

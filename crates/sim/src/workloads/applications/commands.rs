@@ -5,7 +5,8 @@
 
 use applications::work::{self, Progress};
 use applications::{
-    Application, Closing, Description, Grant, Kind, Moment, Needed, Options, Restored, Stage, Task,
+    Application, Closing, Description, Grant, Kind, Needed, Options, RestorePoint, Restored, Stage,
+    Task,
 };
 use fastrand::Rng;
 
@@ -28,11 +29,11 @@ impl World {
     pub(super) fn draw_command(&mut self, node: usize, number: u32) -> Option<(String, Vec<Step>)> {
         let rng = &mut self.applications.rng.fork();
         let known = self.application_server(node).settings.applications.clone();
-        let moment = Moment { time_ms: number.into(), ..Moment::default() };
+        let restore_point = RestorePoint { time_ms: number.into(), ..RestorePoint::default() };
         // With more than two applications, few databases are left for siblings.
         let is_addition = rng.u8(..8) < [8, 4, 1, 0][known.len().min(3)];
         let Some((name, entry)) = rng.choice(&known).filter(|_| !is_addition) else {
-            return Some((format!("a{number}"), draw_addition(moment, rng)));
+            return Some((format!("a{number}"), draw_addition(restore_point, rng)));
         };
 
         // Usually avoid an application that another command is working on, because most commands
@@ -49,7 +50,13 @@ impl World {
             _ if entry.is_closed && rng.u8(..3) > 0 => opening(),
             _ => {
                 let others: Vec<_> = known.keys().filter(|other| *other != name).collect();
-                draw_for_existing(name, entry, rng.choice(others).unwrap_or(name), moment, rng)
+                draw_for_existing(
+                    name,
+                    entry,
+                    rng.choice(others).unwrap_or(name),
+                    restore_point,
+                    rng,
+                )
             }
         };
         Some((name.clone(), steps))
@@ -58,7 +65,7 @@ impl World {
 
 /// Returns the steps of `app add`, or of a restore that adds an application or runs right after
 /// `app add`.
-fn draw_addition(moment: Moment, rng: &mut Rng) -> Vec<Step> {
+fn draw_addition(restore_point: RestorePoint, rng: &mut Rng) -> Vec<Step> {
     let mut options = Options { kind: Some(Kind::Store), ..Options::default() };
     if rng.u8(..6) == 0 {
         options.adopted = rng.choice(ADOPTED_DATABASES).map(|database| vec![database]);
@@ -66,11 +73,12 @@ fn draw_addition(moment: Moment, rng: &mut Rng) -> Vec<Step> {
     options.database_count = Some(if rng.u8(..3) == 0 { 2 } else { 1 });
     let has_restore = rng.u8(..4) == 0;
     if has_restore && rng.bool() {
-        options.restored = Some(Restored { moment: moment.clone(), ..Restored::default() });
+        options.restored =
+            Some(Restored { restore_point: restore_point.clone(), ..Restored::default() });
     }
     let mut steps = vec![Step::Change(Change::Reserve(options)), Step::Change(Change::AddPassword)];
     if has_restore {
-        steps.extend(beginning(Task::Restore(moment)));
+        steps.extend(beginning(Task::Restore(restore_point)));
     }
     steps
 }
@@ -79,15 +87,15 @@ fn draw_for_existing(
     name: &str,
     entry: &Application,
     other: &str,
-    moment: Moment,
+    restore_point: RestorePoint,
     rng: &mut Rng,
 ) -> Vec<Step> {
     match rng.u8(..20) {
         0..4 => removal(),
         4..9 => beginning(Task::Swap(other.to_owned())),
-        9..12 => beginning(Task::Rewind { moment, database_count: 1 }),
+        9..12 => beginning(Task::Rewind { restore_point, database_count: 1 }),
         12..16 => beginning(Task::Reshape { is_pinned: !entry.is_pinned() }),
-        16 => beginning(Task::Restore(moment)),
+        16 => beginning(Task::Restore(restore_point)),
         17 => vec![Step::Change(Change::EvictPlainKeys)],
         _ => closing(Closing::close(name, None)),
     }
@@ -139,7 +147,7 @@ pub(super) fn steps_of(step: work::Step, progress: &Progress, rng: &mut Rng) -> 
         _ => steps,
     };
     let mut steps = entering(target);
-    match (step, work.task.moment()) {
+    match (step, work.task.restore_point()) {
         (work::Step::Close, _) => {
             return repeated(closing(Closing::close(&application.name, Some(work.id))));
         }
@@ -153,8 +161,8 @@ pub(super) fn steps_of(step: work::Step, progress: &Progress, rng: &mut Rng) -> 
         (work::Step::Prepare, _) => {
             steps.extend(keys.map(|(database, key)| Step::Delete { database, key }));
         }
-        (work::Step::Fill, Some(moment)) => {
-            let content = Content::Saved(moment.time_ms);
+        (work::Step::Fill, Some(restore_point)) => {
+            let content = Content::Saved(restore_point.time_ms);
             steps.extend(keys.map(|(database, key)| Step::Store { database, key, content }));
         }
         (work::Step::Fill, None) => {

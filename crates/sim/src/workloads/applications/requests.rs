@@ -7,8 +7,8 @@
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use cluster::execution_paths::{Allowance, Budget};
 use cluster::fence::Stamp;
-use cluster::ways::{Allowance, Budget};
 use cluster::{Ask, Bytes, Map, Permits, Reply, SlotId, Time, router};
 use execution::{Admission, Job, Tag};
 use hashring::Token;
@@ -87,7 +87,7 @@ impl View {
 
     fn context(&self) -> CallContext {
         let mut cx = CallContext::new(protocol::Limits::default());
-        cx.pinned = self.permits.forms().pinned();
+        cx.pinned = self.permits.placements().pinned();
         cx
     }
 }

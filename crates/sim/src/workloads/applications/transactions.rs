@@ -29,7 +29,7 @@ impl World {
         number: u8,
         key: &str,
     ) -> Option<Pending> {
-        let pinned = self.servers[node].machine.as_ref()?.map().forms().pinned;
+        let pinned = self.servers[node].machine.as_ref()?.map().placements().pinned;
         let key = Bytes::from(&*pinned.name(origin.numbering.stored(number)?, key.as_bytes()));
         let lock = Lock {
             name: name_of(self.attempts.len()),

@@ -133,7 +133,7 @@ impl State {
     /// message faults, the client ahead of it in the queue may be stuck, and it retries on its own
     /// after ten polls.
     pub(super) fn patience(&self) -> Nanos {
-        if self.mishap_rate == 0 { 100 * MS } else { 11 * SECOND + 2 * LATE_MAX }
+        if self.message_fault_rate == 0 { 100 * MS } else { 11 * SECOND + 2 * LATE_MAX }
     }
 
     pub(super) fn note_sleep(&mut self, client: usize) {

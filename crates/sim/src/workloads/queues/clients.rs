@@ -34,7 +34,7 @@ pub fn draw(rng: &mut Rng) -> Vec<Client> {
 }
 
 /// Draws workers, and adds a producer who first pins their database.
-pub fn draw_for_change_of_form(rng: &mut Rng) -> Vec<Client> {
+pub fn draw_for_change_of_placement(rng: &mut Rng) -> Vec<Client> {
     let mut all = vec![work as Client; rng.usize(1..=6)];
     all.push(pin_and_produce);
     all

@@ -67,7 +67,7 @@ impl<'t> Connection<'t> {
     pub fn ask(&mut self, words: &[impl AsRef<[u8]>]) -> Vec<u8> {
         let (args, mut out) = (words.iter().map(|word| word.as_ref().into()).collect(), Vec::new());
         if self.session.cx.pinned != self.host.pinned() {
-            self.session.follow_forms(self.host.pinned());
+            self.session.follow_placements(self.host.pinned());
         }
         match self.session.receive(args, &mut self.host, &mut out) {
             Accepted::Request(request) => out = self.host.try_once(&request),
@@ -112,10 +112,10 @@ impl Host<'_> {
     /// Executes a request at the store, unless a message fault refuses it.
     fn try_once(&mut self, request: &Request<'_>) -> Vec<u8> {
         self.travel();
-        if self.state().has_mishap() {
+        if self.state().has_message_fault() {
             return b"-TRYAGAIN nothing was done\r\n".to_vec();
         }
-        let is_lost = self.may_lose_write && self.state().has_mishap();
+        let is_lost = self.may_lose_write && self.state().has_message_fault();
         let reply = match is_lost {
             true => self.state().store.clone().execute(request),
             false => self.execute_after_waiters(request),

@@ -89,7 +89,7 @@ impl State {
         let last = self.last_arrivals.entry((from, to)).or_default();
         *last = earliest.max(*last);
         let (at, has_ended) = (*last, Arc::<AtomicBool>::default());
-        let content = (!self.has_mishap()).then_some(content);
+        let content = (!self.has_message_fault()).then_some(content);
         let letter =
             Letter { from, to, sending, content, is_answered: false, has_ended: has_ended.clone() };
         self.plan(at, Happening::Letter(letter));
@@ -109,7 +109,7 @@ impl World {
             }
         };
         let mut state = self.state();
-        letter.is_answered = !state.has_mishap();
+        letter.is_answered = !state.has_message_fault();
         let at = state.now + state.delay();
         state.plan(at, Happening::Letter(letter));
     }

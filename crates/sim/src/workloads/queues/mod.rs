@@ -17,8 +17,8 @@
 //! | `checks` | the checks that span all clients |
 //! | `costs` | tests that count the tries of many idle clients |
 //!
-//! In half of the seeds, requests and broadcasts have message faults (*mishaps*): they are late,
-//! refused or lost.
+//! In half of the seeds, requests and broadcasts have message faults (*message faults*): they are
+//! late, refused or lost.
 //!
 //! **Owns** its clients, their servers and a model of the store.
 //!
@@ -39,7 +39,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use cluster::ways::WaitReporter;
+use cluster::execution_paths::WaitReporter;
 use corosensei::{Coroutine, CoroutineResult};
 use fastrand::Rng;
 use node::audience::Audience;
@@ -79,7 +79,7 @@ struct State {
     now: Nanos,
     rng: Rng,
     /// The chance of a message fault, per thousand.
-    mishap_rate: u32,
+    message_fault_rate: u32,
     /// The scheduled events, by time and then in the order of scheduling.
     happenings: BTreeMap<(Nanos, u64), Happening>,
     /// A counter that rises with each scheduled event.
@@ -109,13 +109,13 @@ impl State {
         self.happenings.insert((at, self.counter), happening);
     }
 
-    fn has_mishap(&mut self) -> bool {
-        self.rng.u32(..1000) < self.mishap_rate && self.now < QUIET_AT
+    fn has_message_fault(&mut self) -> bool {
+        self.rng.u32(..1000) < self.message_fault_rate && self.now < QUIET_AT
     }
 
     /// Draws the delay of a message.
     fn delay(&mut self) -> Nanos {
-        if self.has_mishap() {
+        if self.has_message_fault() {
             self.rng.u64(..LATE_MAX) >> self.rng.u8(..6)
         } else {
             self.rng.u64(..MS)
@@ -151,10 +151,10 @@ pub fn run(seed: u64) -> Result<(usize, usize), String> {
     // The ids of pages come from the thread's generator.
     fastrand::seed(seed);
     let mut rng = Rng::with_seed(seed);
-    let (mishap_rate, all) = ([0, 0, 20, 150][rng.usize(..4)], clients::draw(&mut rng));
+    let (message_fault_rate, all) = ([0, 0, 20, 150][rng.usize(..4)], clients::draw(&mut rng));
     // At a single server, no other server's worker makes up for a lost wake-up.
     let used_server_count = [1, SERVER_COUNT, SERVER_COUNT][rng.usize(..3)];
-    run_clients(rng, mishap_rate, used_server_count, all)
+    run_clients(rng, message_fault_rate, used_server_count, all)
 }
 
 /// Runs a seed whose clients block while their empty database is being pinned (R106). Returns the
@@ -162,17 +162,17 @@ pub fn run(seed: u64) -> Result<(usize, usize), String> {
 ///
 /// # Errors
 /// The first broken promise.
-pub fn run_with_change_of_form(seed: u64) -> Result<(usize, usize), String> {
+pub fn run_with_change_of_placement(seed: u64) -> Result<(usize, usize), String> {
     fastrand::seed(seed);
     let mut rng = Rng::with_seed(seed);
-    let mishap_rate = [0, 0, 20, 150][rng.usize(..4)];
-    let all = clients::draw_for_change_of_form(&mut rng);
-    run_clients(rng, mishap_rate, SERVER_COUNT, all)
+    let message_fault_rate = [0, 0, 20, 150][rng.usize(..4)];
+    let all = clients::draw_for_change_of_placement(&mut rng);
+    run_clients(rng, message_fault_rate, SERVER_COUNT, all)
 }
 
 fn run_clients(
     rng: Rng,
-    mishap_rate: u32,
+    message_fault_rate: u32,
     used_server_count: usize,
     all: Vec<clients::Client>,
 ) -> Result<(usize, usize), String> {
@@ -183,7 +183,7 @@ fn run_clients(
         reporters,
         now,
         rng,
-        mishap_rate,
+        message_fault_rate,
         happenings,
         counter,
         store,

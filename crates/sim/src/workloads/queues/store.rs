@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cluster::Lsn;
-use cluster::ways::{Exit, KnownWaits};
+use cluster::execution_paths::{Exit, KnownWaits};
 use cluster::{Bytes, SlotId};
 use records::{Current, Entry, Look, NewState, Records, Refusal};
 use redis::Request;

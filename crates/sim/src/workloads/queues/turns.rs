@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use cluster::execution_paths::ClientWait;
 use cluster::txn::Step;
-use cluster::ways::ClientWait;
 use cluster::{SlotId, Time};
 use redis::host::AwaitedKey;
 

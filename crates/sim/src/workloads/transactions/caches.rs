@@ -46,7 +46,7 @@ impl Plan {
     fn eviction_settings(&self, now: Nanos) -> Settings {
         let is_protected = self.protected_at_ms().is_some_and(|at_ms| at_ms <= now / MS);
         let evicting = Rule { len_max: 1, policy: Policy::AllkeysRandom };
-        // Only plain databases inherit the cluster's rule.
+        // Only shared databases inherit the cluster's rule.
         let shared = if is_protected { Rule::default() } else { evicting };
         let databases = [(0, Rule::default()), (self.shared_database(), shared)].into();
         Settings { cluster: evicting, databases, ..Settings::default() }

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use cluster::ways::{Allowance, Budget, Way};
+use cluster::execution_paths::{Allowance, Budget, ExecutionPath};
 use execution::{EndWatch, Job};
 use node::server::RequestHost;
 use node::{Client, MultiKey, MultiKeyJob, Pipeline, wall_clock};
@@ -68,7 +68,7 @@ pub fn budget_of(number: usize, request: &Request, plan: &Plan) -> &'static Budg
     // The processor's real time must decide nothing.
     budget.read.script_time = Allowance::NOT_LONG.script_time;
     budget.short_write.script_time = Allowance::NOT_LONG.script_time;
-    budget.first_way = if request.is_apart { Way::Batch } else { Way::Read };
+    budget.first_path = if request.is_apart { ExecutionPath::Batch } else { ExecutionPath::Read };
 
     // The pieces of a batch.
     if plan.drill.is_some() {
@@ -107,7 +107,7 @@ pub fn budget_of(number: usize, request: &Request, plan: &Plan) -> &'static Budg
 
 /// Returns whether a request's votes have a part for each key or page (R110).
 pub fn has_parts(number: usize, plan: &Plan) -> bool {
-    plan.has_forms && number % 3 < 2
+    plan.has_placement_changes && number % 3 < 2
 }
 
 fn intern(budget: Budget) -> &'static Budget {
@@ -235,7 +235,7 @@ impl Workload {
         }
         let mut jobs = Vec::new();
         for Drawn { number, request, budget, may_join, .. } in drawn {
-            let cx = context_of(*number, host.permits().forms().pinned());
+            let cx = context_of(*number, host.permits().placements().pinned());
             let mut job = Job::with_budget(host, budget, None, self.parse(&request.commands, cx));
             // Some requests come before their server has read the setting.
             if number % 16 != 15 {

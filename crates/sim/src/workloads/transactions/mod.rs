@@ -21,8 +21,8 @@
 //!
 //! Two seeds in five have transactions. Four connections use up to eight keys of up to four slots.
 //! With `--crowds`, seven connections at two servers form groups. All send their pipelines at about
-//! the same moments, so that few requests meet often. Beside the plan's faults they have *mishaps*: a
-//! step or a try is lost or late, a coordinator vanishes, or a primary fails at a step.
+//! the same moments, so that few requests meet often. Beside the plan's faults they have *message
+//! faults*: a step or a try is lost or late, a coordinator vanishes, or a primary fails at a step.
 //!
 //! **Owns** its connections and sweeps.
 //!
@@ -119,8 +119,8 @@ pub struct Transactions {
     sweeps: BTreeMap<usize, Sweeping>,
     /// The last number given to a settlement or a sweep.
     counter: usize,
-    /// Mishaps in a thousand occasions.
-    mishap_rate: u32,
+    /// Message faults in a thousand occasions.
+    message_fault_rate: u32,
     /// When the cluster was first whole after the faults.
     whole_at: Option<Nanos>,
     /// The server and the slot with a damaged vote or commit record, and whether that was its last copy.
@@ -194,7 +194,7 @@ impl Transactions {
             settlements: BTreeMap::new(),
             sweeps: BTreeMap::new(),
             counter: 0,
-            mishap_rate: if plan.drill.is_some() { 0 } else { [0, 10, 40][rng.usize(..3)] },
+            message_fault_rate: if plan.drill.is_some() { 0 } else { [0, 10, 40][rng.usize(..3)] },
             whole_at: None,
             damaged_ledger: None,
             has_lost_ledger: false,
@@ -346,9 +346,9 @@ impl World {
         }
     }
 
-    /// Returns whether there is a mishap now. It is `factor` times as likely as usual.
-    fn has_mishap(&mut self, factor: u32) -> bool {
-        let Transactions { rng, mishap_rate, .. } = &mut self.transactions;
-        rng.u32(..1000) < factor * *mishap_rate && self.healed_at == 0
+    /// Returns whether there is a message fault now. It is `factor` times as likely as usual.
+    fn has_message_fault(&mut self, factor: u32) -> bool {
+        let Transactions { rng, message_fault_rate, .. } = &mut self.transactions;
+        rng.u32(..1000) < factor * *message_fault_rate && self.healed_at == 0
     }
 }

@@ -98,7 +98,7 @@ impl World {
             ..calm
         });
         world.transactions.outage = Some(Outage { absent, time });
-        world.transactions.mishap_rate = 0;
+        world.transactions.message_fault_rate = 0;
         world
     }
 }

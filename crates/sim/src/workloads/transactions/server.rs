@@ -7,16 +7,16 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::execution_paths::ExecutionPath;
 use cluster::feed::Classes;
 use cluster::router::{Access, Place, Settings};
 use cluster::txn::{Answer, CopyCheck, Read, Settlement};
-use cluster::ways::Way;
 use cluster::{Ask, Map, Permits, Reply, ServerId, SlotId, Time};
 use corosensei::Yielder;
 use execution::{Job, Tag};
 use fastrand::Rng;
 use hashring::Token;
-use node::front_end::{AnyWay, LocalRequest as _, Tries};
+use node::front_end::{AnyPath, LocalRequest as _, Tries};
 use node::server::{
     BorrowedMap, Delivery, ReplyTo, RequestHost, RequestState, ServerView, Steps, WriteRules,
 };
@@ -167,7 +167,7 @@ impl<'t> ModelServer<'t> {
             Some(bytes.len())
         );
         let tag = Tag::read(&args.remove(0)).unwrap();
-        let cx = context_of(drawn.number, self.permits().forms().pinned());
+        let cx = context_of(drawn.number, self.permits().placements().pinned());
         let (request, is_update) =
             redis::Request::read_forwarded(args, cx, &self.workload.shared).unwrap();
         let mut job = Job::with_budget(self, drawn.budget, None, request);
@@ -218,7 +218,7 @@ impl RequestHost for ModelServer<'_> {
     }
 
     /// Each try travels in the form of a forwarded one, also within its server.
-    fn send_tries<R: AnyWay>(self: &Arc<Self>, to: ServerId, _: &Map, tries: Tries<'_, R>) {
+    fn send_tries<R: AnyPath>(self: &Arc<Self>, to: ServerId, _: &Map, tries: Tries<'_, R>) {
         // A get takes its time, so it could not keep its order with the reads that run at once.
         let has_run = tries.iter().any(|(_, request, _)| request.route().access == Access::Inspect);
         // Gets of different keys pass each other too. A real server reads them in order by its
@@ -232,9 +232,9 @@ impl RequestHost for ModelServer<'_> {
             request.write_forwarded(attempt, &mut bytes);
             let (job, attempt) = self.receive(&bytes, drawn);
             let work = match tried.place {
-                Place::Replica if has_run || has_several_keys => {
-                    TryWork::Read((job.choice.way == Way::Read).then(|| job.to_update(false)))
-                }
+                Place::Replica if has_run || has_several_keys => TryWork::Read(
+                    (job.choice.path == ExecutionPath::Read).then(|| job.to_update(false)),
+                ),
                 _ if attempt.is_update || has_several_keys => {
                     TryWork::Ask(job.task(attempt).to_ask().2)
                 }

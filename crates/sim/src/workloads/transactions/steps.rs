@@ -4,9 +4,9 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use cluster::execution_paths::read::{Reader, Unanswered};
 use cluster::router::TryOutcome;
 use cluster::txn::{Answer, CopyCheck, Lock, Read, Settlement, Step};
-use cluster::ways::read::{Reader, Unanswered};
 use cluster::{Ask, Bytes, Durability, Refusal, Reply, ServerId, SlotId, Update};
 use execution::LinkReply;
 use node::optimistic_reads::{answer_by_permit, answer_unchecked};
@@ -24,7 +24,7 @@ use crate::queue::{MS, Nanos, SECOND, What};
 use crate::tell;
 use crate::world::World;
 
-/// The most time by which a mishap delays a step or a try.
+/// The most time by which a message fault delays a step or a try.
 const LATE_MAX: Nanos = SECOND;
 
 /// Longer than a coordinator repeats its commit.
@@ -139,8 +139,8 @@ impl World {
     }
 
     /// Now and then delays an attempt that was just sent, breaks its connection, or does both.
-    fn risk_mishap(&mut self, attempt: usize, factor: u32) {
-        if !self.has_mishap(factor) {
+    fn risk_message_fault(&mut self, attempt: usize, factor: u32) {
+        if !self.has_message_fault(factor) {
             return;
         }
         let rng = &mut self.transactions.rng;
@@ -202,7 +202,7 @@ impl World {
             self.attempts.last_mut().unwrap().durability = durability;
         }
         if let Some(first) = attempts.first() {
-            self.risk_mishap(*first, 3);
+            self.risk_message_fault(*first, 3);
         }
     }
 
@@ -290,7 +290,7 @@ impl World {
 
     /// Returns whether a connection's thread ends here, in the middle of its batch.
     fn vanishes(&mut self, index: usize) -> bool {
-        let vanishes = self.has_mishap(1) && self.transactions.rng.u8(..3) == 0;
+        let vanishes = self.has_message_fault(1) && self.transactions.rng.u8(..3) == 0;
         self.threads.connections[index].vanishes |= vanishes;
         self.threads.connections[index].vanishes
     }
@@ -319,7 +319,7 @@ impl World {
             let goes_deaf = !is_deaf
                 && is_group
                 && matches!(bare(&step), Step::Commit(_) | Step::RelaxedCommit(..))
-                && self.has_mishap(5);
+                && self.has_message_fault(5);
             if goes_deaf {
                 tell!(self, "c{index} hears nothing from now on");
                 self.threads.connections[index].deaf_until = self.now + DEAF_FOR;
@@ -374,7 +374,7 @@ impl World {
         self.await_next_attempt(waiter);
         let ask = Ask::Step(Box::new(step));
         self.ask(Owner::Transactions(from), 0, self.node_of(to), slot, Bytes::from([]), ask);
-        self.risk_mishap(attempt, 1);
+        self.risk_message_fault(attempt, 1);
     }
 
     /// Now and then cuts a primary off or ends it just when a step or a command for lists arrives that
@@ -396,7 +396,7 @@ impl World {
             self.begin_outage_at_pop(attempt);
             self.check_repetition(attempt);
         }
-        if !writes || !self.is_time_for_faults() || !self.has_mishap(1) {
+        if !writes || !self.is_time_for_faults() || !self.has_message_fault(1) {
             return;
         }
         let kind = self.transactions.rng.choice([Kind::Isolate, Kind::Kill, Kind::Power]);

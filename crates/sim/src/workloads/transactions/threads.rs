@@ -196,7 +196,7 @@ impl World {
             let map = host.machine.as_ref().filter(|_| host.takes_requests())?.map();
             let is_pinned = |pinned: record_names::Pinned| pinned.has(self.plan.shared_database());
             if map.level() < cluster::Level::OLDEST
-                || is_pinned(map.forms().pinned) != is_pinned(self.plan.settings.pinned)
+                || is_pinned(map.placements().pinned) != is_pinned(self.plan.settings.pinned)
             {
                 return None;
             }

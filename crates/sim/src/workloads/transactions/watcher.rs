@@ -8,8 +8,8 @@ use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::Duration;
 
+use cluster::execution_paths::{Allowance, Exit};
 use cluster::feed::{Announcement, Classes, Event, Events};
-use cluster::ways::{Allowance, Exit};
 use cluster::{Lsn, NewState, Records, Refusal, Reply, SlotId};
 use node::simulation::{self, Delay, RunOf, RunOn};
 use node::wall_clock;

@@ -16,7 +16,7 @@ use crate::connections::redis_connection::integer;
 use crate::connections::redis_databases::DatabaseMap;
 use crate::keys::entry::End;
 use crate::keys::piece::shown_key;
-use crate::moves::stop::Stop;
+use crate::migrations::stop::Stop;
 use crate::sources::redis_keys::RedisKeys;
 use crate::writer::target::Target;
 

@@ -10,15 +10,15 @@ use crate::connections::redis_databases::DatabaseMap;
 use crate::follow::beginning;
 use crate::keys::entry::Found;
 use crate::keys::piece::Piece;
-use crate::moves::event_move::EventMove;
-use crate::moves::stop::Stop;
+use crate::migrations::event_migration::EventMigration;
+use crate::migrations::stop::Stop;
 use crate::sources::redis_dumps::{DumpReader, Dumped};
 use crate::sources::source::Source as _;
 use crate::writer::batches::Unit;
 use crate::writer::target::Target;
 
 /// Returns the part of the checkpoint that holds the state of a migration by events.
-pub(super) fn state_of(target: &Target) -> EventMove {
+pub(super) fn state_of(target: &Target) -> EventMigration {
     let events = target.checkpoint.as_ref().and_then(|checkpoint| checkpoint.events.as_deref());
     events.cloned().unwrap_or_default()
 }
@@ -26,7 +26,7 @@ pub(super) fn state_of(target: &Target) -> EventMove {
 /// Commits the pending writes, and then changes the checkpoint's event state.
 pub(super) fn update_state(
     target: &mut Target,
-    change: impl Fn(&mut EventMove),
+    change: impl Fn(&mut EventMigration),
 ) -> Result<(), Stop> {
     target.update(|checkpoint| checkpoint.events.iter_mut().for_each(|events| change(events)))
 }

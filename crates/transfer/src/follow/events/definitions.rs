@@ -14,7 +14,7 @@ use crate::connections::redis_address::Redis;
 use crate::connections::redis_indexes::IndexName;
 use crate::follow::libraries;
 use crate::inventory::gaps::{Kind, index_clash};
-use crate::moves::stop::Stop;
+use crate::migrations::stop::Stop;
 use crate::writer::indexes;
 use crate::writer::pieces::Existing;
 use crate::writer::target::Target;

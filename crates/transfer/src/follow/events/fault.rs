@@ -5,7 +5,7 @@ use std::io;
 
 use crate::connections::redis_cluster::CLUSTER_REPLICA;
 use crate::connections::redis_connection::is_transient;
-use crate::moves::stop::Stop;
+use crate::migrations::stop::Stop;
 
 /// Prefixes of the transient errors that a Redis Cluster returns while it moves a slot or fails
 /// over. `WRONGTYPE` occurs when a key changes its type between two requests.

@@ -12,7 +12,7 @@ use super::ledger::Heard;
 use super::origin::Origin;
 use super::subscription::{Subscription, read_prefix};
 use crate::connections::redis_connection::RedisConnection;
-use crate::moves::checkpoint::KEY;
+use crate::migrations::checkpoint::KEY;
 
 /// Memory limit for queued keys. Beyond this limit, the subscription counts as lost, and a scan
 /// finds the changed keys.

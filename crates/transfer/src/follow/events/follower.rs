@@ -31,9 +31,9 @@ use crate::connections::redis_address::Redis;
 use crate::connections::redis_connection::integer;
 use crate::connections::retries::Retries;
 use crate::follow::report::{IDLE_PAUSE, Report, say};
-use crate::moves::checkpoint::Phase;
-use crate::moves::mutants::is_planted;
-use crate::moves::stop::Stop;
+use crate::migrations::checkpoint::Phase;
+use crate::migrations::mutants::is_planted;
+use crate::migrations::stop::Stop;
 use crate::writer::target::Target;
 
 /// Approximate number of scanned keys per round: enough for several in each slot of the target.

@@ -16,7 +16,7 @@ use crate::connections::redis_info::Info;
 use crate::inventory::Inventory;
 use crate::inventory::gaps::{Kind, Without};
 use crate::inventory::server::ServerInventory;
-use crate::moves::checkpoint::KEY;
+use crate::migrations::checkpoint::KEY;
 use crate::sources::redis_keys::RedisKeys;
 
 /// A primary, with a connection for reading.

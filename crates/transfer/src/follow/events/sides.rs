@@ -7,7 +7,7 @@ use crate::connections::redis_connection::RedisConnection;
 use crate::connections::scope::{self, Scope};
 use crate::follow::completeness::Completeness;
 use crate::inventory::gaps::Kind;
-use crate::moves::stop::Stop;
+use crate::migrations::stop::Stop;
 use crate::writer::target::Target;
 
 /// What the source has in common with the target.

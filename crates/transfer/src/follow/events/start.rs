@@ -14,9 +14,9 @@ use crate::connections::redis_address::Redis;
 use crate::follow::options::{BY_FILE, Options};
 use crate::follow::report::say;
 use crate::follow::{beginning, replica};
-use crate::moves::checkpoint::{Checkpoint, Phase};
-use crate::moves::event_move::EventMove;
-use crate::moves::stop::Stop;
+use crate::migrations::checkpoint::{Checkpoint, Phase};
+use crate::migrations::event_migration::EventMigration;
+use crate::migrations::stop::Stop;
 use crate::writer::target::Target;
 
 /// Follows the source until the migration is finished. `reason` explains why replication is not
@@ -55,8 +55,9 @@ pub(in crate::follow) fn follow(
         None => {
             // Starting over deletes only keys, so the finishing step must still know the earlier
             // copy's indexes.
-            let EventMove { indexes, .. } = state_of(target);
-            let events = EventMove { source_ids: origin.ids(), indexes, ..EventMove::default() };
+            let EventMigration { indexes, .. } = state_of(target);
+            let events =
+                EventMigration { source_ids: origin.ids(), indexes, ..EventMigration::default() };
             let first = Checkpoint {
                 databases: redis.databases.clone(),
                 application: redis.scope().name().map(str::to_owned),
@@ -89,8 +90,11 @@ fn take_over_from_replica(
     replica::abandon_stream(redis, target)?;
     let has_history =
         origin.primaries.iter().all(|it| it.info.field("master_replid") == Some(replication_id));
-    let mut events =
-        EventMove { source_ids: origin.ids(), is_in_doubt: !has_history, ..EventMove::default() };
+    let mut events = EventMigration {
+        source_ids: origin.ids(),
+        is_in_doubt: !has_history,
+        ..EventMigration::default()
+    };
     for database in redis.databases.targets() {
         if beginning::has_keys(target, &redis.databases, database)? {
             events.filled.insert(database);

@@ -19,8 +19,8 @@ use super::copier::state_of;
 use super::origin::{Origin, Primary};
 use crate::connections::redis_address::Redis;
 use crate::follow::options::Options;
-use crate::moves::event_move::{EventMove, Sighting};
-use crate::moves::stop::Stop;
+use crate::migrations::event_migration::{EventMigration, Sighting};
+use crate::migrations::stop::Stop;
 use crate::writer::target::Target;
 
 /// Advice for a source that may have lost data. The remedy that deletes nothing comes first (R86).
@@ -37,7 +37,7 @@ const DRAINED_COUNT_MAX: u64 = 100;
 /// other keys, and the migration would then delete the copied ones.
 pub(super) fn check_login(
     origin: &Origin,
-    state: &EventMove,
+    state: &EventMigration,
     options: &Options,
 ) -> Result<(), Stop> {
     match &state.source_user {
@@ -49,7 +49,7 @@ pub(super) fn check_login(
 }
 
 /// Returns the ids of the source's primaries, and the earlier ids whose data they have inherited.
-pub(super) fn sighting(origin: &mut Origin, state: &EventMove) -> io::Result<Sighting> {
+pub(super) fn sighting(origin: &mut Origin, state: &EventMigration) -> io::Result<Sighting> {
     let ids = origin.ids();
     let missing_ids = state.missing_ids(&ids);
     let mut inherited_ids: BTreeSet<String> =

@@ -32,9 +32,9 @@ use super::watch::Watch;
 use crate::follow::completeness::Completeness;
 use crate::follow::options::Options;
 use crate::follow::report::say;
-use crate::moves::checkpoint::{Checkpoint, Phase};
-use crate::moves::deadlines::shift_back;
-use crate::moves::stop::Stop;
+use crate::migrations::checkpoint::{Checkpoint, Phase};
+use crate::migrations::deadlines::shift_back;
+use crate::migrations::stop::Stop;
 use crate::writer::batches::Unit;
 use crate::writer::target::Target;
 

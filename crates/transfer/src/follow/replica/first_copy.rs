@@ -26,8 +26,8 @@ use crate::follow::completeness::Completeness;
 use crate::follow::options::Options;
 use crate::follow::report::say;
 use crate::follow::{beginning, libraries};
-use crate::moves::checkpoint::{Checkpoint, Phase, Position};
-use crate::moves::stop::Stop;
+use crate::migrations::checkpoint::{Checkpoint, Phase, Position};
+use crate::migrations::stop::Stop;
 use crate::writer::batches::Unit;
 use crate::writer::target::Target;
 

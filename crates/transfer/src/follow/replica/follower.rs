@@ -14,8 +14,8 @@ use crate::follow::options::Options;
 use crate::follow::report::{IDLE_PAUSE, Report, say};
 use crate::inventory::Inventory;
 use crate::inventory::gaps::Kind;
-use crate::moves::checkpoint::Phase;
-use crate::moves::stop::Stop;
+use crate::migrations::checkpoint::Phase;
+use crate::migrations::stop::Stop;
 use crate::writer::batches::Unit;
 use crate::writer::target::Target;
 

@@ -25,8 +25,8 @@ use terminal::progress;
 use super::documents::EmptyDocuments;
 use super::spool::Spool;
 use crate::follow::options::{BY_FILE, START_OVER};
-use crate::moves::mutants::is_planted;
-use crate::moves::stop::Stop;
+use crate::migrations::mutants::is_planted;
+use crate::migrations::stop::Stop;
 
 /// Timeout for a silent Redis. Redis pings every 10 s, and allows its replicas the same minute.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(60);

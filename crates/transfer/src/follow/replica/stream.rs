@@ -24,8 +24,8 @@ use super::link::{Link, READ_LEN, SILENCE_MAX};
 use super::spool::Spool;
 use super::units::{Change, Units};
 use crate::connections::retries::Retries;
-use crate::moves::checkpoint::Position;
-use crate::moves::stop::Stop;
+use crate::migrations::checkpoint::Position;
+use crate::migrations::stop::Stop;
 
 /// The interval between acknowledgements. A client's `WAIT` may take this long.
 const ACK_PAUSE: Duration = Duration::from_millis(100);

@@ -16,8 +16,8 @@ use crate::keys::piece::Piece;
 use terminal::exit_status::complain;
 use terminal::show;
 
-use crate::moves::checkpoint::KEY;
-use crate::moves::deadlines;
+use crate::migrations::checkpoint::KEY;
+use crate::migrations::deadlines;
 use crate::writer::batches::Command;
 
 /// Sets a hash field and keeps its expiry, which is how Redis 8 replicates `HINCRBYFLOAT`.

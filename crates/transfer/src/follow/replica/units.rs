@@ -8,7 +8,7 @@ use crate::keys::entry::End;
 
 use super::documents::{self, EmptyDocuments};
 use super::translate::{Translator, number};
-use crate::moves::checkpoint::Position;
+use crate::migrations::checkpoint::Position;
 use crate::writer::batches::Command;
 
 /// No limits: Redis has already accepted the commands, and the target enforces its own limits.
@@ -206,7 +206,7 @@ mod tests {
         units.feed(&encode(command), End(2000));
         let commands = units.next()?.unwrap().commands;
         let texts: Vec<_> = commands.iter().map(|command| command.words.join(&b' ')).collect();
-        let shifted = crate::moves::deadlines::shift(7000).unwrap().to_string();
+        let shifted = crate::migrations::deadlines::shift(7000).unwrap().to_string();
         Ok(String::from_utf8(texts.join(&b',')).unwrap().replace(&shifted, "<7000>"))
     }
 

@@ -7,8 +7,8 @@ use crate::connections::redis_address::Redis;
 use super::link::{self, Link, SILENCE_MAX};
 use super::stream::Stream;
 use super::units::Change;
-use crate::moves::checkpoint::Checkpoint;
-use crate::moves::stop::Stop;
+use crate::migrations::checkpoint::Checkpoint;
+use crate::migrations::stop::Stop;
 
 /// The changes of the Redis since a checkpoint.
 pub(super) struct Watch {

@@ -8,7 +8,7 @@ use std::{fs, io};
 use client::Interrupt;
 use crossbeam_channel::{Sender, unbounded};
 use history::follower::{
-    Action, Checked, Clocks, Event, Figures, Follower, Goal, Job, Refusal, Report, StepError,
+    Action, Checked, Clocks, Event, Follower, Goal, Job, Refusal, Report, StandbyMetrics, StepError,
 };
 use history::{Catalog, FileName};
 
@@ -27,7 +27,7 @@ pub enum Observation {
     /// An event to report to the user.
     Report(Report),
     /// The follower's metrics, and the size of its store in bytes.
-    Figures(Figures, u64),
+    StandbyMetrics(StandbyMetrics, u64),
 }
 
 /// A follower with its folder and its history.
@@ -126,7 +126,7 @@ impl Following {
             }
             let now = Clocks { elapsed: started_at.elapsed(), unix_ms: Now::local().ms() };
             let actions = follower.step(now, event);
-            observe(Observation::Figures(follower.figures(), store_len));
+            observe(Observation::StandbyMetrics(follower.metrics(), store_len));
             for action in actions {
                 match action {
                     Action::Start(job) => self.start(scope, job, sender.clone())?,

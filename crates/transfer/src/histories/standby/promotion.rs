@@ -20,7 +20,7 @@ use record_names::{SETTINGS_KEY, SYSTEM_DATABASE};
 use super::folder::{StandbyFolder, State, remove_if_there, replace_json};
 use super::store::StandbyStore;
 use crate::histories::disk_folder::DiskFolder;
-use crate::histories::moment_store::write_of;
+use crate::histories::restore_point_store::write_of;
 
 /// Promotes the applied restore point. Its increment must be among the fetched files.
 ///
@@ -35,7 +35,7 @@ pub fn promote(mut standby: StandbyStore) -> io::Result<Promotion> {
     let settings = StoredSettings::read(&store, &ending)?;
     let promotion = standby.state.promotion.unwrap_or(Promotion {
         time_ms: progress.last.time_ms(),
-        forms: ending.forms,
+        placements: ending.placements,
         was_closed: settings.site() == Site::Closed,
     });
     standby.save(|state| state.promotion = Some(promotion))?;

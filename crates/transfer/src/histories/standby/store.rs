@@ -22,7 +22,7 @@ use super::capacity;
 use super::folder::{StandbyFolder, State, remove_if_there};
 use super::promotion::StoredSettings;
 use crate::formats::backup_contents::Contents;
-use crate::histories::moment_store::write_of;
+use crate::histories::restore_point_store::write_of;
 use crate::histories::times::Now;
 use crate::sources::cluster::stored;
 
@@ -175,12 +175,17 @@ impl StandbyStore {
         interrupt: &Interrupt,
     ) -> io::Result<Contents> {
         // Keep a copy of the increment, so that `--finish` can complete an interrupted promotion.
-        let increment = plan.moment.increment;
+        let increment = plan.restore_point.increment;
         let mut copy = File::create(self.folder.files().join(increment.to_string()))?;
         io::copy(&mut history.open(increment)?, &mut copy)?;
         copy.sync_all()?;
         let progress = Progress::of_plan(plan, store_of(history, increment).unwrap_or_default());
-        let step = Step { files: plan.files.clone(), len: plan.len, progress, forms: plan.forms };
+        let step = Step {
+            files: plan.files.clone(),
+            len: plan.len,
+            progress,
+            placements: plan.placements,
+        };
         self.apply(history, &step, interrupt).map_err(io::Error::other)?;
         let ending = Ending::read(history, progress.last, 0).map_err(io::Error::other)?;
         let settings = StoredSettings::read(&self.store()?, &ending)?.value;

@@ -7,7 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use bitcask::{Lsn, Record, Records, SlotId, Store};
-use cluster::Forms;
+use cluster::Placements;
 use cluster::txn::{FIRST_VOTE, Name};
 use node::copies::publish_pending;
 use redis::indexes::{SavedIndex, definitions_key};
@@ -49,7 +49,7 @@ struct Current {
     store: Store,
     slots: Slots,
     /// The placements of the copy's databases, if its label records them.
-    forms: Option<Forms>,
+    placements: Option<Placements>,
     /// The transaction attempts that had committed at the copy's snapshot, if it belongs to one.
     committed: Option<Vec<Name>>,
     first_part: u64,
@@ -86,11 +86,11 @@ impl BackupSource {
         let first_part = u64::try_from(index).unwrap_or(u64::MAX).saturating_mul(slot_count);
         let first_part = first_part.saturating_add(self.first_part);
         let left = SlotId::all().filter(|slot| store.has_slot(*slot)).collect();
-        let forms = label_of(&folder).and_then(|label| label.forms);
+        let placements = label_of(&folder).and_then(|label| label.placements);
         self.current = Some(Current {
             store,
             slots,
-            forms,
+            placements,
             committed: committed_in(&folder),
             first_part,
             left,
@@ -140,7 +140,7 @@ impl Current {
     /// Handles one record. Returns a string key directly, starts reading a collection, and skips
     /// all other records. If a string's pages cannot be read, the reason is added to `left_out`.
     fn found(&mut self, slot: SlotId, record: Record, left_out: &mut Vec<String>) -> Option<Found> {
-        if self.forms.is_some_and(|forms| forms.is_left_over(&record.key)) {
+        if self.placements.is_some_and(|placements| placements.is_left_over(&record.key)) {
             return None;
         }
         let mut value = record.value.filter(|_| self.slots.contains(&slot_of(&record.key)))?;

@@ -17,7 +17,7 @@
 use client::Client;
 use terminal::show;
 
-use super::moment::{self, Purpose, Sealed};
+use super::snapshot::{self, Purpose, Sealed};
 use super::steps::Part;
 use crate::connections::server_info;
 use crate::formats::backup_manifest::{ServerCopy, missing, runs};
@@ -57,7 +57,7 @@ impl LinkedCopies {
     /// # Errors
     /// Some slot is in no undamaged copy. All copies are then deleted.
     pub fn of_all(client: &mut Client, folder: &str) -> Result<Self, String> {
-        let sealed = moment::seal(client, Purpose::AllFolders(folder), moment::TURN_WAIT_MAX)?;
+        let sealed = snapshot::seal(client, Purpose::AllFolders(folder), snapshot::TURN_WAIT_MAX)?;
         Self::link(sealed, |server| path_in(folder, server)).keep_if_whole()
     }
 
@@ -66,7 +66,7 @@ impl LinkedCopies {
     /// # Errors
     /// That server cannot copy all slots. Its copy is then deleted.
     pub fn of_one(client: &mut Client, folder: &str) -> Result<Self, String> {
-        let sealed = moment::seal(client, Purpose::OneFolder(folder), moment::TURN_WAIT_MAX)?;
+        let sealed = snapshot::seal(client, Purpose::OneFolder(folder), snapshot::TURN_WAIT_MAX)?;
         Self::link(sealed, |_| folder.to_owned()).keep_if_whole()
     }
 

@@ -8,8 +8,8 @@
 //!
 //! On both paths, `saved_applications` first reads which applications own the keys in the copies.
 //!
-//! A backup is one snapshot, which `moment` takes. Each slot comes from any server that held it at
-//! that time. If no snapshot can be taken, the backup fails (R154).
+//! A backup is one snapshot, which `snapshot` takes. Each slot comes from any server that held it
+//! at that time. If no snapshot can be taken, the backup fails (R154).
 //!
 //! Folders that are not a snapshot can still be restored: those of a *cut* by an older `kvclient`
 //! (R49), and copies that were made server by server. Such copies were sealed at slightly different
@@ -24,11 +24,11 @@
 pub mod backup_source;
 mod bodies;
 pub mod linked_copies;
-mod moment;
 pub mod pulled_copy;
 mod pulled_keys;
 pub mod pulled_share;
 pub mod saved_applications;
 mod shares;
+mod snapshot;
 mod steps;
 pub mod stored;

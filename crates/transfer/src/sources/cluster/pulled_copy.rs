@@ -44,10 +44,10 @@ use terminal::advice::explain;
 use terminal::progress;
 
 use super::bodies::Bodies;
-use super::moment::{self, Held, servers_of};
 use super::pulled_share::{Delivery, Holder, Share};
 use super::saved_applications;
 use super::shares::{bits_of, share_out};
+use super::snapshot::{self, Held, servers_of};
 use super::steps::{PULL, Part};
 use crate::formats::backup_manifest::Slots;
 
@@ -99,7 +99,7 @@ impl PulledCopy {
     /// # Errors
     /// No snapshot of all slots could be taken.
     pub fn open(client: &mut Client, extent: Extent<'_>, prefix: &[u8]) -> Result<Self, String> {
-        let held = hold(client, moment::TURN_WAIT_MAX)?;
+        let held = hold(client, snapshot::TURN_WAIT_MAX)?;
         Self::of(held, client, extent, prefix)
     }
 
@@ -254,7 +254,7 @@ fn hold(client: &mut Client, wait_max: Duration) -> Result<Held, String> {
     let sign = progress::bar(progress::WAIT, "the servers are taking a snapshot", None);
     sign.enable_steady_tick(Duration::from_millis(100));
     server_info::adopt_limits(client)?;
-    moment::hold(client, wait_max)
+    snapshot::hold(client, wait_max)
 }
 
 /// Reads the owners of the snapshot's databases, limited to `extent`.

@@ -12,7 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bitcask::{Clock, Config, Lsn, ReadOnlyDisk, SlotId, Store, SyncPolicy};
-use cluster::Forms;
+use cluster::Placements;
 use cluster::txn::Name;
 use node::copies;
 use record_names::FieldExpiry;
@@ -44,7 +44,7 @@ pub fn open(folder: &Path) -> io::Result<Store> {
 /// records of that snapshot (R154).
 pub(super) fn settle(store: &Store, slot: SlotId, committed: Option<&[Name]>) -> io::Result<()> {
     let settled = match committed {
-        Some(committed) => copies::settle_at_moment(store, slot, committed),
+        Some(committed) => copies::settle_at_restore_point(store, slot, committed),
         None => copies::settle(store, slot).map(drop),
     };
     settled.map_err(io::Error::other)
@@ -58,9 +58,11 @@ pub(super) fn committed_in(folder: &Path) -> Option<Vec<Name>> {
 
 /// In a new copy of a folder, deletes the keys whose placement differs from that of their database
 /// in `forms` (R106).
-pub fn delete_left_overs(folder: &Path, forms: Forms) -> io::Result<()> {
+pub fn delete_left_overs(folder: &Path, placements: Placements) -> io::Result<()> {
     let (store, _) = Store::open(folder, config()).map_err(io::Error::other)?;
-    copies::delete_left_overs(&store, forms).and_then(|()| store.close()).map_err(io::Error::other)
+    copies::delete_left_overs(&store, placements)
+        .and_then(|()| store.close())
+        .map_err(io::Error::other)
 }
 
 /// Reads each collection in `folder` whose name satisfies `is_wanted`. Returns a message for each
