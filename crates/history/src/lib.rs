@@ -1,6 +1,5 @@
 //! Keeps a *history* (a continuous backup) of a cluster in a folder, and reads any of its restore
-//! points back (R131, R134 to R136). The code calls a restore point a *moment*, and an incomplete
-//! one *void*.
+//! points back (R131, R134 to R136).
 //!
 //! This crate is internal, and has no stable API. It uses no sockets, threads, clocks or disks, so
 //! tests can run all of it against a model. `cluster::history` defines the requests that a recorder

@@ -1,4 +1,4 @@
-//! The two placements of a database, *spread* and *pinned*, called *forms* in the code (R105).
+//! The two placements of a database, *spread* and *pinned* (R105).
 //!
 //! The keys of a *spread* database lie in all slots. The keys of a *pinned* database lie in one
 //! slot, so any request over them is one atomic batch of one log. A key has a different name in

@@ -1,8 +1,8 @@
 //! A decision under construction: uncommitted changes, laid over the map.
 //!
 //! All changes that follow from one event go into one draft. The draft becomes one [`Entry`] and
-//! one version of the map, so a crash keeps all of the changes or none. A later change of a slot
-//! builds on the earlier changes.
+//! one version of the map, so a crash keeps all of the changes or none. Each change sees the
+//! earlier ones, and a slot changes at most once.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The three execution paths of a request (*ways* in the code), and the choice among them (R87).
+//! The three execution paths of a request, and the choice among them (R87).
 //!
 //! ```text
 //! choose ─┬─▶ read ───────── no permit ─▶ at the primary, in order with the writes

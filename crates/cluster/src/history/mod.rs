@@ -1,5 +1,5 @@
 //! The protocol between a recorder, which writes a continuous backup, and the servers. Also how one
-//! server takes a *snapshot* (`RestorePoint` in the code): the commit points of all slots at one
+//! server takes a *snapshot* (a `RestorePoint`): the commit points of all slots at one
 //! instant (R128 to R133).
 //!
 //! ```text

@@ -1,4 +1,4 @@
-//! The placements (`Placement` in the code) of the databases: which are pinned to one slot, and
+//! The placements of the databases: which are pinned to one slot, and
 //! which one is closed because its placement is about to change (R106).
 //!
 //! A server refuses every read, write, lock, vote and commit of a record name whose database is

@@ -1,4 +1,4 @@
-//! The names of a history's files. The names show which restore points (*moments*) exist, so no
+//! The names of a history's files. The names show which restore points exist, so no
 //! file must be opened to find one.
 //!
 //! | name | what the file has |

@@ -1,5 +1,5 @@
 //! Answers a recorder's requests, and takes restore points for the recorder and for backups (R128
-//! to R133). A restore point (*moment* in the code) consists of the commit points of all slots at
+//! to R133). A restore point consists of the commit points of all slots at
 //! one instant. A *recorder* takes a restore point every few seconds, and saves the records written
 //! since the previous one. The state machines of `cluster` make the decisions.
 //!

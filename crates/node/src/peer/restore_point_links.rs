@@ -1,4 +1,4 @@
-//! The links on which a server takes a restore point (*moment* in the code): the commit points of
+//! The links on which a server takes a restore point: the commit points of
 //! all slots at one instant. The server asks all primaries to note their commit points and stop
 //! committing, and releases them when all have answered (R128).
 //!

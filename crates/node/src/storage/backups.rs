@@ -11,7 +11,7 @@
 //! a merge      └────── another try ─────┘
 //! ```
 //!
-//! Where it can, a backup uses a snapshot (*moment* in the code) instead: the commit points of all
+//! Where it can, a backup uses a snapshot instead: the commit points of all
 //! slots at one instant (R128, R154).
 //!
 //! ```text

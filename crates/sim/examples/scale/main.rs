@@ -3,7 +3,7 @@
 //! ```text
 //! cargo run --release -p sim --example scale -- spread              a map change on all servers
 //! … -- idle                                                         what servers say when nothing happens
-//! … -- wrong [--pauses]                                             false suspicions and deaths an hour
+//! … -- wrong                                                        false suspicions and deaths an hour
 //! … -- slow                                                         one slow server among eight
 //! … -- death                                                        how soon a death is known
 //! … -- told                                                         messages of the coordinator for a change

@@ -1,5 +1,4 @@
-//! Reserves an application's databases, and asks the ECS to pin or spread them (R106). A database's
-//! placement, pinned or spread, is called its *form* in the code.
+//! Reserves an application's databases, and asks the ECS to pin or spread them (R106).
 //!
 //! An in-place change of placement first counts the keys of all affected databases, and changes
 //! database 0 last (R126). Otherwise a refusal would leave only some of the databases changed, and

@@ -1,5 +1,5 @@
 //! Lets a recorder or a backup copy a consistent *snapshot* of all slots, although each primary
-//! commits independently. A snapshot (`RestorePoint` in the code) is the commit points of all slots
+//! commits independently. A snapshot (a `RestorePoint`) is the commit points of all slots
 //! at one instant (R128). A *recorder* takes a snapshot every few seconds, and saves the records
 //! written since the previous one.
 //!

@@ -1,5 +1,5 @@
 //! Takes a snapshot of a cluster for a backup, by making the servers seal their data files (R128,
-//! R154). The code calls a snapshot a *moment*.
+//! R154).
 //!
 //! ```text
 //! pull, or prepare ─▶ take a moment ─▶ at          each primary has its own slots
