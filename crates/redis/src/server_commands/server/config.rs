@@ -1,5 +1,5 @@
-//! `CONFIG GET` and `CONFIG SET`. Keyspace notifications, eviction and the databases with their own
-//! channels can be changed while a server runs, and apply to the whole cluster.
+//! `CONFIG GET` and `CONFIG SET`. Keyspace notifications, eviction, the relaxed databases and those
+//! with their own channels can be changed while a server runs, and apply to the whole cluster.
 //!
 //! An application sees its own settings, and can change only its notifications (R122).
 
@@ -317,7 +317,7 @@ fn unchangeable(name: &str) -> Failure {
     match FLAGS.iter().find(|(known, _)| *known == name) {
         Some((_, flag)) => failed(name, &format!("start kvserver with {flag} instead")),
         None => {
-            let names = format!("{LIMIT}, {POLICY}, {NOTIFICATIONS} and {OWN_CHANNELS}");
+            let names = format!("{LIMIT}, {POLICY}, {NOTIFICATIONS}, {OWN_CHANNELS} and {RELAXED}");
             failed(name, &format!("only {names} can be set"))
         }
     }
