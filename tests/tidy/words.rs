@@ -80,6 +80,7 @@ pub(crate) fn replaced_words(source: &Source) -> Vec<String> {
 }
 
 /// Returns a line's words in lower case, each between spaces. Names are split into their words.
+/// Punctuation ends a phrase, so `is_first(word)` lacks the phrase "first word".
 fn words_of(line: &str) -> String {
     let mut words = String::from(" ");
     let mut previous = ' ';
@@ -91,6 +92,8 @@ fn words_of(line: &str) -> String {
         }
         if letter.is_ascii_alphabetic() {
             words.push(letter.to_ascii_lowercase());
+        } else if !" _-*".contains(letter) {
+            words.push_str(". ");
         }
         previous = letter;
     }
@@ -157,6 +160,7 @@ mod tests {
             ("crates/execution/src/a.rs", "// A dashboard of repeats.", 0),
             ("crates/history/src/a.rs", "// A party of followers.", 0),
             ("tests/a.rs", "const PLAIN_DATABASES: u8 = 16;", 1),
+            ("tests/a.rs", "let a = is_plain(database);", 0),
             ("tests/a.rs", "// Explain databases in plain words.", 0),
             ("tests/a.rs", "let released = \"change of form\";", 0),
         ] {

@@ -12,7 +12,7 @@
 //!   disconnected.
 //!
 //! Smaller replies use a per-connection quota (module `reply_quota`), which counts against the
-//! second limit. Each tenant has a share of both limits (module `reply_shares`), and its own queue
+//! second limit. Each tenant has a share of both limits (module `tenant_quotas`), and its own queue
 //! (module `reply_queue`).
 //!
 //! ```text

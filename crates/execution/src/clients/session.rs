@@ -42,7 +42,7 @@ const KEPT_TEXT_LEN_MAX: usize = 256;
 const NO_MAP: &str =
     "LOADING the server has no map of its cluster yet; `kvclient cluster status` says why";
 
-/// The commands that a port offers to Redis clients.
+/// The commands that a port accepts from Redis clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Port {
     /// All commands.

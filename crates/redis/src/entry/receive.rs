@@ -275,7 +275,7 @@ impl Session {
         Err((None, error))
     }
 
-    /// Returns whether the connection's port offers the command with this name.
+    /// Returns whether the connection's port accepts the command with this name.
     #[inline]
     fn has_command(&self, name: &[u8]) -> bool {
         if self.is_sentinel {

@@ -160,6 +160,8 @@ impl<C> Registry<C> {
                 && entry.member_count + joined.members.len() <= MEMBER_COUNT_MAX
                 && entry.members_len + len <= MEMBERS_LEN_MAX
         };
+
+        // Join the newest group of one of the keys that is within its limits, or begin a group.
         let mut related = keys.iter().filter_map(|key| self.newest_of(key));
         let (id, lead) = match related.find(|id| self.entries.get(id).is_some_and(has_room)) {
             Some(id) => (id, None),

@@ -1,5 +1,5 @@
 //! Makes servers link their data files into backup folders on their own disks, as one snapshot (see
-//! [`moment`], R154).
+//! [`snapshot`], R154).
 //!
 //! ```text
 //! prepare ─▶ moment ─▶ link ─▶ verify, file by file ─┬─▶ saved     the backup is whole

@@ -1,4 +1,4 @@
-//! Pulls a snapshot (see [`moment`]) of all keys of a cluster or a standalone server over the
+//! Pulls a snapshot (see [`snapshot`]) of all keys of a cluster or a standalone server over the
 //! network (R75, R128).
 //!
 //! Each slot comes from one server, and all servers are read in parallel. A server keeps its copy
