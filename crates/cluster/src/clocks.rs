@@ -26,11 +26,12 @@ use crate::types::{ServerId, Time};
 pub const SKEW_MAX_MS: u64 = 1000;
 
 /// How long merges distrust a clock that no peer confirms, and how long the clock of a silent peer
-/// still counts. People notice a wrong clock in less time, and disks do not fill up in this time.
+/// still counts. An hour is long enough for people to notice a wrong clock, and short enough that
+/// expired values do not fill the disks.
 const HOLD: Duration = Duration::from_secs(3600);
 
-/// How long a peer's clock must appear to have gone back before this server believes it, because a
-/// delayed heartbeat looks the same.
+/// How long a peer's clock must appear to have gone back before this server believes it. A delayed
+/// heartbeat also shows a time that is too early.
 const SETTLE: Duration = Duration::from_secs(2);
 
 /// The clocks that a server uses, as offsets from its monotonic clock in milliseconds.

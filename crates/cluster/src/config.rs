@@ -7,8 +7,9 @@
 //! P's last grant of a read lease, at t+L at the latest, answers a message sent before: it ends before t+L+L'
 //! ```
 //!
-//! So with G ≥ L + L' + margin every lease ends before another server can serve. The margin covers clocks that run up to 1 % fast
-//! or slow, and the time between checking a lease and acting on it.
+//! So if G ≥ L + L' + margin, every lease ends before another server can serve. (The fields of
+//! `Config` define G, L and L'.) The margin covers clocks that run up to 1 % fast or slow, and the
+//! time between checking a lease and acting on it.
 //!
 //! B may ask sooner if P refuses connections or is stalled: after r + L + margin, where r is the
 //! last lease renewal that B answered with a grant (R27). P's read leases may then still run, but
@@ -30,7 +31,8 @@ pub struct Config {
     pub grace: Duration,
     /// How long a replica may be silent before its primary requests its removal.
     pub silence_max: Duration,
-    /// How long a peer that sends heartbeats may make no progress before it is accused (R16).
+    /// How long a peer that sends heartbeats may make no progress before it is *accused*: this
+    /// server asks the ECS to remove it (R16).
     pub stall: Duration,
     /// How long a replica that sends no heartbeats may leave a record unacknowledged before it is
     /// accused.
@@ -130,7 +132,8 @@ impl Default for Config {
             chunk_len: 64 << 10,
             large_slot_len: 1 << 20,
             pending_count_max: 16_384,
-            // Four values of the maximum length. All of them may be read at once for a learner.
+            // Enough for four values of the maximum length. No more, because all pending writes may
+            // be read at once for a learner.
             pending_len_max: 64 << 20,
             request_age: Duration::from_secs(3600),
             // The entries of this many clients take 80 KiB.

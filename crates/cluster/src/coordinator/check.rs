@@ -53,8 +53,9 @@ fn broken_by_slot(map: &Map, id: SlotId, slot: &Slot) -> Option<&'static str> {
         return Some("a server has only one role in a slot");
     }
     let is_recovered = is_recovered(before, slot);
-    // A slot may begin with data that its first server already has. The slot's epoch must then be
-    // higher than that data's (R1: the highest lsn wins).
+    // An epoch may jump in a recovery, and when a slot begins with data that its first server
+    // already has. The slot's epoch must be higher than that data's, because the highest lsn wins
+    // (R1).
     let may_leap = is_recovered || before.epoch == Epoch(0);
     if slot.epoch != before.epoch.next() && !(may_leap && slot.epoch > before.epoch) {
         return Some("a slot's epoch rises by one with each change");

@@ -31,8 +31,9 @@ pub struct Coordinator {
     pub(super) started_at: Option<Time>,
     pub(super) peers: Peers,
     pub(super) ring_planner: RingPlanner,
-    /// When each slot's learner was assigned, or last made progress on a large copy. For a learner
-    /// that was assigned before the ECS restarted, the time of the restart.
+    /// When each slot's learner was assigned, or last made progress on a large copy. The learner's
+    /// timeout counts from then. For a learner that was assigned before the ECS restarted, this is
+    /// the time of the restart.
     pub(super) named_at: BTreeMap<SlotId, Time>,
     /// The backoff of each slot whose learners were abandoned.
     pub(super) learner_backoff: BTreeMap<SlotId, LearnerBackoff>,
@@ -52,7 +53,7 @@ pub struct Coordinator {
     pub(super) removed_when_full: BTreeSet<ServerId>,
     /// The members that slots have lost since they last had all their copies.
     pub(super) lost_copies: BTreeSet<(SlotId, ServerId)>,
-    /// The servers that lack copies, with their free space.
+    /// The servers that should receive copies, with their free space.
     pub(super) receivers: BTreeMap<ServerId, Receiver>,
     /// The highest format level that all nodes of the ECS can store.
     pub(super) storable_level: Level,
@@ -100,7 +101,8 @@ pub(super) enum PendingReply {
     Command(Ticket, Answer),
 }
 
-/// Tracks the pushes of map changes, when each change is pushed to only a few servers.
+/// Tracks which map versions the ECS has pushed, and whose turn is next if a change is pushed to
+/// only a few servers.
 #[derive(Clone, Debug)]
 pub(super) struct PushState {
     /// The newest version that was pushed.

@@ -1,5 +1,5 @@
-//! Reports divergent copies to operators, and executes `discard`, the command that resolves such a
-//! dispute (R102, R103).
+//! Reports to operators the slots whose copies differ, which are called *disputed*. Also executes
+//! `discard`, the command with which an operator says which copy is wrong (R102, R103).
 
 use std::collections::BTreeMap;
 
@@ -84,8 +84,8 @@ impl Coordinator {
         }
         for (id, slot) in self.map.slots() {
             let Some(next) = mark_changes::condemn(slot, server) else { continue };
-            // A primary must step down by itself, because nobody else can make it stop serving at
-            // once (R23).
+            // Refuse to mark a primary unless it is seen and has a successor. A primary must step
+            // down by itself, because nobody else can make it stop serving at once (R23).
             let can_give_way = self.is_seen(now, server) && self.successor(now, &next).is_some();
             if slot.primary_id() == Some(server) && !can_give_way {
                 return Some(Answer::NotNow);

@@ -102,8 +102,8 @@ impl<'a> Draft<'a> {
         true
     }
 
-    /// Changes a slot's members at the request of the primary that serves the slot. Returns whether
-    /// the slot changed.
+    /// Like `set_slot`, for a change that the slot's serving primary has requested. Also forgets
+    /// the absent copies that the slot no longer needs. Returns whether the slot changed.
     pub(super) fn set_served_slot(
         &mut self,
         id: SlotId,

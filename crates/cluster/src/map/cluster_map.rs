@@ -16,8 +16,9 @@
 //! a log of changes. A server applies a delta only if the delta continues the server's own map, and
 //! never goes back to an older map.
 //!
-//! A slot's *epoch* rises when its members change or its primary restarts. Its *term* is the epoch in which the present primary
-//! began. Within a term the primary does not have to reconcile again (R18, R19).
+//! A slot's *epoch* rises when its members change or its primary restarts. Its *term* is the epoch
+//! in which the present primary began. Within a term the primary does not have to reconcile its
+//! records with its replicas again (R18, R19).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -206,7 +207,8 @@ impl Map {
         self.level.allows(feature)
     }
 
-    /// Returns whether the map was stored by a cluster whose level is too low to serve (R155).
+    /// Returns whether the map was stored by a cluster whose format level is too old for this
+    /// release to serve (R155).
     #[must_use]
     pub fn is_outdated(&self) -> bool {
         self.level < Level::OLDEST && !self.servers.is_empty()
@@ -346,7 +348,8 @@ impl Map {
     #[must_use]
     pub fn since(&self, from: Version) -> Delta {
         let servers = self.servers.iter().filter(|(_, server)| server.changed > from);
-        // Most requests come from a server that has this map already.
+        // Skip the scan of the slots if the asking server already has this version, as it does in
+        // most requests.
         let slot_count = if from < self.version { usize::MAX } else { 0 };
         let slots = self.slots().take(slot_count).filter(|(_, slot)| slot.changed > from);
         Delta {
@@ -382,7 +385,8 @@ impl Map {
         for (id, slot) in &delta.slots {
             if let Some(held) = self.slots.get_mut(usize::from(id.index())) {
                 // A delta that begins before this map's version may contain slots that have not
-                // changed since. But none of them is older than the slot in this map.
+                // changed since. Replacing those does no harm, because none of them is older than
+                // the slot in this map.
                 let before = std::mem::replace(held, slot.clone());
                 if before.preferred != slot.preferred {
                     self.find_ideal(*id);
@@ -512,7 +516,7 @@ mod tests {
         Ring::from_tokens(SLOT_COUNT, (0..4).map(slot).zip(owners)).unwrap()
     }
 
-    /// The decisions of a short history.
+    /// Returns the deltas of five example decisions.
     fn decisions() -> Vec<Delta> {
         let held = |epoch, changed, primary| Slot {
             epoch: Epoch(epoch),
@@ -743,7 +747,8 @@ mod tests {
             map.apply(&Delta { from, to, slots, ring, ..Delta::default() }).unwrap();
             assert_eq!(map.ideal(slot(1)), ideal);
 
-            // A rebuilt ECS begins with such a text.
+            // The preferred primary must survive JSON, because a rebuilt ECS begins with a map in
+            // that form.
             let text = serde_json::to_string(&map.since(Version(0))).unwrap();
             assert_eq!(text.contains(r#""preferred":"000"#), preferred.is_some());
             let mut rebuilt = Map::new(SLOT_COUNT, 2);

@@ -1,12 +1,13 @@
-//! The features that are gated on the newest format level (R48). Other code asks whether a feature
-//! is allowed, and never compares levels.
+//! The features that a cluster may use only at the newest *format level*, the version of its wire
+//! and storage formats (R48). Other code asks whether a feature is allowed, and never compares
+//! levels.
 //!
 //! A feature gate holds back a new wire or storage format while servers of the previous release may
 //! be running. A gate never keeps an older algorithm alive, and the next release deletes it.
 //!
-//! Readers of stored formats are not deleted. Nor are the checks that depend on the level in a
-//! server's own folder, such as `Identity::can_verify_copies`: an old folder must not be judged by
-//! facts that its release never stored.
+//! Two things outlive a gate: the readers of old stored formats, and the checks that depend on the
+//! level in a server's own folder, such as `Identity::can_verify_copies`. Those checks stay because
+//! an old folder must not be judged by facts that its release never stored.
 
 use super::level::Level;
 
@@ -19,8 +20,8 @@ pub enum Feature {
     ListingLocks,
     /// A returning copy offers its last pending records to a restarted primary (R181).
     TailsSetAside,
-    /// A sibling may have fewer databases than its application. In a swap the application keeps its
-    /// other databases.
+    /// A sibling (the copy that a swap switches an application to) may have fewer databases than
+    /// its application. In a swap the application keeps its other databases.
     SpareDatabases,
     /// Servers compact their files on request (R187).
     Compaction,

@@ -1,7 +1,7 @@
 //! The format level of a cluster: which messages and records its servers may use (R48).
 //!
-//! A cluster serves at the level of the previous release or at the level of this release. A stored
-//! map may have any lower level. The ECS then raises the level before any server gets a role. The
+//! A cluster serves at the level of the previous release or at the level of this release. If a
+//! stored map has a lower level, the ECS raises the level before any server gets a role. The
 //! manual's page on file formats lists what each level has added.
 //!
 //! Older programs ignore unknown JSON fields, so they would silently drop a map's level. So a delta
@@ -132,7 +132,7 @@ mod tests {
         for level in [Level::BASE, Level::OWN] {
             assert_eq!(serde_json::from_str::<Guarded>(&written(level)).unwrap().0.level, level);
         }
-        // Versions before 0.1.5 parse it like this.
+        // Versions before 0.1.5 parse the text as a bare `Delta`.
         let error = serde_json::from_str::<Delta>(&written(Level::OWN)).unwrap_err();
         assert!(error.to_string().contains("needs Ringcask 0.1.17 or later"), "{error}");
         let error = serde_json::from_str::<Guarded>(&written(Level(11))).unwrap_err();

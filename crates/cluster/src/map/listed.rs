@@ -77,7 +77,8 @@ pub struct Slot {
     pub term: Epoch,
     /// The version that changed the slot last.
     pub changed: Version,
-    /// The primary, with its incarnation. `None` if no member is known to be complete; then the slot is refused.
+    /// The primary, with its incarnation. `None` if no member is known to have a complete copy;
+    /// then requests for the slot are refused.
     #[serde(with = "json_ids::pair")]
     pub primary: Option<(ServerId, Incarnation)>,
     /// The replicas. They hold full copies and must acknowledge every write.

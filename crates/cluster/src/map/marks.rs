@@ -1,5 +1,7 @@
-//! Marks record what the map knows about a slot's absent or divergent copies, so that a copy with
-//! newer writes is never dropped by mistake (R101 to R103).
+//! *Marks* record what the map knows about a slot's absent or divergent copies, so that a copy with
+//! newer writes is never dropped by mistake (R101 to R103). A restarted primary's disk may have
+//! been restored from an old image. So the primary asks for a *check* of each absent copy: when the
+//! copy's server returns, it reports whether it has records beyond the end of the primary's log.
 //!
 //! ```text
 //!  member ──is removed──▶ Absent ◀──has nothing more── Unchecked ──has more──▶ Ahead ──takes over──▶ primary
@@ -24,12 +26,13 @@ pub struct Marks {
     /// At most one mark for each server, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub copies: Vec<Mark>,
-    /// The epoch in which one history of the slot last replaced another. Any copy from before this
-    /// epoch may belong to the replaced history, so a learner does not build on such a copy.
+    /// The epoch in which the slot last switched to a copy with a different history of writes. Any
+    /// copy from before this epoch may belong to the replaced history, so a learner does not build
+    /// on such a copy.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub replaced_in: Epoch,
-    /// Whether that replacement happened only because of a copy's tail (R181). If so, no disk is
-    /// known to be an old image.
+    /// Whether the switch in `replaced_in` happened only because of a copy's tail (R181). If so, no
+    /// disk is known to be an old image.
     #[serde(rename = "by_tail", default, skip_serializing_if = "is_zero")]
     pub was_replaced_by_tail: bool,
     /// The last epoch at whose beginning the slot may have lost committed records, from format
@@ -49,15 +52,15 @@ pub struct Mark {
     /// The last term whose primary asked for a check of this copy.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub checked_in: Epoch,
-    /// Where that primary's log ended. Until the check is done, this is the lowest log end of any
-    /// primary that has asked for a check.
+    /// Where the log of the primary of `checked_in` ended. Until the check is done, this is the
+    /// lowest log end of any primary that has asked for a check.
     #[serde(with = "json_ids::lsn", default, skip_serializing_if = "is_zero")]
     pub log_end: Lsn,
     /// The term of the primary whose log ended at `log_end`. Zero in a mark from before format
     /// level 8.
     #[serde(rename = "of", default, skip_serializing_if = "is_zero")]
     pub log_term: Epoch,
-    /// Whether that primary's log may lack records before `log_end`.
+    /// Whether the log of the primary of `log_term` may lack records before `log_end`.
     #[serde(rename = "cut", default, skip_serializing_if = "is_zero")]
     pub is_log_unproven: bool,
     /// Whether the server has restarted since it reported that its copy is ahead. Its disk may have
@@ -139,7 +142,7 @@ impl Mark {
     }
 
     /// Returns whether the copy has pending records beyond the primary's log, and waits for the
-    /// primary to give way or to decline (R181).
+    /// primary either to give it the slot or to decline (R181).
     #[must_use]
     pub fn offers_tail(&self) -> bool {
         self.tail_in > Epoch(0)
@@ -216,8 +219,8 @@ impl Marks {
     /// Returns whether a server may be the slot's learner.
     ///
     /// Learning changes a copy, so a copy that may be ahead is left untouched (R101). A disputed
-    /// slot gets no new copy (R102). Only its former copies may catch up with its writes, and even
-    /// they may not while the slot has two histories.
+    /// slot gets no new copy (R102). Only servers with an older copy of it may catch up, and only
+    /// while no copy is ahead.
     pub(crate) fn allows_learner(&self, server: ServerId) -> bool {
         match self.state_of(server) {
             Some(CopyState::Unchecked) => mutant!("an unchecked copy learns"),
@@ -247,9 +250,9 @@ impl Marks {
     /// Returns whether the record at `lsn`, in a copy with the commit point `commit`, is one that a
     /// restarted primary lacked.
     ///
-    /// Records from that primary's term or a later term are not lost. If the commit point is from
-    /// such a term, no record up to it is lost either, because an unfinished primary also commits
-    /// pending records that lie beyond the end of its log.
+    /// A record from that primary's term or a later term is not lost. If `commit` is from such a
+    /// term, no record up to `commit` is lost either: a primary with an unfinished copy also
+    /// commits the pending records that lie beyond the end of its log.
     pub(crate) fn is_lost(&self, lsn: Lsn, commit: Lsn) -> bool {
         self.copies.iter().any(|mark| lsn > mark.log_end && lsn.max(commit) < mark.log_term.lsn(0))
     }
@@ -276,7 +279,8 @@ impl Slot {
 }
 
 impl Map {
-    /// Returns whether a mark belongs to an absent copy that the slot, as `listed`, can do without.
+    /// Returns whether a mark may be forgotten: it belongs to an absent copy, and the slot has
+    /// enough copies without it. `listed` is the slot's entry in the map.
     ///
     /// A slot with too few copies keeps the marks of servers that may return to the ring.
     pub(crate) fn is_needless(&self, slot: SlotId, listed: &Slot, mark: &Mark) -> bool {

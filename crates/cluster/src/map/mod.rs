@@ -9,7 +9,7 @@
 //! | `slot_set` | a set of slots |
 //! | `level`, `zone` | the cluster's format level, and the names of zones |
 //! | `stated_level` | how `kvclient` states its format level, and when it is too old |
-//! | `json_map`, `json_ids` | the form in which it is stored and sent |
+//! | `json_map`, `json_ids` | the JSON in which the map is stored and sent |
 //!
 //! **Owns** the data model of the map, and the checks that a delta must pass.
 //!

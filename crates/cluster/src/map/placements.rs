@@ -1,9 +1,10 @@
-//! The placements of the databases: which are pinned to one slot, and
-//! which one is closed because its placement is about to change (R106).
+//! The *placements* of the databases. A database is either *spread* over all slots or *pinned* to
+//! one slot. While its placement is about to change, the database is *closed* (R106).
 //!
-//! A server refuses every read, write, lock, vote and commit of a record name whose database is
-//! closed or has the other placement (R106). Sweeps, expiry, eviction, replication and repairs
-//! ignore placements, or the pages of flushed collections would stay forever.
+//! A record's name encodes the placement. A server refuses every read, write, lock, vote and commit
+//! of a name whose database is closed, or now has the other placement (R106). Sweeps, expiry,
+//! eviction, replication and repairs ignore placements, or the pages of flushed collections would
+//! stay forever.
 //!
 //! When a request is refused for this reason, its router recomputes the record names, and then
 //! executes its open requests one by one. The outcome of a write that may have been executed in
@@ -41,7 +42,7 @@ impl Placements {
         is_admitted(name, |placement| self.open_in(placement))
     }
 
-    /// Returns a bitmask of the databases that are open and have the placement `form`.
+    /// Returns a bitmask of the databases that are open and have this placement.
     #[inline]
     fn open_in(self, placement: Placement) -> u64 {
         let of_placement = match placement {
@@ -68,8 +69,8 @@ impl Placements {
     }
 }
 
-/// Returns whether a name is not a user's key, or its database's bit is set in the mask that
-/// `open_in` returns for the name's placement.
+/// Returns whether a client may use a name. A user's key is admitted if its database's bit is set
+/// in the mask that `open_in` returns for the name's placement. All other names are admitted.
 #[inline]
 fn is_admitted(name: &[u8], open_in: impl FnOnce(Placement) -> u64) -> bool {
     match database_and_placement(name) {
@@ -82,8 +83,8 @@ fn is_admitted(name: &[u8], open_in: impl FnOnce(Placement) -> u64) -> bool {
 
 /// An atomic copy of [`Placements`] that one thread sets, and all threads read.
 ///
-/// The placements do not fit into one atomic word. So each question that a request asks is answered
-/// by a separate word (R120).
+/// The placements do not fit into one atomic word. So they are split into several words, such that
+/// each question of a request needs only one of them (R120).
 #[derive(Debug)]
 pub struct SharedPlacements {
     /// A bit for each database that is open and spread.

@@ -11,8 +11,8 @@ use super::Map;
 use crate::map::slot_set::SlotSet;
 use crate::types::{Epoch, ServerId, SlotId};
 
-/// Slots that have the same primary, replicas and learner. Either all of them have had an epoch, or
-/// none has.
+/// Slots that have the same primary, replicas and learner. Slots that never had a member are not
+/// mixed with those that have lost all their members.
 #[derive(Debug)]
 pub struct ReplicaSet {
     /// The slots.

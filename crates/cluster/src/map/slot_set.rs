@@ -51,7 +51,7 @@ impl SlotSet {
     /// Returns the slots whose indexes lie in a range.
     #[must_use]
     pub fn of_range(indexes: std::ops::Range<usize>) -> Self {
-        // The bits of a word that stand for the slots from `index` on.
+        // Returns the bits of the word at `position` that stand for the slots from `index` on.
         let from = |index: usize, position: usize| {
             let skipped_count = index.saturating_sub(position * WORD_LEN);
             if skipped_count < WORD_LEN { u64::MAX << skipped_count } else { 0 }

@@ -36,7 +36,8 @@ impl Level {
         }
     }
 
-    /// Checks that a `kvclient` which has `stated` its level may work on a store at this level.
+    /// Checks that a `kvclient` is new enough for a store at this level. `stated` is the level that
+    /// the client has stated, if any.
     ///
     /// # Errors
     /// A message that tells the user which version is needed.

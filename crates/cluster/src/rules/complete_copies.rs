@@ -1,4 +1,5 @@
-//! Copies: which records a learner is sent, and when its copy is complete (R4, R5, R20, R22, R24).
+//! The rules for copying a slot to a learner: which records the learner is sent, and when its copy
+//! is complete (R4, R5, R20, R22, R24).
 //!
 //! A purged tombstone may have deleted any older record (R5). So a server accepts no record below
 //! its commit point that it does not already have, and a new primary does not continue a copy that
@@ -8,8 +9,8 @@ use crate::message::RequestEntry;
 use crate::types::{Lsn, Record};
 
 /// Returns the lsn from which a learner's old copy is continued, or `None` if the copy must start
-/// over. The copy is complete up to `held`. Tombstones below the floor may be purged, so a copy
-/// that ends below the floor may contain deleted keys (R5).
+/// over. The copy is complete up to `held`. Tombstones below `floor` may have been purged, so a
+/// copy that ends below `floor` may contain deleted keys (R5).
 pub(crate) fn continued_from(held: Lsn, floor: Lsn, is_empty: bool) -> Option<Lsn> {
     if mutant!("tombstone floor ignored") {
         return Some(held.max(floor));
@@ -29,14 +30,15 @@ pub(crate) fn sent_requests(requests: Vec<RequestEntry>) -> Vec<RequestEntry> {
     if mutant!("request table not moved") { Vec::new() } else { requests }
 }
 
-/// Returns whether copying must stop at a page. Without the unreadable records the copy would wrongly count as complete (R4).
+/// Returns whether copying must stop at a page. It must if the page has unreadable records, because
+/// the copy would count as complete without them (R4).
 pub(crate) fn must_stop_at(has_unreadable: bool) -> bool {
     has_unreadable && !mutant!("an unreadable record left out")
 }
 
 /// Returns whether a learner's copy is complete (R20, R22). The copy must have all committed
-/// records, and the records that replace its leftovers. It is not enough that the learner has
-/// acknowledged the highest lsn.
+/// records, and the records that overwrite its *leftovers* (its old records that were never
+/// committed). It is not enough that the learner has acknowledged the highest lsn.
 pub(crate) fn is_complete(
     is_copied: bool,
     acked: Lsn,

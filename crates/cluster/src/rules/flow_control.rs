@@ -1,4 +1,5 @@
-//! Flow control: when a write may begin (R26).
+//! Flow control: when a write may begin (R26). A peer has *credit* while its send window has space
+//! for more bytes.
 
 use std::time::Duration;
 
@@ -20,14 +21,14 @@ pub(crate) fn must_stay_behind(is_related: bool) -> bool {
     is_related && !mutant!("a write that overtakes one of its key")
 }
 
-/// Returns the round-trip time that a window must cover. Without this allowance, a window would
-/// shrink to nothing on a slow disk (R26).
+/// Returns the round-trip time that a send window must cover. Without this allowance, the window
+/// would shrink to nothing if the peer's disk is slow (R26).
 pub(crate) fn counted_round_trip(round_trip: Duration) -> Duration {
     if mutant!("a window without the round trip") { Duration::ZERO } else { round_trip }
 }
 
-/// Returns whether writes wait for a secondary's credit. They do not wait for a learner that is
-/// silent or stalled (R26).
+/// Returns whether writes wait for a secondary's credit. They do, unless the secondary is a learner
+/// that is silent or stalled (R26).
 pub(crate) fn waits_for(is_counted: bool, is_well: bool) -> bool {
     is_counted || is_well || mutant!("writes that wait for a silent learner")
 }

@@ -19,8 +19,8 @@ pub(crate) fn keep_alive_every(server_count: usize) -> Duration {
     STEP.saturating_mul(count).max(EVERY_MIN)
 }
 
-/// Returns the extra time that a server in a cluster of `server_count` may be silent before it
-/// counts as absent, compared with a small cluster.
+/// Returns how much longer the ECS waits for a silent server in a cluster of `server_count` than in
+/// a small cluster, before it counts the server as absent.
 pub(crate) fn patience(server_count: usize) -> Duration {
     (keep_alive_every(server_count) - EVERY_MIN) * LOST_COUNT_MAX
 }

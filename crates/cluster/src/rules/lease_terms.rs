@@ -17,7 +17,8 @@ pub(crate) fn primary_lease(config: &Config) -> Duration {
     if mutant!("lease longer than the grace") { config.grace * 4 } else { config.lease }
 }
 
-/// Returns how long a grant is remembered: as long as the longer of its leases may last.
+/// Returns how long a grant is remembered. A grant carries a primary's lease and a read lease, so
+/// the longer of the two counts.
 pub(crate) fn remembered_for(config: &Config) -> Duration {
     primary_lease(config).max(config.read_lease)
 }
@@ -44,8 +45,8 @@ pub(crate) fn is_withheld(is_stalled: bool) -> bool {
     is_stalled && !mutant!("grants to a stalled server")
 }
 
-/// Returns how far this server's clock must fall behind to count as stopped: half the lease margin,
-/// so that no unnoticed pause exceeds the margin (R27).
+/// Returns how far this server's clock must fall behind to count as paused. The value is half the
+/// lease margin, so that no unnoticed pause exceeds the margin (R27).
 pub(crate) fn clock_pause_min() -> Duration {
     Config::MARGIN_MIN * if mutant!("a pause as long as the margin unnoticed") { 4 } else { 1 } / 2
 }

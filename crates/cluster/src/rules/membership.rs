@@ -6,8 +6,8 @@ use std::time::Duration;
 use crate::types::{Lsn, ServerId, Time};
 
 /// Returns whether the primary may request that a learner become a member. The learner must have
-/// durably recorded that its copy is complete (R17, R22). `was_told` means that the primary has
-/// sent the learner that message.
+/// durably recorded that its copy is complete (R17, R22). It is not enough that the primary has
+/// sent the learner that news (`was_told`).
 pub(crate) fn may_join(knows_complete: bool, was_told: bool) -> bool {
     knows_complete
         || was_told && mutant!("asked for before it knows that it is level")
@@ -19,8 +19,9 @@ pub(crate) fn is_caught_up(acked: Lsn, commit: Lsn) -> bool {
     acked >= commit || mutant!("promotion of a learner")
 }
 
-/// Makes writes wait for a learner, before the primary requests the learner's promotion. From the
-/// request on, the ECS may count the learner as a member at any moment (R22).
+/// Makes writes wait for a learner's acknowledgement. The primary calls this before it requests the
+/// learner's promotion, because from then on the ECS may count the learner as a member at any
+/// moment (R22).
 pub(crate) fn count_for_writes(counted_at: &mut Option<Time>, now: Time) {
     if !mutant!("joiner not counted while asked for, for writes") {
         counted_at.get_or_insert(now);

@@ -49,9 +49,9 @@ pub(crate) fn remembered(last: Option<RequestEntry>) -> Option<RequestEntry> {
     last.filter(|_| !mutant!("request ids ignored"))
 }
 
-/// Returns whether a write that changes nothing must still record its request id. A retry must.
-/// Otherwise the lost attempt could arrive later, and take effect after the client was told that
-/// nothing changed (R24).
+/// Returns whether a write that changes nothing must still record its request id. It must if it is
+/// a retry. Otherwise the lost first attempt could arrive later, and take effect after the client
+/// was told that nothing changed (R24).
 pub(crate) fn must_fence(is_retry: bool) -> bool {
     is_retry && !mutant!("a retry without a change leaves no record")
 }

@@ -3,8 +3,8 @@
 use crate::types::SlotId;
 
 /// Returns whether a command may be sent together with the previous command. It may if both are for
-/// the same slot, because a slot's log is ordered. Two slots commit in any order, so a pointer
-/// could be seen before its data (R30).
+/// the same slot, because a slot's log is ordered. Two slots commit in any order, so a key that
+/// refers to another key could become visible before that key (R30).
 pub(crate) fn may_overlap(slot: SlotId, slot_before: SlotId) -> bool {
     slot == slot_before || mutant!("a series across slots")
 }
@@ -28,7 +28,7 @@ pub(crate) fn is_given_up(is_overtaken: bool) -> bool {
 }
 
 /// Returns whether a failed write halts the later writes of its pipeline. It always does; otherwise
-/// a pointer could be stored without its data (R183).
+/// a key could be stored that refers to data whose write has failed (R183).
 pub(crate) fn halts_after_failure() -> bool {
     !mutant!("a write executed behind a failed one")
 }

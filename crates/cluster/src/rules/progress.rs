@@ -32,7 +32,8 @@ pub(crate) fn sync_max(config: &Config, own: SyncTimes) -> Duration {
     if mutant!("the accuser's own disk ignored") { config.stall } else { config.stall.max(shared) }
 }
 
-/// Returns how long a server with the sync times `its` may make no progress (R28).
+/// Returns how long a server may make no progress before it counts as stalled. `its` holds that
+/// server's sync times (R28).
 pub(crate) fn answer_max(sync_max: Duration, its: SyncTimes) -> Duration {
     sync_max.saturating_add(its.longest().saturating_mul(ANSWER_SYNC_COUNT))
 }
@@ -59,7 +60,7 @@ pub(crate) fn has_advanced(has_count_changed: bool) -> bool {
 }
 
 /// Returns whether a learner is barred from becoming a member for now. A server that has stalled
-/// must wait, unless the slot lacks the copies that writes need (R28).
+/// recently is barred, unless the slot lacks the copies that writes need (R28).
 pub(crate) fn is_barred(is_quarantined: bool, lacks_copies: bool) -> bool {
     is_quarantined && !lacks_copies && !mutant!("a stalled server promoted at once")
 }

@@ -8,8 +8,8 @@ pub(crate) fn comes_before_serving() -> bool {
     !mutant!("serves before it is reconciled")
 }
 
-/// Returns the records that a member reports: all that it found, and whether this was the last part (R18). `None` means that a
-/// record could not be read.
+/// Returns what a member reports to a new primary: all records that it has found, and whether they
+/// are the last part of the report (R18). `None` means that a record could not be read.
 pub(crate) fn reported_records(found: Option<(Vec<Record>, bool)>) -> Option<(Vec<Record>, bool)> {
     if mutant!("no reconciliation") { Some((Vec::new(), true)) } else { found }
 }

@@ -10,8 +10,8 @@ pub(crate) fn must_await_half(is_half_seen: bool) -> bool {
     !is_half_seen && !mutant!("decides while servers are unseen")
 }
 
-/// Returns the silent server that a decision waits for. That server will either come back or leave
-/// the ring.
+/// Returns the silent server, if any, that a scaling decision waits for. The wait ends when that
+/// server comes back or leaves the ring.
 pub(crate) fn awaited<T>(silent: Option<T>) -> Option<T> {
     silent.filter(|_| !mutant!("decides while servers are unseen"))
 }
@@ -36,7 +36,8 @@ pub(crate) fn copy_count(replica_count: usize) -> usize {
     if mutant!("copies not counted") { 1 } else { replica_count }
 }
 
-/// Returns whether no server may be drained, because each slot needs its copies on different servers.
+/// Returns whether the cluster needs all its servers, so that none may be drained. It does if it
+/// has no more servers than each slot needs copies.
 pub(crate) fn needs_every_server(server_count: usize, replica_count: usize) -> bool {
     server_count <= replica_count.max(1) && !mutant!("drains below the copies")
 }
@@ -53,8 +54,8 @@ pub(crate) fn must_check_bytes(levels_operations: bool) -> bool {
     levels_operations && !mutant!("levels operations whatever is stored")
 }
 
-/// Returns how long draining must have been needed: a whole cool-down, because one quiet night is
-/// not a trend.
+/// Returns how long the cluster must have had a server to spare before one is drained. That is a
+/// whole cool-down, because one quiet night is not a trend.
 pub(crate) fn drains_after(cool_down: Duration) -> Duration {
     if mutant!("drains at the first dip") { Duration::ZERO } else { cool_down }
 }
@@ -70,8 +71,8 @@ pub(crate) fn first_cools_down_from(started_at: Time) -> Time {
     if mutant!("no cool-down after a start") { Time::default() } else { started_at }
 }
 
-/// Returns whether a process that is already starting is enough for now. Only one process is
-/// started at a time.
+/// Returns whether a process that is still starting keeps another from being started. It does,
+/// because only one process is started at a time.
 pub(crate) fn is_one_enough(is_under_way: bool) -> bool {
     is_under_way && !mutant!("starts several for one that is wanted")
 }

@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
-/// Returns whether a server refutes a rumour about itself. In SWIM, a suspect that is alive says
-/// so. `is_mine` means that the rumour is about the server's current incarnation, and has not been
-/// refuted yet.
+/// Returns whether a server refutes a rumour about itself. In SWIM, a suspect that is alive
+/// announces that it is. `is_mine` means that the rumour is about the server's current incarnation,
+/// and has not been refuted yet.
 pub(crate) fn must_refute(is_mine: bool) -> bool {
     is_mine && !mutant!("no refutation")
 }
@@ -17,8 +17,8 @@ pub(crate) fn tells_suspect(is_suspect: bool) -> bool {
     is_suspect && !mutant!("a suspect not told so")
 }
 
-/// Returns whether the rumour that a member is alive ends a suspicion. In SWIM only a refutation
-/// does, which carries a later `Life`.
+/// Returns whether the rumour that a member is alive ends a suspicion. In SWIM only the member's
+/// own refutation ends it, which carries a later `Life`.
 pub(crate) fn ends_suspicion(is_later_life: bool) -> bool {
     is_later_life || mutant!("alive of the same life ends a suspicion")
 }
@@ -40,19 +40,19 @@ pub(crate) fn had_last_word(was_asked: bool) -> bool {
     was_asked || mutant!("no last word")
 }
 
-/// Returns the health score that lengthens a server's timeouts. In Lifeguard, a server in bad
-/// health waits longer for others.
+/// Returns the health score that lengthens a server's timeouts. In Lifeguard, a server that has
+/// signs of being slow itself waits longer for others.
 pub(crate) fn counted_health(health: u32) -> u32 {
     if mutant!("own health ignored") { 0 } else { health }
 }
 
-/// Returns whether a server's step came on time. If not, the server was paused, and postpones its
-/// deadlines, because the answers that it missed are waiting to be read.
+/// Returns whether a server's step came on time. A late step means that the server was paused. The
+/// server then postpones its deadlines, because the answers that it missed are waiting to be read.
 pub(crate) fn is_on_time(late: Duration, late_max: Duration) -> bool {
     late <= late_max || mutant!("own lateness held against others")
 }
 
-/// Returns whether a rumour is sent again: until it has been sent `count_max` times.
+/// Returns whether a rumour is sent again. It is, until it has been sent `count_max` times.
 pub(crate) fn is_sent_again(count: u32, count_max: u32) -> bool {
     count < count_max || mutant!("rumours told for ever")
 }

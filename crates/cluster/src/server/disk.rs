@@ -1,10 +1,11 @@
 //! Tracks how much of the log is durable, because nothing may be acknowledged before its sync (R3).
 //!
-//! The host syncs in the background, and reports the position that it has reached. The slots that
-//! wait for that position then continue. After a failed write, all further reports are ignored.
+//! The host syncs in the background, and reports the *position* (the place in this server's log)
+//! that it has reached. The slots that wait for that position are then *touched*: queued, so that
+//! the state machine continues their work. After a failed write, all further reports are ignored.
 //!
-//! A server whose disk has failed gives its slots to the other members. Where it is the last
-//! member, it still answers reads (R3).
+//! A server whose disk has failed gives its slots to the other members. It still answers reads of
+//! the slots whose last member it is (R3).
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -22,7 +23,8 @@ pub(super) struct Disk {
     unsynced: VecDeque<(Position, SlotId)>,
     /// The position up to which the kernel has the log, as far as the host has reported it.
     written: Position,
-    /// The highest position whose write is awaited, for a relaxed record.
+    /// The highest position for which the host must report that the kernel has it. Relaxed writes
+    /// wait for that report, not for a sync.
     awaited_write: Position,
     /// The slots that this server leads and that wait for a write, ordered by position.
     unwritten: VecDeque<(Position, SlotId)>,
@@ -137,8 +139,8 @@ impl Server {
         disk.watch_syncs(cx);
     }
 
-    /// Withdraws all read permits, and answers the writes in flight as unknown, because they can no
-    /// longer become durable.
+    /// Handles a failed disk. Withdraws all read permits, and answers the writes in flight with
+    /// *outcome unknown*, because they can no longer become durable.
     pub(super) fn handle_storage_failure(&mut self, cx: &mut Context<'_>) {
         self.permits.withdraw_all();
         self.disk.has_failed = true;

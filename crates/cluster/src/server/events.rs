@@ -124,10 +124,10 @@ fn invalidations_of<'n>(names: impl Iterator<Item = &'n Bytes>, classes: Classes
 }
 
 impl Server {
-    /// Holds invalidations of clients' caches for a slot's open and pending writes, to be sent once
-    /// these are committed. Records from before this primary's term, or from before
-    /// tracking began, have no events. Yet a client may just have cached the value that they
-    /// replace (R95).
+    /// Holds invalidations of clients' caches for a slot's writes that are pending or in the open
+    /// batch, and sends them once the writes are committed. Records from before this primary's
+    /// term, or from before tracking began, have no events of their own. But a client may just have
+    /// cached a value that they replace (R95).
     pub(super) fn announce_pending_records(&mut self, slot: SlotId) {
         let classes = self.events.classes;
         if !classes.has(Classes::CHANGED) || mutant!("caches miss the records that were pending") {
@@ -158,8 +158,9 @@ impl Server {
         }
     }
 
-    /// Ends this server's term in a slot, if it has one. A term that ends without a hand-over
-    /// leaves a gap: the next primary commits the pending records, and does not have their events.
+    /// Drops the held events of a slot when this server stops being its primary. Unless the slot
+    /// was handed over, subscribers are sent a gap: the next primary commits the pending records,
+    /// and does not have their events.
     pub(super) fn end_events_of_term(&mut self, slot: SlotId, next_term: Epoch) {
         let Some(local) = self.local_slot(slot) else { return };
         let Some(primary) = local.primary() else { return };
@@ -173,7 +174,7 @@ impl Server {
         }
     }
 
-    /// Returns whether any class is announced.
+    /// Returns whether any class of keyspace events is enabled.
     #[inline]
     pub(crate) fn has_notifications(&self) -> bool {
         !self.events.classes.is_empty()
@@ -235,8 +236,8 @@ impl Server {
     ) -> Events {
         let classes = self.events.classes;
         let mut events = Events::default();
-        // Clients' caches need only the changed keys, which are known here. So an update that ran
-        // with an older setting causes no gap for them.
+        // Clients' caches need only the changed keys, which are known here. So their invalidations
+        // are complete even if the update ran before tracking was enabled.
         let are_keys_named = announcement.is_some_and(|it| it.classes.has(Classes::CHANGED))
             || mutant!("caches miss the changes of an older setting");
         let mut keys = Vec::new();
@@ -252,8 +253,8 @@ impl Server {
         if keys.is_empty() {
             return events;
         }
-        // An update that ran with an older setting lacks some classes. The other classes are
-        // complete.
+        // An update that ran with an older setting has recorded no events of the classes that were
+        // enabled since. Report a gap for those classes only.
         let announced = announcement.map_or(Classes::default(), |it| it.classes);
         let lacking = classes.with(Classes::CHANGED, false).without(announced);
         if !lacking.is_empty() && !mutant!("changes without an announcement leave no gap") {
@@ -269,7 +270,7 @@ impl Server {
         if announcement.events.has_gap() {
             events.lose();
         }
-        // The update may have announced more classes than are on.
+        // The update may have recorded classes that are now disabled, so filter its events.
         let wanted = classes.with(Classes::CHANGED, true);
         announcement.events.iter().for_each(|event| events.push(event, wanted));
         events
@@ -341,7 +342,7 @@ impl Server {
 }
 
 impl Server {
-    /// Announces the classes of a newer setting from now on.
+    /// Switches to a newer setting, which says which classes of events are announced.
     pub fn set_notifications(&mut self, setting: Setting) {
         let log = &mut self.events;
         let lacked = setting.classes().without(log.classes);
@@ -376,7 +377,8 @@ impl Server {
         Collected { source, map_version, primaries, events: std::mem::take(&mut log.committed) }
     }
 
-    /// Notes that all servers have the last frame, or are no longer waited for.
+    /// Notes that the last frame is sent: each server has received it, or is no longer waited for.
+    /// Hand-overs that waited for the frame continue.
     pub fn note_events_sent(&mut self) {
         self.events.sending_slots = SlotSet::default();
         self.touched.extend(std::mem::take(&mut self.events.waiting_slots).iter());

@@ -1,14 +1,14 @@
 //! Forgets a server whose address or host name another server has taken (R85).
 //!
 //! A machine that loses its disk comes back as a new server. The old server would stay in the
-//! status as *away* forever, and keep the format level from rising. So once no slot needs the old
-//! server, the ECS removes it as an operator's `leave` would. If its folder turns up after all, it
-//! joins like a new server.
+//! status as *away* forever, and keep the cluster's format level from rising. So once no slot needs
+//! the old server, the ECS removes it as an operator's `leave` would. If the old server's folder
+//! turns up after all, that server joins like a new one.
 //!
 //! The old server stays while it holds a slot or any slot lacks a copy, so that `cluster recover`
-//! does not overlook a folder that may still exist. Its successor has *caught up* only when every
-//! slot has all its copies, on whichever servers. Otherwise a supervisor would stop the next server
-//! too early.
+//! does not overlook a folder that may still exist. Likewise, the new server counts as *caught up*
+//! only when every slot has all its copies, on whichever servers. Otherwise a supervisor would stop
+//! the next server too early.
 
 use std::collections::BTreeSet;
 

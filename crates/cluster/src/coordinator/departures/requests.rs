@@ -32,7 +32,7 @@ impl Coordinator {
         if takes_no_copy
             || self.do_enough_remain_without(now, server) && self.are_all_slots_safe(now)
         {
-            // The last server stays in any case.
+            // `leave` refuses to remove the last server, which then simply stays.
             let _is_left = self.leave(server, Standing::Leaving, draft);
         }
     }
@@ -68,7 +68,8 @@ impl Coordinator {
         let is_fit = |id: &ServerId| {
             let is_seen =
                 self.is_seen(now, *id) || mutant!("an unseen server counted as remaining");
-            // On a ring with very few slots, a server may own none.
+            // Count only servers that own slots. On a ring with very few slots, a server may own
+            // none.
             is_seen && !self.has_failed(*id) && self.map.ring().contains(*id)
         };
         let remaining_count = self.map.servers_that_stay(server).filter(is_fit).count();

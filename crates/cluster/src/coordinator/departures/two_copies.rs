@@ -27,7 +27,8 @@ pub(in crate::coordinator) fn begins(map: &Map, draft: &Draft<'_>) -> bool {
         && !mutant!("two copies never required")
 }
 
-/// Requires two copies from the start, while a promoted folder still holds the only copy (R211).
+/// Requires two copies from the start in a cluster that begins with a promoted standby folder,
+/// which holds the only copy at first (R211).
 pub(in crate::coordinator) fn begin_early(map: &Map, draft: &mut Draft<'_>) {
     if map.replica_count() >= SERVER_COUNT_MIN && !mutant!("writes on a promoted folder alone") {
         draft.require_two_copies();

@@ -1,9 +1,9 @@
 //! Rebalances a ring that has large pinned databases (R105).
 //!
-//! A server's share normally counts only the slots that it owns. But a pinned database takes as
-//! much space on its replicas as on its primary, so equal shares would overload the replicas. Here
-//! a large database counts against all its members, and other slots move away from them. Large
-//! databases that have servers in common are moved apart.
+//! A server's *share* is the load of the slots that it owns on the ring. But a pinned database
+//! takes as much space on its replicas as on its primary, so equal shares would overload the
+//! replicas. Here a large database counts against all its members, and other slots move away from
+//! them. Large databases that have servers in common are moved apart.
 //!
 //! A large database moves to other members only if it has a member in common with another large
 //! database, and if the fullest server then stores a tenth less. Otherwise its bytes would move
@@ -17,8 +17,8 @@ use hashring::placement::{self, FixedSlot, Settings};
 
 use crate::types::{ServerId, SlotId};
 
-/// A pinned database is large if it exceeds the mean share divided by this. A smaller database is
-/// within the dead band of the shares.
+/// A pinned database is large if it exceeds the mean share divided by this. A smaller database
+/// causes no more imbalance than rebalancing tolerates anyway.
 const LARGE_PART: u64 = 10;
 
 /// A large database moves only if the fullest server's bytes then fall by more than
@@ -87,7 +87,7 @@ impl<'a> LargeSlots<'a> {
         let fixed: Vec<_> = self.slots.iter().map(fixed).collect();
 
         // A slot keeps its members only if the arcs from the slot up to its last member stay in
-        // place. So make those arcs short.
+        // place. So make those arcs short, which leaves more slots free to move.
         let mut levelled = ring.clone();
         for FixedSlot { slot, members, .. } in &fixed {
             let moved = placement::relocate(&levelled, *slot, members, members.len(), settings);
@@ -108,8 +108,8 @@ impl<'a> LargeSlots<'a> {
             .any(|it| members.contains(&it))
     }
 
-    /// Moves `slot` to the `takers` that store least apart from it, if that relieves its fullest
-    /// member.
+    /// Moves `slot` to the `takers` that store the fewest bytes of other slots, if that relieves
+    /// the slot's fullest member.
     fn relocated(&self, ring: Ring, slot: SlotId, takers: &[ServerId], settings: Settings) -> Ring {
         let mut others = self.stored(&ring);
         for member in ring.ideal(slot, self.replica_count) {
@@ -152,8 +152,8 @@ fn is_worth_a_copy(before: u64, after: u64) -> bool {
     after < before - before / RELIEF_PART
 }
 
-/// The fullest server that a ring change affects. `before` and `after` are the bytes stored at its
-/// position in the ranking by size.
+/// The fullest server that a ring change affects. Servers are ranked by stored bytes, and `before`
+/// and `after` are the bytes at this server's rank.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Relief {
     pub(super) server: ServerId,

@@ -10,7 +10,7 @@
 //! | this one | dispatches the requests, and checks whether a read can be served |
 //! | `pauses` | stops commits for a snapshot, and reports which slots have not changed meanwhile |
 //! | `moves` | delays moves until the next attempt at a snapshot |
-//! | `recorder` | remembers the recorder's positions, and keeps the tombstone floors from passing them |
+//! | `recorder` | remembers how far the recorder has saved each slot, and keeps later tombstones |
 //!
 //! **Owns** `History`, which is only in memory.
 //!
@@ -44,8 +44,8 @@ pub(crate) struct History {
     pauses: Vec<Pause>,
     /// Whether one of `pauses` stops commits now.
     is_paused: bool,
-    /// The last snapshot that has stopped early replies (R146), and when early replies resume if
-    /// that snapshot is not released.
+    /// The last snapshot that has stopped early replies, and when they resume if that snapshot is
+    /// not released. An *early reply* acknowledges a relaxed write before its commit (R146).
     hold: Option<(RestorePointId, Time)>,
     /// The slots that may have something to commit when the pause ends.
     waiting: SlotSet,
@@ -110,7 +110,8 @@ impl Server {
             }
             Request::HoldReplies(id) => {
                 let reply = self.hold_early_replies(now, id);
-                // The snapshot now waits for the commit of the writes that were acknowledged early.
+                // Sync at once, because the snapshot now waits for the commit of the writes that
+                // were acknowledged early.
                 self.hurry_syncs();
                 self.step_all(now, [], storage, actions);
                 Ok(Answer::Now(reply))
@@ -141,9 +142,10 @@ impl Server {
         self.forget_silent_recorder(now, storage);
     }
 
-    /// Checks a read, and finds the ranges that this server cannot serve. Refuses the whole read if
-    /// it is for another source, or if a slot may have lost committed records since the reader's
-    /// position. The reader's chain of files cannot be continued in those cases (R133).
+    /// Checks a recorder's or a backup's read, and finds the slots that this server cannot serve.
+    /// Refuses the whole read if it is meant for another cluster or store, or if a slot may have
+    /// lost committed records that the reader has saved. The reader's chain of files cannot be
+    /// continued in those cases (R133).
     fn admit_read(&self, now: Time, source: SourceId, read: Read) -> Result<Job, Refusal> {
         if read.source != source {
             return Err(Refusal::ChainEnded(ChainEnd::OtherSource));
@@ -154,7 +156,8 @@ impl Server {
                 return Err(Refusal::ChainEnded(ChainEnd::LostRecords(slot)));
             }
             // A former primary still has the records that it has preserved for a snapshot. But a
-            // base is read without a snapshot, so it needs a member that may serve reads.
+            // base (a history's full copy) is read without a snapshot, so it needs a member that
+            // may serve reads.
             let has_range = self.local_slot(slot).is_some_and(|it| it.commit_point() >= upto);
             // After a restart with damage, a copy may lack records below its commit point (R81).
             let has_range = has_range

@@ -13,8 +13,8 @@ use crate::types::Time;
 /// How long moves wait at most. A recorder tries again after half a second.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// The shortest time between the beginnings of two waits. Snapshots that stay incomplete for
-/// another reason must not keep a cluster from making its missing copies.
+/// The shortest time between the beginnings of two waits. Without this limit, snapshots that keep
+/// failing for another reason would keep a cluster from making its missing copies.
 const WAIT_EVERY_MIN: Duration = Duration::from_secs(4);
 
 /// The period during which a primary delays its moves.

@@ -19,8 +19,8 @@ use crate::types::{SlotId, Time};
 /// The interval of ticks. A pause ends at the last tick before its limit.
 const TICK: Duration = Duration::from_millis(10);
 
-/// How long a snapshot waits for its release after the pause. By then the server that takes the
-/// snapshot has stopped waiting.
+/// How long a snapshot is kept for its release after its pause has ended. By then the server that
+/// takes the snapshot has stopped waiting.
 const RELEASE_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The most snapshots that wait for their release. One more evicts the oldest.

@@ -26,7 +26,7 @@ pub(super) struct Recorder {
     holds: Vec<Hold>,
 }
 
-/// The recorder's position in a slot.
+/// The recorder's position in a slot, which holds back the slot's tombstone floor.
 #[derive(Clone, Copy, Debug)]
 struct Hold {
     position: Lsn,
@@ -131,8 +131,8 @@ impl Server {
         }
     }
 
-    /// Frees the records that are preserved for a slow recorder, and stops tracking changes for an
-    /// absent recorder.
+    /// Stops the storage's work for a recorder that has been silent for too long: frees the records
+    /// that are preserved for its snapshot, and stops tracking changes.
     pub(super) fn forget_silent_recorder(&mut self, now: Time, storage: &mut dyn Storage) {
         let history = &mut self.history;
         let silence_max = history.limits.silence_max;
@@ -143,8 +143,8 @@ impl Server {
         }
         let silent = history.recorder.as_mut().filter(|it| is_over(it.heard_at));
         let was_followed = silent.is_some_and(|it| std::mem::take(&mut it.is_followed));
-        // Reading an increment also starts the tracking of changes, even if the recorder has never
-        // reported a position.
+        // Stop tracking after an abandoned snapshot too. Reading an increment starts the tracking
+        // of changes, even if the recorder has never reported a position.
         if is_restore_point_over || was_followed {
             storage.stop_following();
         }

@@ -1,6 +1,7 @@
-//! Saves a copy of a slot that is about to be dropped because it conflicts with the history that
+//! Saves a copy of a slot before the copy is dropped because its writes conflict with those that
 //! the slot keeps. The copy may hold acknowledged writes, so the host first *sets it aside*: the
 //! host links all of the server's files into a new folder, which only an operator deletes (R103).
+//! There are three cases (`mod.rs` explains the terms):
 //!
 //! ```text
 //! marked wrong by an operator ─▶ leaves the slot ─▶ set aside ─▶ dropped ─▶ the ECS is told
@@ -15,11 +16,11 @@
 //! so it is reused for other slots that have not been written since, for ten minutes or until a
 //! restart. A copy that is marked wrong always gets a new folder.
 //!
-//! Failovers, catch-ups and moves set nothing aside. A crash does so only if the slot then
-//! continues with none but restarted members.
+//! Failovers, catch-ups and moves set nothing aside. A crash makes a server set a copy aside only
+//! if all members with which the slot continues have restarted.
 //!
-//! A copy that is marked wrong no longer counts as a dispute, unless it is the primary's. So its
-//! server may be absent, and drops the copy when it returns.
+//! A copy that is marked wrong no longer makes its slot disputed, unless it is the primary's copy.
+//! So an operator may mark the copy of an absent server, which drops the copy when it returns.
 
 use std::time::Duration;
 
@@ -37,7 +38,8 @@ use crate::types::{Lsn, SlotId, Time};
 const RETRY_EVERY: Duration = Duration::from_secs(5);
 
 /// How long a folder is reused for further slots. The servers affected by one incident return
-/// within minutes. Later the operator may have deleted the folder.
+/// within minutes. After that the folder is not relied on, because the operator may have deleted
+/// it.
 const INCIDENT_MAX: Duration = Duration::from_secs(600);
 
 /// One server's requests to set its files aside.
@@ -76,7 +78,8 @@ fn newest_record(local: &LocalSlot, storage: &dyn Storage) -> Lsn {
 }
 
 impl Server {
-    /// Sets the copies of `slots` aside, in the current incident's folder or in a new one.
+    /// Sets the copies of `slots` aside. Reuses the newest folder for the copies that it already
+    /// contains, and asks the host for a new folder for the others.
     pub(super) fn set_aside(&mut self, mut slots: Vec<SlotId>, cx: &mut Context<'_>) {
         self.lineage.aside.newest.take_if(|it| cx.now.since(it.requested_at) >= INCIDENT_MAX);
         // A copy marked wrong gets a new folder: the operator may just have deleted the last one.
@@ -85,7 +88,8 @@ impl Server {
             return;
         }
         self.watch_waits(cx.now);
-        // Wait until this server has left the slots that it asked to leave, so they share a folder.
+        // Wait until this server has left all slots from which it has resigned, so that one folder
+        // serves for all of them.
         let is_ready = self.lineage.aside.requested.is_none()
             && !self.membership.has_resignations()
             && cx.now >= self.lineage.aside.retry_at;
@@ -111,12 +115,13 @@ impl Server {
         self.execute_verdicts(cx);
     }
 
-    /// Marks a copy as set aside if the newest folder is up to date for it. Returns whether the
-    /// folder is up to date.
+    /// Notes that a copy is set aside, if the newest folder contains all the copy's records.
+    /// Returns whether the folder contains them.
     fn use_newest_folder(&mut self, slot: SlotId, storage: &dyn Storage) -> bool {
         let Some(local) = self.local_slots.get_mut(usize::from(slot.index())) else { return false };
         let is_kept = self.lineage.aside.newest.as_ref().is_some_and(|it| it.has(local, storage));
-        // Mark only a non-member's copy: a recovery may have made this server a member meanwhile.
+        // Set the flag only on a non-member's copy: a recovery may have made this server a member
+        // meanwhile.
         if is_kept && let CopyStanding::Outside { is_set_aside, .. } = &mut local.standing {
             *is_set_aside = true;
             self.lineage.waits.remove(&slot);
@@ -133,8 +138,8 @@ impl Server {
         if slots.is_empty() {
             return;
         }
-        // `drop_slots` becomes durable only later, but `create` syncs it. So the ECS never hears of
-        // a drop that a crash can undo (R6).
+        // `drop_slots` does not sync, but `create` does, which makes the drop durable too. So the
+        // ECS never hears of a drop that a crash can undo (R6).
         cx.storage.drop_slots(slots);
         cx.storage.create(slots);
         cx.actions.push(Action::Notice(Notice::Discarded(slots.len())));

@@ -2,12 +2,14 @@
 //! These two lsns reveal a copy that has lost acknowledged writes.
 //!
 //! Members send each other the lsn of their newest committed record. That is how a server whose
-//! disk is an old image learns that it is outdated (R100). The copies of removed members are
-//! checked against the end of the primary's log, to find any that is ahead (R101).
+//! disk was restored from an old image learns that it is outdated (R100). A restarted primary also
+//! has the copies of removed members *checked*: their servers report whether they have records
+//! beyond the end of the primary's log (R101).
 //!
-//! The log of an unfinished copy ends at its commit point. An unverified primary asks for checks
-//! again after its comparison. If all members' files were truncated, it then leaves its last record
-//! out of its log.
+//! For these checks, the log of an *unfinished* copy (a learner's partial copy) ends at its commit
+//! point. An *unverified* primary (one whose files were damaged) first compares its copy with the
+//! other members' copies, and then asks for the checks again. If all members' files were truncated,
+//! that primary does not count its last record as part of its log.
 
 use super::standing::{CopyStanding, Extent};
 use crate::map::marks::LogEnd;
@@ -45,8 +47,8 @@ impl Server {
     }
 
     /// Returns the lsn of the last pending record above `known` and up to `commit`, a commit point
-    /// of the primary. Returns `known` if there is none, if the copy may have holes, or at a
-    /// standalone server.
+    /// of the primary. Returns `known` if there is no such record, if the copy may have holes, or
+    /// if the server is standalone.
     fn with_pending_upto(&self, slot: SlotId, known: Lsn, commit: Lsn) -> Lsn {
         let Some(local) = self.local_slot(slot) else { return known };
         if !self.has_copy_marks() || local.standing.extent() != Extent::Whole {
@@ -77,11 +79,11 @@ impl Server {
         if local.standing.is_confirmed() {
             return;
         }
-        // An unverified copy does not resign, because its comparison fetches the records that it
-        // lacks (R81). But it must not store the other member's newest records as pending. After a
-        // restart they would look like a complete log, although overwritten records and old
-        // tombstones are missing between them. So the copy's commit point skips past those records
-        // (R100).
+        // A copy that is behind normally resigns. An unverified copy does not, because its
+        // comparison fetches the records that it lacks (R81). But it must not store the other
+        // member's newest records as pending: after a restart they would look like a complete log,
+        // although overwritten records and old tombstones are missing between them. So move the
+        // copy's commit point past those records (R100).
         if is_unverified
             && lsn > local.whole_upto(storage)
             && !mutant!("an unverified copy takes committed records for a log")
@@ -91,19 +93,21 @@ impl Server {
         self.lineage.due.insert(slot);
     }
 
-    /// Returns where the log of this reconciled primary ends.
+    /// Returns the end of this reconciled primary's log, against which the copies of removed
+    /// members are checked.
     pub(super) fn log_end_for_checks(&self, local: &LocalSlot, storage: &dyn Storage) -> Lsn {
         let slot = local.slot();
-        // Only an unfinished copy's pending records are left out. An `Unlisted` copy's are
-        // included: its server may just have been promoted without hearing of it, and then no other
-        // copy is ahead.
+        // An unfinished copy may have holes, so its pending records are left out. Those of an
+        // `Unlisted` copy are included: its server may just have been promoted without hearing of
+        // it, and then no other copy is ahead.
         let log_end = if local.standing.extent() == Extent::Unfinished {
             local.last_committed(storage)
         } else {
             local.log_end(storage)
         };
         if self.is_unverified(slot) && self.other_members(slot).next().is_some() {
-            // The comparison will fetch the records that the other members have.
+            // Count the records that the other members have committed, because the comparison will
+            // fetch them.
             return log_end.max(self.known_committed(slot, storage));
         }
         log_end
@@ -122,14 +126,16 @@ impl Server {
         source: &Listing,
         cx: &mut Context<'_>,
     ) -> bool {
-        // The primary may have to give way, now that it knows what its members have.
+        // The primary now knows which records its members have, so decide again whether it must
+        // give the slot to a better copy.
         self.lineage.due.insert(slot);
         let Some(local) = self.local_slot(slot) else { return false };
         let mut lsn = local.last_record(cx.storage);
-        // If all members' logs may have lost their ends, the last record does not prove that the
+        // If all members' logs may have been truncated, the last record does not prove that the
         // earlier records exist: a tombstone floor can outlast them, and a member accepts new
-        // records before it is compared. So leave the last record out of the log. An absent copy
-        // that has this record is then ahead, and any other absent copy may be ahead.
+        // records before it is compared. So report a log that ends just before the last record. An
+        // absent copy that has this record then counts as ahead, and any other absent copy as
+        // possibly ahead.
         let is_unproven = source.is_unverified
             && cx.storage.has_damaged_end()
             && lsn > Lsn(0)
@@ -147,9 +153,9 @@ impl Server {
         false
     }
 
-    /// Returns whether this learner has copied records that a restarted primary's log had lost. A
-    /// primary overwrites only the leftovers that a learner reports (R20). The report omits copied
-    /// records, so those records would stay for good.
+    /// Returns whether this learner has copied records that a restarted primary's log has since
+    /// lost. Such records would stay for good: a primary overwrites only the uncommitted records
+    /// that a learner reports to it (R20), and the report omits copied records.
     pub(crate) fn has_copied_lost_records(&self, slot: SlotId, storage: &dyn Storage) -> bool {
         let marks = &self.map.slot(slot).marks;
         let Some(local) = self.local_slot(slot) else { return false };

@@ -1,6 +1,6 @@
-//! Reports the results of comparing a replica with its primary, so that the map marks a replica
-//! that differs, and unmarks it when it is equal again (R102). Each result is remembered until the
-//! map shows it, and differing replicas are compared again.
+//! Reports the results of comparing a replica with its primary (R102). The ECS marks a replica that
+//! differs in the map, and removes the mark when the replica is equal again. This server remembers
+//! each result until the map shows it, and compares its differing replicas again at intervals.
 //!
 //! If a replica that differs becomes the primary, the other members are marked instead.
 
@@ -17,7 +17,7 @@ use crate::types::{Epoch, SlotId, Time};
 /// differed.
 const COMPARE_EVERY: Duration = Duration::from_secs(5);
 
-/// One server's state for comparisons.
+/// The results of this server's comparisons, and the schedule of the next ones.
 #[derive(Debug, Default)]
 pub(super) struct Comparisons {
     /// The results that the map may not show yet.
@@ -57,7 +57,8 @@ impl Server {
     /// Forgets a result that needs no report. A differing replica is compared again later.
     pub(super) fn forget_comparison(&mut self, slot: SlotId) {
         let result = self.lineage.comparisons.results.remove(&slot);
-        // A difference may have been found just before the primary changed.
+        // Compare again if a difference was found, even if the map has no mark for it: the primary
+        // may have changed just after the comparison.
         let is_in_doubt = result.is_some_and(|result| !result.is_equal);
         let mark = self.map.slot(slot).marks.state_of(self.me());
         if is_in_doubt || mark == Some(CopyState::Differs) {

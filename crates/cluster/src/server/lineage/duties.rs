@@ -1,6 +1,6 @@
-//! Executes the verdicts on this server's copies, which `verdict` decides: sends requests to the
-//! ECS, sets copies aside, and drops them. Other modules call this one to find out whether a
-//! verdict makes them wait.
+//! Executes the verdicts on this server's copies: sends requests to the ECS, sets copies aside, and
+//! drops them. A *verdict* says what must happen to a copy; `verdict.rs` decides it. Other modules
+//! also ask here whether a verdict makes them wait. `mod.rs` explains the terms.
 //!
 //! A slot is *due* when something has happened that may change its verdict. It stays due, and its
 //! request is repeated, until the map shows the result.
@@ -15,7 +15,8 @@ use crate::message::{Change, CopyReport};
 use crate::server::server_machine::{Context, Server};
 use crate::types::{ServerId, SlotId, Time};
 
-/// How many slots were reported for the first time in one step, for the log.
+/// For each kind of finding, the number of slots that this step has reported to the ECS for the
+/// first time. The counts are logged.
 #[derive(Default)]
 struct Findings {
     outdated_count: usize,
@@ -33,9 +34,9 @@ impl Server {
         }
         self.compare_differing_copies(cx.now);
 
-        // If one slot shows that a primary's disk is an old image, pending records in the other
-        // slots may be acknowledged writes that this primary has lost (R101). So check for that
-        // first.
+        // One slot may show that a primary's disk is an old image. Pending records in the other
+        // slots may then be acknowledged writes that this primary has lost (R101). That affects
+        // every verdict, so look for such a slot first.
         let due: Vec<SlotId> = self.lineage.due.iter().collect();
         let other_slots = if due.iter().any(|slot| self.shows_old_disk(*slot, cx)) {
             OtherSlots::ShowOldDisk
@@ -96,8 +97,9 @@ impl Server {
         self.list_waits(cx);
     }
 
-    /// Returns whether this server's unchecked copy has a committed record that the primary lacks.
-    /// A copy that was ahead before a restart does not count: it says nothing about the disks of
+    /// Returns whether this server's copy shows that the primary's disk is an old image: the copy
+    /// is marked unchecked, and has a committed record that the primary lacks. A copy that was
+    /// already ahead before a restart does not count, because it says nothing about the disks of
     /// the current primaries.
     fn shows_old_disk(&self, slot: SlotId, cx: &Context<'_>) -> bool {
         let Some(local) = self.local_slot(slot) else { return false };
@@ -114,14 +116,14 @@ impl Server {
     /// Returns whether this member lacks a committed record, and must leave the slot to the others.
     #[inline]
     pub(crate) fn is_outdated(&self, slot: SlotId, cx: &Context<'_>) -> bool {
-        // Check the standing first: this runs for every record of a replica, and a confirmed
-        // replica is never outdated.
+        // Test the copy's standing before computing the verdict, which costs more. This runs for
+        // every record of a replica, and a confirmed replica is never outdated.
         self.local_slot(slot).is_some_and(|it| matches!(it.standing, CopyStanding::Unconfirmed(_)))
             && self.verdict_of_copy(slot, cx) == Verdict::Outdated
     }
 
     /// Returns whether a non-member's copy must stay unchanged until the files are set aside. If
-    /// so, the slot becomes due.
+    /// so, the slot becomes due, so that `execute_verdicts` sets them aside.
     pub(crate) fn awaits_folder_aside(&mut self, slot: SlotId, cx: &Context<'_>) -> bool {
         if !self.map.slot(slot).marks.concern_copies()
             || self.verdict_of_copy(slot, cx) != Verdict::SetAside
@@ -149,9 +151,10 @@ impl Server {
         self.member_facts(local, others, cx).wait_for_members().is_some()
     }
 
-    /// Returns the request by which this primary asks to remove a failed replica. After `Remove`,
-    /// the ECS forgets the replica's copy if the slot can do without it. `Exclude` tells the ECS
-    /// that the remaining copies may all be old, so the ECS remembers the removed copy.
+    /// Returns the request by which this primary asks to remove a failed replica. Normally that is
+    /// `Remove`, after which the ECS forgets the replica's copy if the slot can do without it. An
+    /// unconfirmed or unverified primary sends `Exclude`: the remaining copies may all be old, so
+    /// the ECS remembers the removed copy.
     pub(crate) fn removal_of(&self, slot: SlotId, member: ServerId) -> Change {
         let epoch = self.map.slot(slot).epoch;
         let is_confirmed = self.local_slot(slot).is_some_and(|it| it.standing.is_confirmed());

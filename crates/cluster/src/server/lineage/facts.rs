@@ -1,5 +1,7 @@
-//! Gathers the inputs of `verdict`: reduces a copy, its standing and its slot in the map to a few
-//! facts. `verdict` decides on these facts alone, so tests can try all their combinations.
+//! Gathers the inputs of `verdict`, which decides what happens to a copy of a slot. This file
+//! reduces the stored copy, its `CopyStanding` and the slot's entry in the map to a few booleans
+//! and enums. `verdict` decides on these facts alone, so tests can try all their combinations.
+//! `mod.rs` explains the terms.
 
 use std::cmp::Ordering;
 
@@ -12,7 +14,7 @@ use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
 use crate::types::{Epoch, Lsn, ServerId, SlotId, Time};
 
-/// What the server's other slots show about the primaries' disks.
+/// Whether this server's other slots show that some primary's disk is an old image.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum OtherSlots {
     ShowNothing,
@@ -117,8 +119,9 @@ impl Server {
             listed.has_copies_to_check(LogEnd { lsn, is_unproven: false })
         };
 
-        // A *rival* is a copy that is ahead and has no holes. The ECS chooses the successor among
-        // the rivals, so each of them must have all of this primary's writes.
+        // A *rival* is a copy that is ahead and has no holes. If this primary gives way, the ECS
+        // may choose any rival as the successor. So every rival must have all of this primary's
+        // writes, and the earliest point of divergence counts.
         let rivals = marks.iter().filter(|mark| mark.state == CopyState::Ahead && mark.is_whole());
         let points = rivals.map(|mark| local.last_old_write(mark));
         let point = if mutant!("the latest point counts") { points.max() } else { points.min() };
@@ -157,8 +160,9 @@ impl Server {
         } else {
             Contents::Committed
         };
-        // A primary that took the slot over as a rival was itself removed once, so its log may lack
-        // later writes too. But a takeover by a tail alone does not show that any disk is old.
+        // A primary that took the slot over because its copy was ahead had itself been removed
+        // once. So its log may lack later writes too, and counts as old. A takeover that rested
+        // only on a tail of pending records is an exception: it does not show that any disk is old.
         let is_successors_log = mark.is_some_and(|mark| mark.log_end < marks.replaced_in.lsn(0))
             && !marks.was_replaced_by_tail
             && !mutant!("a successor's log makes pending records leftovers");
@@ -197,14 +201,15 @@ impl Server {
         let copied = local.last_copied(storage);
         let mark = listed.marks.of(self.me());
         if let Some(mark) = mark.filter(|mark| mark.awaits_report()) {
-            // Whatever the server has received as a learner since the check came from the primary.
+            // If the server has been a learner since the check, its newer records came from the
+            // primary, so the copy is not ahead.
             if mark.has_learned_since_check() {
                 return Position::Equal;
             }
             return position(committed.max(copied), mark.log_end);
         }
-        // The ECS awaits no report on this copy, but the marks still say where the primary's log
-        // ended.
+        // The ECS awaits no report on this copy. But the slot's marks still say where the primary's
+        // log ended, which shows whether this copy has a record that the primary has lost.
         let is_lost = |lsn| listed.marks.is_lost(lsn, local.commit_point());
         let has_lost_record = mark.is_none() && is_lost(committed)
             || !local.has_learned_from(listed.primary) && is_lost(copied);
@@ -215,7 +220,8 @@ impl Server {
     pub(super) fn has_pending_beyond_log(&self, slot: SlotId) -> bool {
         let Some(mark) = self.map.slot(slot).marks.of(self.me()) else { return false };
         let Some(local) = self.local_slot(slot) else { return false };
-        // The primary that asked for the check cannot have lost records of its own term.
+        // Ignore records from the term of the primary that asked for the check, because that
+        // primary cannot have lost them.
         local.pending.last_between(mark.log_end, mark.checked_in.lsn(0)).is_some()
     }
 }
@@ -230,18 +236,20 @@ impl LocalSlot {
         if may_have_holes { self.last_committed(storage) } else { self.log_end(storage) }
     }
 
-    /// Returns the boundary between this primary's old and new writes: a record with a higher lsn
-    /// was written after the rival's history diverged from this one.
+    /// Returns the boundary between this primary's old and new writes. `rival` is the mark of
+    /// another copy that may take the slot over. A record above the boundary was written after the
+    /// two copies diverged.
     pub(super) fn last_old_write(&self, rival: &Mark) -> Lsn {
         if rival.log_term > Epoch(0) {
             // A new write belongs to the term whose primary reported `log_end`, or to a later one.
             rival.log_term.lsn(0).max(rival.log_end)
         } else if self.standing.extent() == Extent::Unfinished {
-            // A mark from before level 8 does not record that term. An unfinished copy's records
-            // all came from another primary, so none is new.
+            // A mark from before format level 8 does not record the term of the primary that
+            // reported `log_end`. But an unfinished copy's records all came from another primary,
+            // so none is new.
             Lsn(u64::MAX)
         } else {
-            // `log_end` may be one too low: see `may_trust_unverified`.
+            // Add one, because `log_end` may be one too low: see `may_trust_unverified`.
             Lsn(rival.log_end.0 + 1)
         }
     }

@@ -1,6 +1,7 @@
-//! Tracks whether this server's copy of a slot can be trusted: whether it may have holes, and
-//! whether another copy has vouched for it. After a start the server cannot tell, because its disk
-//! may be an old image.
+//! Tracks the *standing* of this server's copy of a slot, which says how far the copy can be
+//! trusted: whether it may have holes, and whether another copy has confirmed that it is current.
+//! After a start the server knows neither, because its disk may have been restored from an old
+//! image. `mod.rs` explains the terms.
 //!
 //! ```text
 //!            ┌──the ECS lists a member──▶ Unconfirmed ──is accepted by a serving primary,
@@ -21,7 +22,7 @@ use crate::server::server_machine::Server;
 use crate::storage::Storage;
 use crate::types::{Lsn, SlotId, Time};
 
-/// The standing of one copy, in this incarnation of its server.
+/// How far one copy can be trusted, in this incarnation of its server.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum CopyStanding {
     /// The server has not registered yet, so its data folder is the only source of information.
@@ -32,7 +33,7 @@ pub(crate) enum CopyStanding {
         /// Whether the copy, as it is now, is saved in a folder that was set aside (R103).
         is_set_aside: bool,
     },
-    /// The server is a member, and no other copy has vouched for its copy yet.
+    /// The server is a member, and no other copy has confirmed yet that its copy is current.
     Unconfirmed(Unconfirmed),
     /// The copy is part of a serving slot.
     Confirmed,
@@ -58,16 +59,18 @@ pub(crate) enum Extent {
     /// The copy has no holes. At a start, this means that the map in the data folder lists the
     /// server as a member.
     Whole,
-    /// The map in the data folder does not list the server, but the server may have become a member
-    /// without hearing of it. Its pending records do not prove that it has the ones before them.
+    /// The map in the data folder does not list the server as a member, but the server may have
+    /// become one without hearing of it. The copy's pending records do not prove that it has all
+    /// earlier records.
     Unlisted,
     /// The copy belongs to a learner that cannot have been promoted yet. If the ECS nevertheless
     /// lists the server as a member, the data folder is an old image.
     Unfinished,
 }
 
-/// A stored note that a copy was unfinished at a start. The note applies only while the copy has
-/// this commit point. Finishing the copy raises that point, so the note need not be removed.
+/// A persistent note that a copy was unfinished when its server started. The note applies only
+/// while the copy's commit point equals `commit`. Finishing the copy raises the commit point, so
+/// the note need not be removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnfinishedCopy {
     slot: u16,
@@ -104,7 +107,7 @@ impl CopyStanding {
         }
     }
 
-    /// Notes that the copy was dropped, which resets what a non-member knew about it.
+    /// Resets a non-member's standing after its copy was dropped.
     pub(crate) fn note_dropped(&mut self) {
         if let Self::Outside { .. } = self {
             *self = Self::Outside { extent: Extent::Whole, is_set_aside: false };
@@ -120,7 +123,8 @@ impl CopyStanding {
                 return Self::Unconfirmed(Unconfirmed { is_reconciled, ..member });
             }
             Self::Started(extent) => extent,
-            // The ECS makes a copy with holes a member only on an operator's command.
+            // The ECS makes a copy with holes a member only on an operator's command, so the copy
+            // counts as whole from now on.
             Self::Outside { .. } => Extent::Whole,
         };
         let member =
@@ -130,8 +134,8 @@ impl CopyStanding {
 
     /// Returns the standing of a non-member's copy in a new epoch, in which it has `mark`.
     fn as_outsider(self, mark: Option<CopyState>) -> Self {
-        // The map assumes that a former member's copy has no holes, so only this server knows of
-        // them.
+        // Keep the copy's extent. The map assumes that a former member's copy has no holes, so only
+        // this server knows if it has any.
         let is_forgotten = matches!(self, Self::Started(_))
             && mutant!("an unfinished image that is no member counts as whole")
             || matches!(self, Self::Unconfirmed(_))
@@ -164,13 +168,15 @@ impl Server {
         if listed.is_member(self.me()) {
             return Extent::Whole;
         }
-        // From level 8 on, a finished copy's commit point proves that its pending records follow
-        // without a gap: see `keep_proof_of_log`. That proof is not required after damage to
-        // unknown records, which may have destroyed the commit point.
+        // From format level 8 on, a finished copy's commit point proves that its pending records
+        // follow without a gap: see `keep_proof_of_log`. That proof is not required if the files
+        // have damage that cannot be traced to particular records, because the damage may have
+        // destroyed the commit point.
         let needs_proof = self.map.level() >= Level::VERDICTS
             && !local.pending.is_empty()
             && !storage.has_unnamed_damage();
-        // A learner stores its primary's commit point before it is promoted (R20).
+        // A learner stores its primary's commit point before it is promoted (R20). So a copy with a
+        // commit point below `promotable_from` cannot have been promoted.
         let promotable_from = if needs_proof && !mutant!("an image of a catch-up counts as whole") {
             listed.epoch.lsn(0)
         } else {
@@ -184,9 +190,11 @@ impl Server {
         }
     }
 
-    /// Applies the notes that an earlier start has stored, and returns the notes for the copies
-    /// that are unfinished now. The host must store these before the first step: only the map in
-    /// the data folder shows that a copy is unfinished, and the next map replaces it.
+    /// Marks the copies in `noted`, which an earlier start found unfinished, as unfinished again.
+    /// Returns a note for each copy that is unfinished now.
+    ///
+    /// The host must store these notes before the first step. Only the map in the data folder shows
+    /// that a copy is unfinished, and the next map overwrites it.
     pub fn recall_unfinished(&mut self, noted: &[UnfinishedCopy]) -> Vec<UnfinishedCopy> {
         for copy in
             noted.iter().filter(|_| !mutant!("a second restart forgets an unfinished image"))
@@ -201,7 +209,8 @@ impl Server {
         unfinished.filter_map(LocalSlot::as_unfinished).collect()
     }
 
-    /// Stores the proof that a finished learner's pending records follow without a gap.
+    /// Raises a finished learner's commit point, so that a later start can tell that the copy has
+    /// no holes.
     ///
     /// No record lies between the learner's commit point and its first pending record. So the
     /// commit point may rise to the start of that record's epoch. An unfinished copy's commit point
@@ -265,8 +274,8 @@ impl Server {
         let Some(local) = self.local_slot_mut(slot) else { return };
         let was_confirmed = local.standing.is_confirmed();
         local.standing = CopyStanding::Confirmed;
-        // Remember this commit point. The start of a term will replace it, and the record at it may
-        // be lost to damage.
+        // Remember this commit point as the lsn of a committed record. The start of a term will
+        // replace the commit point, and the record itself may be lost to damage.
         if local.commit_point().counter() > 0 {
             local.named_committed = local.named_committed.max(local.commit_point());
         }
@@ -275,7 +284,8 @@ impl Server {
         }
         self.lineage.waits.remove(&slot);
         self.note_if_writable(slot);
-        // A primary may serve although it should give way. It must keep asking to give way.
+        // A primary may serve although it should give way to a better copy. Make the slot due, so
+        // that the primary keeps asking to give way.
         if !self.map.slot(slot).marks.copies.is_empty() {
             self.lineage.due.insert(slot);
         }

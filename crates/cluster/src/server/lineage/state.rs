@@ -1,5 +1,6 @@
-//! The shared state of `lineage/`. It tracks the slots whose verdicts are due, and rate-limits a
-//! server's requests about them.
+//! The state that the files of `lineage/` share. It tracks the slots that are *due*, for which this
+//! server must decide again what happens to its copy. It also rate-limits the server's requests to
+//! the ECS about those slots.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -32,10 +33,11 @@ pub(crate) struct Lineage {
     pub(super) comparisons: Comparisons,
     pub(super) unwritten: Unwritten,
     pub(super) gaps: BTreeMap<SlotId, Gap>,
-    /// The copies that wait. `list_waits_at` says when this list is next rebuilt.
+    /// The copies that cannot proceed yet, and what each waits for. `list_waits_at` says when this
+    /// list is next rebuilt.
     pub(super) waits: BTreeMap<SlotId, Wait>,
     pub(super) list_waits_at: Option<Time>,
-    /// When to log whether this server waits for others. That is logged once.
+    /// When to log, once, whether this server waits for other servers.
     pub(super) log_waits_at: Option<Time>,
 }
 
@@ -56,7 +58,8 @@ impl Lineage {
 }
 
 impl Server {
-    /// Returns whether the map marks copies. A standalone server has no others to compare with.
+    /// Returns whether the map tracks absent and divergent copies. That is so in every cluster, but
+    /// a standalone server has no other copies to compare with.
     pub(crate) fn has_copy_marks(&self) -> bool {
         !self.config.is_standalone
     }

@@ -6,15 +6,16 @@
 //! the returning copy   a b c d e     d and e are its tail
 //! ```
 //!
-//! If the primary's disk is an old image, clients were told that `d` and `e` are done. After an
-//! ordinary crash they were told nothing, and the disks look the same. So a tail may take effect
-//! only if that is correct in both cases: the outcome of its writes must still be *unknown* (P3).
+//! If the primary's disk was restored from an old image, clients were told that `d` and `e` are
+//! done. After an ordinary crash they were told nothing. The disks look the same in both cases. So
+//! a tail may take effect only if that is correct in both: the outcome of its writes must still be
+//! *unknown* to clients (P3).
 //!
-//! A slot that accepts writes can settle such an outcome without writing a record. It may answer a
-//! repeated `put` with a failed condition, or a repeated commit with *no*. A flush or a placement
-//! change may find no key in the slot. So it is not enough that the primary has no later record.
-//! The slot must have refused all writes since the tail, as it does while its only member lacks a
-//! second copy (R150).
+//! It is not enough that the primary has no later record, because a slot that accepts writes can
+//! reveal an outcome without writing one. The slot may answer a repeated `put` with a failed
+//! condition, or a repeated commit with *no*. A flush or a placement change may find no key in the
+//! slot. So the slot must have refused all writes since the tail, as it does while its only member
+//! lacks a second copy (R150).
 
 use std::collections::BTreeMap;
 
@@ -33,9 +34,9 @@ use crate::types::{Epoch, SlotId};
 /// The slots that have accepted no write since this server started.
 #[derive(Debug, Default)]
 pub(super) struct Unwritten {
-    /// The term of each such slot in the data folder's map.
+    /// For each such slot, its term according to the map that was in the data folder at the start.
     terms: BTreeMap<SlotId, Epoch>,
-    /// The placements of the databases in the data folder's map.
+    /// The placements of the databases according to that map.
     placements: Placements,
 }
 
@@ -47,8 +48,8 @@ impl Server {
         self.lineage.unwritten = Unwritten { terms, placements: self.map.placements() };
     }
 
-    /// Notes that a slot may accept writes. Does nothing if this server has not served the slot
-    /// yet, or is its only member and refuses writes.
+    /// Removes a slot from `Unwritten` if it may accept writes now. It cannot if this server has
+    /// not served it yet, or is its only member and refuses writes.
     pub(super) fn note_if_writable(&mut self, slot: SlotId) {
         if self.local_slot(slot).is_some_and(|local| self.may_take_writes(local)) {
             self.lineage.unwritten.terms.remove(&slot);
@@ -61,8 +62,8 @@ impl Server {
             && (self.other_members(slot).next().is_some() || !self.lacks_copies(slot))
     }
 
-    /// Returns the epoch in which the tail of this server's marked copy begins, if the copy may
-    /// offer it.
+    /// Returns the epoch in which the tail of this server's copy begins, if the server may *offer*
+    /// the tail: propose to the primary that this copy takes the slot over.
     pub(super) fn tail_to_offer(&self, slot: SlotId) -> Option<Epoch> {
         let marks = &self.map.slot(slot).marks;
         if !self.map.allows(Feature::TailsSetAside) || marks.is_disputed() {
@@ -71,8 +72,8 @@ impl Server {
         let log_end = marks.of(self.me())?.log_end;
         let pending = self.local_slot(slot)?.pending.iter();
         let mut tail = pending.map(|item| &item.info).filter(|info| info.lsn > log_end);
-        // The transaction's other slots may have finished the transaction without this vote or
-        // decision (R41).
+        // Never offer a tail with a transaction's vote or decision, because the transaction's other
+        // slots may have finished the transaction without that record (R41).
         if tail.clone().any(|info| is_vote_or_commit(&info.key))
             && !mutant!("a tail with a vote takes over")
         {
@@ -81,7 +82,8 @@ impl Server {
         tail.next().map(|first| Epoch(first.lsn.epoch()))
     }
 
-    /// Returns whether a primary's slot has moved on since the tails that other copies offer.
+    /// Returns whether other copies offer tails to this primary, and whether the slot may have
+    /// accepted a write since those tails.
     pub(super) fn offered_tails(&self, local: &LocalSlot, storage: &dyn Storage) -> Tails {
         let marks = &self.map.slot(local.slot()).marks.copies;
         let mut offers = marks.iter().filter(|mark| mark.offers_tail()).peekable();
@@ -97,12 +99,13 @@ impl Server {
         if offers.all(is_last) { Tails::Last } else { Tails::Overtaken }
     }
 
-    /// Returns whether it is certain that no primary after the one of `epoch` has settled a write
-    /// in this slot.
+    /// Returns whether it is certain that the slot has refused all writes under every primary after
+    /// the primary of `epoch`.
     fn has_refused_writes_since(&self, local: &LocalSlot, epoch: Epoch) -> bool {
         let Unwritten { terms, placements } = &self.lineage.unwritten;
-        // A member stores the map before it serves in a term (R9). So a later term in the folder
-        // may have served, even if the crash has lost that term's commit point.
+        // A member stores the map before it serves in a term (R9). So if the stored map has a term
+        // after `epoch`, the slot may have accepted writes in that term, even if the crash has lost
+        // the term's commit point.
         terms.get(&local.slot()).is_some_and(|term| *term <= epoch)
             && !self.may_take_writes(local)
             && *placements == self.map.placements()

@@ -1,21 +1,21 @@
-//! Decides what becomes of a copy, from facts about it and about its slot (R100 to R103, R180,
-//! R181).
+//! Decides what a server does with its copy of a slot, from facts about the copy and the slot (R100
+//! to R103, R180, R181). `mod.rs` explains the terms.
 //!
 //! All facts are booleans and small enums, so `verdict_tests` can go through every combination.
 //! `docs/internals/lineage.md` has the rules as a table, in the order of this file.
 //!
-//! A copy has *holes* if it is unfinished or unverified, has belonged to a learner since its
-//! server's removal, or has left a history that was replaced. An expiry, a repair and the end of a
-//! transaction all count as new writes of a primary. Nobody waits for a server that was told to
-//! leave.
+//! A copy counts as having *holes* if it is unfinished or unverified, if it has been a learner's
+//! since its server's removal, or if it comes from a history that was replaced. A primary's *new
+//! writes* include expiries, repairs and the ends of transactions. No server waits for a server
+//! that was told to leave.
 //!
 //! Limits:
 //!
 //! * A disk image may have an unacknowledged write that all members have lost since. Only a
 //!   comparison reveals that (R102).
-//! * An unfinished image can be mistaken for a copy without holes. That happens if its server had
-//!   finished the copy in the same epoch and was catching up again, or if a full disk kept its
-//!   first start from recording that it is unfinished.
+//! * A disk image of an unfinished copy can be mistaken for a copy without holes. That happens if
+//!   its server had finished the copy in the same epoch and was catching up again. It also happens
+//!   if a full disk kept the first start from recording that the copy is unfinished.
 //! * A learner looks unfinished if it is killed before it hears of its promotion, and before it has
 //!   synced the first write of that epoch. Its records are kept, but if it is the only member it
 //!   waits for an operator.
@@ -25,7 +25,7 @@
 
 use crate::message::{CopyReport, Wait};
 
-/// Where one log ends, compared with a point in another.
+/// Whether a log ends before, at or beyond a given lsn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Position {
     Before,
@@ -33,12 +33,13 @@ pub(super) enum Position {
     Beyond,
 }
 
-/// What the map says of a copy.
+/// The copy's mark in the map, simplified for the verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Marked {
     /// The copy has no mark, or is only absent.
     No,
-    /// The ECS waits for a report: the copy is unchecked, or was ahead before a restart.
+    /// The ECS waits for a report on the copy: the copy is unchecked, or was ahead before its
+    /// server restarted.
     ToCheck,
     /// The copy is ahead, or offers its tail.
     Ahead,
@@ -51,11 +52,11 @@ pub(super) enum Marked {
 pub(super) enum Others {
     /// The slot has no other member.
     None,
-    /// At least one other member is heard.
+    /// This member hears from at least one other member.
     Heard,
-    /// No other member is heard, and at least one may return.
+    /// All other members are silent, and at least one may return.
     Missed,
-    /// No other member is heard, and an operator has told all of them to leave.
+    /// All other members are silent, and an operator has told all of them to leave.
     Leaving,
 }
 
@@ -67,7 +68,7 @@ pub(super) enum Compared {
     Differs,
 }
 
-/// The tails that other copies offer to a primary (R181).
+/// Whether the tails that other copies offer to a primary are still the slot's last writes (R181).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Tails {
     None,
@@ -92,7 +93,8 @@ pub(super) enum Facts {
 pub(super) struct Member {
     pub(super) mark: Marked,
     pub(super) is_confirmed: bool,
-    /// Whether the copy is known to be an image from the middle of a transfer.
+    /// Whether the copy is known to come from a disk image that was taken in the middle of a
+    /// transfer.
     pub(super) is_unfinished: bool,
     /// Whether damage may have destroyed records, so that the copy awaits a comparison (R81).
     pub(super) is_unverified: bool,
@@ -110,15 +112,15 @@ pub(super) struct Member {
 pub(super) struct Primary {
     /// Whether the primary has the records of all members.
     pub(super) is_reconciled: bool,
-    /// Whether the map lacks the end of the primary's log, against which the lost copies are
-    /// checked.
+    /// Whether the map does not record the end of this primary's log yet. The lost copies are
+    /// checked against that end.
     pub(super) has_copies_to_check: bool,
     /// Whether a copy is unchecked, and its server was not told to leave.
     pub(super) awaits_unchecked_copy: bool,
     /// Whether a copy is ahead, with or without holes, and its server was not told to leave.
     pub(super) awaits_copy_ahead: bool,
-    /// If a copy without holes is ahead: the primary's newest write, compared with the point at
-    /// which the two histories diverged.
+    /// How the primary's newest write compares with the point at which another copy diverged.
+    /// `None` unless a copy without holes is ahead.
     pub(super) against_rival: Option<Position>,
     pub(super) tails: Tails,
     /// Whether the ECS has answered a request in this epoch, and has changed nothing.
@@ -138,10 +140,11 @@ pub(super) struct Outsider {
     /// Whether the copy has a *tail*: pending records beyond the end of the restarted primary's
     /// log.
     pub(super) has_pending_beyond: bool,
-    /// Whether the tail has no vote or decision, and the slot is not disputed.
+    /// Whether the tail may be offered: it has no vote or decision of a transaction, and the slot
+    /// is not disputed.
     pub(super) may_offer_tail: bool,
-    /// Whether the primary's log is known to be old. For a former member's verified copy, it is
-    /// enough that another slot has shown an old disk.
+    /// Whether the primary's log is known to be outdated. If this is a former member's verified
+    /// copy, it is enough that another slot has shown that some primary's disk is an old image.
     pub(super) is_log_old: bool,
     /// Whether the primary's log may lack records before its end, because all members' files have
     /// lost their ends (R99).
@@ -171,13 +174,15 @@ pub(super) enum Verdict {
     Keep,
     /// The member does not serve, and does not ask for the removal of the last other member.
     Wait(Wait),
-    /// The primary asks the ECS to record where its log ends, because serving would move that end.
+    /// The primary asks the ECS to record where its log ends, so that the lost copies can be
+    /// checked against that end. This comes before serving, which would move the end.
     AskForChecks,
-    /// The member lacks committed records. It accepts and adopts no records, and resigns.
+    /// The member lacks committed records. It resigns, and meanwhile neither accepts nor adopts
+    /// records.
     Outdated,
     /// The replica resigns, because an operator has marked it wrong.
     Resign,
-    /// The primary gives the slot to another history.
+    /// The primary gives the slot to a server whose copy has another history.
     GiveWay,
     /// The server sends this report to the ECS, and keeps the copy as it is.
     Report(CopyReport),
@@ -187,7 +192,8 @@ pub(super) enum Verdict {
     SetAside,
     /// The server drops the copy now.
     Drop,
-    /// A primary may continue or replace the copy, and the server may drop it as surplus.
+    /// The copy needs no protection. A primary may continue or replace it, and the server may drop
+    /// it as surplus.
     Release,
 }
 
@@ -209,7 +215,8 @@ impl Facts {
         match (verdict(self), self) {
             (Verdict::Wait(wait), _) => Some(wait),
             (Verdict::SetAside, _) => Some(Wait::SetAside),
-            // A confirmed primary serves until a successor is ready.
+            // Only an unconfirmed primary waits. A confirmed primary serves until a successor is
+            // ready.
             (Verdict::GiveWay, Self::Primary(member, _)) if !member.is_confirmed => {
                 Some(Wait::BetterCopy)
             }
@@ -275,8 +282,9 @@ fn of_primary(member: Member, primary: Primary) -> Verdict {
     let is_in_grace =
         member.is_in_rejoin_grace && !mutant!("a restarted only member serves at once");
 
-    // The ECS refuses to let a primary give way while no successor is running. A restarted primary
-    // then waits for the successor only as long as for any lost copy.
+    // The ECS refuses to let a primary give way while no successor is running. After such a
+    // refusal, a restarted primary keeps asking only as long as it would wait for any lost copy.
+    // Then it serves.
     let waits_for_successor = primary.awaits_copy_ahead && (is_unfinished || is_in_grace);
     if must_give_way(member, primary)
         && (member.is_confirmed || !primary.was_refused || waits_for_successor)
@@ -309,8 +317,8 @@ fn of_primary(member: Member, primary: Primary) -> Verdict {
 
 /// Returns a primary's answer to the copies that offer their tails, if any do.
 ///
-/// A successor begins as the slot's only member. Most tails come from ordinary crashes, so a slot
-/// that has other members does not give them up for a tail.
+/// The primary gives way only if it is the slot's only member. A successor begins without replicas,
+/// and most tails come from ordinary crashes, so a tail is not worth losing the other members.
 fn on_tails(member: Member, tails: Tails) -> Option<Verdict> {
     let knows_its_log = !member.is_unfinished && !member.is_unverified;
     match tails {
@@ -320,14 +328,14 @@ fn on_tails(member: Member, tails: Tails) -> Option<Verdict> {
     }
 }
 
-/// Returns whether an operator has marked a primary wrong, or a copy without holes has all the
-/// primary's writes and more.
+/// Returns whether a primary must give way: either an operator has marked it wrong, or a copy
+/// without holes has all the primary's writes and more.
 fn must_give_way(member: Member, primary: Primary) -> bool {
     let is_covered = primary.against_rival.is_some_and(|position| {
         position != Position::Beyond || mutant!("a copy with new writes gives way")
     });
-    // Until the primary has reconciled and compared with its members, it may be an old image that
-    // lacks their newest writes.
+    // Until the primary has reconciled and compared with its members, it does not know all the
+    // slot's writes: its own disk may be an old image.
     let knows_its_writes = (member.is_confirmed || primary.is_reconciled)
         && !member.awaits_comparison()
         || mutant!("a restarted primary gives way before it has met its members");
@@ -354,9 +362,9 @@ fn of_outsider(copy: Outsider) -> Verdict {
     }
 }
 
-/// Returns the verdict on a copy that has only pending records beyond the primary's log. Those
+/// Returns the verdict on a copy whose records beyond the primary's log are all pending. Those
 /// records were acknowledged if the primary's disk is an old image, and nothing on any disk shows
-/// whether it is one.
+/// whether it is one. So the copy is always set aside first.
 fn of_copy_with_tail(copy: Outsider) -> Verdict {
     if !copy.is_set_aside && !mutant!("a tail overwritten before it is set aside") {
         return Verdict::SetAside;
@@ -372,8 +380,8 @@ fn of_copy_with_tail(copy: Outsider) -> Verdict {
 /// Returns how a marked copy compares with the log of the restarted primary.
 fn report_on(copy: Outsider) -> CopyReport {
     // Commit points are stored late, so the last acknowledged writes are pending after a crash. But
-    // so are writes that were never acknowledged, which the primary overwrites (R20). So pending
-    // records put a copy ahead only if the primary's log is known to be old.
+    // writes that were never acknowledged are pending too, and the primary overwrites those (R20).
+    // So pending records put a copy ahead only if the primary's log is known to be old.
     let is_ahead = copy.position == Position::Beyond || copy.has_pending_beyond && copy.is_log_old;
     let may_fill_gap =
         copy.is_log_unproven && !copy.is_unverified && copy.contents == Contents::Committed;

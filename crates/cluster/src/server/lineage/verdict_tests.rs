@@ -1,4 +1,5 @@
-//! Enumerates every combination of facts, and checks the invariants that every verdict must keep.
+//! Tests `verdict`, which decides what a server does with its copy of a slot. The tests enumerate
+//! every combination of facts, and check the invariants that every verdict must keep.
 
 use super::verdict::{
     Compared, Contents, Facts, Marked, Member, Others, Outsider, Position, Primary, Tails, Verdict,
@@ -88,7 +89,7 @@ fn all_facts() -> impl Iterator<Item = Facts> {
     primaries.chain(replicas).chain(combinations(outsider).map(Facts::Outsider))
 }
 
-/// Asserts that a rule holds for all facts, and that each of these defects breaks it.
+/// Asserts that a rule holds for all facts, and that each of the planted `defects` breaks it.
 fn assert_always(holds: fn(Facts, Verdict) -> bool, defects: &[&'static str]) {
     let breach = || all_facts().find(|facts| !holds(*facts, verdict(*facts)));
     let found = breach();
@@ -116,8 +117,8 @@ fn a_copy_that_is_ahead_or_has_lost_is_dropped_only_after_it_was_set_aside_r103(
             let Facts::Outsider(copy) = facts else { return !may_go };
             let is_precious =
                 copy.position == Position::Beyond || copy.is_replaced || copy.mark != Marked::No;
-            // After this report, the primary may continue the copy from a point that the primary
-            // never had.
+            // A copy that is ahead must never report `Behind`. The primary could then continue the
+            // copy from a point that the primary never had.
             let is_denied =
                 copy.position == Position::Beyond && verdict == Verdict::Report(CopyReport::Behind);
             let is_safe = copy.is_set_aside || copy.contents == Contents::Nothing;
@@ -170,13 +171,13 @@ fn a_copy_with_known_holes_never_takes_over_unasked_r101() {
             {
                 !copy.has_holes && !copy.is_unverified
             }
-            // An unfinished primary serves only when each other copy has less, or an operator has
-            // told that copy's server to leave.
+            // An unfinished primary serves only if each other copy has fewer records, or belongs to
+            // a server that an operator has told to leave.
             Facts::Primary(member, primary)
                 if verdict == Verdict::Serve && member.is_unfinished && !member.is_confirmed =>
             {
                 let has_member = member.others != Others::None;
-                // A comparison with that member fills the holes before a client sees the copy.
+                // A comparison with another member fills the holes before a client sees the copy.
                 let is_mended = member.is_unverified && has_member;
                 let has_better_copy =
                     primary.awaits_copy_ahead || member.has_met_member && has_member;
@@ -221,14 +222,16 @@ fn no_copy_waits_without_a_line_in_the_status_r100() {
             let is_held_up = match (facts, verdict) {
                 (_, Verdict::Wait(_) | Verdict::SetAside) => true,
                 (Facts::Outsider(_), _) => false,
-                // The ECS refuses this for as long as the better copy's server is away.
+                // Giving way counts as a wait, because the ECS refuses it while the better copy's
+                // server is away.
                 (Facts::Primary(member, _), Verdict::GiveWay) => !member.is_confirmed,
                 // A member may delay the removal of the other, silent members.
                 (Facts::Primary(member, _) | Facts::Replica(member, _), _) => {
                     member.wait_for_members().is_some()
                 }
             };
-            // A primary that neither serves nor waits is busy with its members or with the ECS.
+            // A reconciled primary must never be idle: if it neither serves nor waits, it must be
+            // busy with its members or with the ECS.
             let is_idle = matches!((facts, verdict), (Facts::Primary(_, it), Verdict::Keep) if it.is_reconciled);
             facts.wait().is_some() == is_held_up && !is_idle
         },

@@ -1,4 +1,5 @@
-//! Lists the copies that wait, so that the status and the log can say why a slot is not served.
+//! Lists this server's copies that wait, for example for absent servers, so that the status and the
+//! log can say why a slot is not served.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,8 +13,8 @@ use crate::server::replication::LocalSlot;
 use crate::server::server_machine::{Context, Server};
 use crate::types::{SlotId, Time};
 
-/// How often the list is rebuilt while any copy may wait. A verdict can change without an event,
-/// when the rejoin grace ends.
+/// How often the list is rebuilt while any copy may wait. The list needs a timer, because a wait
+/// can end without an event, when the rejoin grace period ends.
 const LIST_EVERY: Duration = Duration::from_millis(250);
 
 impl Server {
@@ -23,19 +24,20 @@ impl Server {
         &self.lineage.waits
     }
 
-    /// Notes that a copy may have to wait. A wait is listed only after the failure timeout, because
-    /// every restarted server needs a moment to hear the others.
+    /// Schedules a rebuild of the list, because a copy may have to wait. The rebuild comes only
+    /// after the failure timeout, because every restarted server needs a moment to hear from the
+    /// others.
     pub(super) fn watch_waits(&mut self, now: Time) {
         self.lineage.list_waits_at.get_or_insert(now + self.config.grace);
     }
 
-    /// Schedules the log line about waits for a time by which this server would usually have taken
-    /// over from absent members.
+    /// Schedules the log line about waits. It comes after two failure timeouts, by when this server
+    /// would usually have taken over from absent members.
     pub(crate) fn plan_wait_report(&mut self, now: Time) {
         self.lineage.log_waits_at = Some(now + 2 * self.config.grace);
     }
 
-    /// Rebuilds the list of waits and logs it, each if its time has come.
+    /// Rebuilds the list of waits when that is due, and logs the list when that is due.
     pub(super) fn list_waits(&mut self, cx: &mut Context<'_>) {
         if self.lineage.list_waits_at.take_if(|at| *at <= cx.now).is_some() {
             let may_wait = |local: &&LocalSlot| {

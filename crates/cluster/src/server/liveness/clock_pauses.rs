@@ -23,8 +23,8 @@ use std::time::Duration;
 
 use crate::types::{Incarnation, ServerId, Time};
 
-/// The period over which the smallest difference is taken. In two periods, clocks drift apart by at
-/// most two milliseconds.
+/// The period over which the smallest difference between two clocks is taken. In two periods,
+/// clocks drift apart by at most two milliseconds.
 const PERIOD: Duration = Duration::from_secs(2);
 
 /// What lease renewals have shown about this server's clock.
@@ -59,7 +59,8 @@ impl Clock {
     fn note(&mut self, now: Time, ahead: i128) -> i128 {
         let age = now.since(self.period_start);
         if age >= PERIOD {
-            // After a long silence the clocks may have drifted far.
+            // Discard the old minimum after a long silence, because the clocks may have drifted far
+            // apart.
             self.previous_min = (age < PERIOD * 2).then_some(self.current_min);
             self.period_start = now;
             self.current_min = ahead;
