@@ -61,8 +61,8 @@ pub struct Settings {
     pub level_max: Option<Level>,
     /// The databases that a new cluster pins.
     pub pinned: Pinned,
-    /// When the primary of a pinned slot moves to the server that receives the slot's writes
-    /// (R196).
+    /// The settings that decide when the primary of a pinned slot moves to the server that receives
+    /// the slot's writes (R196).
     pub write_rounds: WriteRounds,
 }
 

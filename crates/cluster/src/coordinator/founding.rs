@@ -79,8 +79,9 @@ impl Coordinator {
         }
     }
 
-    /// Returns the slots that a promoted site copies first, because queues and changes to the
-    /// settings wait until these slots have a second copy (R211).
+    /// Returns the slots that a standby site copies first after its promotion: those of the pinned
+    /// databases and of the settings. Queues and changes to the settings wait until these slots
+    /// have a second copy (R211).
     pub(super) fn urgent_slots(&self) -> Vec<SlotId> {
         if !self.settings.awaits_data || mutant!("queues copied in the order of their slots") {
             return Vec::new();

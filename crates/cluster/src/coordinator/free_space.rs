@@ -29,9 +29,9 @@ use crate::message::FromEcs;
 use crate::slot_copies::SlotCopy;
 use crate::types::{ServerId, SlotId, Time};
 
-/// After a new copy, a server's free space must still be at least its data size divided by this.
-/// Reported sizes may be 1/32 too small, and a server without free space refuses puts to all its
-/// slots.
+/// The headroom that a new copy must leave: a server's free space must still be at least its data
+/// size divided by this. Headroom is needed because reported sizes may be 1/32 too small, and a
+/// server without free space refuses puts to all its slots.
 const HEADROOM_PART: u64 = 16;
 
 /// Even a full server may regain a former copy that lacks at most this many bytes (R79). Copies may
@@ -157,7 +157,8 @@ impl Coordinator {
             let awaited = Receiver { awaited_since: Some(now), ..Receiver::default() };
             let mut receiver = before.remove(&server).unwrap_or(awaited);
             if !self.is_seen(now, server) {
-                // The server cannot be asked, so the wait for its report has not begun.
+                // The server cannot be asked while it is absent, so restart the wait for its
+                // report.
                 receiver.awaited_since = Some(now);
             }
             receiver.overfilled.retain(|_, overfill| now.since(overfill.at) < RETRY_AFTER);
@@ -262,9 +263,9 @@ impl Coordinator {
         }
     }
 
-    /// Tells a server to drop its unfinished copies of the slots that wait for free space. If a
-    /// slot's members are lost, such a copy is all that is left, so it is dropped only while its
-    /// slot is served.
+    /// Tells a server to drop its unfinished copies of the slots that wait for free space. A copy
+    /// is dropped only while its slot is served, because it may be all that is left if the slot's
+    /// members are lost.
     fn have_unfinished_dropped(&mut self, now: Time, server: ServerId, actions: &mut Vec<Action>) {
         let Some(receiver) = self.receivers.get(&server) else { return };
         let Some(report) = &receiver.report else { return };

@@ -25,16 +25,17 @@ use crate::map::Map;
 use crate::map::listed::{Slot, Standing};
 use crate::types::{ServerId, SlotId, Time};
 
-/// How long a disk may be full before its slots move. A shorter shortage costs less than the copying.
+/// How long a disk may be full before its slots move. Waiting out a shorter shortage costs less
+/// than copying the slots.
 const FULL_FOR: Duration = Duration::from_secs(30);
 
 /// A server needs this many free bytes for each byte that it will receive, because clients also
 /// write to it and merges need free space.
 const ROOM_FACTOR: u64 = 2;
 
-/// Returns the copies that may have been lost before this coordinator started. The map does not
-/// record who held them. So for a slot that lacks copies, this counts every server that should have
-/// a copy or is away.
+/// Returns the copies that may have been lost before this coordinator started, as pairs of a slot
+/// and a server. The map does not record who held them. So for a slot that lacks copies, this lists
+/// every server that should have a copy or is away.
 pub(super) fn possibly_lost_copies(map: &Map) -> BTreeSet<(SlotId, ServerId)> {
     let away = map.known_servers().iter().filter(|(_, server)| server.standing == Standing::Away);
     let away: Vec<_> = away.map(|(id, _)| *id).collect();

@@ -7,7 +7,8 @@
 //! log        {"delta":{"from":41,"to":42,…},"why":"…"}            one decision, one version
 //! ```
 //!
-//! This module produces lines without a newline. The host handles checksums, syncs and torn tails.
+//! This module produces lines without a newline. The host handles checksums, syncs and torn writes
+//! at the end of the log.
 //!
 //! After a crash between a snapshot and the deletion of older entries, the log begins before the
 //! snapshot's version. Those older entries are skipped. Each later entry must follow its

@@ -13,11 +13,11 @@
 //! ```
 //!
 //! **Order.** Slots with the fewest members come first, so that lost copies are replaced before
-//! data moves for balance. In this order each learner that timed out counts as a member. Otherwise
-//! a slot that cannot be copied would occupy the quota for longer and longer. Ties go to the slots
-//! with the fewest abandoned learners, and then to the [urgent](Coordinator::urgent_slots) slots.
-//! If a slot lacks several members, its future primary is copied last, so that the slot is handed
-//! over when all replicas are in place.
+//! data moves for balance. For this ordering, each learner that timed out counts as a member.
+//! Otherwise a slot that cannot be copied would occupy the quota for longer and longer. Ties go to
+//! the slots with the fewest abandoned learners, and then to the
+//! [urgent](Coordinator::urgent_slots) slots. If a slot lacks several members, its future primary
+//! is copied last, so that the slot is handed over when all replicas are in place.
 //!
 //! **Limits.** Each primary has `learner_count_max` places for learners, and small slots take only
 //! part of a place (see `copy_quota`). From its second failure on, a slot backs off exponentially
@@ -38,9 +38,9 @@
 //! A slot that never had an epoch was never written, so it begins with all its members at once:
 //! when `--replicas` servers are present, or one second after the first server arrives (R17).
 //!
-//! A copy is abandoned if it takes over 30 s, or, for a large slot, if it makes no progress for
-//! that long (R109). Each further attempt gets twice the time, so that a large slot on a slow link
-//! is eventually copied.
+//! A copy is abandoned if it takes over 30 s. The copy of a large slot is abandoned only if it
+//! makes no progress for that long (R109). Each further attempt gets twice the time, so that a
+//! large slot on a slow link is eventually copied.
 
 use std::time::Duration;
 
@@ -99,8 +99,8 @@ impl Coordinator {
         self.complete_at = self.is_complete().then_some(self.map.version());
     }
 
-    /// Returns whether no slot has a learner or needs one. If so, the passing of time alone changes
-    /// nothing.
+    /// Returns whether no slot has a learner or needs one. If so, `follow_up` skips the learners
+    /// until the map changes.
     fn is_complete(&self) -> bool {
         self.map.slots().all(|(id, slot)| {
             let has_all = || self.map.ideal(id).iter().all(|ideal| slot.is_member(*ideal));

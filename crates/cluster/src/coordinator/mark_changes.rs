@@ -1,5 +1,5 @@
 //! Changes a slot's [marks](crate::Marks), which record the state of copies that are absent or may
-//! have diverged.
+//! have diverged. `map/marks.rs` explains checks, tails and disputes.
 //!
 //! As with changes of members, each change is a function from the old slot to the new one. It
 //! returns `None` if the server may not request the change.
@@ -10,9 +10,9 @@
 //! | `note_loss` | every new term | the epoch is noted if committed records may be lost (R133) |
 //! | `forget_absent` | a serving primary, also by a change of members | a slot with all its copies no longer needs the absent ones |
 //! | `ask_for_checks` | a restarted primary | absent copies are to be checked against the end of its log (R101) |
-//! | `doubt_report` | a server, by a restart | its word that it is ahead, or has a tail, counts only when it repeats it |
+//! | `doubt_report` | a server, by a restart | its report that it is ahead, or has a tail, counts only when it is repeated |
 //! | `report` | a server, about its own copy | the result of a check, of a comparison, or of dropping a wrong copy |
-//! | `decline_tails` | a primary whose copy stays | the copies that offer their tails are only absent again (R181) |
+//! | `decline_tails` | a primary that keeps the slot | the copies that offer their tails are marked absent again (R181) |
 //! | `give_way` | a primary whose history is old or wrong | a server with the other history becomes primary |
 //! | `condemn` | an operator | a copy is marked wrong (R103) |
 //!
@@ -33,7 +33,8 @@ const UNDISPUTED_COUNT_MAX: usize = 6;
 
 /// Makes the marks of `next` agree with its members, which have changed since `before`.
 pub(super) fn follow(before: &Slot, next: &mut Slot) {
-    // Once the slot's history has been replaced, the former members' copies are not worth marking.
+    // Mark the former members' copies, unless this change replaces the slot's history. Their copies
+    // are not worth marking then.
     if next.marks.replaced_in == before.marks.replaced_in {
         change_sides(before, next);
         for server in before.members() {
@@ -54,7 +55,8 @@ pub(super) fn follow(before: &Slot, next: &mut Slot) {
             _ if former.contains(&mark.server) => false,
             CopyState::Absent | CopyState::Unchecked | CopyState::Ahead => !is_member,
             CopyState::Differs => true,
-            // If all other copies agree with the primary, nobody is left to take over from it.
+            // A primary loses the mark `Wrong` once all other copies agree with it, because no copy
+            // is left that could take over.
             CopyState::Wrong => is_disputed || primary != Some(mark.server),
         }
     });
@@ -91,8 +93,8 @@ pub(super) fn note_loss(before: &Slot, next: &mut Slot, is_unvouched: bool) {
     }
 }
 
-/// Marks the members that leave a slot while another copy is ahead as having holes. Whatever else
-/// such a member has, it lacks the other copy's writes.
+/// Marks the copies of removed members as having holes, if another copy is ahead. Whatever else
+/// such a copy has, it lacks the writes of the copy that is ahead.
 fn mark_foreign(before: &Slot, next: &mut Slot) {
     if !before.marks.has_two_histories() || mutant!("a member of a disputed slot stays whole") {
         return;
@@ -158,14 +160,14 @@ pub(super) fn ask_for_checks(slot: &Slot, asker: Life, log_end: LogEnd) -> Optio
         mark.is_log_unproven |= log_end.is_unproven;
         mark.checked_in = slot.term;
         mark.tail_in = Epoch(0);
-        // This primary has not sent anything to a learner yet, so the copy has no holes from this
-        // term.
+        // Forget a learner's role in this term. This primary has not sent anything to a learner
+        // yet, so the role has left no holes in the copy.
         if mark.learned_in == slot.term {
             mark.learned_in = Epoch(0);
         }
     }
-    // The slot continues without one of its copies, and all its members may have been restored from
-    // old disk images (R133).
+    // Record a possible loss of committed records. The slot continues without one of its copies,
+    // and all its members may have been restored from old disk images (R133).
     if !mutant!("a chain that goes on with an unconfirmed only member") {
         next.marks.lost_in = next.epoch;
     }
@@ -212,16 +214,17 @@ pub(super) fn report(slot: &Slot, server: ServerId, report: CopyReport) -> Optio
             mark.tail_in = epoch;
         }
         (_, CopyReport::DeclinesTails) => return decline_tails(slot, server),
-        // `Behind` gets here only if the copy was ahead before. It has then lost writes that nobody
-        // else has, which an operator must know.
+        // `Behind` gets here only if the copy was ahead before a restart. The copy has then lost
+        // writes that no other copy has. It stays marked as ahead, so that an operator learns of
+        // that.
         (_, CopyReport::Ahead | CopyReport::AheadWithHoles | CopyReport::Behind) => {
             let mark =
                 marks.copies.iter_mut().find(|it| it.server == server && it.awaits_report())?;
             mark.state = CopyState::Ahead;
             mark.is_report_old = false;
             if report != CopyReport::Ahead {
-                // Use the new epoch. The old epoch may equal the primary's term, and
-                // `ask_for_checks` resets a `learned_in` that equals the term.
+                // Mark the copy as having holes, with the new epoch. The old epoch may equal the
+                // primary's term, and `ask_for_checks` resets a `learned_in` that equals the term.
                 let is_kept = !mutant!("a new check forgets a copy's holes");
                 mark.learned_in = if is_kept { next.epoch } else { slot.epoch };
             }
@@ -233,8 +236,8 @@ pub(super) fn report(slot: &Slot, server: ServerId, report: CopyReport) -> Optio
         }
         _ => return None,
     }
-    // The primary is now known to be out of date, so the other copies' pending records count too,
-    // and those copies must be checked again (R101).
+    // The first copy that is ahead shows that the primary is outdated. The other copies' pending
+    // records may then be acknowledged writes, so those copies must be checked again (R101).
     if marks.has_two_histories() && !slot.marks.has_two_histories() {
         let was_checked = |mark: &&mut Mark| {
             mark.state == CopyState::Absent
@@ -248,14 +251,14 @@ pub(super) fn report(slot: &Slot, server: ServerId, report: CopyReport) -> Optio
     Some(next)
 }
 
-/// Returns the servers that may take over a slot from its primary, the best first. Unless an
-/// operator has marked the primary wrong, a copy qualifies only if it offers its tail, or if it has
-/// no holes and is ahead of the earliest checked log end.
+/// Returns the servers that may take over a slot from its primary, the best first. If an operator
+/// has marked the primary wrong, any copy that is ahead or differs qualifies. Otherwise a copy must
+/// offer its tail, or have no holes and be ahead of the earliest checked log end.
 pub(super) fn successors(slot: &Slot) -> Vec<ServerId> {
     let is_wrong =
         slot.primary_id().and_then(|id| slot.marks.state_of(id)) == Some(CopyState::Wrong);
-    // A copy that diverged from the primary at a later point shares the history that is being
-    // replaced.
+    // Only the copies that diverged first qualify. A copy that diverged at a later point shares
+    // part of the history that is being replaced.
     let rivals =
         slot.marks.copies.iter().filter(|it| it.state == CopyState::Ahead && it.is_whole());
     let earliest = rivals.map(|mark| mark.log_end).min();
@@ -286,25 +289,27 @@ pub(super) fn give_way(slot: &Slot, asker: Life, successor: Life) -> Option<Slot
     next.marks.copies.retain(|mark| mark.state != CopyState::Absent);
     let has_more = |mark: &&Mark| mark.state == CopyState::Ahead || mark.offers_tail();
     if let Some(ahead) = slot.marks.of(successor.0).filter(has_more) {
-        // Replicas that differ belong to the replaced history too. So do the members that this
-        // history lost after its first write; they could otherwise bring it back.
+        // Drop the marks of copies that belong to the replaced history, so that they cannot bring
+        // it back. These are the replicas that differ, and the members that were removed after that
+        // history's first write.
         next.marks.copies.retain(|mark| match mark.state {
             CopyState::Differs => false,
             CopyState::Unchecked => mark.log_end <= ahead.log_end,
             _ => true,
         });
-        // These copies have the successor's history, and perhaps more of it, so the successor will
-        // check them again. But the successor's log says nothing about a copy that diverged at an
-        // earlier point. And if that log has holes, it says nothing about another copy that is
-        // ahead.
+        // Mark the copies with the successor's history as absent, so that the successor checks them
+        // again: they may have more of that history. Two kinds of copies keep their marks, because
+        // the successor's log says nothing about them: a copy that diverged at an earlier point,
+        // and, if the successor's log has holes, another copy that is ahead.
         let is_checked_anew = |mark: &&mut Mark| {
             let is_covered = mark.log_end >= ahead.log_end
                 && (ahead.is_whole() || mark.state != CopyState::Ahead);
             mark.state != CopyState::Wrong && (is_covered || mutant!("an earlier point forgotten"))
         };
         for mark in next.marks.copies.iter_mut().filter(is_checked_anew) {
-            // A copy that was ahead of a later point has writes of the replaced history, and lacks
-            // the successor's writes. It is kept, but takes over only on an operator's command.
+            // A copy that diverged at a later point has writes of the replaced history, and lacks
+            // the successor's writes. Mark it as having holes, so that it is kept, but takes over
+            // only on an operator's command.
             let is_foreign = mark.state == CopyState::Ahead && mark.log_end > ahead.log_end;
             if is_foreign && !mutant!("a copy that was ahead of the replaced history takes over") {
                 mark.learned_in = slot.epoch;
@@ -323,8 +328,9 @@ pub(super) fn give_way(slot: &Slot, asker: Life, successor: Life) -> Option<Slot
 /// Marks all copies of the replaced history for a check by the successor. This applies unless an
 /// operator has discarded that history.
 ///
-/// The old primary may have been restored from a disk image, and so may not have known of these
-/// copies' writes. The copies lack the successor's writes, so they count as having holes.
+/// The check is needed because the old primary may have been restored from a disk image, and so may
+/// not have known of these copies' writes. The copies lack the successor's writes, so they count as
+/// having holes.
 fn mark_replaced(before: &Slot, next: &mut Slot) {
     let marked = before.marks.copies.iter().map(|mark| mark.server);
     for server in before.members().chain(marked) {

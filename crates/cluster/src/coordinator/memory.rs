@@ -52,8 +52,8 @@ impl Coordinator {
         Memory {
             removed_when_full: self.removed_when_full.iter().copied().collect(),
             merging: merging.map(|slot| slot.index()).collect(),
-            // An outdated cluster may be downgraded, and the older programs must not find a higher
-            // hold.
+            // Do not store the flag's value while the cluster is outdated. Such a cluster may be
+            // downgraded, and the older programs must not find a cap above their own level.
             level_max: if self.map.is_outdated() { self.level_max } else { self.hold() },
         }
     }

@@ -225,8 +225,8 @@ impl Coordinator {
         let mut hasher = DefaultHasher::new();
         surviving.lost.hash(&mut hasher);
         let (found, nothing) = (by_slot(surviving), Found::default());
-        // A lost server that held none of these slots may still have an old copy of one. So the
-        // first slot lists such servers in `former`.
+        // A lost server that held none of these slots may still have an old copy of one, and must
+        // be rejected if it comes back. So list such servers in the first slot's `former`.
         let is_holder = |id: &ServerId| dead.iter().any(|(_, slot)| held_by(slot, *id));
         let mut others: Vec<ServerId> =
             surviving.lost.iter().copied().filter(|id| !is_holder(id)).collect();

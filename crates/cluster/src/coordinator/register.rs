@@ -151,8 +151,9 @@ impl Coordinator {
         let servers = self.map.known_servers();
         let known = servers.get(&said.server);
         let is_same = known.is_some_and(|known| known.life == said.life);
-        // A server that the map has forgotten may come back. Its earlier incarnations never
-        // exceeded the map's version, so continue from there.
+        // A server that the map has forgotten may come back, and needs a higher incarnation than it
+        // ever had. Its incarnations never exceeded the map's version, so continue from that
+        // number.
         let forgotten = if servers.len() < SERVER_COUNT_KEPT { 0 } else { self.map.version().0 };
         let before = known.map_or(Incarnation(forgotten), |known| known.incarnation);
         let standing = known.map(|known| known.standing);
@@ -247,7 +248,8 @@ impl Coordinator {
     /// taken off.
     pub(super) fn leave(&self, server: ServerId, to: Standing, draft: &mut Draft<'_>) -> bool {
         let Some(ring) = self.ring_planner.leave(draft.ring(), server) else { return false };
-        // A connected server must stay, because a ring of lost servers could not be repaired.
+        // Keep at least one connected server on the ring, because a ring of lost servers could not
+        // be repaired.
         let is_there = |id| self.peers.get(id).is_some_and(|peer| peer.connection.is_some());
         if !ring.servers().into_iter().any(is_there) {
             return false;

@@ -104,7 +104,8 @@ impl Coordinator {
         let mut draft = Draft::new(&self.map);
         let standing = self.map.known_servers().get(&asker.0).map(|server| server.standing);
         if standing == Some(Standing::Away) && !request.changes.contains(&Change::Leave) {
-            // The server was only silent: no other process has registered with its id.
+            // Put the server back on the ring. It was only silent: no other process has registered
+            // with its id.
             self.join(asker.0, &mut draft);
         }
         if request.changes.contains(&Change::Fail) {
@@ -127,13 +128,14 @@ impl Coordinator {
 
     fn apply_change(&self, now: Time, asker: Life, change: Change, draft: &mut Draft<'_>) {
         match change {
-            // Right after a recovery, a silent member may have records that no other member has.
+            // Remove no member right after a recovery, because a silent member may have records
+            // that no other member has.
             Change::Depose { slot, .. }
             | Change::Remove { slot, .. }
             | Change::Exclude { slot, .. }
                 if self.is_merging(now, slot) => {}
-            // The requester did not know yet that the server is marked as stopping. These changes
-            // would leave the slot to a server that is about to exit (R58).
+            // Ignore these changes, because they would leave the slot to a server that is about to
+            // exit (R58). The requester did not know yet that the server is marked as stopping.
             Change::Depose { .. } | Change::Remove { .. } | Change::Exclude { .. }
                 if is_stopping(draft, asker.0) => {}
             Change::HandOver { to, .. } if is_stopping(draft, to) => {}
@@ -221,7 +223,8 @@ impl Coordinator {
             }
             Change::GiveWay { .. } => {
                 let Some(successor) = self.successor(now, slot) else {
-                    // A primary does not wait for a server that offers only a tail (R181).
+                    // No successor is ready, so decline any offered tails. A primary does not wait
+                    // for a server that offers only a tail (R181).
                     return Some(("tails declined", mark_changes::decline_tails(slot, asker.0)?));
                 };
                 Some(("given to the other copy", mark_changes::give_way(slot, asker, successor)?))
@@ -300,7 +303,8 @@ impl Coordinator {
 
     /// Returns the slot without a server, if another member that can replace it is seen.
     fn without(&self, now: Time, server: ServerId, (id, slot): (SlotId, &Slot)) -> Option<Slot> {
-        // The others may never come back, and this copy can still be read.
+        // Keep the server unless another member is seen. Absent members may never come back, and
+        // this copy can still be read.
         let has_others = slot.members().any(|m| m != server && self.is_seen(now, m));
         let heir = self.heir(now, id, slot);
         has_others.then(|| slot_changes::take_out(slot, server, heir)).flatten()

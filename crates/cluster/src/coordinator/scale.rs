@@ -140,7 +140,7 @@ impl Coordinator {
                 self.join(*server, &mut draft);
             }
             Step::Drain { server, .. } => {
-                // The last server that is left on the ring stays.
+                // `leave` refuses to remove the last server, which then simply stays.
                 let _is_left = self.leave(*server, Standing::Standby, &mut draft);
             }
             Step::Level { by, .. } => {
@@ -162,8 +162,8 @@ impl Coordinator {
     }
 
     /// If `step` is a drain that would fill a server, returns the next best step instead. The byte
-    /// limits ignore memory, so they would drain the server that has just relieved a full server
-    /// (R79).
+    /// limits ignore memory, so without this check they would drain the server that has just
+    /// relieved a full server (R79).
     fn fit_to_room(&self, now: Time, step: Step) -> Result<Step, NoStep> {
         let (Step::Drain { .. }, Some(reported)) = (step, &self.scaling.room) else {
             return Ok(step);
@@ -186,7 +186,8 @@ impl Coordinator {
     fn known(&self, now: Time) -> RingFacts<'_> {
         let seated = self.map.ring().servers().into_iter().map(|id| RingServer {
             id,
-            // A stopping server is about to be absent, so no other server may be drained meanwhile.
+            // Treat a stopping server as unseen. It is about to be absent, so no other server may
+            // be drained meanwhile.
             is_seen: self.is_seen(now, id) && !self.map.is_stopping(id),
             is_full: self.is_full(id),
             is_spawned: self.spawned.contains(&id),

@@ -41,7 +41,8 @@ impl Coordinator {
             found.retain(is_preferred);
         }
         if found.iter().all(|id| self.has_left(now, *id)) {
-            // Return the server that changed last, so that a repeated command succeeds again.
+            // All servers at this address have left. Return the one that changed last, so that a
+            // repeated command succeeds again.
             let last = found.into_iter().max_by_key(|id| servers.get(id).map(|it| it.changed));
             return last.into_iter().collect();
         }

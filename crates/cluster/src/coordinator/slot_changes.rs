@@ -19,8 +19,8 @@
 //! admitted again.
 //!
 //! An epoch has 24 bits, because it is part of each lsn. Changes of learners could use up all
-//! epochs. So such changes stop [`EPOCH_RESERVE`] epochs before the end, and restarts and
-//! accusations can still get an epoch.
+//! epochs. So such changes stop [`EPOCH_RESERVE`] epochs before the end, which leaves epochs for
+//! restarts and failovers.
 
 use crate::map::listed::Slot;
 use crate::types::{Epoch, Incarnation, ServerId};

@@ -42,7 +42,8 @@ use crate::types::{ServerId, Time, millis};
 /// The most processes that can be configured. For more, use a scheduler.
 pub const SPAWN_COUNT_MAX: u16 = 256;
 
-/// The wait after the first failure. A start with a typo in its command would fail again at once.
+/// The wait after the first failure. Without a wait, a command with a typo would fail in a tight
+/// loop.
 pub const BACK_OFF_MIN: Duration = Duration::from_secs(1);
 
 /// The longest wait after a failure. Once the cause is fixed, a start should follow within minutes.
@@ -391,7 +392,8 @@ impl Spawner {
 
     /// Returns the number for a new process, if one is needed because servers are too full.
     fn needed_process(&self, view: &ClusterView) -> Option<u16> {
-        // A process that is starting may be enough, and the coordinator checks the servers' loads only now and then.
+        // Start no further process while one is starting or waits on standby. That process may be
+        // enough, and the coordinator checks the servers' loads only at intervals.
         let is_under_way = |process: &Process| match process.stage {
             Stage::Ordered | Stage::Starting(_) => true,
             Stage::Registered(_) => {

@@ -23,7 +23,8 @@
 //! **Noise.** Growing must have been needed without a break for an eighth of a cool-down;
 //! rebalancing and draining for a whole cool-down. So under a load that changes between day and
 //! night, the ring grows at the peak. It shrinks only if the peak load of a whole cool-down would
-//! fit. A step does not undo the previous step, unless the load leaves the dead band for good.
+//! fit. A step does not undo the previous step, unless the load stays outside the *dead band*, the
+//! range between the two limits.
 //!
 //! **Rebalancing** (*levelling* in the code). A server's *share* is the part of the load that it
 //! owns, in stored bytes or in operations ([`By`]). Shares are rebalanced if the busiest server
@@ -82,9 +83,9 @@ const DOWN_PERCENT_MAX: u64 = 80;
 /// allows for rounding.
 const RELIEVED_BELOW: f64 = 0.9999;
 
-/// The weight of one operation per minute. One operation per second weighs as much as the constant
-/// that placement adds for each slot. So an almost idle ring is balanced by slot count, and a few
-/// operations do not matter.
+/// The weight of one operation per minute, in bytes. Placement adds a constant weight for each
+/// slot, and one operation per second weighs as much as that constant. So an almost idle ring is
+/// balanced by slot count, and a few operations do not matter.
 const RATE_WEIGHT: u64 = 64 * 1024 / 60;
 
 /// A slot with fewer operations per minute is not reported as hot. This is 100 per second.
@@ -312,7 +313,8 @@ pub fn next_step(limits: Option<Limits>, known: &RingFacts<'_>) -> Result<Step, 
         {
             return Ok(step);
         }
-        // A join relieves the members of a large pinned database only by chance.
+        // With a large pinned database, prefer any rebalancing that brings all servers within the
+        // limit, because a join relieves that database's members only by chance.
         if !is_full
             && known.large_slots(By::Bytes).is_some()
             && let Some((ring, step)) = known.levelled(By::Bytes, Some(limits), &stored)
@@ -390,9 +392,9 @@ impl RingFacts<'_> {
         }
     }
 
-    /// Returns whether a server is full and how many bytes it stores, ignoring what one more server
-    /// could not relieve. A pinned database cannot be split, so it would fill any other server just
-    /// the same (R105).
+    /// Returns whether a server is full and how many bytes it stores, not counting a load that
+    /// another server could not relieve. Such a load is a pinned database, which cannot be split,
+    /// and would fill any other server just the same (R105).
     fn relievable(
         &self,
         server: &RingServer,
@@ -436,8 +438,8 @@ impl RingFacts<'_> {
         steps.min_by_key(|(index, _)| *index).map(|(_, step)| step)
     }
 
-    /// Returns the servers that `standby` would relieve by joining: each holds more now than either
-    /// it or `standby` would hold afterwards.
+    /// Returns the servers that `standby` would relieve by joining. A server is relieved if it
+    /// holds more now than either that server or `standby` would hold afterwards.
     fn relieved_by(&self, standby: ServerId) -> BTreeSet<ServerId> {
         let all = || self.seated.iter().map(|server| server.id).collect();
         let Some(before) = self.ring.zones() else { return all() };

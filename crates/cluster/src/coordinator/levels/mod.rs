@@ -1,12 +1,13 @@
-//! Raises the map's format level when all servers and all nodes of the ECS support a higher level
-//! (R48).
+//! Raises the cluster's *format level*, the version of its wire and storage formats, when all
+//! servers and all nodes of the ECS support a higher level (R48).
 //!
 //! A server states its level on each connection. The ECS does not log this, so after an election a
 //! server counts as old until it is heard from. A server is ignored only if it has left and holds
 //! no slot.
 //!
-//! An operator may cap the level; the cap is called a *hold*. The hold is stored in the ECS's
-//! [memory](crate::coordinator::Memory), so a later leader's flag does not change it.
+//! An operator may cap the level, to keep the ability to downgrade. The cap is called a *hold*. The
+//! hold is stored in the ECS's [memory](crate::coordinator::Memory), so a later leader's flag does
+//! not change it.
 //!
 //! `outdated` keeps a cluster of an older release waiting until its level is raised.
 //!
@@ -78,7 +79,8 @@ impl Coordinator {
                 "{id} ({address}) is not seen: upgrade and start it, or run `kvclient cluster leave {id}` if it will never come back"
             ),
         };
-        // A hold at the oldest level does not keep an outdated cluster from serving (R155).
+        // An outdated cluster needs only the oldest level to serve, so a hold at that level is no
+        // obstacle for it (R155).
         let wanted = if self.map.is_outdated() { Level::OLDEST } else { Level::OWN };
         let hold = self.hold().filter(|level| self.map.level().max(*level) < wanted);
         let hold = hold.map(|Level(level)| {
@@ -104,8 +106,8 @@ impl Coordinator {
     }
 
     fn counted_servers(&self) -> impl Iterator<Item = (ServerId, &Server)> {
-        // In an outdated cluster nobody takes over a leaving server's slots, so they are ignored
-        // (R155).
+        // A leaving server normally counts while it holds slots. In an outdated cluster it does
+        // not, because no other server would ever take its slots over (R155).
         let holds =
             |id| !self.map.is_outdated() && self.map.slots().any(|(_, slot)| slot.is_holder(id));
         let servers = self.map.known_servers().iter().map(|(id, server)| (*id, server));

@@ -1,12 +1,14 @@
-//! Keeps a cluster of an older release waiting until its format level is raised (R155).
+//! Keeps an *outdated* cluster waiting until its format level is raised (R155). A cluster is
+//! outdated if it was last run by a release whose formats this version no longer serves.
 //!
 //! This version has no code for the levels below [`Level::OLDEST`], and needs none: no raise has
 //! ever migrated data, and a restarted server has no role until it registers. So the ECS answers no
 //! registration, and makes no decision of its own, until all servers and nodes have connected with
 //! the new programs. The cluster then resumes as after a power cut.
 //!
-//! An operator can end the wait for a lost server with `leave`, and lift a hold with `raise-level`.
-//! If the lost server is the only one on the ring, another server must `join` first.
+//! An operator can end the wait for a lost server with `leave`, and lift a *hold* (a cap on the
+//! level) with `raise-level`. If the lost server is the only one on the ring, another server must
+//! `join` first.
 //!
 //! During the wait the status lists the missing servers and nodes. A server that leaves no longer
 //! counts, even though it holds slots.
@@ -16,9 +18,9 @@
 //! treated as the last release's level. That flag is stored only together with the raise, because
 //! the older programs would otherwise find a hold above their own level.
 //!
-//! A node stops when it hears from an older node of an outdated cluster. A leader also stops when
-//! it hears from an older server. Otherwise the new node would take over a cluster that is still
-//! serving, and then answer nobody.
+//! In an outdated cluster, a node of this version stops when it hears from an older node. A leader
+//! also stops when it hears from an older server. Otherwise the new node would take over a cluster
+//! that is still serving, and then answer nobody.
 
 use crate::coordinator::coordinator_machine::{Coordinator, PendingReply};
 use crate::coordinator::event::{Action, Answer, Command, ConnectionId, Event};
@@ -47,7 +49,8 @@ impl Coordinator {
             Event::Received(connection, ToEcs::Register { server, version, .. })
                 if !mutant!("a registration answered below the oldest level") =>
             {
-                // The server repeats its registration until it is answered.
+                // Note the contact, but send no reply. The server repeats its registration until it
+                // is answered.
                 if self.map.known_servers().contains_key(&server)
                     && version <= self.map.version()
                     && self.peers.may_speak(connection, server)

@@ -58,7 +58,7 @@ impl Coordinator {
         self.placement_refusal
     }
 
-    /// Closes a database in order to change its placement to `form`.
+    /// Closes a database in order to change its placement.
     pub(in crate::coordinator) fn close_database(
         &mut self,
         now: Time,
@@ -149,7 +149,8 @@ impl Coordinator {
             return Some(Err(PlacementRefusal::HasKeys(key_count)));
         }
         let is_counted = |slot: &Slot| {
-            // A count covers a slot only if its server led the slot in that map.
+            // A count covers a slot only if the slot has not changed since the map by which its
+            // primary counted.
             let count = slot.primary_id().and_then(|primary| closing.counts.get(&primary));
             count.is_some_and(|count| count.version >= slot.changed)
                 && (slot.members().all(|member| closing.counts.contains_key(&member))

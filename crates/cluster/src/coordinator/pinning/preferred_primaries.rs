@@ -185,8 +185,9 @@ impl Coordinator {
         actions: &mut Vec<Action>,
     ) -> bool {
         let slot = self.map.slot(id);
-        // If a member is not seen, its reports are missing, so another member only appears to get
-        // all writes. Also, a new epoch would interrupt a learner's copy or a comparison of copies.
+        // Wait until the slot is at rest. If a member is not seen, its reports are missing, so
+        // another member may only appear to get all writes. Also, a new epoch would interrupt a
+        // learner's copy or a comparison of copies.
         let is_calm = slot.members().all(|member| self.is_seen(now, member))
             && slot.learner.is_none()
             && !slot.marks.is_disputed()

@@ -23,7 +23,8 @@ pub struct Activity {
     pub request_us: u64,
     /// The requests with which client libraries set up or check a connection, such as `HELLO`.
     pub handshakes: u64,
-    /// The replies that were errors, except replies to harmless probes (R165).
+    /// The replies that were errors, except the errors that client libraries expect when they probe
+    /// for features (R165).
     pub errors: u64,
     /// The commands that were added to the slow log.
     pub slow_commands: u64,

@@ -4,16 +4,18 @@
 //! [`ApplicationStatus::add_up`] sums the parts. The ECS sums them for the cluster's status, and
 //! any server sums them for `APP STATS` (R124).
 //!
-//! The status warns when an application uses 80 % of a quota, or 80 % of its data limit unless its
-//! policy evicts. It also warns of refusals, of slow commands that take 0.2 s on average and
-//! together take half of the time, and of a server that uses 80 % of its connections or refuses
-//! some. No warning changes the exit code of `cluster health`.
+//! The status warns of an application in these cases: it uses 80 % of a quota; it uses 80 % of its
+//! data limit, and its policy does not evict; its requests are refused; or its slow commands take
+//! 0.2 s on average, and together take half of the time. The status also warns of a server that
+//! uses 80 % of its connections or refuses some. No warning changes the exit code of
+//! `cluster health`.
 //!
 //! If a server does not answer, its part is missing from the sums, and `APP STATS` names that
 //! server.
 //!
 //! The status warns of an application that has a password and has been closed for a minute. A
-//! closed application gets no other warning, so a sibling raises no alert for its limit.
+//! closed application gets no other warning. So a *sibling*, the closed copy that is prepared for a
+//! swap, raises no alert for its limit.
 //!
 //! A database numbered 16 or higher has *no owner* if every server that reports it has read the
 //! settings, and finds no application that has or reserves it (R165).
@@ -56,7 +58,7 @@ pub struct ApplicationStatus {
     /// Whether any server refuses the application's clients (R157).
     pub is_closed: bool,
     /// For how many seconds a server has seen the application closed. Zero if the application has
-    /// no password, like a sibling.
+    /// no password, as a sibling has none.
     pub closed_s: u64,
     /// The eviction policy.
     pub policy: String,

@@ -6,8 +6,8 @@ use super::Status;
 use super::activity::Activity;
 use super::indexes::IndexStatus;
 
-/// The status suggests pinning a spread database whose writes need votes only after this many
-/// writes.
+/// The fewest writes after which the status suggests pinning a spread database because its writes
+/// need votes.
 const JUDGED_WRITE_COUNT_MIN: u64 = 1000;
 
 /// The status of a database. Each server reports its own part with the same type.
@@ -101,7 +101,7 @@ impl DatabaseStatus {
         if self.is_unowned {
             return (keys > 0).then(|| UnownedDatabase { database, keys }.warning());
         }
-        // `cluster pin` is only for shared databases.
+        // Give no hint about pinning, because `cluster pin` is only for shared databases.
         if self.application.is_some() {
             return None;
         }
@@ -123,7 +123,8 @@ impl Status {
             let is_pinned = self.pinned.iter().any(|pinned| pinned.database == database);
             let mut sum = DatabaseStatus { database, is_pinned, ..DatabaseStatus::default() };
             let shares = shares.clone().filter(|share| share.database == database);
-            // One server that knows an owner is enough, because the others may have old settings.
+            // The database counts as unowned only if all servers say so, because some servers may
+            // have old settings.
             sum.is_unowned = database >= record_names::DATABASE_COUNT
                 && shares.clone().all(|share| share.is_unowned);
             for share in shares {

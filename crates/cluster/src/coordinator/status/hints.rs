@@ -21,8 +21,9 @@ impl Status {
         }
     }
 
-    /// Makes the hints of full servers blame "the memory or the disk" while the cause is unknown. A
-    /// server reports at once that it is full, but the host polls its metrics only at intervals.
+    /// Changes the hints about full servers to name "the memory or the disk" while the cause is
+    /// unknown. A server reports at once that it is full, but the host polls the metrics that show
+    /// the cause only at intervals.
     pub fn note_unknown_causes(&mut self, has_full_disk: impl Fn(ServerId) -> bool) {
         for server in self.servers.iter_mut().filter(|it| it.is_full && !it.is_memory_full) {
             server.is_cause_unknown = !has_full_disk(server.id);
@@ -87,7 +88,8 @@ impl Coordinator {
                 "only {seen_count} of {count} servers are seen: the ECS changes nothing by itself until half are"
             ));
         }
-        // The ECS of an outdated cluster takes nobody off the ring either (R155).
+        // `is_stopped` means that the ECS takes no absent server off the ring. That also holds in a
+        // cluster whose format level is outdated (R155).
         let is_stopped = is_stopped || self.map.is_outdated();
         let shown = servers.iter().filter(|server| server.is_seen || !is_starting);
         hints.extend(shown.filter_map(|server| self.hint_about(now, server, servers, is_stopped)));
