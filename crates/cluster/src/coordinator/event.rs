@@ -168,8 +168,8 @@ pub enum Event {
     /// The free bytes on each server's disk, as far as they are known. The host sends this only while it is
     /// [needed](super::Coordinator::wants_room).
     Room(BTreeMap<ServerId, u64>),
-    /// The answer of a server's incarnation that [lacks copies](super::Coordinator::receivers),
-    /// when asked for its free space. `None`: the server did not report it.
+    /// A server's report of its free space, with the server's incarnation. The host asks the
+    /// servers that `Coordinator::receivers` lists. `None`: the server did not report its space.
     Space((ServerId, Incarnation), Option<Space>),
     /// An operator's command arrived.
     Command(Ticket, Command),

@@ -10,7 +10,7 @@
 //! | `requests/` | reads, writes and updates of clients, and their waits |
 //! | `replication/` | records, commits, and copies for other servers |
 //! | `repair/` | repairs of damaged records, and comparisons of copies |
-//! | `lineage/` | old images of a disk, and copies that differ |
+//! | `lineage/` | disks that were restored from old images, and copies that differ |
 //! | `liveness/` | leases, heartbeats and failure detection |
 //! | `membership/` | maps, requests to the ECS, changes of members, and the stop |
 //! | `txn/` | locks, votes and commits of transactions |
@@ -18,7 +18,7 @@
 //! | `events` | the events of writes, until they are sent |
 //! | `disk` | what is durable, and whether the disk has failed |
 //! | `peer` | another server |
-//! | `quiet_slots` | the slots that a question about all of them need not visit |
+//! | `quiet_slots` | the idle slots, which a query over all slots can skip |
 //! | `slot_status` | the state of a slot, for tests and people |
 //!
 //! Each folder keeps its state in structs whose fields only it can see. In a folder, `pub(super)`

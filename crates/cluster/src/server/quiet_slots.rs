@@ -1,23 +1,24 @@
-//! Answers questions about all 4,096 slots without visiting each, by finding the *quiet* ones
-//! (R98).
+//! Lets a query over all 4,096 slots, such as a key count, avoid visiting each slot. This file
+//! finds the *quiet* slots, which need no visit (R98).
 //!
 //! A slot is quiet if this server may read it. At its primary, a quiet slot also has no pending
-//! record, lock, vote or learner, so its published keys are complete (R77: a listing of keys must
-//! otherwise wait for open votes, and for pending records that may renew an expired value). A
-//! question about all slots treats the quiet slots alike, and visits only the others.
+//! record, lock, vote or learner, so its published keys are complete. In other slots, a listing of
+//! keys must wait for open votes, and for pending records that may renew an expired value (R77). A
+//! query over all slots treats the quiet slots alike, and visits only the others.
 //!
 //! ```text
 //! quiet = leased (by replica set) ∩ at rest (noted when a slot changes) − resigning − unverified − in a transaction
 //! ```
 //!
-//! A slot that is wrongly left out only costs a visit.
+//! It is safe to miss a quiet slot: that only costs a visit.
 //!
 //! A listing or a count skips only those empty slots that are quiet both before and after it, under
 //! one version of the map. On a standalone server their writes must be synced too. Otherwise the
 //! listing could miss a key whose vote is still open, or a key that a successor has stored.
 //!
-//! All slots are visited when the map or the way of measuring changes, and while a peer is unwell.
-//! Upkeep visits them every ten seconds, and more often while memory or the cache is full.
+//! All slots are visited when the map or the method of measuring changes, and while a peer is
+//! unhealthy. Background maintenance visits them every ten seconds, and more often while memory or
+//! the cache is full.
 
 use super::replication::{Phase, RoleState};
 use super::server_machine::Server;
@@ -50,7 +51,8 @@ impl Server {
         let mut quiet =
             self.map.slots_like(|newest| is_wanted(newest) && self.has_leases_for(newest, now));
         quiet.intersect(&self.at_rest);
-        // A write that began at the very end of a step is noted only in the next.
+        // Leave out the slots that are queued for the next step. A write that began at the very end
+        // of a step is not reflected in `at_rest` until then.
         quiet.remove_all(&self.touched);
         quiet.remove_all(self.transactions.slots());
         self.membership.remove_resigning(&mut quiet);
@@ -66,7 +68,8 @@ impl Server {
         let listed = self.map.slot(slot);
         let Some(primary) = listed.primary_id() else { return false };
         if primary == self.me() {
-            // A learner that is about to join must give a lease too (R22).
+            // A slot with a learner is never quiet, because a learner that is about to join must
+            // grant a lease too (R22).
             return listed.learner.is_none()
                 && listed.backups.iter().all(|id| self.has_lease(slot, *id, now));
         }

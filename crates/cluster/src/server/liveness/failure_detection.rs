@@ -15,8 +15,8 @@
 //! Silence counts only while this server was running. After its start, and as a new member, a
 //! server waits a full failure timeout before it accuses anybody. Neither a refused connection nor
 //! a stall shortens that wait, because a lease from the server's previous incarnation may still be
-//! valid (R27). A server that hears none of several others waits 0.6 s longer. So if two of three
-//! servers die at once, the third needs 1.6 s.
+//! valid (R27). A server with several peers that hears none of them waits 0.6 s longer. So if two
+//! of three servers die at once, the third accuses them after 1.6 s.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -51,8 +51,8 @@ impl Server {
         if !self.membership.can_request_changes() || !self.can_work(cx.now) || self.is_disk_hung() {
             return;
         }
-        // If a stopping server got the others removed, it would exit with the only complete copy
-        // (R58).
+        // A stopping server accuses nobody either. If it got the others removed, it would exit with
+        // the only complete copy (R58).
         let may_accuse = !self.is_stopping() || mutant!("a stopping server accuses");
         if may_accuse && let Some(extra_wait) = self.extra_wait(cx.now) {
             let mut accused = self.accuse_primaries(&slots, extra_wait, cx);
@@ -64,9 +64,9 @@ impl Server {
         self.resign(cx.now);
     }
 
-    /// Returns whether the silence of a peer that refuses connections has outlasted its lease and
-    /// the margin since the last check. The check then comes early, because clients wait for the
-    /// accusation.
+    /// Returns whether a peer that refuses connections has just become accusable: since the last
+    /// check, its silence has outlasted its lease and the margin. The next check then runs early,
+    /// because clients wait for the accusation.
     fn has_gone_since_check(&self, now: Time) -> bool {
         let mut refusing = self.peers.iter().filter(|(_, peer)| peer.health.is_refusing);
         refusing.any(|(id, peer)| {
@@ -106,7 +106,8 @@ impl Server {
         }
     }
 
-    /// Returns why a replica is of no use to this primary, even though the primary may hear it.
+    /// Returns why a replica is of no use to this primary, even if the primary hears it: the
+    /// replica does not hear the primary, or does not answer.
     fn why_useless(
         &self,
         id: ServerId,
@@ -153,9 +154,9 @@ impl Server {
         accused
     }
 
-    /// Returns whether this server may continue without `member`. This server must not be left
-    /// alone with a copy that may have lost records and has yet to be compared with another (R81),
-    /// or that may have been restored from an old disk image (R100).
+    /// Returns whether this server may continue without `member`. It may not if it would be left
+    /// alone with a doubtful copy. A copy is doubtful if it is damaged and has not been compared
+    /// with another yet (R81), or if it may have been restored from an old disk image (R100).
     fn can_do_without(&self, slot: SlotId, member: ServerId, cx: &Context<'_>) -> bool {
         !self.needs_to_compare_with(slot, member, cx.now)
             && !self.awaits_return_of(slot, member, cx)
@@ -204,7 +205,8 @@ impl Server {
         for &slot in slots {
             let Some(local) = self.local_slot(slot) else { continue };
             let Some(primary) = local.primary() else { continue };
-            // A slot's members change one at a time.
+            // Skip the slot while another change is in flight, because a slot's members change one
+            // at a time.
             if primary.moves.awaits_outcome() {
                 continue;
             }
@@ -302,12 +304,12 @@ impl Server {
     /// Returns how much longer than usual this server waits before it accuses others, or `None` if
     /// it must not accuse now.
     ///
-    /// A server that hears none of several others, or is heard by none, is probably cut off itself.
-    /// So it gives the others more time (R15). After an accusation, such a server makes no other
-    /// until a new map arrives or the failure timeout has passed.
+    /// A server with several peers is probably cut off itself if it hears none of them, or if none
+    /// of them hears it. So it gives the peers more time (R15). After an accusation, such a server
+    /// makes no other until a new map arrives or the failure timeout has passed.
     fn extra_wait(&self, now: Time) -> Option<Duration> {
-        // The others may have fallen silent at slightly different times, within a few lease
-        // renewals.
+        // Count a peer as silent after half the limit, because the peers may have fallen silent a
+        // few lease renewals apart.
         let is_silent =
             |id: &ServerId| !self.was_heard_within(*id, self.config.silence_max / 2, now);
         let is_deaf = |id: &ServerId| self.deafness(*id, Time(0), now) >= self.config.silence_max;

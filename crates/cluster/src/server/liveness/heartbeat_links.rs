@@ -154,9 +154,9 @@ impl Server {
         }
     }
 
-    /// Returns whether this server knows no peer's clock yet, and has a heartbeat connection to
-    /// `id` open or opening. A new primary waits for a peer's clock, because its own may be wrong
-    /// and make live values look expired (R29).
+    /// Returns whether a new primary must wait for the clock of `id`: this server knows no peer's
+    /// clock yet, and its heartbeat connection to `id` is open or opening. The primary's own clock
+    /// may be wrong, and make live values look expired (R29).
     pub(crate) fn awaits_clock(&self, id: ServerId) -> bool {
         agreed_time::waits_for_other_clock(self.liveness.clocks.is_unchecked())
             && self.peers.get(&id).is_some_and(|peer| peer.health.link.is_some())

@@ -32,9 +32,9 @@ use crate::types::{Incarnation, ServerId, Time, Version};
 
 /// How many grants of one peer are remembered. A newer grant may belong to a map that has not
 /// arrived yet, or may grant less, so older grants are kept until they end. With a renewal every
-/// 100 ms and a lease of 400 ms there are only a few. Changes of the map cause more renewals, every
-/// 25 ms at most. If there are too many grants, the newest grant whose map has arrived is always
-/// kept.
+/// 100 ms and a lease of 400 ms, only a few grants are valid at a time. Changes of the map cause
+/// more renewals, every 25 ms at most. At the limit, the newest grant whose map has arrived is
+/// always kept.
 const GRANT_COUNT_MAX: usize = 24;
 
 /// A grant that a peer has sent.
@@ -190,8 +190,8 @@ impl Lease {
         Some(self.latest_sent_at(that_count)? + read_lease)
     }
 
-    /// Returns the latest `sent_at` among the grants that `counts` accepts. Usually the newest
-    /// grant is accepted, and `counts` is then called for no other.
+    /// Returns the latest `sent_at` among the grants that `counts` accepts. The search begins at
+    /// the newest grant, so `counts` is usually called only once.
     fn latest_sent_at(&self, counts: impl Fn(&Grant) -> bool) -> Option<Time> {
         let mut latest = None;
         for grant in self.grants.iter().rev() {

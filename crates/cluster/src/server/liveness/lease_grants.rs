@@ -67,7 +67,8 @@ impl Server {
             self.requests.note_new_lease();
         }
 
-        // A grant is valid only when this server has the grantor's map too (R9).
+        // Fetch the grantor's map if it is newer, because the grant is valid only once this server
+        // has that map too (R9).
         self.pull_if_behind(id, renewal.version, cx);
         self.answer_lease_renewal(id, cx);
     }
@@ -198,7 +199,7 @@ impl Server {
         self.permits.withdraw_all();
         for peer in self.peers.values_mut() {
             peer.lease.forget_grants();
-            // The next renewal brings new leases.
+            // Send the next renewal early, because its answer brings new leases.
             peer.lease.is_renewal_urgent = true;
         }
     }

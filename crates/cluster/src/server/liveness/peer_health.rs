@@ -2,8 +2,9 @@
 //! connections. `stalls` and `failure_detection` use this evidence to decide whether the peer is
 //! slow, stalled or gone (R16, R27, R28).
 //!
-//! A quarantine after a stall ends when the peer restarts, and does not apply to a slot that is
-//! below `--min-copies` (R28).
+//! A peer that has stalled is put in *quarantine*: for a while it is not promoted to a member. The
+//! quarantine ends when the peer restarts, and does not apply to a slot that is below
+//! `--min-copies` (R28).
 
 use std::time::Duration;
 
@@ -12,8 +13,7 @@ use crate::message::{Heartbeat, HeartbeatHandshake, SyncTimes};
 use crate::rules::progress;
 use crate::types::{Number, Time};
 
-/// The first *quarantine*: how long this primary does not promote a peer that it has accused of a
-/// stall (R28).
+/// How long a peer's first quarantine lasts (R28).
 const QUARANTINE_MIN: Duration = Duration::from_secs(10);
 /// The longest quarantine. After this long without a quarantine, a peer's next quarantine starts
 /// from the minimum again.

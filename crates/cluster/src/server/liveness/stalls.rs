@@ -139,7 +139,8 @@ impl Server {
     /// (R16).
     pub(super) fn can_work(&self, now: Time) -> bool {
         // The limit grows with the age of the running sync, so a sync that hangs does not silence
-        // this server. The peers judge that case, because their disks may hang too.
+        // this server. Whether that is a stall is left to the peers, because their disks may hang
+        // too.
         let wait_max = progress::answer_max(self.config.stall, self.liveness.syncs);
         !self.disk.has_failed()
             && !self.liveness.is_refusing_connections
@@ -147,7 +148,8 @@ impl Server {
     }
 
     fn awaits_disk_for(&self, limit: Duration, now: Time) -> bool {
-        // A map that cannot be stored blocks slots in the same way as a record.
+        // Waiting for a map to be stored counts too, because it blocks slots just as an unsynced
+        // record does.
         let map = self.membership.storing_map_since();
         let mut awaited = self.disk.syncing_since().into_iter().chain(map);
         accusations::must_fall_silent(awaited.any(|since| now.since(since) >= limit))

@@ -38,7 +38,8 @@ impl Liveness {
         self.is_refusing_connections = !is_accepting;
     }
 
-    /// Ends the wait that follows an accusation.
+    /// Lets this server accuse again at once. A server that seems to be cut off otherwise waits
+    /// after each accusation.
     pub(crate) fn allow_next_accusation(&mut self) {
         self.accused_at = None;
     }

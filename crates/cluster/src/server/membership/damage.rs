@@ -17,8 +17,8 @@
 //! the server keeps its copy as a learner, because the others may need its records (R80).
 //!
 //! The last member keeps its role, and reads of a lost record report the damage. Writing the key
-//! again repairs it. While a record is lost in all copies, no learner can copy the slot from the
-//! start.
+//! again repairs it. While a record is lost in all copies, no learner can make a full copy of the
+//! slot.
 //!
 //! A resignation is due when a needed record has not arrived within a second.
 
@@ -70,7 +70,8 @@ impl Server {
         }
     }
 
-    /// Returns whether a copy is damaged and is missing from the set `damaged`.
+    /// Returns whether a copy is damaged but missing from the set `damaged`. This must never
+    /// happen.
     pub(crate) fn overlooks_damage(&self, slot: SlotId) -> bool {
         !self.membership.damaged.contains(slot)
             && self.local_slot(slot).is_some_and(|local| local.damage.is_found)
@@ -107,7 +108,8 @@ impl Server {
             self.note_refusing(slot, cx.now);
             return Refusal::Stopped;
         }
-        // If no record is damaged any more, the record was repaired since the read.
+        // If no record is damaged any more, the record was repaired since the read, so the client
+        // may retry.
         let is_lost = cx.storage.damaged_count(slot) > 0;
         if is_lost || self.is_only_member(slot) { Refusal::Broken } else { Refusal::Stopped }
     }
@@ -126,7 +128,7 @@ impl Server {
         let damaged: Vec<SlotId> = self.membership.damaged.iter().collect();
         for slot in damaged {
             let Some(local) = self.local_slot(slot).filter(|local| local.damage.is_found) else {
-                // The copy has been replaced.
+                // The damage is gone, because the copy has been repaired or replaced.
                 self.membership.damaged.remove(slot);
                 continue;
             };

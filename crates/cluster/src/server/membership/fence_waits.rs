@@ -1,5 +1,6 @@
-//! Delays two things because of the [fence](crate::fence): a learner that may have missed a fence
-//! (R178), and the confirmation of a fence while earlier writes are not committed (R179).
+//! Delays two things because of the [fence](crate::fence), which is a revision of the settings that
+//! all servers must confirm. A learner that may have missed a fence waits before it copies a slot
+//! (R178). A server's confirmation of a fence waits until earlier writes are committed (R179).
 //!
 //! A member executes its own clients' requests without checking for a fence. That is safe because
 //! every member has confirmed every fence, or has read the fence before it became a member.
@@ -36,9 +37,9 @@ impl Server {
         }
     }
 
-    /// Returns whether a write from before the fence is still pending on this server. The write's
-    /// client may have given up, so that no connection waits for it. The next primary commits such
-    /// a write before it serves (R18).
+    /// Returns whether a write from before the fence is still pending on this server. Checking the
+    /// connections would not be enough, because the write's client may have given up. If this
+    /// primary fails, the next primary commits such a write before it serves (R18).
     #[must_use]
     pub fn has_write_from_before_fence(&self) -> bool {
         let mut writes = self.membership.fence_waits.earlier_writes.iter();

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The ECS decides, because only the ECS knows of all requests and of which servers are seen. This
-//! server does not ask if its own map already shows the answer.
+//! server does not ask if its own map already shows that it must stay.
 
 use std::fmt;
 use std::time::Duration;
@@ -80,7 +80,8 @@ impl Server {
 
         let Some((obstacle, since)) = obstacle.zip(leaving.blocked_since) else { return };
         let may_pass = matches!(obstacle, LeaveObstacle::NoEcs | LeaveObstacle::Refused);
-        // A request in flight may still be granted, and would then have to be taken back.
+        // Wait for the outcome of a request in flight before giving up. The ECS may still grant it,
+        // and the leave would then have to be taken back.
         let ecs = &self.membership.ecs;
         let awaits_outcome = ecs.is_connected
             && self.membership.own_request.is_some_and(|last| !ecs.is_settled(last.number));
@@ -90,7 +91,8 @@ impl Server {
     }
 
     fn leave_obstacle(&self, leaving: Leaving) -> Option<LeaveObstacle> {
-        // An operator may shrink the ring to one server.
+        // One remaining server is enough if an operator has ordered the leave, because an operator
+        // may shrink the ring to one server.
         let needed_count = if leaving.is_own_request { self.map.replica_count() } else { 1 };
         let remaining_count = self.map.servers_that_stay(self.me()).count();
         if !membership::do_enough_remain(remaining_count, needed_count) {
@@ -105,7 +107,8 @@ impl Server {
     }
 
     fn give_up_leaving(&mut self, obstacle: LeaveObstacle, cx: &mut Context<'_>) {
-        // A stop waits only briefly, so its request must not wait behind the last `Leave`.
+        // Forget the last `Leave`, so that `Stop` is requested without the usual delay. A stop
+        // waits only briefly.
         self.membership.own_request = None;
         self.begin_stop(cx.now);
         cx.actions.push(Action::Stay(obstacle));

@@ -10,7 +10,7 @@ use crate::types::{SlotId, SlotLoad};
 impl Server {
     /// Returns the loads for the request that is being sent, and records them as reported.
     pub(super) fn next_load_report(&mut self, cx: &Context<'_>) -> Vec<(SlotId, SlotLoad)> {
-        // A standalone server's coordinator has nowhere to move a slot.
+        // A standalone server reports no loads, because its coordinator has nowhere to move a slot.
         if self.config.is_standalone || !self.membership.ecs.loads.is_due(cx.now) {
             return Vec::new();
         }

@@ -92,13 +92,14 @@ impl Server {
             self.touched.extend(self.all_slots());
             self.membership.unsettled.extend(self.all_slots());
         } else if !delta.servers.is_empty() {
-            // An absent server that is told to leave must wait until the map has no marks of its
-            // copies. Each slot's primary requests their removal (R101).
+            // A server's entry has changed, perhaps because it was told to leave. It can leave only
+            // when the map no longer marks its copies as absent (R101). So check the slots with
+            // such marks, whose primaries request that the marks be removed.
             let with_marks = self.all_slots().filter(|slot| self.map.has_needless_marks(*slot));
             self.membership.unsettled.extend(with_marks);
         }
-        // Act on the state of the copies now, so that a primary which must yield to another copy
-        // accepts no write first.
+        // Execute the verdicts of `lineage/` now, so that a primary which must give way to another
+        // copy accepts no write first.
         self.execute_verdicts(cx);
         self.note_primaries();
         self.connect_by_map(cx);

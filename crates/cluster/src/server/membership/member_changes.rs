@@ -51,7 +51,8 @@ impl Server {
                 continue;
             }
             self.give_up_slow_move(slot, cx.now);
-            // A secondary that refused a message may know the new epoch by now.
+            // Ask for reports again, because a secondary that refused a message may know the new
+            // epoch by now.
             self.request_reports(slot, cx);
             self.touched.insert(slot);
         }
@@ -73,7 +74,8 @@ impl Server {
             && !self.map.has_needless_marks(slot)
     }
 
-    /// Returns whether a slot needs changes and is missing from `unsettled`.
+    /// Returns whether a slot needs changes but is missing from `unsettled`. This must never
+    /// happen.
     pub(crate) fn overlooks_change(&self, slot: SlotId) -> bool {
         !self.membership.unsettled.contains(slot) && !self.is_settled(slot)
     }
@@ -99,8 +101,8 @@ impl Server {
             }
             return;
         }
-        // The slot's copies are known to differ. A move would let one version replace the other
-        // (R102).
+        // Do not move a slot whose copies are known to differ, because one version would replace
+        // the other (R102).
         if self.map.slot(slot).marks.is_disputed() {
             return;
         }
@@ -155,8 +157,8 @@ impl Server {
 
     /// Stops serving a slot, to hand it over to another member (R23).
     pub(super) fn hand_over(&mut self, slot: SlotId, to: ServerId, cx: &mut Context<'_>) {
-        // The ECS has not answered the last request yet. A hand-over that began now would only keep
-        // the slot closed for longer.
+        // Wait until the ECS has answered the last request. A hand-over that began now would only
+        // keep the slot closed for longer.
         if self.membership.ecs.awaits_answer() {
             return;
         }
@@ -211,7 +213,7 @@ impl Server {
             primary.cancel_hand_over();
             primary.moves.quiet_until = now + QUIET;
         }
-        // Commits wait for this learner. If it is too slow, it must not hold them up.
+        // Stop making commits wait for a joining learner that is too slow.
         for secondary in primary.secondaries.values_mut() {
             if secondary.counted_since().is_some_and(|at| now.since(at) >= drain_max) {
                 secondary.stop_counting();
@@ -224,7 +226,8 @@ impl Server {
     /// members are members.
     fn remove_surplus(&mut self, slot: SlotId, ideal: &[ServerId], cx: &mut Context<'_>) {
         let listed = self.map.slot(slot);
-        // A surplus replica may have the last readable copy of a record (R80).
+        // Keep the surplus replicas during a repair too, because one of them may have the last
+        // readable copy of a record (R80).
         if !ideal.iter().all(|id| listed.is_member(*id)) || self.awaits_repair(slot, cx.storage) {
             return;
         }

@@ -157,9 +157,10 @@ impl Server {
         self.touched.insert(slot);
     }
 
-    /// Returns whether this primary lacks the lease of a learner whose promotion it has requested,
-    /// in a slot that has `replica` as a secondary. The learner may already be a member, so the
-    /// primary may not read (R22), and must not grant `replica` a read lease (R14).
+    /// Returns whether this primary must not grant `replica` a read lease (R14). That is so if, in
+    /// a slot that they share, the primary has requested a learner's promotion and lacks that
+    /// learner's lease. The learner may already be a member, so the primary may not read either
+    /// (R22).
     pub(crate) fn lacks_joiners_lease(&self, replica: ServerId, now: Time) -> bool {
         self.membership.requested.iter().chain(&self.membership.unsent).any(|slot| {
             let Some(primary) = self.primary(*slot) else { return false };

@@ -41,8 +41,8 @@ const HAND_OVER_MAX: Duration = Duration::from_secs(30);
 /// How long a server that is still a member must have received no write before it exits.
 const QUIET_MIN: Duration = Duration::from_millis(250);
 
-/// The longest that a server waits for `QUIET_MIN` without writes. Peers that are not stopping keep
-/// writing.
+/// The longest time that a server waits for a pause of `QUIET_MIN` in the writes. The limit is
+/// needed because peers that are not stopping keep writing.
 const LINGER_MAX: Duration = Duration::from_millis(1500);
 
 /// The phase of a server's stop.
@@ -111,8 +111,8 @@ impl Server {
     pub(crate) fn handle_drained(&mut self, cx: &mut Context<'_>) {
         let me = self.me();
         let is_needed = |slot: &Slot| slot.is_member(me) && !slot.backups.is_empty();
-        // A server that could not hand over is still a primary. Lingering would only delay its
-        // replacement, for which clients wait.
+        // Do not linger if the hand-over was impossible. The server is then still a primary, and
+        // lingering would only delay its replacement, for which clients wait.
         let may_linger =
             self.can_hand_over() && matches!(self.membership.stopping, Stopping::Draining);
         if may_linger && self.map.slots().any(|(_, slot)| is_needed(slot)) {
@@ -133,7 +133,8 @@ impl Server {
                 self.membership.stopping = Stopping::HandingOver(moves);
                 let is_late = now.since(moves.changed_at) >= self.with_slow_syncs(NO_PROGRESS_MAX)
                     || now.since(moves.begun_at) >= HAND_OVER_MAX;
-                // Until the map marks it as stopping, this server could be given new roles.
+                // Wait until the map marks this server as stopping, because until then it could be
+                // given new roles.
                 let awaits_mark = self.lacks_stop_mark() && self.membership.ecs.is_ready();
                 let is_done = moves.value == 0 && !awaits_mark;
                 if is_done || is_late && !mutant!("a stop that waits for the ECS") {

@@ -23,8 +23,8 @@ impl Server {
         let me = self.me();
         let listed = self.map.slot(slot);
         let ideal = self.map.ideal(slot);
-        // A server that a recovery has left out (`former`) may have records that no other server
-        // has. So may a copy that has a mark in the map (R101).
+        // Keep the copy if a recovery has left this server out (`former`), or if the map has a mark
+        // for the copy (R101). In both cases it may have records that no other server has.
         let is_elsewhere = listed.primary.is_some()
             && !listed.former.contains(&me)
             && (listed.marks.of(me).is_none() || mutant!("a marked copy dropped as surplus"))
@@ -50,7 +50,7 @@ impl Server {
     pub(super) fn drop_surplus_now(&mut self, cx: &mut Context<'_>) {
         let mut dropped = Vec::new();
         for slot in std::mem::take(&mut self.membership.surplus).iter() {
-            // This server may hold the slot again.
+            // Check again, because this server may hold the slot again by now.
             if !self.is_surplus(slot) {
                 continue;
             }

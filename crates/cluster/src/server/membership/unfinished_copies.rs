@@ -2,17 +2,18 @@
 //! ECS decides which are dropped (R115).
 //!
 //! The ECS decides from a slightly stale report, so the server checks each copy again. The ECS
-//! repeats its message for as long as the copy does not fit, the copy can be spared, and its slot
-//! is served.
+//! repeats its message as long as three things hold: the copy does not fit, the copy can be spared,
+//! and its slot is served.
 
 use crate::map::listed::Slot;
 use crate::server::server_machine::{Context, Server};
 use crate::types::{Epoch, Lsn, ServerId, SlotId};
 
 impl Slot {
-    /// Returns whether the map allows a server's unfinished copy to be dropped. The copy stays if
-    /// the server holds the slot or a recovery has left it out, if the copy may be ahead of the
-    /// primary's or differ from it (R101), or if the slot is disputed.
+    /// Returns whether the map allows a server's unfinished copy to be dropped. The copy stays in
+    /// these cases: the server holds the slot; a recovery has left the server out; the copy may be
+    /// ahead of the primary's or differ from it (R101); or any copies of the slot are known to
+    /// differ.
     pub(crate) fn can_spare_unfinished_copy(&self, server: ServerId) -> bool {
         !self.needs(server) && !self.marks.is_in_doubt(server) && !self.marks.is_disputed()
     }
@@ -27,7 +28,8 @@ impl Server {
         }
         let mut dropped = Vec::new();
         for &(slot, epoch) in slots {
-            // A learner gets its first commit point when its copy is complete.
+            // A copy without a commit point is unfinished, because a learner gets its first commit
+            // point when its copy is complete.
             let is_unfinished = self.local_slot(slot).is_some_and(|local| {
                 local.epoch() == epoch && local.is_stored() && local.commit_point() == Lsn(0)
             });

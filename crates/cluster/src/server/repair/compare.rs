@@ -15,8 +15,9 @@
 //! Each part is compared at its own commit point, so clients can keep writing.
 //!
 //! An unverified copy deletes a value that the other copy lacks only if the other copy is verified,
-//! because an unverified copy may simply have lost the value. So an unverified copy lists all its
-//! tombstones, including those below the floor.
+//! because an unverified copy may simply have lost the value. Between two unverified copies, only a
+//! tombstone proves a delete. So an unverified copy lists all its tombstones, even those below the
+//! *tombstone floor*, which it would normally be free to forget.
 //!
 //! At the end, an unverified copy adopts the highest tombstone floor of the members that it has
 //! compared with, because they list no tombstone below that floor. The floor is made durable before
@@ -135,7 +136,8 @@ impl Comparisons {
 }
 
 impl Server {
-    /// Marks all stored copies as unverified, if the storage has unnamed damage.
+    /// Marks all stored copies as unverified, if the storage has damage that cannot be traced to
+    /// particular records.
     pub(crate) fn note_unnamed_damage(&mut self, storage: &dyn Storage) {
         if storage.has_unnamed_damage() && !mutant!("unnamed damage ignored") {
             let comparisons = &mut self.repairs.comparisons;
@@ -265,11 +267,11 @@ impl Server {
         }
         let is_member = self.map.slot(slot).is_member(self.me());
         let is_stored = self.local_slot(slot).is_some_and(|local| local.is_stored());
-        // A new copy claims to have no record, so it will be sent all records.
+        // A new, empty copy needs no comparison, because it will be sent all records.
         let is_new = !is_stored
             || !is_member && storage.commit_point(slot) == Lsn(0) && storage.is_empty(slot);
-        // This server has registered as incomplete. If it is the only member nevertheless, an
-        // operator has accepted its copy as it is.
+        // Nor does a copy that an operator has accepted as it is. That has happened if this server
+        // registered as incomplete, and is the only member nevertheless.
         let was_learner = self.local_slot(slot).is_some_and(|local| local.was_learner());
         let is_accepted = !self.identity.is_complete && !was_learner && self.is_only_member(slot);
         is_new || is_accepted
@@ -443,9 +445,10 @@ impl Server {
         {
             cx.storage.raise_tombstone_floors(&[(slot, comparison.floor)]);
         }
-        // The records that the comparison has fetched are not a gapless log, so the commit point
-        // must survive a crash. Otherwise a primary with an old image would assume that this copy's
-        // pending records are all that it lacks (R100).
+        // Make the commit point durable, because the records that the comparison has fetched are
+        // not a gapless log. If a crash lost the commit point, a primary that was restored from an
+        // old disk image would assume that this copy's pending records are all that it lacks
+        // (R100).
         if is_unverified && self.has_copy_marks() {
             cx.storage.keep_commit_point(slot);
         }
@@ -496,9 +499,9 @@ fn take_lacking(
     Ok(())
 }
 
-/// Asks the host to log the keys below the floor whose values only one of two unverified copies
-/// has. The copy with the value may have lost a tombstone that the other copy has already dropped.
-/// A deleted value then comes back.
+/// Asks the host to log the keys that may have been deleted: those below the tombstone floor whose
+/// value only one of two unverified copies has. The copy with the value may have lost a tombstone
+/// that the other copy has already dropped. A deleted value then comes back.
 fn name_doubtful_keys<'r>(
     slot: SlotId,
     records: impl Iterator<Item = &'r Record>,

@@ -227,8 +227,8 @@ impl Server {
             return;
         };
         let Some(mut pass) = self.take_pass(slot) else { return };
-        // The key may have been written or the copy dropped meanwhile. If the disk is full, the
-        // next pass tries again.
+        // Store the record only if this copy still needs it: the key may have been written, or the
+        // copy dropped, meanwhile. If the disk is full, the next pass tries again.
         if self.holds_record(slot, name, cx.storage) || mutant!("a late repair stored") {
             pass.tally.has_repaired |= cx.storage.repair(slot, record).is_ok();
         }

@@ -43,9 +43,9 @@ impl Part {
         let mut last = above;
         // Loop, because the storage may return fewer records than exist.
         loop {
-            // Read half of `count_max` at a time. `compare_part` allows twice the peer's limit, so
-            // it usually needs only the first half. Reading further could make a large slot sort
-            // the same records again for the next part.
+            // Read half of `count_max` at a time. `compare_part` passes twice the peer's limit as
+            // `count_max`, so it usually needs only the first half. Reading further could make a
+            // large slot sort the same records again for the next part.
             let left_count = count_max.saturating_sub(part.records.len());
             let listed = storage.list(slot, last, left_count.min(count_max / 2) + 1);
             if listed.is_empty() {
@@ -100,8 +100,9 @@ impl Server {
     /// Returns the requested part at this copy's commit point. A primary first sends that commit
     /// point to the asker, which can use the part only if it is at the same commit point.
     ///
-    /// Returns `None` if this server cannot answer now: the roles do not match, this server is a
-    /// primary that is unverified or cannot send its commit point, or the slot is not sorted yet.
+    /// Returns `None` if this server cannot answer now. That is so if the roles do not match, if
+    /// the slot's records are not sorted yet, or if this server is a primary that is unverified or
+    /// cannot send its commit point.
     pub(super) fn listing(
         &mut self,
         asker: ServerId,

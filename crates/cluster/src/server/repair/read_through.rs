@@ -14,8 +14,8 @@ use crate::types::{Lsn, SlotId, Time};
 /// How many bytes of records are read at once.
 const PAGE_LEN: usize = 1 << 20;
 
-/// How long a finished read stays valid. The learner is usually asked again within a tenth of a
-/// second.
+/// How long a finished read stays valid. This is ample, because the primary usually asks the
+/// learner again within a tenth of a second.
 const VALID_FOR: Duration = Duration::from_secs(10);
 
 /// How far a slot has been read.

@@ -104,7 +104,8 @@ impl Server {
         unanswered
     }
 
-    /// Returns whether a slot that waits for an answer is missing from `slots_awaiting_answers`.
+    /// Returns whether a slot waits for an answer but is missing from `slots_awaiting_answers`.
+    /// This must never happen.
     pub(crate) fn overlooks_answer(&self, slot: SlotId) -> bool {
         !self.replication.slots_awaiting_answers.contains(slot) && self.awaits_answer(slot)
     }

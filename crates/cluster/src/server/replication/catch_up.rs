@@ -270,9 +270,9 @@ impl Server {
         let lacks_nothing =
             local.pending.is_empty() && report.commit >= local.commit && !local.is_unfinished;
         let committed = self.known_committed(slot, cx.storage);
-        // The member's pending records may be those of an unfinished copy, with holes between them.
-        // This primary cannot fill the holes if it may lack records or tombstones itself. Then only
-        // the member's commit point shows how far its log is complete.
+        // Find out how far the member's log is complete. Its pending records may be those of an
+        // unfinished copy, with holes between them. If this primary may lack records or tombstones
+        // itself, it cannot fill such holes, and only the member's commit point counts.
         let may_leave_holes = (self.is_unverified(slot)
             || cx.storage.tombstone_floor(slot) > report.commit)
             && !mutant!("a member's last pending record proves its log");
@@ -376,8 +376,9 @@ impl Server {
         let base = if is_foreign { None } else { local.base_for_learner(&report, cx.storage) };
         let commit = local.commit;
         if base.is_none() {
-            // While the slot's copies are known to differ, a new copy would spread the primary's
-            // version, which may be the wrong one (R102).
+            // Postpone a new copy while the slot's copies are known to differ, because it would
+            // spread the primary's version, which may be the wrong one (R102). Also postpone it
+            // until the learner's old copy may be dropped.
             if marks.is_disputed() || !report.is_empty && !self.may_drop_old_copy(slot, cx) {
                 return self.set_catch_up(slot, id, CatchUp::Away);
             }
@@ -445,8 +446,9 @@ impl LocalSlot {
         let held = report.held.max(report.commit);
         let base = complete_copies::continued_from(held, floor, report.is_empty)?;
 
-        // A clearing deletes all keys of a database in the slot (R50). An uncommitted clearing
-        // cannot be overwritten, because a newer clearing would delete later writes too.
+        // Start with an empty copy if the learner has a clearing that was never committed. A
+        // clearing deletes all keys of a database in the slot (R50). It cannot be overwritten,
+        // because a newer clearing would delete later writes too.
         let is_lost_clearing = |(lsn, key): &(Lsn, Bytes)| {
             is_clearing(key) && Some(*lsn) > self.newest_lsn(key, storage)
         };
@@ -471,7 +473,8 @@ impl RecordReport {
         self.is_empty = part.is_empty;
         let before = self.upto;
         self.upto = part.records.iter().map(|record| record.lsn).fold(before, Lsn::max);
-        // Up to its commit point, the secondary has all records that it needs.
+        // Remember only the records above the secondary's commit point. Up to that point it has all
+        // records that it needs.
         let names = part.records.iter().filter(|record| record.lsn > part.commit);
         self.records.extend(names.map(|record| ((record.lsn, record.key.clone()), record.request)));
         before

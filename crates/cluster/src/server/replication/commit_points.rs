@@ -20,8 +20,9 @@ impl Server {
     /// whether they may serve reads.
     ///
     /// With evenly distributed keys nearly every write is in a different slot, and each would need
-    /// its own message. So the commit points for one replica share a message, unless the replica
-    /// also needs the floors or a change of its permission to read.
+    /// its own message. So the commit points for one replica share a message. A slot gets its own
+    /// message only if the replica also needs the slot's *floors* (the lsns below which it may
+    /// forget tombstones and requests), or a change of its permission to read.
     pub(crate) fn send_commit_points(&mut self, cx: &mut Context<'_>) {
         let mut brief: BTreeMap<ServerId, Vec<CommitPoint>> = BTreeMap::new();
         while let Some(slot) = self.replication.unsent_commits.pop_first() {
@@ -131,7 +132,8 @@ impl Server {
             self.send_commit_point(slot, cx);
             return true;
         }
-        // The commit point reaches the epoch's start when all members hold the same records (R18).
+        // While reconciling, send the commit point only once it has reached the epoch's start,
+        // which means that all members hold the same records (R18).
         let LocalSlot { commit, request_floor, .. } = *local;
         let floor = cx.storage.tombstone_floor(slot);
         let body = SlotMessage::Commit { commit, floor, request_floor, has_reads: false };

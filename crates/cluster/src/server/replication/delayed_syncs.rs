@@ -1,5 +1,5 @@
-//! Group commit for relaxed writes: delays a sync while only relaxed records wait for it, so that
-//! many records share one sync (R170).
+//! Group commit for *relaxed* writes, which are acknowledged before their sync. A sync is delayed
+//! while only relaxed records wait for it, so that many records share one sync (R170).
 //!
 //! ```text
 //! primary:  Prepare … AskWritten, may delay ──▶ member: writes ──▶ Written … 25 ms … syncs ──▶ Ack
@@ -29,7 +29,7 @@ use crate::storage_types::Position;
 use crate::types::SlotId;
 
 /// How long a relaxed record waits for others to share its sync. That allows at most 40 syncs a
-/// second, and leaves three quarters of R143's limit to the disk.
+/// second. It is a quarter of the time limit for a sync (R143), which leaves the rest to the disk.
 const DELAY: Duration = Duration::from_millis(25);
 
 /// The state that decides when this server's next sync begins.

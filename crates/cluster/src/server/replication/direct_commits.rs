@@ -13,7 +13,7 @@ use crate::types::{Lsn, SlotId};
 use crate::write::Write;
 
 impl Server {
-    /// Prefetches the state of the slots that are about to be written into the CPU cache. The cache
+    /// Prefetches into the CPU cache the state of the slots that are about to be written. The cache
     /// misses overlap here, whereas the writes would hit them one by one.
     pub fn prefetch(&self, slots: impl Iterator<Item = SlotId> + Clone) {
         let local_slots = slots.filter_map(|slot| self.local_slot(slot));

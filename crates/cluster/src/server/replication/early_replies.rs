@@ -13,11 +13,11 @@
 //! that a power loss may undo. The point is valid for the primary's term. The module `written`
 //! explains how the primary learns what the other members have written.
 //!
-//! A short write can be relaxed, and so can a commit without votes whose requests all have the same
-//! durability mark. Pages and stored replies name no database, so they are relaxed if the rest of
-//! their atomic batch is. Votes, decisions, staged pages, fences, flushes, sweeps and evictions are
-//! never relaxed (R138). Events are still sent only after the commit (R70). After a failed sync, a
-//! slot's only member refuses reads of keys with pending records.
+//! Two kinds of writes can be relaxed: a short write, and a commit without votes whose requests all
+//! ask for the same durability. Pages and stored replies name no database, so they are relaxed if
+//! the rest of their atomic batch is. Votes, decisions, staged pages, fences, flushes, sweeps and
+//! evictions are never relaxed (R138). Events are still sent only after the commit (R70). After a
+//! failed sync, a slot's only member refuses reads of keys with pending records.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -71,9 +71,9 @@ impl EarlyReplies {
     }
 }
 
-/// Returns whether a write to a relaxed database may change the record with the key `name`, and
-/// still be answered early: only keys of that database qualify (R138). The keys of pages and stored
-/// replies name no database, so the other records of their atomic batch decide.
+/// Returns whether a write to the relaxed `database` may change the record `name` and still be
+/// answered early. Only keys of that database qualify (R138). Pages and stored replies name no
+/// database, so the other records of their atomic batch decide.
 fn belongs_to(database: u8, name: &[u8]) -> bool {
     match record_names::key_in(name) {
         Some((of, _)) => of == database || mutant!("a relaxed change of another database"),
@@ -111,8 +111,8 @@ impl LocalSlot {
         let Some(early) = self.primary().map(|primary| &primary.early_replies) else {
             return false;
         };
-        // A primary's lsns have no gaps within an epoch. Records of an older epoch only make the
-        // count too high.
+        // Count the unanswered records by subtracting lsns, which have no gaps within an epoch.
+        // Records of an older epoch only make the count too high, which is safe.
         let last = self.pending.last().unwrap_or_default();
         let unanswered_count = last.0.saturating_sub(self.reply_point().0);
         unanswered_count > early.relaxed.len() as u64 || !early.commit_waiters.is_empty()

@@ -16,7 +16,7 @@
 //! short age, which still outlasts every retry.
 //!
 //! Tombstones are kept for servers that come back. If the copy of such a server is older than the
-//! floor, the server gets a full new copy (see `catch_up`). A longer age avoids some of these
+//! floor, the server gets a full new copy (see `catch_up`). A longer age avoids some of these full
 //! copies. For the same reason the tombstone floor does not rise while a copy of the slot is
 //! missing, for [`WAITS_MAX`] ages at most.
 //!
@@ -28,8 +28,8 @@
 //! record that changes nothing, so that the floor can pass the slot's last write (R79).
 //!
 //! A compaction also triggers the shorter age and the filler, but only in slots that have all their
-//! copies and no marked copy. A compaction never shortens the wait for a missing copy or a recorder
-//! (R188).
+//! copies, and no copy that the map marks as absent or divergent. A compaction never shortens the
+//! wait for a missing copy or a recorder (R188).
 //!
 //! A floor applies at once on the primary, and on the secondaries with the next commit point. A
 //! crash may undo the rise, and bring back what was forgotten because of it. Then the floor rises
@@ -106,7 +106,8 @@ impl Server {
             let next_floor = if has_copy_marks { local.highest_floor(cx.storage) } else { commit };
             let Some(primary) = local.primary_mut() else { continue };
             let is_missing = 1 + primary.secondaries.keys().count() < copy_count;
-            // A filler is a write, after which a copy that is ahead cannot take over (R101).
+            // Do not hurry a slot with a missing or marked copy. A filler is a write, and after a
+            // new write a copy that is ahead can no longer take over (R101).
             let may_hurry =
                 is_hurried && !is_missing && self.map.slot(slot).marks.copies.is_empty();
             if !is_due && !may_hurry {

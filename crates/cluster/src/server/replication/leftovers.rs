@@ -29,8 +29,8 @@ impl Server {
     ) -> BTreeSet<Lsn> {
         let mut replacements = BTreeSet::new();
         for ((lsn, key), request) in report {
-            // The report kept only the lsn, the key and the request id. The record's value is not
-            // needed.
+            // The report has kept only the lsn, the key and the request id. That is enough, because
+            // the record's value is not needed.
             let record = Record { lsn, key, value: None, expires_at_ms: None, request };
             self.overwrite_leftover(slot, &record, &mut replacements, cx);
         }

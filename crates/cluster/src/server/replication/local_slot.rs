@@ -49,9 +49,9 @@ pub(crate) struct LocalSlot {
     /// When this server learned of the term, or was listed in it. Silence of the primary is counted
     /// from this time at the earliest (R15).
     pub(super) listed_at: Time,
-    /// The primary that sends the copy. Another primary cannot continue the transfer, because that
-    /// primary may have dropped tombstones that were never sent (R5). Nor can a new incarnation of
-    /// the same primary, whose disk may be older.
+    /// The primary that has last sent this server a copy. Another primary cannot continue the
+    /// transfer, because that primary may have dropped tombstones that were never sent (R5). Nor
+    /// can a new incarnation of the same primary, whose disk may be older.
     pub(super) copy_source: Option<(ServerId, Incarnation)>,
     /// Whether the slot exists in the storage.
     pub(super) is_stored: bool,
@@ -60,9 +60,10 @@ pub(crate) struct LocalSlot {
     pub(super) is_unfinished: bool,
     /// Requests below this lsn are forgotten (R24).
     pub(super) request_floor: Lsn,
-    /// Maintained by `membership/`.
+    /// Whether unreadable records keep this server from filling its role. Maintained by
+    /// `membership/`.
     pub(crate) damage: Damage,
-    /// Maintained by `lineage/`.
+    /// How far this copy can be trusted after a restart. Maintained by `lineage/`.
     pub(crate) standing: CopyStanding,
     /// The newest lsn that another member or an earlier commit point has shown to be committed,
     /// since this server became a member (R100).
@@ -128,7 +129,7 @@ pub(crate) struct Primary {
     /// Operations that wait until a record is committed, or the reply point has reached it.
     pub(super) waiters: Waiters,
     pub(super) early_replies: EarlyReplies,
-    /// Maintained by `membership/`.
+    /// The change of members that is in progress. Maintained by `membership/`.
     pub(crate) moves: Moves,
     /// Records that members reported although they were deleted so long ago that even the
     /// tombstones are gone. The primary overwrites them when it begins to serve.

@@ -129,11 +129,11 @@ impl LocalSlot {
     /// If this server lacks a record up to the commit point, that record has been replaced, perhaps
     /// by a tombstone that is gone. Appending the record would bring a deleted key back (R5).
     ///
-    /// Above the commit point, records are published only in a learner's copy, or in an unfinished
-    /// copy whose server became a member in a recovery. So the published records are searched only
-    /// in these copies. The exception is a record that only carries a request id, which is looked
-    /// up in any copy: a merge may have kept the request as published, and a crash may then have
-    /// set the commit point back below it.
+    /// Searching the published records above the commit point is needed only in two kinds of
+    /// copies: a learner's, and an unfinished copy whose server became a member in a recovery. No
+    /// other copy publishes records there. But a record that only carries a request id is looked up
+    /// in any copy: a merge may have kept the request as published, and a crash may then have set
+    /// the commit point back below it.
     fn has(&self, record: &Record, storage: &dyn Storage) -> bool {
         let is_here = record.lsn <= self.commit
             || self.pending.contains(record.lsn, &record.key)
@@ -155,7 +155,8 @@ impl LocalSlot {
             self.note_votes(storage);
         }
         if commit > self.commit {
-            // A secondary is sent a commit point only after all records up to that point.
+            // The copy is finished now, because a secondary is sent a commit point only after all
+            // records up to that point.
             self.is_unfinished = false;
             self.commit = commit;
             self.copied_upto = self.copied_upto.max(commit);
@@ -227,8 +228,8 @@ impl LocalSlot {
     /// Returns the lsn of the newest record up to the commit point that is still stored, or that
     /// the tombstone floor proves to have existed.
     pub(crate) fn last_record(&self, storage: &dyn Storage) -> Lsn {
-        // The last record may be a tombstone that is gone. The floor lies at most one above that
-        // record (see `floors`).
+        // The last record may be a tombstone that has been dropped. The tombstone floor lies at
+        // most one above that record, so it shows the record's lsn (see `floors`).
         let floor = storage.tombstone_floor(self.slot);
         let is_trace = floor.counter() > 1 && floor.0 - 1 <= self.commit.0;
         self.last_stored(storage).max(if is_trace { Lsn(floor.0 - 1) } else { Lsn(0) })

@@ -64,7 +64,8 @@ pub(crate) struct Pending {
     /// How many of the records are clearings. If there are none, lookups skip the search for a
     /// clearing.
     clearing_count: usize,
-    /// How many of the records cast or resolve the slot's first vote.
+    /// How many of the records cast or resolve the slot's first vote. If there are none, publishing
+    /// cannot change whether the slot has votes.
     first_vote_count: usize,
 }
 
@@ -386,7 +387,7 @@ mod tests {
         for count in [FEW_COUNT_MAX, FEW_COUNT_MAX + 1, 3 * FEW_COUNT_MAX] {
             let mut pending = empty();
             let lsns: Vec<u64> = (1..=count as u64).collect();
-            // Odd ones first: the others come between them.
+            // Insert the odd lsns first, so that the even ones must be inserted between them.
             let (odd, even): (Vec<u64>, Vec<u64>) = lsns.iter().partition(|lsn| *lsn % 2 == 1);
             for lsn in odd.into_iter().chain(even) {
                 let key = keys[usize::try_from(lsn % 3).unwrap()];

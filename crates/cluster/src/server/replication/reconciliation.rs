@@ -67,7 +67,7 @@ impl Server {
     pub(super) fn adopt(&mut self, slot: SlotId, records: &[Record], cx: &mut Context<'_>) -> bool {
         let Some(local) = self.local_slot_mut(slot) else { return true };
         let commit = local.commit;
-        // The records are in the order of their lsns.
+        // The records are sorted by lsn, so those to adopt form a prefix.
         let count =
             records.partition_point(|record| reconciliation::is_adopted(record.lsn, commit));
         let is_kept =

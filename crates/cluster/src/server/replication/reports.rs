@@ -56,9 +56,9 @@ impl Server {
         let ReportRequest { commit, above, is_learner } = request;
         if !is_learner && above == Lsn(0) {
             // Send the lsn of the newest committed record, so that a primary which lacks that
-            // record finds out before it adopts anything (R100). Send the lsn also if the primary's
-            // commit point is the start of an epoch: such a point does not identify the last
-            // record, which damage may have destroyed.
+            // record finds out before it adopts anything (R100). Send it even if the primary's
+            // commit point is higher, but is only the start of an epoch. Such a point does not
+            // identify the last record, which damage may have destroyed.
             let committed = self.known_committed_upto(at.slot, commit, cx.storage);
             if committed > commit || commit.counter() == 0 && committed > Lsn(0) {
                 self.answer_primary(to, at, RepairMessage::Committed(committed).into(), cx);
@@ -94,7 +94,7 @@ impl Server {
             // A member must not report less than it holds. It sends no report, and asks to resign
             // (R4).
             None => {
-                // The primary asks again, and by then the record may be repaired (R80).
+                // Refuse, so that the primary asks again. By then the record may be repaired (R80).
                 self.answer_primary(to, at, SlotMessage::Refused { known: at.epoch }, cx);
                 return self.note_damage(at.slot);
             }

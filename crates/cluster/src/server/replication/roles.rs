@@ -45,8 +45,8 @@ impl Server {
         }
         let is_learner = listed.learner == Some((self.me(), self.incarnation()));
         let is_holder = is_learner || listed.backups.contains(&self.me());
-        // A copy that is in doubt serves no reads, so clients get the primary's side of a dispute
-        // from every server (R102).
+        // A copy that may differ from the primary's serves no reads, so that clients get the
+        // primary's values from every server (R102).
         let is_marked = listed.marks.is_in_doubt(self.me());
         let Some(local) = self.local_slot_mut(slot) else { return };
         // A replica that keeps its primary continues to count that primary's silence.

@@ -50,11 +50,11 @@ impl Server {
         }
         // Refuse in three more cases.
         //
-        // An outdated replica, which lacks committed records, refuses because it would be sent
-        // those records, but not the deletes below the tombstone floor (R100).
+        // A replica that lacks committed records refuses. It would be sent those records, but not
+        // the deletes whose tombstones have been dropped (R100).
         //
-        // A learner may be told to drop its copy. So if that copy has lost against another history,
-        // the learner refuses until its files are set aside (R103).
+        // A learner whose copy has writes that the slot has given up refuses until its files are
+        // saved in a separate folder, because it may be told to drop that copy (R103).
         //
         // A learner also refuses until it has read the settings again, because its clients may
         // belong to a closed application (R178).
@@ -138,7 +138,8 @@ impl Server {
     ) -> bool {
         let local = self.local_slots.get_mut(usize::from(slot.index()));
         let Some(local) = local else { return true };
-        // A learner is sent commit points only when its copy is complete.
+        // A learner is sent commit points only when its copy is complete. From then on it stores
+        // proof of that, for use after a restart.
         let needs_proof = local.is_learner() && (commit.is_some() || local.standing.is_confirmed());
         for record in records {
             if *record.key == FIRST_VOTE {
@@ -222,11 +223,11 @@ impl Server {
             local.request_floor = request_floor;
             cx.storage.raise_request_floors(&[(slot, request_floor)]);
         }
-        // A learner gets this message when its copy is complete. The records that overwrite its
-        // leftovers (records that were never committed) lie at or below the commit point, so the
-        // commit point must survive a restart before the learner becomes a member. The
-        // acknowledgement waits for the sync that stores the commit point (R20). Unlike a record, a
-        // commit point survives the end of the process only after a sync.
+        // A learner gets this message when its copy is complete. Its commit point must survive a
+        // restart before it becomes a member, because the records that overwrite its leftovers
+        // (records that were never committed) lie at or below that point. Unlike a record, a commit
+        // point survives the end of the process only after a sync. So force a sync, for which the
+        // acknowledgement waits (R20).
         if local.is_learner() {
             cx.storage.keep_commit_point(slot);
             self.keep_proof_of_log(slot, cx.storage);
@@ -250,8 +251,8 @@ impl Server {
             let Some(local) = self.local_slot_mut(*slot) else { continue };
             let is_replica =
                 local.as_secondary().is_some_and(|role| role.primary == from && !role.is_learner);
-            // An unconfirmed replica may be outdated, in which case it has refused the records up
-            // to this commit point (R100).
+            // Ignore the point if this replica has restarted and is not confirmed yet. It may be
+            // outdated, and then has refused the records up to this commit point (R100).
             let is_confirmed = local.standing.is_confirmed();
             if is_replica && is_confirmed && local.epoch == *epoch {
                 local.publish_upto(*commit, cx.storage);
