@@ -48,7 +48,7 @@ impl Link {
     }
 }
 
-/// Why a peer is accused, and how long that cause has lasted.
+/// Why this server asks the ECS to remove a peer, and how long that cause has lasted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Cause {
@@ -528,7 +528,8 @@ pub enum WriteOutcome {
     Replaced = 1,
     /// A value was deleted.
     Deleted = 2,
-    /// The outcome is unknown. The entry replaces an entry that was never committed.
+    /// The outcome is unknown. An entry with this outcome overwrites an entry that was never
+    /// committed.
     Void = 3,
 }
 

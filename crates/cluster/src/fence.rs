@@ -14,8 +14,9 @@
 //! | any other request, step or question | refuses it, and the sender's router tries again |
 //!
 //! A server that has never read any application has no such connections, and is never behind the
-//! fence. The exception is a closed site (R213). There every client's connection counts, and a
-//! server that states no revision has not yet read that the site is closed.
+//! fence. The exception is a site that is closed to all clients (R213). There any client's
+//! connection must be shut out, so a server that states no revision is refused too: it has not yet
+//! read that the site is closed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -136,8 +137,9 @@ impl Fence {
         let may_have_clients = read.needs_fence() || revision < read.revision;
         self.stamp.confirmed = may_have_clients.then_some(revision);
 
-        // The revision that stored the fence is higher than the fence itself, so capping the result
-        // at the fence leaves that revision unconfirmed.
+        // Do not confirm the fence while older requests are still running. Capping the result at
+        // the fence achieves that, because the revision that stored the fence is higher than the
+        // fence itself.
         let mut earlier = self.passes.range(..read.fence);
         let has_open_request = earlier.any(|(_, pass)| Arc::strong_count(pass) > 1)
             || (self.is_site_closed && Arc::strong_count(&self.unstated_passes) > 1);
@@ -200,7 +202,8 @@ impl Step {
         match self {
             Self::Resolve(..) | Self::Decide(_) | Self::Forget(_) | Self::EndWait(_) => Some(self),
             Self::Look(ref read) if read.keys.iter().all(|name| is_settings(name)) => Some(self),
-            // The sender may be repeating a commit whose answer was lost.
+            // The sender may be repeating a commit whose answer was lost, so only look up whether
+            // the commit was executed.
             Self::Commit(commit) | Self::RelaxedCommit(.., commit) => Some(Self::Recall(commit)),
             Self::Drain(step) | Self::Timed(_, _, step) => step.behind_fence(),
             _ => None,

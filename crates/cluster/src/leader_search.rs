@@ -12,8 +12,8 @@
 //! ```
 //!
 //! If a node without `--join` loses its folder, it founds a second cluster, which an empty server
-//! may join. When the other nodes return, that server is *contradicted*: its ECS is a single node,
-//! and most of the addresses that it was given belong to another cluster. The server then stops
+//! may join. When the other nodes return, that server is *contradicted*: it follows a single node,
+//! while most of the addresses that it was given belong to another cluster. The server then stops
 //! (R84).
 //!
 //! A server without a map joins the cluster to which most of its addresses belong (R84).
@@ -46,8 +46,8 @@ const WAITING_MAX: Duration = Duration::from_secs(20);
 /// restarted cannot announce on its old link.
 const WAITING_LEADERLESS_MAX: Duration = Duration::from_millis(1500);
 
-/// No more addresses are accepted from non-leading nodes once there are this many: several times
-/// the size of the largest ECS.
+/// The limit on the addresses that are accepted from non-leading nodes. It is several times the
+/// size of the largest ECS.
 const HINT_COUNT_MAX: usize = 32;
 
 /// A connection to a node of the ECS.
@@ -283,8 +283,8 @@ impl LeaderSearch {
     }
 
     /// Returns whether the server may follow this leader. A server never returns to an older leader
-    /// (R35). The exception is a single node, which has no rival, and whose term goes back when its
-    /// folder is restored from a copy.
+    /// (R35). The exception is an ECS of a single node: no other node can be the leader, and its
+    /// term goes back when its folder is restored from a copy.
     fn may_turn_to(&self, link: Link, leadership: Leadership, is_single: bool) -> bool {
         if mutant!("a server turns back to an older leader") {
             return self.followed != Some(link.id) && leadership != self.newest
@@ -443,7 +443,7 @@ mod tests {
         Action::Dial { link: LinkId(link), address: address.into() }
     }
 
-    /// Asserts that a story ends well, and badly with the defect.
+    /// Asserts that `ends_well` returns `true`, and returns `false` once the defect is planted.
     fn assert_needs(defect: &'static str, ends_well: impl Fn() -> bool) {
         assert!(ends_well());
         let _planted = Planted::new(defect);

@@ -48,9 +48,11 @@ impl Coordinator {
         }
     }
 
-    /// Brings the names and the zones of the map up to date, as far as that moves no data.
+    /// Copies the names and zones that servers have stated into the map. The ring gets the new
+    /// zones only if that moves no data.
     pub(super) fn follow_zones(&mut self, now: Time, actions: &mut Vec<Action>) {
-        // A new cluster's first decision is a registration, which also sets its format level.
+        // Make no decision before the first server has registered. A new cluster's first decision
+        // must be that registration, which also sets its format level.
         if self.map.known_servers().is_empty() || self.zones_compared_at == Some(self.map.version())
         {
             return;

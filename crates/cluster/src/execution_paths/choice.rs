@@ -49,7 +49,8 @@ pub fn choose(profile: Profile, settings: Settings, budget: &Budget) -> Choice {
             may_share: false,
         };
     }
-    // The reason why the last call left its path predicts whether this call will.
+    // Predict whether this call would have to leave the short-write path, from the reason why the
+    // last call left it.
     let would_leave_primary = match profile.expected_exit {
         None | Some(Exit::Expiry | Exit::Held | Exit::UndeclaredKey) => false,
         Some(Exit::OtherSlot | Exit::Subscribers) => !settings.is_standalone,

@@ -1,9 +1,9 @@
 //! The read path: a request runs on this server's copies, without any lock (R87).
 //!
-//! Each slot's permit must remain valid from the first record to the end of the run. A change of
-//! several records withdraws the permit (R53), so a collection is read at a single point in time.
-//! If the run reads several keys, it checks afterwards that none has a new version or has become
-//! pending (R45).
+//! Each slot's read permit must remain valid from the first record to the end of the run. A change
+//! of several records withdraws the permit (R53), so a collection is read at a single point in
+//! time. If the run reads several keys, it checks afterwards that none has a new version or has
+//! become pending (R45).
 
 use hashring::Ring;
 use record_names::{is_page, slot_token_of};
@@ -23,7 +23,7 @@ const SHORT_KEY_LEN: usize = 64;
 /// Why a read has no reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unanswered {
-    /// This server may not answer now, or needs a claim of memory first.
+    /// This server may not answer now, or must first reserve memory for the request.
     NotNow,
     /// The request needs a batch.
     Left(Exit),
@@ -151,7 +151,8 @@ impl ReadRun<'_> {
         if !self.seen.iter().all(|seen| placements.admits(&seen.key)) {
             return false;
         }
-        // The thread may have been paused for longer than a lease, so the time is taken last (R13).
+        // Check the permits last, with a fresh time, because the thread may have been paused for
+        // longer than a lease (R13).
         let now = copies.now();
         self.permits
             .iter()
@@ -198,7 +199,8 @@ impl ReadRun<'_> {
             Extent::Outline => copies.outline(slot, key, allowance.memory_len)?,
         };
         let entry = match current {
-            // Only the primary knows whether a renewal of the field is under way (R76).
+            // Leave a hash with an expired field to the primary. Only the primary knows whether a
+            // renewal of the field is under way (R76).
             Some(current) if expiry::has_expired_field(current.value, now_ms) => {
                 return Err(Unanswered::NotNow);
             }
@@ -236,7 +238,8 @@ impl ReadRun<'_> {
         look: &mut dyn FnMut(Option<Current<'_>>),
     ) -> Result<(), Unanswered> {
         let Reader { copies, allowance, .. } = &mut self.reader;
-        // A sweep may have deleted the page since its head was read.
+        // A missing page fails the read: a sweep may have deleted the page since the collection's
+        // head was read.
         let page = copies.value(slot, name, allowance.memory_len)?.ok_or(Unanswered::NotNow)?;
         self.spent.add_page(page.value.len());
         look(Some(page));

@@ -28,8 +28,8 @@ use crate::write::Write;
 /// most 4 MiB for all keys of an update.
 const COUNTED_LEN_MIN: usize = 4096;
 
-/// An update with several changes usually changes the paths of one collection. This many changes
-/// fit into the largest of glibc's fast blocks.
+/// How many changes are stored without reallocation. An update with several changes usually changes
+/// the pages of one collection. This many changes fit into the largest of glibc's fast blocks.
 const USUAL_CHANGE_COUNT: usize = 9;
 
 /// A list with an item for each change, which needs no allocation for a typical update.
@@ -77,8 +77,8 @@ struct ShortWriteRun<'a> {
     ran: RunResult,
     announcements: BTreeMap<SlotId, Announcement>,
     refusal: Option<Refusal>,
-    /// Whether the run's writes count as ordinary writes or as upkeep. A run is upkeep if it peeks,
-    /// or asks whether it may expire or evict.
+    /// Whether the run's writes count as a client's writes or as *upkeep*: sweeps, expiry and
+    /// eviction. A run is upkeep if it calls `peek`, `may_expire` or `may_evict`.
     write_intent: Intent,
     /// The keys whose values count against [`READ_LEN_MAX`]. `counted_len` is the total size of
     /// those values.
@@ -191,8 +191,9 @@ impl<'a> ShortWriteRun<'a> {
         Ok(pending)
     }
 
-    /// Makes the reply wait for the pending pages of a collection, if `name` is its anchor. A sweep
-    /// lists only committed pages (R54), and an aborted attempt may just have staged more (R63).
+    /// Makes the reply wait for the pending pages of a collection, if `name` is the collection's
+    /// anchor record. The sweep that deletes unused pages lists only committed ones (R54), and an
+    /// aborted attempt may just have staged more (R63).
     fn await_pending_pages(&mut self, slot: SlotId, name: &[u8]) {
         let Some(id) = PagesId::in_name(name) else { return };
         let Some(local) = self.server.local_slot(slot) else { return };
@@ -305,8 +306,8 @@ impl<'a> ShortWriteRun<'a> {
         }
         self.check_placement(key)?;
         let mut len = 0;
-        // The holder of the lock may have run before a field expired, and may be about to renew
-        // that field (R76).
+        // Wait for the lock if a locked hash has an expired field. The lock's holder may have run
+        // before the field expired, and may be about to renew it (R76).
         let locked_at_ms =
             self.server.is_locked(slot, key, Intent::Write).then(|| self.storage.now_ms());
         let mut must_await_lock = false;
@@ -368,7 +369,8 @@ impl Records for ShortWriteRun<'_> {
             return Ok(Some(Entry { lsn: newest.lsn, is_live }));
         }
         if self.server.has_failed_disk() {
-            // Only a read shows whether the failure has lost this record.
+            // After a disk failure, read the record, because only a read shows whether the failure
+            // has lost it.
             self.read(slot, key, &mut |_| ())?;
         }
         let newest = self.storage.newest(slot, key);

@@ -2,8 +2,8 @@
 //! primaries keep them (R90).
 //!
 //! This is soft state. A server repeats its reports each second, and a primary forgets the reports
-//! that are not repeated. So nothing is replicated, and a failover costs the clients only their
-//! turn.
+//! that are not repeated. So nothing is replicated, and after a failover the clients lose only
+//! their place in the queue.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -19,8 +19,8 @@ const RENEW_EVERY: Duration = Duration::from_secs(1);
 const LIFETIME: Duration = Duration::from_secs(3);
 
 /// How long a wait stays reported after its last client has left. A worker usually waits again
-/// sooner, and then its job costs no report. This is also the longest time for which a write is
-/// held back needlessly.
+/// within this time, and then needs no new report. This is also the longest time for which a write
+/// is held back needlessly.
 const LINGER: Duration = Duration::from_millis(5);
 
 /// The maximum number of distinct waits that a server reports, because it repeats them all at once.

@@ -18,7 +18,8 @@ use crate::txn::steps::Edit;
 /// The suffix that follows the reserved prefix in the key of an announcement.
 const KIND: &[u8] = b"e";
 
-/// Written in place of `has_gap` if a list of gaps follows. Only frames have such a list.
+/// Written in place of `has_gap` if a list of *gaps* follows, which say which events are missing.
+/// Only the frames that servers send each other have such a list.
 const GAPS_FOLLOW: u8 = 2;
 
 impl Wire for Classes {

@@ -15,7 +15,7 @@ pub struct Eviction {
     pub victims: Vec<(Vec<u8>, Lsn)>,
     /// The time, in milliseconds since 1970.
     pub now_ms: u64,
-    /// From this time on the settings may have changed, so nothing is evicted.
+    /// Nothing is evicted from this time on, because the settings may have changed by then.
     pub until_ms: u64,
     /// The classes of events that are announced.
     pub classes: Classes,

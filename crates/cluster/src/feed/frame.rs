@@ -13,8 +13,8 @@ pub type Source = (ServerId, Incarnation);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Collected {
     pub(crate) source: Source,
-    /// The version of the map whose roles the server has taken on. Its terms that ended by this
-    /// version produce no more events.
+    /// The version of the map whose roles the server has taken on. The server sends no more events
+    /// for the slots that it had stopped leading by this version.
     pub(crate) map_version: Version,
     /// The primaries in the maps that the server has had since its last frame, each with the last
     /// version in which it was a primary.

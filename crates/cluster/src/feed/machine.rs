@@ -3,7 +3,7 @@
 //!
 //! In each round the host takes what the server has [collected](crate::Server::take_events), and
 //! sends the [frame](Feed::frame_of) to all servers. Nothing is retransmitted: a lost frame is a
-//! gap.
+//! *gap*, and the subscribers who may have missed events are disconnected.
 
 use std::time::Duration;
 

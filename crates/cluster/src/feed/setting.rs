@@ -11,9 +11,9 @@ use crate::map::Map;
 use crate::txn::codec::wire;
 use crate::types::{ServerId, Version};
 
-/// Pairs each class of events with the letter that marks it in a setting as wanted by an
-/// application (R122). Redis uses none of those letters, so the setting's formats have room for
-/// them.
+/// Pairs each class of events with a second letter, which in a setting means that an application
+/// wants that class (R122). Redis uses none of these second letters, so they fit into the setting's
+/// formats.
 const APPLICATION_LETTERS: [[u8; 2]; 11] =
     [*b"gG", *b"$O", *b"lL", *b"sS", *b"hH", *b"zZ", *b"xX", *b"eV", *b"tU", *b"dD", *b"nN"];
 

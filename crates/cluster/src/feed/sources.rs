@@ -1,7 +1,9 @@
-//! Finds the gaps in the feeds of all servers (R70).
+//! Finds the *gaps* in the feeds of all servers: the places where keyspace events may have been
+//! lost (R70).
 //!
-//! A server *owes* frames from the time that any frame names it as a primary, until one of its own
-//! frames shows a later map. All its events as primary came before that frame.
+//! A server *owes* frames from the time that any frame names it as a primary. It stops owing them
+//! when one of its own frames shows a later map, because all its events as primary came before that
+//! frame.
 //!
 //! | gap | found by |
 //! |---|---|
@@ -24,8 +26,8 @@ const REPLACED_SILENCE_MAX: Duration = Duration::from_secs(2);
 /// slow.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
-/// The most silence that one interval between two rounds adds. In a longer interval this server was
-/// not listening.
+/// The most silence that is counted for one interval between two rounds. A longer interval means
+/// that this server was paused, and was not listening.
 const COUNTED_PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// How long a server that owes no frames may be silent before it is forgotten.
@@ -94,8 +96,8 @@ impl Sources {
             return Verdict::Late;
         }
         let has_lost = frame.count_before > sender.news_count && !mutant!("a lost frame unnoticed");
-        // The sender's events were already given up as lost. Delivered now, they would come after
-        // its successor's events.
+        // Events that come after this server has given up waiting for them are a gap. If they were
+        // delivered now, they would come after the events of the sender's successor.
         let is_overtaken =
             collected.map_version < sender.settled_version && !collected.events.is_empty();
         sender.news_count = frame.count_after;

@@ -201,7 +201,7 @@ impl Gossip {
 
     pub(super) fn begin(&mut self, now: Time) {
         self.has_begun = true;
-        // Random, so that servers that start together do not probe together.
+        // Begin at random times, so that servers that start together do not probe together.
         let part = |of: Duration, random: &mut Random| {
             of * u32::try_from(random.below(1000)).unwrap_or(0) / 1000
         };
@@ -234,7 +234,7 @@ impl Gossip {
         if swim::is_on_time(late, self.settings.late_max) {
             return;
         }
-        // Add time to read those messages.
+        // Postpone a little further, which gives time to read the waiting messages.
         let late = late + self.settings.probe_timeout;
         self.probing.postpone(late);
         self.map_exchange.postpone(late);

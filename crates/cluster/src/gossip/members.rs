@@ -87,7 +87,8 @@ impl Members {
         self.all.get(&server)
     }
 
-    /// Returns a member for modification. Its state must not be changed this way.
+    /// Returns a member for modification. Its `seen` must be changed only through `see`, which
+    /// keeps the counts.
     pub(super) fn get_mut(&mut self, server: ServerId) -> Option<&mut Member> {
         self.all.get_mut(&server)
     }
@@ -197,8 +198,8 @@ impl Members {
         except: Option<ServerId>,
         random: &mut Random,
     ) -> Vec<ServerId> {
-        /// Random draws for each requested member. With half of all members dead, this is enough to
-        /// find three out of four.
+        /// How many random draws are made for each requested member. With half of all members dead,
+        /// this is enough to find three out of four.
         const DRAW_COUNT: usize = 8;
         let mut drawn = Vec::with_capacity(count);
         for _ in 0..count * DRAW_COUNT {

@@ -122,8 +122,8 @@ impl Gossip {
         if before != Some(seen) || seen != Seen::Suspect {
             self.rumors.add(server);
         } else {
-            // One more accuser is not urgent news. Otherwise many suspicions would delay
-            // refutations.
+            // One more accuser is not urgent news, so the rumour keeps its place in the queue.
+            // Otherwise many suspicions would delay refutations.
             self.rumors.add_if_absent(server);
         }
         if before.is_some() && before != Some(seen) {
@@ -154,7 +154,8 @@ impl Gossip {
         let ends_at = since + swim::suspicion_len(self.suspicion_len(accusers.len() - 1));
         let is_urgent = before.is_none() && !accusers.contains(&self.me);
         let is_asked = before.is_some_and(|known| known.is_asked);
-        // After the last ping, a suspect keeps its full time to answer.
+        // Once the last ping is sent, a new accuser no longer shortens the suspicion, so that the
+        // suspect keeps its full time to answer.
         let ends_at = before.filter(|_| is_asked).map_or(ends_at, |known| known.ends_at);
         let suspicion = Suspicion { by: accusers, since, ends_at, is_asked };
         self.see(server, life, Seen::Suspect, Some(suspicion), actions);

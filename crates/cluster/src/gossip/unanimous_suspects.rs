@@ -6,8 +6,8 @@
 //! ```
 //!
 //! A server reports a suspect only if its own probes failed, so in a large cluster usually four
-//! servers report it. A server that hears no other server suspects both the accused and the
-//! accuser, so its report decides nothing.
+//! servers report it. A server that is cut off from all others suspects both the accused and the
+//! accuser, so its report does not favour either.
 
 use std::collections::BTreeSet;
 

@@ -21,8 +21,7 @@ pub struct View {
     pub life: Life,
     /// The server's state.
     pub seen: Seen,
-    /// The servers whose own probes of this server failed, up to the number that shortens a
-    /// suspicion.
+    /// The servers whose own probes of `server` failed, up to the number that shortens a suspicion.
     pub accusers: BTreeSet<ServerId>,
     /// The version of the server's map, if known.
     pub version: Version,

@@ -32,8 +32,8 @@ pub struct BackupLabel {
     #[serde(rename = "forms")]
     pub placements: Option<Placements>,
     /// Set if the backup's commit points are those of a snapshot taken at `began_at_ms` (R154).
-    /// Lists the number and the run of each attempt that had committed by then and may have open
-    /// votes.
+    /// Lists the transaction attempts that had committed by then and may have open votes, each by
+    /// its number and its server's run id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub committed_at_moment: Option<Vec<(u64, u64)>>,
 }

@@ -1,5 +1,6 @@
-//! The work on a recorder's requests that a server's state machine leaves to its host, because it
-//! takes slots' locks or reads the disk. Also the rules that the host follows in that work.
+//! The parts of a recorder's requests that a server's state machine leaves to its host, because
+//! they take slots' locks or read the disk. This file also has the rules that the host follows in
+//! that work.
 
 use std::time::Duration;
 
@@ -118,8 +119,8 @@ pub fn is_recorded(name: &[u8], left_out: u64) -> bool {
     !is_left_out(name, left_out)
 }
 
-/// Returns whether `name` belongs to a key or a marked page of a database in the bitmask
-/// `left_out`.
+/// Returns whether `name` belongs to a database in the bitmask `left_out`. That is known for keys,
+/// and for pages whose names carry their database.
 #[must_use]
 pub fn is_left_out(name: &[u8], left_out: u64) -> bool {
     let of_key = record_names::users_key_in(name).map(|(database, _)| database);

@@ -1,6 +1,7 @@
-//! The protocol between a recorder, which writes a continuous backup, and the servers. Also how one
-//! server takes a *snapshot* (a `RestorePoint`): the commit points of all slots at one
-//! instant (R128 to R133).
+//! The protocol between the servers and a *recorder*, which writes a continuous backup as a
+//! *chain*: a full copy (the *base*), followed by *increments*. This folder also implements how one
+//! server takes a *snapshot* (a `RestorePoint`): the commit points of all slots at one instant
+//! (R128 to R133).
 //!
 //! ```text
 //! recorder ──Take──▶ one server ──Pause──▶ all primaries     they stop committing

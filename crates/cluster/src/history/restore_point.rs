@@ -1,5 +1,5 @@
-//! Snapshots (`RestorePoint`), a recorder's positions, and the causes that end a chain of
-//! increments.
+//! The types that describe snapshots (`RestorePoint`), how far a recorder has saved each slot, and
+//! why a chain of increments may have to end.
 
 use std::fmt;
 use std::time::Duration;
@@ -14,8 +14,9 @@ use crate::types::{Epoch, Lsn, ServerId, SlotId, Version};
 /// the pause gets longer.
 pub const PAUSE_USUAL: Duration = Duration::from_millis(50);
 
-/// How long a snapshot waits for the commit of the writes that were acknowledged early (R146). The
-/// commit takes two syncs, and early replies stop by themselves when those take 0.2 s.
+/// How long a snapshot waits for the commit of the writes that were acknowledged early (R146). This
+/// is ample: the commit takes two syncs, and early replies stop by themselves once two syncs take
+/// 0.2 s.
 pub(crate) const HOLD_MAX: Duration = Duration::from_millis(500);
 
 /// The longest pause of commits for any snapshot. Clients' requests wait several times as long

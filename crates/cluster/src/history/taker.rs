@@ -20,7 +20,8 @@ use super::restore_point::{HOLD_MAX, PAUSE_MAX, Report, RestorePoint, SlotPoint,
 use crate::map::Map;
 use crate::types::{ServerId, SlotId, Time, Version};
 
-/// How long the answers to the releases may take. Only the snapshot waits for them.
+/// How long the answers to the releases may take. The limit is generous, because only the snapshot
+/// waits for them, and no client does.
 const RELEASE_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// How often a primary is asked whether it has committed the writes that it has acknowledged.

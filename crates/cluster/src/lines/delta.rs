@@ -62,7 +62,8 @@ pub(super) fn read_wanted(mut words: Words<'_>) -> Option<usize> {
 pub(super) fn read(words: &mut Words<'_>) -> Result<Delta, LineError> {
     let (text, before) = words.rest_as_spelled(PART, DELTA_LEN_MAX)?;
     let Guarded(delta) = serde_json::from_slice(text).map_err(|error| {
-        // The columns of JSON errors count from 1 too, and are 0 if the text is empty.
+        // The JSON parser counts columns from 1, like `LineError`, but reports 0 if the text is
+        // empty.
         before.ahead(error.column().saturating_sub(1)).error(Fault::NotJson, PART)
     })?;
     // An epoch with more than 24 bits does not fit into an lsn.

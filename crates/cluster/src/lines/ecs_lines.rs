@@ -29,7 +29,7 @@ const REPORTS: [(CopyReport, &[u8]); 7] = [
     (CopyReport::Dropped, b"dropped"),
 ];
 
-/// The wire name of each wait.
+/// The wire name of each reason for which a restarted server waits.
 const WAITS: [(Wait, &str); 4] = [
     (Wait::RejoinGrace, "rejoin_grace"),
     (Wait::WholeCopy, "whole_copy"),

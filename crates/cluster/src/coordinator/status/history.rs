@@ -1,8 +1,9 @@
-//! The health of a history (a continuous backup), according to its recorder's last report to the
-//! servers.
+//! Reports the health of a history (a continuous backup), from the last report that its recorder
+//! has sent to the servers. A history consists of *chains*: each is a full copy and the increments
+//! that follow it.
 //!
-//! A recorder that has died reports nothing, so its newest restore point grows older.
-//! `docs/alerts.yml` has the same two limits as this file.
+//! A recorder that has died reports nothing, which shows as a newest restore point that grows
+//! older. `docs/alerts.yml` has the same two limits as this file.
 
 use serde::{Deserialize, Serialize};
 

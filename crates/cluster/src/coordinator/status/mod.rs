@@ -90,7 +90,8 @@ pub struct Status {
     /// Whether the ECS has just started, and some servers have not had time to connect.
     #[serde(default)]
     pub is_starting: bool,
-    /// Servers that run without this ECS, because its folder belongs to another cluster or is old. The host fills this in.
+    /// How many servers run without this ECS, because the ECS's folder belongs to another cluster
+    /// or is old. The host fills this in.
     #[serde(default)]
     pub strangers: usize,
     /// Sentences that tell an operator what to know or do. Empty when all is well.
@@ -113,7 +114,7 @@ pub struct Status {
     /// The map's format level.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub level: Option<Level>,
-    /// A sentence about each server and node that keeps the level from rising.
+    /// A sentence about each server and node that keeps the format level from rising.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub level_obstacles: Vec<String>,
     /// The zones, by name.
@@ -155,8 +156,9 @@ impl Status {
         self.servers.iter().filter(|server| server.owned > 0).count()
     }
 
-    /// Returns whether nothing is served until the format level is raised (R155). Older programs
-    /// do serve at such a level, and report no waiting slots there.
+    /// Returns whether nothing is served until the format level is raised (R155). A low level alone
+    /// does not show that, because older programs do serve at such a level. So the status must
+    /// report waiting slots too.
     #[must_use]
     pub fn is_outdated(&self) -> bool {
         self.level < Some(Level::OLDEST) && self.slots.waiting > 0
@@ -183,7 +185,7 @@ pub struct ServerStatus {
     /// The server's zone.
     #[serde(default)]
     pub zone: String,
-    /// The server's standing in the cluster.
+    /// The server's state in the cluster.
     pub standing: Standing,
     /// Whether the server is connected and was heard from recently.
     pub is_seen: bool,
@@ -225,7 +227,8 @@ pub struct ServerStatus {
     /// The version of the server's program, if the server answers. The host fills this in.
     #[serde(default)]
     pub program: Option<String>,
-    /// The folders in which the server has set files aside. The host fills this in.
+    /// The folders in which the server has saved the files of copies that it has replaced. The host
+    /// fills this in.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub aside: Vec<AsideFolder>,
     /// The server's memory and connections, if the server answers. The host fills this in.
@@ -399,8 +402,8 @@ impl Coordinator {
             *list += 1;
             counts.without_backup += usize::from(member_count == 1 && self.map.replica_count() > 1);
             counts.short_of_copies += usize::from(member_count < self.map.replica_count());
-            // A slot with no member that is seen is not served at all, which calls for other
-            // remedies.
+            // Count a slot only if one of its members is seen. Any other slot is not served at all,
+            // which calls for other remedies.
             let is_refusing =
                 member_count < min_copies && slot.members().any(|member| self.is_seen(now, member));
             counts.refusing_writes += usize::from(is_refusing);

@@ -1,9 +1,10 @@
-//! Counts the slots that do not have the members that the ring asks for.
+//! Lists the slots whose members differ from those that the ring assigns to them.
 
 use crate::coordinator::Coordinator;
 use crate::types::SlotId;
 
-/// The slots that do not have the members that the ring asks for, by their next step. A slot is in one list only.
+/// The slots whose members differ from those that the ring assigns, grouped by their next step. A
+/// slot is in one list only.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Moves {
     /// No member is provably complete. An operator must choose.

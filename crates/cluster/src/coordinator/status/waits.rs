@@ -1,8 +1,9 @@
 //! The status of slots in which servers wait for other copies before they serve (R114).
 //!
-//! A restarted member may refuse to serve a slot although the map lists it (R100, R101). Only that
-//! server knows this, so it reports its waits with its requests. A report expires when the server's
-//! connection, its incarnation or the slot's term ends.
+//! A restarted member may refuse to serve a slot although the map lists it, because its disk may
+//! have been restored from an old image (R100, R101). Only that server knows this, so it reports
+//! its waits with its requests. A report expires when the server's connection, its incarnation or
+//! the slot's term ends.
 //!
 //! A server whose copy lacks writes waits until the absent servers return or are told to leave. So
 //! telling the last absent server to `leave` loses data, and needs the operator's consent.
@@ -197,8 +198,9 @@ impl Coordinator {
         let may_report_soon = |member: ServerId, id: SlotId| {
             let Some(peer) = self.peers.get(member) else { return false };
             let is_recent = |at| now.since(at) < self.settings.grace + REPORT_MAX;
-            // A report from an earlier term will soon be replaced by a report for this term, or
-            // withdrawn.
+            // A report is likely soon if the server has just restarted or changed its waits. It is
+            // also likely if the server has reported a wait in an earlier term, which it must now
+            // renew or withdraw.
             self.wait_of(now, member, id).is_none()
                 && (peer.waits.contains_key(&id) || peer.waits_changed_at.is_some_and(is_recent))
         };

@@ -4,9 +4,9 @@
 //! zone reports nothing at risk, because its operator knows what losing that zone means.
 //!
 //! The *layout* is the zones of the servers that are on the ring or away. The layout *tolerates*
-//! the loss of a zone if, with copies spread over the layout (R59), each slot has enough members
-//! for a write in other zones. Without `--min-copies`, one remaining member is enough too: reads
-//! continue, and nothing is lost.
+//! the loss of a zone if each slot would still have enough members for a write, assuming that
+//! copies are spread over the layout (R59). Without `--min-copies`, one remaining member is enough
+//! too: reads continue, and nothing is lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -86,7 +86,7 @@ impl Coordinator {
             *sizes.entry(self.zone_of(*id)).or_default() += 1;
         }
         let copy_count = self.map.replica_count().min(sizes.values().sum());
-        // An even spread puts no more copies of a slot into one zone than necessary.
+        // Find the most copies of a slot that any zone must hold, if the copies are spread evenly.
         let fits =
             |share: &usize| sizes.values().map(|size| size.min(share)).sum::<usize>() >= copy_count;
         let share_max = (1..=copy_count).find(fits).unwrap_or(copy_count);

@@ -1,19 +1,21 @@
-//! A group as its leader sees it. The leader runs the members, decides which of them leave, and
-//! divides the outcome among their connections (R67).
+//! A *group* is a set of requests, its *members*, that share one commit. One connection *leads* it:
+//! the leader runs the members, decides which of them must leave the group, and divides the outcome
+//! among their connections (R67).
 //!
 //! | a member leaves because | and then |
 //! |---|---|
-//! | it is large | goes without a group |
+//! | it is large | runs without a group |
 //! | it is long, lists keys, or must let a blocked client go first | runs in a batch of its own |
 //! | the group has enough to do, or its connection's replies have used their quota | joins the next group |
 //! | a slot of its keys refuses for now | is tried again, within its own time limit |
-//! | a slot of its keys refuses permanently | goes without a group, and gets its own answer |
+//! | a slot of its keys refuses permanently | runs without a group, and gets its own answer |
 //! | its blocked client has gone | is not executed |
 //!
-//! A group in a single slot is a transaction too, without votes. So its replies and its users'
-//! permissions stay at their own server, and the limits of R47 do not apply to it. No member is
-//! answered before the commit, and no member leaves once the commit is sent. The commit has the
-//! leader's request id (R24), and an unknown outcome is unknown for all members.
+//! Even a group in a single slot runs as a transaction, though without votes. So its replies and
+//! its users' permissions stay at their own server, and the size limits of a forwarded update (R47)
+//! do not apply. No member is answered before the commit, and no member leaves once the commit is
+//! sent. The commit has the leader's request id (R24), and an unknown outcome is unknown for all
+//! members.
 //!
 //! `TIME` rises from one request to the next, but a single time decides expiry for all of them
 //! (R40). A key that an earlier request has written has a version above all others, so `WATCH`
@@ -123,7 +125,8 @@ impl<C> Group<C> {
         self.members().map(|state| &state.last_run.reply[..])
     }
 
-    /// Removes each connection's members from the first for which `must_leave` holds onwards.
+    /// Removes members from each connection: the first one for which `must_leave` holds, and all
+    /// after it.
     fn remove_members(&mut self, rest: Rest, mut must_leave: impl FnMut(&MemberState) -> bool) {
         for joined in &mut self.connections {
             if let Some(index) = joined.members.iter().position(&mut must_leave) {
@@ -132,7 +135,8 @@ impl<C> Group<C> {
         }
     }
 
-    /// Returns the keys that the group's transaction locks after the hot key.
+    /// Returns the keys that the group's transaction locks after the *hot key*, which is the key
+    /// that most members share.
     pub fn gather(&mut self) -> Gathered {
         if !mutant!("a member whose blocked client has gone") {
             self.remove_members(Rest::Abandoned, |state| state.member.is_abandoned());
@@ -242,7 +246,8 @@ impl<C> Group<C> {
             let is_to_blame = needs_any(state, failed_slots, ring)
                 || mutant!("a slot that refuses the members of others");
             if is_to_blame {
-                // The member may have been refused for a predicted key that it no longer needs.
+                // Forget the keys that were predicted for the member. It may have been refused for
+                // one that it no longer needs.
                 history.forget(state.footprint.kind);
             }
             is_to_blame

@@ -50,7 +50,8 @@ enum BatchRequests<'r, C> {
     },
     Group {
         group: Group<C>,
-        /// The group's entry in the registry. A snapshot has none.
+        /// The group's entry in the registry. A group of reads has none, because no other
+        /// connection joins it.
         id: Option<GroupId>,
         plan: Plan,
     },
@@ -204,7 +205,8 @@ impl<'r, C> Batch<'r, C> {
                 Progress::Ended
             }),
             Some(BatchRequests::Group { group, id, plan }) => {
-                // The group is still open if its first lock was refused.
+                // Close the group, in case it is still open. That happens if its first lock was
+                // refused.
                 if let Some(id) = *id {
                     group.admit(shared.close(id));
                 }

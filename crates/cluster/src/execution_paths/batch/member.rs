@@ -26,11 +26,12 @@ pub trait BatchMember: fmt::Debug {
     /// Returns the request's approximate size in bytes.
     fn byte_len(&self) -> usize;
 
-    /// Returns whether the request is the try of a blocked client that has gone (R57).
+    /// Returns whether the request is a blocking command's retry, and the blocked client has gone
+    /// (R57).
     fn is_abandoned(&self) -> bool;
 
-    /// Fixes the time of the request's runs. The times that the request shows are later than those
-    /// that earlier members show.
+    /// Fixes the time of the request's runs. `TIME` returns later times in this request than in
+    /// earlier members.
     fn fix_time(&mut self, time: BatchTime);
 
     /// Gives the request's next runs the long time limit (R61). This is called only if the request
@@ -49,7 +50,8 @@ pub struct Footprint {
     pub(super) declared: Vec<Bytes>,
     /// The keys that the last calls of the same kind have read without naming them (R60).
     predicted: Vec<Bytes>,
-    /// The declared keys for which an outline is probably enough, sorted.
+    /// The declared keys for which an *outline* (a long string's length and expiry) is probably
+    /// enough, sorted.
     pub(super) outlined: Vec<Bytes>,
     /// Whether the request needs no values.
     pub(super) is_blind: bool,
@@ -110,7 +112,7 @@ pub struct ConnectionMembers<C> {
     pub(super) rest: Rest,
     /// The bytes of replies for which the connection has memory (R78).
     pub(super) quota_len: usize,
-    /// Whether the members are the try of a blocked client (R57).
+    /// Whether the members are the retry of a blocked client's command (R57).
     pub(super) is_blocked: bool,
 }
 
@@ -132,7 +134,8 @@ impl<C> ConnectionMembers<C> {
         self.quota_len = quota_len;
     }
 
-    /// Marks the members as the try of a blocked client, whose outcome is sought for longer.
+    /// Marks the members as the retry of a blocked client's command. If their outcome is unknown,
+    /// the server tries for longer to learn it.
     pub fn mark_blocked(&mut self) {
         self.is_blocked = true;
     }

@@ -209,7 +209,8 @@ impl MemberRecords<'_, '_> {
     /// `why` needs a batch of its own.
     fn exit_unless_alone(&mut self, why: Exit) {
         self.note_exit(why);
-        // A listing would miss the uncommitted writes of the requests before it (R88).
+        // A listing must leave, because it would miss the uncommitted writes of the requests before
+        // it (R88).
         if why.needs_own_batch() && !mutant!("a listing in a shared batch") {
             self.exit(why);
         }
@@ -309,7 +310,8 @@ impl Records for MemberRecords<'_, '_> {
     }
 
     fn mark_as_drain(&mut self) {
-        // On a full disk, each request is admitted separately (R65).
+        // Only a request that is alone in its batch may use a full disk's reserve, because each
+        // request must be admitted separately (R65).
         if !self.is_shared() {
             self.overlay.stored.mark_as_drain();
         }

@@ -3,9 +3,10 @@
 //! Nothing here is needed for safety: locks keep groups apart like any transactions. A wrong choice
 //! only costs time, so keys are known by their hashes.
 //!
-//! A leader waits for the requests before it, for 100 ms at most, and then locks the hot key first.
-//! Otherwise the groups of several servers would wound each other (R44) instead of taking turns.
-//! The wait ends early when the group has enough members and needs no votes (R148).
+//! A group's leader waits for the earlier requests on the same keys, for 100 ms at most. It then
+//! locks the *hot key* first, which is the key that most members share. Otherwise the groups of
+//! several servers would abort each other (wound-wait, R44) instead of taking turns. The wait ends
+//! early when the group has enough members and needs no votes (R148).
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -21,17 +22,19 @@ use super::member::ConnectionMembers;
 use crate::router::{Candidates, Settings};
 use crate::types::{Bytes, SlotId};
 
-/// Most members of a group, and most bytes of them. So it usually fits into one wave (R62).
+/// The limits on a group's members: their number, and their total bytes. They are chosen so that a
+/// group's steps can usually be sent all at once (R62).
 pub const MEMBER_COUNT_MAX: usize = 512;
 const MEMBERS_LEN_MAX: usize = 1 << 20;
 
 /// A group with this many members is worth a commit of its own, so it need not wait for more.
 const AMPLE_MEMBER_COUNT: usize = 8;
 
-/// Most hot keys that are remembered. Beyond that all are forgotten, and one group finds each again.
+/// The most hot keys that are remembered. At the limit all are forgotten, which costs little: the
+/// next group on each key finds it again.
 const HOT_COUNT_MAX: usize = 1024;
 
-/// Names a group, or the requests of a connection that run without a group.
+/// Identifies a group, or the requests of a connection that run without a group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GroupId(u64);
 
@@ -39,7 +42,8 @@ pub struct GroupId(u64);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct KeyHash(u64);
 
-/// The keys of an entry. Most requests that go alone have few.
+/// The keys of a registry entry. They are stored inline, because most ungrouped requests have few
+/// keys.
 type KeyHashes = SmallVec<KeyHash, 4>;
 
 /// Makes a connection the leader of a new group.
@@ -47,15 +51,16 @@ type KeyHashes = SmallVec<KeyHash, 4>;
 pub struct Lead {
     /// The group.
     pub id: GroupId,
-    /// The key that it locks first.
+    /// The key that the group locks first.
     pub hot_key: Option<Bytes>,
     /// Whether the leader waits until the registry wakes it, for [`Self::WAIT_MAX`] at most.
     pub must_wait: bool,
 }
 
 impl Lead {
-    /// A predecessor that takes longer may be stuck at another key. The group then asks for its
-    /// lock, and still takes members until it has that.
+    /// How long a leader waits for the previous group on its keys. A group that takes longer may be
+    /// stuck at another key. The new group then asks for its lock, and still accepts members until
+    /// it has that lock.
     pub const WAIT_MAX: Duration = Duration::from_millis(100);
 }
 
@@ -108,7 +113,7 @@ pub struct Registry<C> {
     last_id: GroupId,
     hasher: RandomState,
     entries: HashMap<GroupId, GroupEntry<C>, FixedState>,
-    /// The entry that a key was last added to.
+    /// For each key, the newest entry that uses it.
     newest: HashMap<KeyHash, GroupId, FixedState>,
     /// The keys that several connections have recently shared. A request for such a key begins a
     /// group even if the key is idle. Otherwise the first of many clients would commit alone.
@@ -137,8 +142,9 @@ impl<C> Registry<C> {
         self.newest.get(&self.hash(key)).copied()
     }
 
-    /// Lets candidates go without a group, if that is quicker. `keys` are those of their
-    /// [footprints](super::Footprint). [`end`](Self::end) must follow.
+    /// Registers requests to run without a group, if none of their keys is in use or hot. Returns
+    /// `None` if they should join a group instead. `keys` are those of their
+    /// [footprints](super::Footprint). The caller must call [`end`](Self::end) afterwards.
     pub fn try_ungrouped(&mut self, candidates: &Candidates, keys: &[&[u8]]) -> Option<GroupId> {
         if candidates.is_group {
             return None;
@@ -297,8 +303,9 @@ impl<C> Registry<C> {
     }
 }
 
-/// Returns the key that most connections have: `present` if that is one, and otherwise the lowest. So
-/// all servers of a queue come to the lowest key that all its requests use, and take turns at it.
+/// Returns the key that most connections use. A tie goes to `present`, and otherwise to the lowest
+/// key. So all servers that work on one queue settle on the same key, the lowest that all the
+/// queue's requests use, and take turns at it.
 fn most_shared<'k>(sorted: &[&'k Bytes], present: Option<&Bytes>) -> Option<&'k Bytes> {
     let uses = sorted.chunk_by(|a, b| a == b);
     uses.min_by_key(|uses| (Reverse(uses.len()), uses.first().copied() != present))?
