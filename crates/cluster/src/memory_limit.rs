@@ -2,7 +2,9 @@
 //! (R78).
 //!
 //! The host periodically takes a [`Reading`], and applies the resulting [`Allowance`]. Requests do
-//! no accounting for this. The *room* is the memory limit minus what the program itself needs:
+//! no accounting for this. The *room* is the memory limit minus what the program itself needs. Keys
+//! may fill a part of it, and then the server is full. A full server still accepts *drains*
+//! (requests such as pops, which shrink the data), and copies of slots that it has held before:
 //!
 //! ```text
 //! room ├── keys, and the cache in what they leave ──┤ full
@@ -12,29 +14,30 @@
 //! ```
 //!
 //! The memory of keys is counted explicitly, because the allocator seldom returns freed memory:
-//! judged by the size of the process alone, an emptied server would stay full. The size of the
-//! process is a second guard. When it nears the limit, the cache is dropped. Keys may then use as
-//! much as keys and cache used together before, because the allocator has probably kept that
-//! memory. Keys stop growing as soon as the process grows with them.
+//! judged by the size of the process alone, an emptied server would stay full.
+//!
+//! The size of the process is a second guard. When it nears the limit, the cache is dropped. Keys
+//! may then use as much as keys and cache used together before, because the allocator has probably
+//! kept that memory. But if more keys make the process grow, no further keys are accepted.
 
 use bitcask::MemoryPressure;
 
 /// The percentage of the room that keys may take.
 const KEYS_PERCENT: u64 = 60;
 
-/// On a full server, drains may exceed the limit for keys by that limit divided by this. Copies may
-/// exceed it by twice as much, because a server must regain all the data that it held.
+/// On a full server, drains may exceed the limit for keys by `1 / SHARE_PART` of that limit. Copies
+/// may exceed it by twice as much, because a server must regain all the data that it held.
 const SHARE_PART: u64 = 16;
 
-/// A full server accepts keys again when they have fallen below the limit by the limit divided by
-/// this, so that the state does not flap.
+/// A full server accepts keys again when they are `1 / RESUME_PART` below the limit, so that the
+/// state does not flap.
 const RESUME_PART: u64 = 64;
 
-/// The overhead of the allocator and of the tables' spare capacity is the size of keys and cache
-/// divided by this.
+/// The overhead of the allocator and of the tables' spare capacity is assumed to be
+/// `1 / WASTE_PART` of the size of keys and cache.
 const WASTE_PART: u64 = 3;
 
-/// From this percentage of the limit on, the size of the process decides.
+/// From this percentage of the limit on, the size of the process restricts keys and cache too.
 const TIGHT_PERCENT: u64 = 90;
 
 /// New connections are accepted until the process reaches this percentage of the limit.
@@ -46,11 +49,11 @@ const REQUESTS_PERCENT: u64 = 10;
 /// The percentage of the room that connections may take, so that some is left for keys.
 const ALLOWANCES_PERCENT: u64 = 50;
 
-/// Growth of the process by less than the limit divided by this is treated as noise.
+/// Growth of the process by less than `1 / NOISE_PART` of the limit is treated as noise.
 const NOISE_PART: u64 = 128;
 
-/// A request may count the spare memory divided by this, because it really needs up to three times
-/// what it counts.
+/// One request may use `1 / REQUEST_PART` of the spare memory, because it really needs up to three
+/// times the bytes that it counts.
 const REQUEST_PART: u64 = 3;
 
 /// Requests of up to this size always run, so that keys can be listed and deleted.
@@ -102,7 +105,8 @@ pub struct MemoryLimit {
     cache_len_max: u64,
     is_full: bool,
     last_keys_len: u64,
-    /// The most memory that keys, indexes and cache have ever used together.
+    /// The most memory that keys, indexes and cache have ever used together. That much is known to
+    /// fit into the process.
     fitted_len: u64,
     /// `None` unless the process is near its limit.
     peak: Option<Peak>,
@@ -199,7 +203,8 @@ impl MemoryLimit {
     fn pressure(&self, reading: Reading, keys_len_max: u64) -> MemoryPressure {
         let share_len = keys_len_max / SHARE_PART;
         let resume_len = if self.is_full { keys_len_max / RESUME_PART } else { 0 };
-        // A process at its limit whose keys were mostly deleted has memory that it can reuse.
+        // A process at its limit does not count as full if most of its keys were deleted, because
+        // it can reuse their memory.
         let is_at_limit =
             reading.process_len >= self.len_max && reading.keys_len >= self.fitted_len / 2;
         if is_at_limit || reading.keys_len > keys_len_max + 2 * share_len {

@@ -282,8 +282,9 @@ pub struct Beacon {
     pub leases: BTreeMap<ServerId, Version>,
     /// Whether the sender's disk is full.
     pub is_full: bool,
-    /// If the sender is full, how many bytes of drains it accepts from the receiver until its next
-    /// lease renewal (R65).
+    /// If the sender is full, how many bytes of *drains* it accepts from the receiver until its
+    /// next lease renewal. A drain is a request that may use a full disk's reserve, such as a pop
+    /// (R65).
     pub drain_len: Option<u64>,
 }
 
@@ -421,12 +422,13 @@ pub enum ToEcs {
         changes: Vec<Change>,
         /// The loads of the slots that the server leads, if a report is due.
         loads: Vec<(SlotId, SlotLoad)>,
-        /// All slots in which the server's copy waits, if that list has changed.
+        /// All slots in which the server's copy waits for other copies, if that list has changed.
         waits: Option<Vec<WaitReport>>,
     },
 }
 
-/// What a copy waits for (R100 to R103). A primary does not serve a slot while its copy waits.
+/// What a restarted server's copy of a slot waits for (R100 to R103). A primary does not serve a
+/// slot while its copy waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Wait {
@@ -438,8 +440,8 @@ pub enum Wait {
     WholeCopy,
     /// A restarted primary waits to yield to a better copy.
     BetterCopy,
-    /// A copy on a server that is not a member is replaced only after that server has set its files
-    /// aside.
+    /// A non-member's copy waits until its server has saved its files in a separate folder. Only
+    /// then may the copy be replaced.
     SetAside,
 }
 
@@ -523,8 +525,8 @@ pub enum Change {
         /// The slot's epoch, as the sender knows it.
         epoch: Epoch,
     },
-    /// From a primary that has not served since its start: ask the servers with the slot's lost
-    /// copies to check them for records that the sender lacks (R101).
+    /// From a primary that has not served since its start: ask the servers that were removed from
+    /// the slot to check their copies for records that the sender lacks (R101).
     AskForChecks {
         /// The slot.
         slot: SlotId,
@@ -578,17 +580,18 @@ pub enum CopyReport {
     Ahead,
     /// The copy has committed records beyond the primary's log, but may lack other records.
     AheadWithHoles,
-    /// The copy has all of the primary's log, and a *tail* of pending records that begins in this
-    /// epoch. The copy is set aside, and can take the slot over (R181).
+    /// The copy has all of the primary's log, and a *tail* of further pending records that begins
+    /// in this epoch. The copy's files are saved in a separate folder, and it can take the slot
+    /// over (R181).
     Tail(Epoch),
-    /// From the primary: its own copy stays, so the copies that offer their tails must catch up
-    /// with it.
+    /// From the primary: it keeps the slot, so the copies that have offered their tails must catch
+    /// up with it.
     DeclinesTails,
     /// The replica differs from its primary.
     Differs,
     /// The replica no longer differs from its primary.
     Equal,
-    /// The wrong copy is dropped.
+    /// The copy that an operator has marked wrong is dropped.
     Dropped,
 }
 
@@ -678,7 +681,8 @@ pub struct ListRequest {
     pub floor: Lsn,
     /// Whether the records' names are wanted, because the digests have differed.
     pub wants_names: bool,
-    /// Whether the requester's copy is unverified.
+    /// Whether the requester's copy is *unverified*: damage may have destroyed unknown records in
+    /// it.
     pub is_unverified: bool,
 }
 

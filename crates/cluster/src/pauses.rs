@@ -32,8 +32,8 @@ impl Pauses {
         if pause.is_zero() {
             return;
         }
-        // At least one renewal interval before each pause counts as silence. So after this many
-        // pauses any silence is long enough.
+        // Limit the list of pauses. At least one renewal interval before each pause counts as
+        // silence, so a silence that spans `count_max` pauses exceeds every timeout anyway.
         let longest =
             config.grace.max(config.silence_max).max(config.prepare_max).max(config.stall);
         let count_max = longest.as_nanos() / config.beacon_every.as_nanos().max(1) + 1;

@@ -9,7 +9,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use foldhash::quality::FixedState;
 
-/// With 4,096 slots and 1,000 pending records, about one key in 4,000 is a false positive.
+/// The size of the filter. With 4,096 slots and 1,000 pending records, about one key in 4,000 is a
+/// false positive.
 const COUNTERS_PER_SLOT: usize = 32;
 
 /// The keys of a server's pending records.

@@ -29,7 +29,7 @@ use crate::router::write_counts::WriteCounts;
 use crate::rules::safe_reads;
 use crate::types::{SlotId, Time};
 
-/// How long a permit is renewed after its last use.
+/// For how long after its last use a permit keeps being renewed.
 const USED_FOR: Duration = Duration::from_secs(2);
 
 /// The number of slots in one word of a bit set.
@@ -385,7 +385,8 @@ mod tests {
     #[test]
     fn threads_that_look_read_and_confirm_never_tell_what_is_no_more_permitted_r13() {
         let permits = Permits::new(4);
-        // Even: whole. In two halves, so that a value in the middle of a change shows.
+        // The value has two halves, so that a read in the middle of a change shows. A complete
+        // value has equal, even halves.
         let value = [AtomicU64::new(0), AtomicU64::new(0)];
         let is_over = AtomicU64::new(0);
         std::thread::scope(|scope| {

@@ -17,7 +17,8 @@ impl RequestId {
         outcome.request(self.into())
     }
 
-    /// Returns the entry that makes all tries of this write too old to be executed.
+    /// Returns an entry with the next request number. Once the slot remembers it, all tries of this
+    /// write are too old to be executed.
     pub(crate) fn fence(self) -> Request {
         Self { number: self.number.saturating_add(1), ..self }.entry(WriteOutcome::Void)
     }

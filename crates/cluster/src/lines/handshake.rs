@@ -121,8 +121,8 @@ impl GroupHandshake {
     pub fn read(line: &[u8]) -> Option<Result<Self, LineError>> {
         let mut words = Words::new(line);
         let verb = words.word("opening").ok()?;
-        // Servers before 0.1.4 send `server`. They state no format level, so they are told to
-        // upgrade.
+        // Servers before 0.1.4 send `server`. Accept that too, so that they can be told to upgrade.
+        // That happens because they state no format level.
         matches!(verb, b"follow" | b"server" | b"node").then(|| {
             check_version(&mut words)?;
             Ok(match verb {

@@ -21,8 +21,9 @@ pub const LEASE_COUNT_MAX: usize = 4096;
 pub const RECORD_COUNT_MAX: usize = 262_144;
 
 /// The most bytes of records in a chunk or in one part of a report, as
-/// [`Record::byte_len`](crate::Record::byte_len) counts them. The last and the largest record do
-/// not count. This is many times what senders use: they end a chunk or a part at about 64 KiB.
+/// [`Record::byte_len`](crate::Record::byte_len) counts them. Neither the last record nor the
+/// largest record counts. This is many times what senders use: they end a chunk or a part at about
+/// 64 KiB.
 pub const RECORDS_LEN_MAX: usize = 16 << 20;
 
 /// The most commit points in one message: one for each slot.

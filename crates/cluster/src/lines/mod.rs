@@ -6,13 +6,14 @@
 //!   ToEcs   ──write_to_ecs───▶ bytes ─ ─ ▶ lines ──read_to_ecs────▶ ToEcs         and back with FromEcs
 //! ```
 //!
-//! A line ends in LF. Its words are separated by exactly one space. Keys and values are escaped as for clients
-//! ([`protocol::escape`]), so they may contain any bytes. Numbers are decimal, without
-//! leading zeros. A server's id is 32 lower-case hexadecimal digits. An lsn is `<epoch>.<counter>`. A time is in nanoseconds of the
-//! sender's clock. `-` means no value or an empty list. Items of lists are separated by commas. *Marks* is a list of the words that
-//! apply, in the order given here.
+//! A line ends in LF. Its words are separated by exactly one space. Keys and values are escaped as
+//! for clients ([`protocol::escape`]), so they may contain any bytes. Numbers are decimal, without
+//! leading zeros. A server's id is 32 lower-case hexadecimal digits. An lsn is `<epoch>.<counter>`.
+//! A time is in nanoseconds of the sender's clock. `-` means no value or an empty list. Items of
+//! lists are separated by commas. `<marks>` is a list of flags: those words from the table's column
+//! *marks* that apply, in the order given there.
 //!
-//! The first line of a connection is the handshake, an [`PeerHandshake`].
+//! The first line of a connection is the handshake, a [`PeerHandshake`].
 //!
 //! | between servers | marks | [`Message`](crate::Message) |
 //! |---|---|---|

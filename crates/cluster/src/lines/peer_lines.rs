@@ -204,7 +204,8 @@ pub(super) fn read_first(
     Ok(Begun::Whole(message))
 }
 
-/// Parses the rest of a line about a slot that contains no record.
+/// Parses the rest of a message's first line, if the message is about a slot and has no record in
+/// that line.
 fn read_slot(verb: &[u8], before: Words<'_>, mut words: Words<'_>) -> Result<Begun, LineError> {
     type Body = fn(&mut Words<'_>) -> Result<(SlotMessage, usize), LineError>;
     let read: Body = match verb {

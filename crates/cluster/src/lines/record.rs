@@ -19,7 +19,8 @@ use super::words::Words;
 use crate::txn::ledger::{FIRST_VOTE, vote_key};
 use crate::types::{Bytes, Record, Request};
 
-/// The shortest value that is sent unescaped. Votes and pages are full of bytes that need escapes.
+/// The shortest value that is sent unescaped. Escaping longer values would cost too much, because
+/// votes and pages are full of bytes that need escapes.
 const UNESCAPED_LEN_MIN: usize = 32;
 
 /// Appends a record's value as `value <len>`, an LF, the unescaped bytes and an LF, unless the

@@ -9,7 +9,8 @@ use crate::types::{Lsn, ServerId};
 /// Means an empty list, or no value.
 pub(super) const NONE: u8 = b'-';
 
-/// The digits of the largest `u64`. The count must be even.
+/// The number of digits of the largest `u64`. It must be even, because digits are converted in
+/// pairs.
 const DIGIT_COUNT_MAX: usize = 20;
 
 /// Appends the decimal digits of a number.

@@ -1,5 +1,6 @@
 //! The events that a [`Router`](super::Router) handles, and the actions that it returns to its
-//! host.
+//! host. A *try* is one attempt to execute a command, and a *round* is the tries that are sent
+//! together.
 
 use hashring::Token;
 use records::budget::{ExecutionPath, Exit};
@@ -39,7 +40,8 @@ pub enum Order {
 pub struct RouterView<'a> {
     /// The server's map.
     pub map: &'a Map,
-    /// When the server and all its peers last made progress.
+    /// When the server and all its peers last made progress. The router's time limits count from
+    /// then.
     pub well_at: Time,
 }
 

@@ -1,13 +1,15 @@
-//! Decides which of a connection's commands may run in a [group](crate::execution_paths::batch)
-//! (R68), and which reads are one snapshot (R151). Both keep the order of commands in different
-//! slots without a wait for each.
+//! Decides which of a connection's commands may run in a [group](crate::execution_paths::batch),
+//! which shares one commit (R68), and which reads run as one snapshot (R151). Normally the commands
+//! of a pipeline are sent in *series*, one slot at a time, and each series waits for the previous
+//! one. Groups and snapshots keep the order without those waits.
 //!
-//! A snapshot that would need locks or a claim of memory is given up, and its reads go one after
-//! the other. A read that is no use of its key (R94), such as `TTL`, takes part only behind a use
-//! of that key. Otherwise a tool that inspects all keys would make them all hot.
+//! A snapshot is given up if it would need locks or a claim of memory, and its reads then run one
+//! after the other. Some reads, such as `TTL`, do not count as a use of their key for eviction
+//! (R94). Such a read joins a snapshot only next to a real use of that key. Otherwise a tool that
+//! inspects all keys would make them all look recently used.
 //!
-//! A pipeline joins a group only if it has under 64 commands and at most eight series for each sync
-//! that it would wait for. Its connection is then read 256 KiB at a time.
+//! A pipeline forms a group only if it has under 64 commands and at most eight series for each sync
+//! that it would otherwise wait for. Its connection is then read 256 KiB at a time.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -22,63 +24,65 @@ use crate::map::Map;
 /// The syncs that a transaction waits for: its votes, and its commit.
 const TRANSACTION_SYNC_COUNT: usize = 2;
 
-/// Series with so many commands for each sync stay as they are. Locks and votes would cost more
-/// than their syncs do.
+/// A pipeline with at least this many commands for each sync is not grouped, because locks and
+/// votes would cost more than its syncs do.
 const COMMANDS_PER_SYNC_MAX: usize = 64;
 
-/// Series of which fewer than one in so many wait for a sync stay as they are too. The others are
-/// reads, and in a group the slot of each would vote.
+/// A pipeline with more than this many series for each sync is not grouped either. Most of its
+/// series are reads, and in a group the slot of each read would have to vote.
 const SERIES_PER_SYNC_MAX: usize = 8;
 
 /// The round trips of a snapshot: its reads, and their validation.
 const SNAPSHOT_TRIP_COUNT: usize = 2;
 
-/// With so many needless copies of strings, a pipeline saves more in a group than its locks cost.
+/// A pipeline that rewrites strings at least this many times needlessly is grouped, because it
+/// saves more than the locks cost.
 const REWRITE_COUNT_MIN: usize = 3;
 
 /// Commands that may run in a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Candidates {
-    /// Their positions, as in [`TryId`](super::TryId).
+    /// The commands' positions, as in [`TryId`](super::TryId).
     pub indexes: Range<usize>,
-    /// Whether they save syncs or bytes as a group, even if nobody joins them.
+    /// Whether the commands save syncs or bytes as a group, even if no other connection joins them.
     pub is_group: bool,
-    /// Whether they are reads that run as one snapshot. That takes no locks, and nobody joins it.
+    /// Whether the commands are reads that run as one snapshot. A snapshot takes no locks, and no
+    /// other connection joins it.
     pub is_snapshot: bool,
-    /// Whether they are the try of a blocked client (R57).
+    /// Whether the commands are the retry of a blocked client (R57).
     pub is_blocked: bool,
     /// The id of the group's commit, if this connection leads it (R24).
     pub request: Option<(u64, u64)>,
 }
 
-/// What has become of [`Candidates`].
+/// The outcome of [`Candidates`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Grouped {
-    /// The replies to its first commands.
+    /// The replies to the first candidates, which were executed.
     pub replies: Vec<Reply>,
-    /// What happens to the others. Nothing of them was done.
+    /// What happens to the remaining candidates. None of them was executed.
     pub rest: Rest,
 }
 
 /// What happens to candidates that no group has executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rest {
-    /// Their next round is quicker without a group.
+    /// The commands run without a group in their next round, because that is quicker.
     Ungrouped,
-    /// They are candidates for the next group, at once.
+    /// The commands are candidates for the next group, at once.
     NextGroup,
-    /// They are no candidates any more.
+    /// The commands are no longer candidates for any group.
     NeverGrouped,
-    /// The first needs a batch of its own, for this reason.
+    /// The first command needs a batch of its own, for this reason.
     Left(Exit),
-    /// The first was refused, and may succeed later.
+    /// The first command was refused, and may succeed later.
     Refused(Refusal),
-    /// The first is not tried again, because its client has gone.
+    /// The first command is not tried again, because its client has gone.
     Abandoned,
 }
 
-/// Returns the candidates among the commands from `first` on. The router adds what it knows of
-/// their client.
+/// Returns the candidates among the commands from `first` on. The router then fills in `is_blocked`
+/// and `request`.
 pub(super) fn candidates(
     all: &[Routed],
     first: usize,
@@ -88,15 +92,16 @@ pub(super) fn candidates(
     let waiting = all.get(first..)?;
     let count = waiting.iter().take_while(|routed| routed.may_join && routed.is_open()).count();
     let candidates = waiting.get(..count)?;
-    // Reads may be worth a snapshot, and a pipeline a group by itself. Otherwise its first series
-    // may share a group with other connections. A script that has left a short write may be long,
-    // and would then start a third time.
+    // Try three options in turn: a snapshot of reads, a group of this pipeline alone, and a group
+    // that the first series shares with other connections. A script that has already had to leave
+    // the short-write path skips the first two. It may be long, and would then have to start a
+    // third time.
     let has_left = waiting.first()?.has_left;
     let snapshot = if has_left { None } else { snapshot_of(candidates, map, settings) };
     let group = if has_left || snapshot.is_some() { None } else { group_of(candidates, map) };
     let count = snapshot.or(group).or_else(|| shareable_series(waiting, settings))?.len();
-    // Only its own primary can tell whether a lost write was done, and only until the connection
-    // commits a higher number there (R24).
+    // Form no group while a write's outcome is unknown. Only that write's primary can tell whether
+    // it was executed, and only until the connection commits a higher request number there (R24).
     let has_lost =
         waiting.iter().any(|routed| routed.is_lost) && !mutant!("a lost write in a group");
     if has_lost || count > candidates.len() {
@@ -143,7 +148,8 @@ fn snapshot_of<'r>(commands: &'r [Routed], map: &Map, settings: Settings) -> Opt
 
 /// Returns the first commands, if they save syncs or bytes as a group.
 fn group_of<'r>(commands: &'r [Routed], map: &Map) -> Option<&'r [Routed]> {
-    // Votes wait for syncs, so the writes of a relaxed database share a commit only within a slot.
+    // If all writes are relaxed, group only the commands of the first slot. A group over several
+    // slots needs votes, and votes wait for syncs.
     let slot = commands.first()?.route.slot;
     let commands = if commands.iter().any(Routed::waits_for_sync) {
         commands
@@ -167,15 +173,16 @@ fn group_of<'r>(commands: &'r [Routed], map: &Map) -> Option<&'r [Routed]> {
 /// for one sync.
 fn have_one_slot(commands: &[Routed], map: &Map) -> bool {
     let Some(slot) = commands.first().map(|routed| routed.route.slot) else { return true };
-    // The route of a batch has only the slot of its first key.
+    // The route of a batch names only the slot of its first key. So a batch is known to stay in one
+    // slot only in a pinned database.
     let is_pinned =
         map.placements().pinned.iter().any(|database| map.pinned_slot(database) == slot);
     commands.iter().all(|routed| routed.route.slot == slot && (is_pinned || !routed.is_batch()))
 }
 
-/// Returns how many commands edit a string that an earlier one edits too.
+/// Returns how many commands edit a string that an earlier command edits too.
 fn rewrite_count_of(commands: &[Routed]) -> usize {
-    // Most requests come alone, and need not pay for the set.
+    // Most requests come alone, so avoid building the set for them.
     if commands.len() < 2 {
         return 0;
     }
@@ -212,12 +219,14 @@ fn shareable_series(waiting: &[Routed], settings: Settings) -> Option<&[Routed]>
     if has_one_slot { Some(series) } else { None }
 }
 
-/// Writes of one string share their syncs anyway, and have no pages to share.
+/// Returns whether a command gains by sharing a commit with other connections. A write of one
+/// string does not: it shares its sync anyway, and has no pages to share.
 fn gains_by_sharing(routed: &Routed) -> bool {
     routed.is_write() && routed.route.may_run_long
 }
 
-/// Gives the candidates their outcomes. Returns whether the first was refused for now.
+/// Gives the candidates their outcomes. Returns whether the first candidate was refused, and may be
+/// retried.
 pub(super) fn apply(candidates: &mut [Routed], Grouped { replies, rest }: Grouped) -> bool {
     let (executed, left) = candidates.split_at_mut(replies.len());
     for (routed, reply) in executed.iter_mut().zip(replies) {
@@ -231,12 +240,15 @@ pub(super) fn apply(candidates: &mut [Routed], Grouped { replies, rest }: Groupe
             next.state = RouteState::Open(refusal);
             return executed.is_empty();
         }
-        // Alone, a read needs no lock, and a replica may answer it.
+        // Retry a refused read outside a group. There it needs no lock, and a replica may answer
+        // it.
         Rest::Refused(_) => next.may_join = false,
         Rest::Left(why) => {
             next.route.leave(why);
             let shape = next.route.shape;
-            // Later calls of the same script would leave too, unless they meet no blocked client.
+            // Keep later calls of the same script out of groups, because they would have to leave
+            // too. The exception is a call that left for a blocked client, which later calls may
+            // not meet.
             let count = if why == Exit::Held { 1 } else { left.len() };
             for routed in left.iter_mut().take(count).filter(|it| it.route.shape == shape) {
                 routed.may_join = false;

@@ -1,8 +1,8 @@
 //! Refuses the later writes of a pipeline once one of its writes has failed (R183).
 //!
 //! A single Redis either accepts every write of a pipeline, or refuses them all for one reason.
-//! Here one slot can refuse while the others work, so a pointer could be stored without the data
-//! that it points to.
+//! Here one slot can refuse while the others work. Without a *halt*, a later write could then store
+//! a reference to data whose write has failed.
 //!
 //! | a write ends with | later writes | their refusal |
 //! |---|---|---|
@@ -35,7 +35,7 @@ impl Halt {
     #[inline]
     pub fn note(&mut self, command: &Route, reply: &Reply) {
         let caused = match reply {
-            // That request was executed, and only its result is lost.
+            // This refusal is no failure: the request was executed, and only its result is lost.
             Reply::Refused(Refusal::OldRequest) => return,
             Reply::Refused(refusal @ (Refusal::Full | Refusal::NoMemory)) => Self::Growth(*refusal),
             Reply::Refused(Refusal::FewCopies) => Self::Writes(Refusal::FewCopies),
@@ -65,7 +65,8 @@ impl Halt {
         }
     }
 
-    /// Ends a command without a further try, if this halt refuses it. A lost write ends as unknown.
+    /// Ends a command without a further try, if this halt refuses it. If an earlier try may have
+    /// been executed, the outcome is unknown.
     pub(super) fn apply_to(self, routed: &mut Routed) {
         let Some(refusal) = self.refusal_of_write(routed.route.may_grow) else { return };
         if routed.is_write() && !routed.is_ended() {

@@ -17,13 +17,13 @@ use crate::rules::pipelines;
 pub(super) fn is_overtaken(failed: &Routed, later: &[Routed], settings: Settings) -> bool {
     let mut ordered =
         later.iter().filter(|other| must_keep_order(&other.route, &failed.route, settings));
-    // Two lost writes keep their order, because a slot accepts no lower request number after a
-    // higher one.
+    // Two writes with unknown outcomes may both be retried. They keep their order, because a slot
+    // accepts no lower request number after a higher one.
     ordered.any(|other| other.may_have_written() && (other.is_ended() || !failed.is_lost))
 }
 
-/// Returns whether the outcome of a lost write can no longer be learned, because one of `others`
-/// has ended with a higher number. A slot remembers only a client's last request (R24).
+/// Returns whether a write's unknown outcome can no longer be learned, because one of `others` has
+/// ended with a higher request number. A slot remembers only a client's last request (R24).
 pub(super) fn is_forgotten(failed: &Routed, others: &[Routed]) -> bool {
     let replaces_it = |other: &Routed| {
         other.is_ended() && other.route.slot == failed.route.slot && other.request > failed.request

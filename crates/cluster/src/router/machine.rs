@@ -1,4 +1,6 @@
-//! The router's state machine: rounds of tries, request ids, and time limits.
+//! The router's state machine. It sends a connection's commands in *rounds*, with one *try* for
+//! each command, and manages request ids and time limits. A write is *lost* if a try may have
+//! executed it, but no reply has arrived.
 //!
 //! When a time limit expires, a write's outcome becomes *unknown*. That is right when a server has
 //! failed and no other server replaces it. It is wrong when the cluster is only slow, because the
@@ -31,16 +33,18 @@ use crate::write::Durability;
 /// endless succession of long transactions could keep the commands of a client that left long ago.
 const OCCUPIED_MAX: Duration = Duration::from_secs(60);
 
-/// How long a write lets blocked clients go first (R90). A blocked client whose hint was lost has
-/// polled by then.
+/// How long a write lets blocked clients go first (R90). Even a blocked client that has missed its
+/// wake-up has polled by then.
 const HOLD_MAX: Duration = Duration::from_secs(1);
 
-/// How often the map is checked while tries are in flight. A computer that has lost its power does
-/// not even close its connections.
+/// How often the map is checked for replaced primaries while tries are in flight. Waiting for a
+/// connection to end is not enough: a computer that has lost its power does not close its
+/// connections.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 
 /// A script whose try fails after this time is not retried. The script may be what stalled its
-/// server, and would stall each successor too. A killed or frozen server is replaced sooner.
+/// server, and would stall each successor too. A try at a server that was killed or frozen fails
+/// sooner, and so is retried.
 const SCRIPT_TRY_MAX: Duration = Duration::from_millis(2500);
 
 /// The router of one connection.
@@ -108,8 +112,8 @@ impl Router {
     /// How long commands are retried: longer than a failover takes, and shorter than clients wait.
     pub const RETRY_MAX: Duration = Duration::from_secs(4);
 
-    /// The time limit of a blocked client's try. With a check of the map and a second try, the wait
-    /// still ends within a second of its time-out (R57).
+    /// The time limit of a blocked client's try. It is short enough that the client's wait ends
+    /// within a second of its timeout, even after a check of the map and a second try (R57).
     pub(crate) const BRIEF_RETRY_MAX: Duration = Duration::from_millis(400);
 
     /// The overall limit on a wait, in case a server that is not a peer of this server has failed.
@@ -351,7 +355,8 @@ impl Router {
 
     /// Adds the next command to its series.
     fn enqueue(&mut self, route: Route, grouping: Grouping, durability: Durability) {
-        // A round has no more writes than a slot keeps replies (R47).
+        // Limit the length of a series, so that a round has no more writes than a slot keeps
+        // replies for one client (R47).
         if (self.commands.len() as u64).is_multiple_of(REPLY_COUNT) {
             self.series.end();
         }
@@ -368,7 +373,7 @@ impl Router {
         if !routed.is_lost {
             routed.route = route;
         } else if routed.is_open() && route.slot != routed.route.slot {
-            // Only the write's old slot could tell whether it was executed (R24).
+            // Give the write up. Only its old slot could tell whether it was executed (R24).
             routed.give_up();
         }
     }
@@ -402,8 +407,9 @@ impl Router {
         (waited / 8).clamp(Self::RETRY_PAUSE, CHECK_EVERY)
     }
 
-    /// Begins the next round. If this server's process was paused, the pause may have lasted for
-    /// minutes, and repeating a lost write could now execute it twice (R24).
+    /// Begins the next round. Times the pipeline out first if a lost write is too old to repeat:
+    /// this server's process may have been paused for minutes, and the write could now be executed
+    /// twice (R24).
     fn end_pause(&mut self, now: Time, view: RouterView<'_>, actions: &mut Vec<RouterAction>) {
         let series = first_series(&mut self.commands, self.answered_count);
         let mut lost = series.iter().filter(|routed| routed.is_lost && !routed.is_ended());
@@ -497,11 +503,14 @@ impl Router {
         let RouterPhase::Trying { since, left_count: 0, has_progress } = self.phase else { return };
         let transaction = self.commands.get(self.answered_count).filter(|first| first.is_batch());
         let has_transaction_ended = transaction.is_some_and(Routed::is_ended);
-        // A transaction stalls no server, however long it takes, and a blocked pop is not a script.
+        // Find out how long the round may have stalled a server. That counts only for scripts at a
+        // primary: a transaction stalls no server however long it takes, and a blocked pop is not a
+        // script.
         let may_stall = transaction.is_none() && !self.is_brief;
         let stalled_for = if may_stall { now.since(since) } else { Duration::ZERO };
         let has_run_ended = self.settle_failures(stalled_for);
-        // However long a try has taken to find out what its command needs, nothing has failed.
+        // A try that has found out that its command needs a batch or more memory has not failed. So
+        // the time limit restarts, however long that try took.
         let has_advanced = self.commands.get(self.answered_count).is_some_and(|it| it.has_advanced);
         if has_run_ended || has_transaction_ended || has_advanced {
             self.restart_timeout(now);
@@ -520,7 +529,8 @@ impl Router {
         actions: &mut Vec<RouterAction>,
     ) {
         let pause = self.begin_pause(now);
-        // A try may take long and then fail, for example at a server whose disk hangs.
+        // Also count from the first failure, because a try may take long before it fails, for
+        // example at a server whose disk hangs.
         let failing_since = *self.failing_since.get_or_insert(now);
         let fails_too_long =
             now.since(failing_since) >= self.time_limit() && self.open_pop().is_none();
@@ -565,8 +575,8 @@ impl Router {
     /// series has ended.
     fn settle_failures(&mut self, stalled_for: Duration) -> bool {
         let series = first_series(&mut self.commands, self.answered_count);
-        // Go from the last command to the first, because a write that is given up overtakes the
-        // commands before it.
+        // Go from the last command to the first. A write that is given up may have been executed,
+        // and then the commands before it must not be retried.
         for index in (0..series.len()).rev() {
             let (earlier, [routed, later @ ..]) = series.split_at_mut(index) else { continue };
             if routed.is_ended() {
@@ -575,7 +585,8 @@ impl Router {
             let is_overtaken = key_order::is_overtaken(routed, later, self.settings);
             let is_forgotten =
                 key_order::is_forgotten(routed, earlier) || key_order::is_forgotten(routed, later);
-            // This ends the pipeline like any other time limit (R31).
+            // A script that may have stalled its server times the pipeline out, like any other time
+            // limit (R31).
             let is_late =
                 routed.route.may_run_long && !routed.has_advanced && stalled_for >= SCRIPT_TRY_MAX;
             self.is_late |= is_late;
@@ -616,9 +627,9 @@ impl Router {
         self.order = Order::Total;
     }
 
-    /// Times out a halted pipeline that continues for too long. A connection that many threads
-    /// share may never run out of input while its reads are served, and would then never write
-    /// again.
+    /// Times out a halted pipeline that continues for too long. A halt normally ends with the
+    /// pipeline. But a connection that many threads share may never run out of input while its
+    /// reads are served, and could then never write again.
     fn limit_halt(&mut self, now: Time) {
         let is_halted = self.halt != Halt::None && self.order != Order::BySlot;
         if !is_halted || now.since(*self.halted_since.get_or_insert(now)) < Self::RETRY_MAX {
@@ -674,7 +685,8 @@ impl Router {
 
     fn begin_tries(&mut self, now: Time, view: RouterView<'_>, actions: &mut Vec<RouterAction>) {
         self.round += 1;
-        // A command without a primary gets no try, and must not count as advancing for ever.
+        // Reset the flag now. A command without a primary gets no try, and would otherwise count as
+        // advancing forever.
         if let Some(first) = self.commands.get_mut(self.answered_count) {
             first.has_advanced = false;
         }
@@ -699,8 +711,8 @@ impl Router {
         if !has_write && !mutant!("reads of one key tried at two places") {
             key_order::keep_reads_together(round);
         }
-        // The remainder of a request number is the write's position among the round's writes to its
-        // slot, and identifies its stored reply (R47).
+        // Choose the request numbers. A number modulo `REPLY_COUNT` gives the write's position
+        // among the round's writes to its slot, and so identifies its stored reply (R47).
         let last_number = (self.last_request.number + round.len() as u64) | (REPLY_COUNT - 1);
         let mut sent_count = 0;
         for position in 0..round.len() {

@@ -1,5 +1,7 @@
 //! The router, which delivers one connection's commands to the servers of their keys, so that they
-//! are executed in order and only once.
+//! are executed in order and only once. A *series* is a run of commands that may be sent together.
+//! A *try* is one attempt to execute a command, and a *round* is one try for each open command of a
+//! series.
 //!
 //! ```text
 //! Enqueue, Tick ─▶ a round: one try for each open command of the first series ─▶ Try

@@ -28,7 +28,8 @@ pub(super) struct Routed {
     pub(super) may_join: bool,
     pub(super) grouping: Grouping,
     pub(super) durability: Durability,
-    /// Whether a run of the command has left its execution path.
+    /// Whether a run of the command has had to leave its execution path, so that the command is now
+    /// a batch.
     pub(super) has_left: bool,
     /// Whether the last try has asked for a batch or for more memory. That is not a failure.
     pub(super) has_advanced: bool,
@@ -156,9 +157,9 @@ impl Routed {
         self.has_advanced = false;
         match outcome {
             TryOutcome::Large(len) => {
-                // A transaction finds the pages that it needs one by one, and may need a larger
-                // claim again. A request that was only postponed to the next round may have grown
-                // since.
+                // Claim again only if the try needs more than was claimed. That can happen: a
+                // transaction finds the pages that it needs one by one, and a request that was only
+                // postponed to the next round may have grown since.
                 if self.claimed_len.is_some_and(|claimed| len <= claimed) {
                     return NextRound::AfterPause;
                 }
@@ -169,12 +170,14 @@ impl Routed {
             TryOutcome::Replied(Reply::Refused(left)) if left.needs_batch() && !was_coordinated => {
                 match left {
                     Refusal::Left(why) => self.route.leave(why),
-                    // An older primary gives no reason, and neither does an earlier try's fence.
+                    // No reason is known if the refusal comes from an older primary, or from the
+                    // entry that blocks an earlier try.
                     _ => self.route.path = ExecutionPath::Batch,
                 }
                 self.has_left = true;
                 self.has_advanced = true;
-                // The primary has fenced off all earlier tries (R46).
+                // The write is no longer lost, because the primary has made sure that no earlier
+                // try can be executed (R46).
                 self.is_lost = false;
             }
             TryOutcome::Replied(Reply::Refused(_)) if was_at_replica => self.has_missed = true,
@@ -190,8 +193,8 @@ impl Routed {
                 if !settings.is_standalone && !was_coordinated {
                     return NextRound::AfterPause;
                 }
-                // A standalone server has no request id by which to recognize a second try, and a
-                // transaction has already made its own retries.
+                // Do not retry. A standalone server has no request id by which to recognize a
+                // second try, and a transaction has already made its own retries.
                 self.give_up();
             }
             TryOutcome::Replied(reply) => {

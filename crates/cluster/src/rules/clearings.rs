@@ -1,8 +1,8 @@
 //! Clearings: a *clearing* is one record that acts as a tombstone for every key of one database in
 //! its slot (R50).
 //!
-//! Unlike other leftovers (R20), a clearing is never written again, because that would delete later
-//! writes.
+//! Other records that were never committed are overwritten by a newer record of the same key (R20).
+//! A clearing is never written again, because that would delete later writes.
 
 use bitcask::reserved::{clearing_over, is_clearing};
 
@@ -26,15 +26,16 @@ pub(crate) fn must_copy_anew(has_leftover_clearing: bool) -> bool {
     has_leftover_clearing && !mutant!("a learner keeps a leftover clearing")
 }
 
-/// Returns whether a leftover of `key` is overwritten by a newer record of the same key (R20). A
-/// clearing is not, because a newer clearing would delete everything that was written since (R50).
+/// Returns whether an uncommitted record of `key` is overwritten by a newer record of the same key
+/// (R20). A clearing is not, because a newer clearing would delete everything that was written
+/// since (R50).
 pub(crate) fn may_write_again(key: &[u8]) -> bool {
     !is_clearing(key) || mutant!("a leftover clearing written again")
 }
 
-/// Returns whether a member's leftover of `key` forces all older keys to be written again. After an
-/// operator's recovery, a member may have a clearing that was never committed, and will publish it
-/// (R50).
+/// Returns whether a member's uncommitted record of `key` forces the primary to write all older
+/// keys again. A clearing does: after an operator's recovery, a member may have a clearing that was
+/// never committed, and will publish it (R50).
 pub(crate) fn must_outrank(key: &[u8]) -> bool {
     is_clearing(key) && !mutant!("keys left under a member's leftover clearing")
 }

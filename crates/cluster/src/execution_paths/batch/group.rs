@@ -12,10 +12,9 @@
 //! | its blocked client has gone | is not executed |
 //!
 //! Even a group in a single slot runs as a transaction, though without votes. So its replies and
-//! its users' permissions stay at their own server, and the size limits of a forwarded update (R47)
-//! do not apply. No member is answered before the commit, and no member leaves once the commit is
-//! sent. The commit has the leader's request id (R24), and an unknown outcome is unknown for all
-//! members.
+//! its users' permissions stay at their own server, and the limits on stored replies (R47) do not
+//! apply. No member is answered before the commit, and no member leaves once the commit is sent.
+//! The commit has the leader's request id (R24), and an unknown outcome is unknown for all members.
 //!
 //! `TIME` rises from one request to the next, but a single time decides expiry for all of them
 //! (R40). A key that an earlier request has written has a version above all others, so `WATCH`
