@@ -172,7 +172,7 @@ pub enum SlotMessage {
         /// The record.
         record: Record,
     },
-    /// An atomic batch: records with one lsn, of which the receiver keeps all or none (T12).
+    /// An atomic batch: records with one lsn, of which the receiver keeps all or none (R25).
     Group {
         /// As in `Prepare`.
         commit: Option<Lsn>,

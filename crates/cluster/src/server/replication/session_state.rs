@@ -220,15 +220,17 @@ impl Outward {
         if !is_acknowledged {
             self.awaited_acks.push_back((self.slot_sent, awaited));
         }
-        // A transfer sends its next chunk only after the acknowledgement.
+        // Any other milestone is urgent, because a transfer continues only after its
+        // acknowledgement.
         if !matches!(awaited.milestone, Milestone::LogUpto(_)) {
             self.urgent_upto = self.slot_sent;
         }
         is_acknowledged
     }
 
-    /// Makes all messages so far urgent. The peer must be told only if it may still be delaying its
-    /// sync: any later message about a slot has already ended that delay.
+    /// Makes all messages so far urgent, so that the peer syncs them at once. The peer must be told
+    /// only if it may still be delaying its sync: any later message about a slot has already ended
+    /// that delay.
     pub(super) fn hurry(&mut self) {
         self.urgent_upto = self.slot_sent;
         self.must_ask_written |= self.delayed_upto == self.slot_sent && self.acked < self.slot_sent;

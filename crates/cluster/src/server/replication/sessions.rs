@@ -179,8 +179,9 @@ impl Server {
             return cx.actions.push(Action::Close(link));
         }
         if message.is_nonsense() {
-            // The message names an lsn of a later epoch than its own. As a commit point, that lsn
-            // would make new records look as if they were already here.
+            // The message names an lsn of a later epoch than its own, so close the connection. If
+            // that lsn became the commit point, new records would look as if they were already
+            // here.
             return self.close(link, cx);
         }
         match link {

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use crate::types::{ServerId, SlotId, Time};
 
-/// The bucket's capacity is one second's worth of the rate, divided by this.
+/// The bucket's capacity is `1 / BURST_PART` of one second's worth of the rate.
 const BURST_PART: u64 = 8;
 
 /// The token bucket, and the queue of transfers to learners that take turns at it.
@@ -14,7 +14,8 @@ pub(super) struct Throttle {
     pub(super) queue: VecDeque<(SlotId, ServerId)>,
     /// The bytes that may be sent now. Negative if the last chunk exceeded the budget.
     pub(super) budget: i64,
-    /// The bytes of the last page. One large value makes a page far longer than a chunk.
+    /// The bytes of the last page that was read, as an estimate for the next. One large value makes
+    /// a page far longer than a chunk.
     pub(super) page_len: u64,
     pub(super) filled_at: Option<Time>,
 }

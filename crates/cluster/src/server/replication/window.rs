@@ -8,13 +8,13 @@
 //! So the queue at the peer holds about [`QUEUE_FOR`] of work, whether the network, the disk or the
 //! processor is the limit. A round trip ends with an acknowledgement, so it includes a sync.
 //!
-//! Throughput is measured as in BBR: each sample covers the time from the last acknowledgement
-//! before a message was sent to that message's own acknowledgement. Only a message that was sent
-//! with nothing in flight can raise the estimate of the round trip. Otherwise a queue would
-//! lengthen the round trip, which would widen the window, which would lengthen the queue.
+//! Throughput is measured as in BBR. Each sample ends with a message's acknowledgement, and begins
+//! with the last acknowledgement before that message was sent. Only a message that was sent with
+//! nothing in flight can raise the estimate of the round trip. Otherwise a queue would lengthen the
+//! round trip, which would widen the window, which would lengthen the queue.
 //!
-//! Transfers to learners and retransmitted records are charged too. No write waits for a learner
-//! that is silent or stalled, or has owed an answer for a third of the stall limit (R16).
+//! Transfers to learners and retransmitted records count against the window too. No write waits for
+//! a learner that is silent or stalled, or has owed an answer for a third of the stall limit (R16).
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -31,13 +31,13 @@ const GROWTH_MAX: usize = 64;
 /// A message is small if its length is at most the smallest window divided by this.
 const SMALL_PART: usize = 16;
 
-/// One measurement shrinks the window by at most its size divided by this.
+/// One measurement shrinks the window by at most `1 / SHRINK_PART` of its size.
 const SHRINK_PART: usize = 8;
 
 /// The capacity that the list of flights keeps when it is empty.
 const KEPT_FLIGHT_COUNT_MAX: usize = 1024;
 
-/// Which writes a peer has credit for.
+/// Which writes may be sent to a peer. A peer has *credit* while its window has free space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Credit {
     None,

@@ -1,5 +1,5 @@
-//! Tells a primary when the other members have written relaxed records to their kernels, before the
-//! sync (R139).
+//! Tells a primary when the other members have written *relaxed* records to their kernels. A
+//! relaxed write is acknowledged then, before the sync (R139).
 //!
 //! ```text
 //! primary:  Prepare, Prepare … AskWritten ──▶ member: appends, writes ──▶ Written ──▶ syncs ──▶ Ack

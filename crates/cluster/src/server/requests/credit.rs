@@ -33,12 +33,13 @@ use crate::types::{Bytes, ServerId, SlotId, Time};
 /// How long a write may wait. A stalled secondary is removed from the slot's members sooner.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// How long a write may wait on a standalone server while a long transaction makes progress. There
-/// a waiting write holds up no link between servers. A router stops waiting for a try after 30 s.
+/// How long a write may wait on a standalone server while a long transaction makes progress. It may
+/// wait longer there, because it holds up no link between servers. The limit stays below the 30 s
+/// after which a router stops waiting for a try.
 const LONG_WAIT_MAX: Duration = Duration::from_secs(25);
 
-/// After this wait, a blocked client's try asks whether its client is still there. The question
-/// costs a system call, so a try that only waits for its turn is spared it.
+/// After a wait of this length, a blocking command checks whether its client is still connected.
+/// The check costs a system call, so a command that only waits briefly for its turn skips it.
 const WAIT_UNCHECKED_MAX: Duration = Duration::from_millis(5);
 
 /// The maximum number of writes that a step checks and leaves waiting.
@@ -110,8 +111,8 @@ impl Server {
     fn begin_admitted(&mut self, waiting: Waiting, index: usize, cx: &mut Context<'_>) -> bool {
         let Waiting { slot, operation, since, sender, may_run_long, awaited } = waiting;
         let op = operation.op;
-        // If a pop's client has gone while the pop waited, its element would be lost (R57). The
-        // refusal is final, so that the router does not try again.
+        // Refuse a pop whose client has gone while the pop waited, or its element would be lost
+        // (R57). The refusal is final, so that the router does not try again.
         let has_waited = awaited.is_some() || cx.now.since(since) > WAIT_UNCHECKED_MAX;
         if has_waited && operation.is_abandoned() {
             self.refuse_waiting(&operation, Refusal::AfterFailure, cx);
@@ -205,7 +206,7 @@ impl Server {
         {
             let may_run_long = waiting.may_run_long;
             let is_late = cx.now.since(waiting.since) >= self.wait_max(waiting);
-            // An earlier write of the slot may be waiting for leases.
+            // Stay behind an earlier write of the slot that is waiting for leases.
             let is_next =
                 !self.requests.deferred_writes.slots_awaiting_leases.contains(&waiting.slot);
             let awaits_turn = may_run_long && self.requests.wants_turn && !self.requests.has_turn;
@@ -250,9 +251,10 @@ impl Server {
             // A write that will be refused anyway need not wait for credit.
             Credit::Small | Credit::None => self.may_write(write.slot).is_err(),
         };
-        // A standalone server's writes have no client id, and its scripts may use any slots. So
-        // there a write also stays behind all earlier operations of its connection. In a cluster
-        // only reads have no client id, and any two of a slot may be of one connection (R30).
+        // Keep the order of one connection's operations, even if they carry no client id. On a
+        // standalone server no write has one, and scripts may use any slots, so a write stays
+        // behind all earlier operations of its connection. In a cluster only reads have no client
+        // id, so any two reads of a slot are assumed to come from one connection (R30).
         let queue = &self.requests.credit_queue;
         let may_share_connection = if self.config.is_standalone {
             queue.has_same_sender(write, before_count)
@@ -313,7 +315,8 @@ impl Server {
             return Credit::Any;
         }
         let credit = peer.map_or(Credit::Any, |peer| peer.sessions.credit(&self.config));
-        // A secondary that is not live yet will be sent all pending records in one piece.
+        // Send only small writes while a secondary is still reporting its records, because it will
+        // then be sent all pending records in one piece.
         let is_expected = secondary.counts() || !secondary.is_away();
         if is_expected && !secondary.is_live() { credit.min(Credit::Small) } else { credit }
     }

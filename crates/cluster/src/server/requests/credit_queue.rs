@@ -46,8 +46,8 @@ impl Waiting {
         Self { slot, operation, since, sender: None, may_run_long, awaited: None }
     }
 
-    /// Returns whether the operation is a step of a transaction. Steps and other operations pass
-    /// each other, because a step may end the lock that the others wait for.
+    /// Returns whether the operation is a step of a transaction. Steps and other operations may
+    /// overtake each other, because a step may end the lock that the others wait for.
     pub(super) fn is_step(&self) -> bool {
         matches!(self.operation.ask, Ask::Step(_))
     }

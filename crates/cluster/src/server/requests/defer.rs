@@ -104,8 +104,8 @@ impl Server {
             Some(Phase::HandingOver { since, .. }) => since,
             Some(Phase::Reconciling | Phase::Serving) => local.listed_at(),
         };
-        // A server that has asked to drop its damaged copy will not serve the slot soon. The client
-        // is refused, and finds the new primary.
+        // Do not wait if this server has asked to drop its damaged copy, because it will not serve
+        // the slot soon. The client is refused, and finds the new primary.
         let is_soon_over = now.since(since) < DEFER_MAX && !self.membership.is_resigning(slot);
         is_soon_over && matches!(self.may_write(slot), Err(Refusal::WriteLock | Refusal::Stopped))
     }

@@ -63,10 +63,10 @@ impl Server {
         self.disk.has_failed()
     }
 
-    /// Executes an update if this also commits it, as [`write_alone`](Self::write_alone) does with
-    /// a write. `None`: nothing was written, and the update must take the replicated path. This
-    /// method takes no turn, so the host must limit the scripts that it runs in a row, or leases
-    /// would expire.
+    /// Executes an update on the short path, where writing a record also commits it, as
+    /// [`write_alone`](Self::write_alone) does with a write. Returns `None` if nothing was written,
+    /// and the update must take the replicated path. This method takes no turn, so the host must
+    /// limit the scripts that it runs in a row, or leases would expire.
     pub fn update_alone(
         &mut self,
         slot: SlotId,
@@ -75,7 +75,8 @@ impl Server {
         request: Option<(u64, u64)>,
         storage: &mut dyn Storage,
     ) -> Option<Reply> {
-        // Only the replicated path writes a request id with an atomic batch, or without a change.
+        // Leave the update to the replicated path if its request id may have to be stored with an
+        // atomic batch, or without any change. Only that path can do so.
         let needs_id = request.is_some() && (compute.may_run_long() || compute.is_retry());
         if needs_id {
             return None;
@@ -86,7 +87,8 @@ impl Server {
         // written.
         let ran = match self.run_update(slot, key, compute, storage) {
             Ok(ran) if ran.locked.is_some() => return None,
-            // A command for one string writes an atomic batch too, if the string has pages (R91).
+            // The same applies if a command for one string turns out to write an atomic batch,
+            // because the string has pages (R91).
             Ok(ran) if request.is_some() && ran.changes.len() > 1 => return None,
             // The update will be tried again, so the client's later writes must be refused too
             // (R46). Only the replicated path does that, by their request ids.
@@ -189,7 +191,8 @@ impl Server {
             return Ok(Begun::Waits);
         }
         let Some(request) = fenced else {
-            // A failed disk never commits the record that the reply would wait for.
+            // After a disk failure, refuse instead of waiting, because the pending record will
+            // never be committed.
             if ran.pending.is_some() && self.disk.has_failed() {
                 writable?;
             }
@@ -287,8 +290,9 @@ impl Server {
     }
 
     /// Returns an update's request entry, and the record that keeps its reply for a repetition
-    /// (R47). The record is left out if the reply fits into the entry or need not be kept, and
-    /// where it could make the update fail: if it is too long, or a full disk has no space for it.
+    /// (R47). No record is needed if the reply fits into the entry, or need not be kept. The record
+    /// is also left out if it could make the update fail, because it is too long or a full disk has
+    /// no space for it.
     fn request_records(
         &mut self,
         slot: SlotId,

@@ -144,8 +144,9 @@ impl Server {
             let changes_only_settings =
                 changes.clone().map(|change| record_names::key_in(change.key)).eq([settings]);
             let len = (extra_len + changes.map(ChangeSize::record_len).sum::<usize>()) as u64;
-            // When memory is full, drains get no bytes. But a new value of the settings takes no
-            // memory, and may be the change that lets an application's clients in again (R160).
+            // Exempt a change of the settings. When memory is full, drains get no bytes, but a new
+            // value of the settings takes no memory. It may also be the change that lets an
+            // application's clients in again (R160).
             let is_exempt = left_len == 0 && changes_only_settings;
             if len > left_len && !is_exempt {
                 return Err(self.note_shortage(slot));

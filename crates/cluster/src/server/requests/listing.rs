@@ -6,16 +6,19 @@
 //! mark ─▶ state: Waits … Ready ─▶ the host lists the published keys ─▶ state: still Ready?
 //! ```
 //!
-//! The published records lack acknowledged changes while a new primary reconciles (R18), while a
-//! vote is open (R42), and while a relaxed write is answered but not committed (R141). They also
-//! lack a key whose value has expired while a write that renews it is pending (R76). The list
-//! judges expiry by the time of the mark, because no later write renews what had expired by then.
+//! The host first takes a *mark*, which records the time and the writes that the list must wait
+//! for. The published records lack acknowledged changes in three cases: while a new primary
+//! reconciles (R18), while a vote is open (R42), and while a relaxed write is answered but not
+//! committed (R141). They also lack a key whose value has expired while a write that renews it is
+//! pending (R76). The list judges expiry by the time of the mark, because no later write renews
+//! what had expired by then.
 //!
-//! A locked listing also waits for the pending writes of its keys. Those writes have been executed,
-//! so they are ordered before the listing's transaction, although they are not acknowledged yet
-//! (R193).
+//! A listing that a transaction has locked also waits for the pending writes of its keys. Those
+//! writes have been executed, so they are ordered before the listing's transaction, although they
+//! are not acknowledged yet (R193).
 //!
-//! A slot with a stuck vote (R42) is refused, and never listed without that vote.
+//! If a vote stays open for too long (R42), the listing is refused. A slot is never listed without
+//! that vote's outcome.
 
 use super::misses::has_just_expired;
 use crate::rules::expiry;
@@ -68,8 +71,8 @@ impl Server {
                 && !mutant!("keys listed before an open renewal")
         });
         let renewal = if has_expired_record {
-            // The expired record may be published during the list, before the record that renews
-            // it.
+            // Wait for all pending records, because the expired record may be published during the
+            // list, before the record that renews it.
             pending.next()
         } else {
             pending.find(|info| info.is_live && has_just_expired(slot, &info.key, storage))

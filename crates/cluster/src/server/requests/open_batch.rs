@@ -24,8 +24,8 @@ use crate::write::Durability;
 /// version that a client has seen, so `WATCH` fails even if the old value was restored.
 pub(crate) const UNCOMMITTED: Lsn = Lsn(u64::MAX);
 
-/// The bytes that each request counts besides its changes and its reply. This limits the number of
-/// requests in a batch.
+/// The bytes that each request adds to its batch's size, besides its changes and its reply. This
+/// limits the number of requests in a batch.
 const REQUEST_LEN: usize = 256;
 
 /// The open batches of a server's slots.
@@ -195,9 +195,10 @@ impl OpenBatch {
 
     /// Takes the changes out as records, in the order of their keys.
     ///
-    /// A record has room for one request entry, and any record of the batch can carry any entry.
-    /// If there are more clients than records, as when all raise one counter, some clients get a
-    /// tombstone under the key of their reply.
+    /// Each client's request entry must be stored in some record. A record has room for one entry,
+    /// and any record of the batch can carry any entry. If there are more clients than records, as
+    /// when all increment one counter, tombstones are added to carry the remaining entries. Each
+    /// has the key under which its client's reply would be kept.
     pub(super) fn take_proposals(&mut self) -> Vec<Proposal> {
         let mut requests: Vec<_> = self.requests.values().copied().collect();
         requests.sort_unstable_by_key(|(request, _)| *request);

@@ -83,8 +83,8 @@ impl ClientOperation {
         matches!(&self.ask, Ask::Update { update, .. } if update.0.may_run_long())
     }
 
-    /// Returns whether this is the try of a blocked client that has gone. A retry is never
-    /// abandoned, because it must find its outcome.
+    /// Returns whether this is a blocking command whose client has gone. A retry is never
+    /// abandoned, because the outcome of its earlier try must be found.
     pub(super) fn is_abandoned(&self) -> bool {
         let Ask::Update { update, .. } = &self.ask else { return false };
         !update.0.is_retry() && update.0.is_abandoned()

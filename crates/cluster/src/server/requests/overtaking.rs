@@ -16,8 +16,9 @@ use crate::txn::ledger::REPLY_COUNT;
 use crate::types::{SlotId, Time};
 
 /// The writes behind a diverted write are refused for this many calls of `forget_old_diversions`,
-/// which is called ten times a second. A time limit would not work: on a busy computer the step of
-/// the diverted script can itself take a second, and the next write waits for that step.
+/// which is called ten times a second. A time limit would not work: on a busy computer the step
+/// that runs the diverted script can itself take a second, and the limit would pass while the next
+/// write waits for that step.
 const DIVERTED_CHECK_COUNT: u8 = 10;
 
 /// A client's write that was sent back to its router.

@@ -134,8 +134,8 @@ impl Server {
             return Err(Refusal::Failed);
         }
 
-        // A copy serves nothing while this server has asked to drop it as damaged, or while it may
-        // lack records and awaits a comparison with another member's copy.
+        // A copy serves nothing while this server has asked to drop it as damaged. Nor does it
+        // serve while it may lack records, and awaits a comparison with another member's copy.
         let is_unverified = self.is_unverified(slot) && !mutant!("an unverified replica reads");
         if self.membership.is_resigning(slot) || is_unverified {
             return Err(match local.primary() {

@@ -68,7 +68,8 @@ impl Server {
         let entry = packed_reply::unpack(last.request).entry;
         let outcome = WriteOutcome::from_code(entry.outcome)?;
         if entry.number > request.number {
-            // The request may have been done before the later one, whose outcome has replaced it.
+            // The outcome is unknown: the request may have been executed, and its entry replaced by
+            // the later request's.
             return Some(KnownOutcome { reply: Reply::Unknown, pending: None });
         }
         if entry.number < request.number {
@@ -106,8 +107,9 @@ impl Server {
         None
     }
 
-    /// Returns whether the client's last entry is the fence that an earlier try of this request has
-    /// left. That try changed nothing, and its reply was lost (R24).
+    /// Returns whether an earlier try of this request has left a *fence* as the client's last
+    /// entry. A fence bars all further tries with this number. That try changed nothing, and its
+    /// reply was lost (R24).
     fn is_fenced_off(&self, slot: SlotId, request: RequestId, storage: &dyn Storage) -> bool {
         let last = self.newest_request(slot, request.client, storage);
         last.is_some_and(|last| last.request == request.fence())

@@ -11,7 +11,7 @@
 //! |---|---|
 //! | when the batch before it is answered | it is *due*: waiting longer gains nothing |
 //! | before any other operation of its slot, a grant of locks, or a hand-over | these rely on the slot's records, or show their versions |
-//! | before a tick, a map, and any other event that is not a part of each write | the same, so nothing else needs to know of open batches |
+//! | before a tick, a map, and any other event that is not a routine part of writing | these may rely on the records too, and so need not know of open batches |
 //! | at [`Budget::batch_len`] bytes in all slots | credit is charged only for what is sent (R26) |
 //!
 //! Only two queries arrive without an event, and so must take open batches into account: the
@@ -140,16 +140,17 @@ impl Server {
         storage: &dyn Storage,
     ) -> Sharing {
         let may_share = match &operation.ask {
-            // A retry may need a fence, which is a record of its own.
+            // A retry may have to append a record of its own, which bars its earlier tries.
             Ask::Update { update, .. } => update.0.may_share_batch() && !update.0.is_retry(),
-            // The events of a put depend on the record that it replaces.
+            // A put shares no batch while notifications are on, because its events depend on the
+            // record that it replaces.
             Ask::BlindPut { .. } => !self.has_notifications(),
             // The replies of these operations show or depend on the key's version.
             Ask::Put { .. } | Ask::TimedPut { .. } | Ask::Delete { .. } => false,
             Ask::Get | Ask::Step(_) => false,
         };
-        // A standalone server commits at once. On a full disk, each request is admitted separately
-        // (R65).
+        // No batch is shared on a standalone server, which commits at once, or with a full disk,
+        // where each request is admitted separately (R65).
         let is_usual = !self.requests.open_batches.must_seal_at_once
             && !self.config.is_standalone
             && self.map.allows(Feature::SharedBatches)
@@ -237,7 +238,8 @@ impl Server {
         let Some(mut batch) = self.requests.open_batches.remove(slot) else { return };
         self.touched.insert(slot);
 
-        // A read may have found damage since the batch was opened.
+        // Check again that the slot accepts writes, because a read may have found damage since the
+        // batch was opened.
         let appended = match self.may_write(slot) {
             Ok(()) | Err(Refusal::Busy) => self.propose_batch(slot, batch.take_proposals(), cx),
             Err(refusal) => Err(refusal),

@@ -19,7 +19,8 @@ use crate::types::{SlotId, Time};
 use crate::write::{Effect, Write};
 
 impl Server {
-    /// Executes a write or an update if this also commits it.
+    /// Executes a write or an update on the short path. Returns `None` if it must take the
+    /// replicated path.
     pub(super) fn execute_alone(
         &mut self,
         slot: SlotId,
@@ -34,9 +35,9 @@ impl Server {
         }
     }
 
-    /// Executes a write if this also commits it. The host must first write what [`Storage::commit`]
-    /// has accepted, and then send the returned reply. `None`: nothing was done, and the host must
-    /// submit the write as an event.
+    /// Executes a write on the short path, where writing its record also commits it. The host must
+    /// first write what [`Storage::commit`] has accepted, and then send the returned reply. Returns
+    /// `None` if nothing was done, and the host must submit the write as an event.
     pub fn write_alone(
         &mut self,
         slot: SlotId,
@@ -85,8 +86,8 @@ impl Server {
         !self.is_locked(slot, key, Intent::Write) && self.check_placement(key).is_ok()
     }
 
-    /// Writes an atomic batch if this also commits it. `None`: one of its slots cannot commit at
-    /// once, and nothing was written. The caller has claimed the space.
+    /// Writes an atomic batch on the short path, which also commits it. Returns `None`, and writes
+    /// nothing, if one of its slots cannot commit at once. The caller has claimed the space.
     pub(crate) fn commit_alone(
         &mut self,
         now: Time,

@@ -59,14 +59,16 @@ impl Server {
         let update = update.clone();
         let begun = self.update(slot, operation, &*update.0, writable, sharing, cx);
         if begun.as_ref().is_err_and(|refusal| !refusal.is_transient()) {
-            // The router decides which later writes of this round may still be executed (R183).
+            // Refuse the later writes of this round too, so that the router can decide which of
+            // them may still be executed (R183).
             self.divert_request(request);
         }
         if begun == Err(Refusal::Stopped) {
             self.note_refused_update(slot, cx.now);
             if self.map.placements().closed.is_some() {
-                // The database is closed for a change of its placement. It may reopen before the
-                // next write of this round arrives, which would then overtake this write (R30).
+                // The database is closed for a change of its placement, so refuse the later writes
+                // of this round too. Otherwise it could reopen before the next write arrives, which
+                // would then overtake this write (R30).
                 self.divert_request(request);
             }
         }
@@ -132,7 +134,8 @@ impl Server {
         Ok(Begun::Waits)
     }
 
-    /// Adds a blind put to its slot's open batch.
+    /// Adds a *blind* put, whose reply does not depend on the key's old state, to its slot's open
+    /// batch.
     fn add_blind_put(&mut self, slot: SlotId, operation: &ClientOperation, cx: &mut Context<'_>) {
         let ClientOperation { op, key, ask: Ask::BlindPut { value, .. }, .. } = operation else {
             unreachable!("no other put shares a batch")
