@@ -1,7 +1,9 @@
 //! The *sweep*, which deletes the pages of a collection that no longer exists (R54).
 //!
-//! `DEL`, expiry and `SET` touch only a collection's head. The slot's primary then runs these
-//! updates for the pages, each after the previous one is [done](Sweep::is_done):
+//! A collection has a *head* under its key, *pages* with its elements, and an *anchor*, a record
+//! that names the key which owns the pages. `DEL`, expiry and `SET` touch only the head. The slot's
+//! primary then runs these updates for the pages, each after the previous one is
+//! [done](Sweep::is_done):
 //!
 //! 1. An update without pages. When it is done, the removal of the head is committed, and so are
 //!    all pages, including staged ones.

@@ -54,10 +54,10 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Returns whether a server whose storage has *unnamed* damage (it is not known which records
-    /// were lost) may still register as complete. The map from its folder must allow repairs, and
-    /// each of its slots must have another member to compare with (R81). A member that an operator
-    /// has told to leave does not qualify, because it may never come back.
+    /// Returns whether a server may still register as complete although its storage has *unnamed*
+    /// damage, which cannot be traced to particular records. The map from its folder must allow
+    /// repairs, and each of its slots must have another member to compare with (R81). A member that
+    /// an operator has told to leave does not qualify, because it may never come back.
     #[must_use]
     pub fn can_verify_copies(server: ServerId, map: &Map) -> bool {
         let stays = |id: ServerId| {
@@ -104,7 +104,8 @@ pub struct Server {
     pub(super) permits: Arc<Permits>,
     /// Slots that an event has touched. They are updated before the step ends.
     pub(super) touched: SlotSet,
-    /// The slots whose role, phase and pending records allow them to be quiet: see `quiet_slots`.
+    /// The slots that are idle as far as their role, phase and pending records show. Queries over
+    /// all slots use this set: see `quiet_slots`.
     pub(super) at_rest: SlotSet,
     /// The time of the last tick.
     pub(super) ticked_at: Option<Time>,

@@ -147,7 +147,8 @@ impl<T: Wire> Wire for Option<T> {
     }
 }
 
-/// Most items that a list preallocates before decoding, because its count may be false.
+/// The most items for which a list allocates memory before decoding them, because its count may be
+/// false.
 const RESERVED_COUNT_MAX: u64 = 256;
 
 impl<T: Wire> Wire for Vec<T> {

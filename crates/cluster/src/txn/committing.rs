@@ -1,5 +1,5 @@
-//! The second half of an attempt. A validated run without changes is only checked. Changes are
-//! staged, voted on and committed (R40, R41, R45).
+//! The second half of a transaction's attempt, after its run. A run without changes is only
+//! validated. Changes are staged, voted on and committed (R40, R41, R45).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +28,7 @@ use crate::write::Durability;
 /// The choice of the home slot compares the sizes of changes in units of this many bytes.
 const HOME_LEN_UNIT: usize = 4096;
 
-/// Most bytes that an unchanged key adds to a vote, besides its name.
+/// The most bytes that an unchanged key adds to a vote, besides its name.
 const READ_KEY_HEAD_LEN: usize = 3;
 
 /// An attempt's work in one slot.
@@ -77,7 +77,8 @@ impl Share {
 }
 
 impl Transaction {
-    /// Accepts the final run, whose guesses were all validated, and starts to commit its results.
+    /// Accepts the final run, whose optimistic reads were all validated, and starts to commit its
+    /// results.
     pub(super) fn conclude(&mut self, results: Results, cx: &mut TxnContext<'_>) {
         let Results {
             reply,
@@ -97,8 +98,8 @@ impl Transaction {
             && self.attempt.keys.has_unconfirmed_expiry(self.attempt.run_ms)
             && !mutant!("a snapshot that lets a value expire")
         {
-            // The expiry may have been extended since the key was read. A lock waits for that write
-            // (R76).
+            // Start again with locks. The expiry may have been extended since the key was read, and
+            // a lock waits for that write (R76).
             self.needs_locks = true;
             return self.begin_attempt(cx);
         }
@@ -106,7 +107,8 @@ impl Transaction {
             self.attempt.keys.note_expired_fields(cx.view.now_ms);
         }
         if self.changes_an_expired_value(&edits) {
-            // Readers may have seen the value expire, so it must not come back (R40).
+            // Start again, and lock the expired keys at once. Readers may have seen the value
+            // expire, so it must not come back (R40).
             let expired = self.attempt.keys.used().filter(|key| key.has_expired);
             self.early_keys.extend(expired.map(|key| key.name.clone()));
             return self.begin_attempt(cx);
@@ -188,8 +190,9 @@ impl Transaction {
         }
         self.become_long(cx);
         self.attempt.locked_home = Some(home);
-        // A home slot without the attempt's lock reports the attempt as aborted (R41). A slot that
-        // asked before the lock would drop its first part, and still accept the others.
+        // Lock the home slot before any part is cast. A home slot without the attempt's lock
+        // reports the attempt as aborted (R41). A slot that asked before the lock would drop its
+        // first part, and still accept the others.
         if !mutant!("parts cast before the home is locked") {
             self.round.push_read(home, Piece::default(), 1);
         }
@@ -199,8 +202,8 @@ impl Transaction {
         let keys = &self.attempt.keys;
         let is_forbidden = |edit: &Edit| {
             let Some(key) = keys.get(&edit.key) else { return false };
-            // Some of many keys always expire. Without this exception, a long clean-up would never
-            // finish.
+            // A long attempt may delete an expired value that it has not read. Among many keys some
+            // always expire, so without this exception a long clean-up would never finish.
             let is_unread_delete = edit.value.is_none() && key.used < KeyNeed::Outline;
             key.has_expired && !(is_unread_delete && self.is_long)
         };
@@ -359,8 +362,8 @@ impl Transaction {
     }
 
     /// Returns the keys that the run has only read, in the slots that vote in parts. These keys
-    /// must stay locked after a failover. A standalone server needs none: no attempt survives its
-    /// restart.
+    /// must stay locked after a failover. A standalone server needs no such list, because no
+    /// attempt survives its restart.
     fn only_read_in_parts(&self) -> BTreeMap<SlotId, Vec<Bytes>> {
         let mut read = BTreeMap::<SlotId, Vec<Bytes>>::new();
         if self.attempt.locked_home.is_none()
@@ -441,8 +444,8 @@ impl Transaction {
         self.begin_round(Phase::Resolving, cx);
     }
 
-    /// Answers the client of a committed attempt, and leaves the votes that may still be open to a
-    /// settlement.
+    /// Answers the client of a committed attempt. Votes that may still be open are resolved in the
+    /// background, by a *settlement*.
     pub(super) fn end_committed(&mut self, cx: &mut TxnContext<'_>) {
         let Some((home, Commit { name, others, .. })) = self.attempt.commit.take() else {
             unreachable!("it was sent")

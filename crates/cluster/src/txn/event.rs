@@ -31,7 +31,7 @@ pub struct Plan {
     /// request at any server. The home is then the first key's slot, even if that is unchanged
     /// (R47).
     pub reply_until_ms: Option<u64>,
-    /// Most bytes of values that the request may read without claiming memory; `None` after a
+    /// The most bytes of values that the request may read without claiming memory; `None` after a
     /// claim.
     pub small_len_max: Option<usize>,
     /// The bytes of memory that are claimed.

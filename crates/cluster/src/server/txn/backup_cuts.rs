@@ -1,5 +1,6 @@
-//! Keeps a cluster's backup from containing half of a transaction, by cutting the backup at a time
-//! without open votes (R49).
+//! Keeps a cluster's backup from containing half of a transaction, by taking the backup at a time
+//! without open votes (R49). A server first *marks* each slot by noting its epoch and last lsn, and
+//! checks afterwards that the slot has had no vote since.
 //!
 //! | step, finished at all servers before the next | needed for |
 //! |---|---|

@@ -82,8 +82,9 @@ impl Server {
         commit: Commit,
         cx: &mut Context<'_>,
     ) -> Result<Outcome, Refusal> {
-        // An attempt cannot commit once it has lost its locks or, if it has voted in this slot, its
-        // right to commit.
+        // First make sure that the attempt cannot commit: revoke its locks or, if it has voted in
+        // this slot, its right to commit. `commit_attempt` then only reports whether it has
+        // committed before.
         let table = self.transactions.tables.get_mut(&slot);
         match table.and_then(|table| table.vote_of_mut(commit.name)) {
             Some(open) => open.commit_right = None,
@@ -188,7 +189,7 @@ impl Server {
         Ok(Outcome::Written(lsn))
     }
 
-    /// Returns a free place for a commit.
+    /// Returns a free *place* (a numbered record, see `places`) for a commit.
     fn place_for_commit(&self, slot: SlotId) -> Result<usize, Refusal> {
         self.transactions.tables.get(&slot).map_or(Ok(0), |table| table.commits.first_free())
     }

@@ -16,9 +16,9 @@ use crate::storage::Storage;
 use crate::txn::steps::{Answer, Grant, WaitReport};
 use crate::types::{Bytes, SlotId, Time};
 
-/// Returns whether a time is as near to this server's clock as two good clocks are to each other
-/// (R29). Other times are ignored, because waiting for a time that is far ahead would stop `TIME`
-/// for all scripts.
+/// Returns whether a time differs from this server's clock by no more than two good clocks may
+/// differ (R29). Other times are ignored, because waiting for a time that is far ahead would stop
+/// `TIME` for all scripts.
 fn is_near(shown_us: u64, storage: &dyn Storage) -> bool {
     shown_us > 0 && (shown_us / 1000).abs_diff(storage.now_ms()) <= 2 * SKEW_MAX_MS
 }
@@ -32,7 +32,8 @@ impl Server {
     }
 
     pub(crate) fn note_shown_time(&mut self, shown_us: u64, storage: &dyn Storage) {
-        // All runs of a standalone server take their times from one source.
+        // A standalone server need not track the time, because all its runs take their times from
+        // one source.
         if !self.config.is_standalone && is_near(shown_us, storage) {
             self.transactions.shown_us = shown_us.max(self.shown_us(storage));
         }

@@ -38,8 +38,8 @@ impl Server {
     /// still has the version that the run has read. The pages then match the head, because a member
     /// that has the head's atomic batch also has all earlier batches (R53).
     ///
-    /// A vote in parts changes pages before their head (R69). So while the slot has a vote, only a
-    /// run that locks the head may read here.
+    /// A vote that is split into parts changes pages before their head (R69). So while the slot has
+    /// a vote, only a run that locks the head may read here.
     pub fn read_busy_copy(
         &self,
         now: Time,

@@ -120,7 +120,7 @@ impl Server {
                 drop(waiting);
                 let holders = self.put_in_force(anchor, lock, listing.clone(), now)?;
                 *request = ListingRequest::InForce(holders);
-                // From here on a lost lock ends the request.
+                // From here on, the request fails if the attempt loses its locks.
                 lock.is_first = false;
                 self.try_listing(anchor, candidate, now)
             }
@@ -197,8 +197,8 @@ impl Server {
         }
     }
 
-    /// Ends the listings that cover a slot, because this server's term as its primary has ended.
-    /// Their attempts lose their anchors too, so that no later listing hides the loss.
+    /// Ends the listings that cover a slot, because this server is no longer its primary. Their
+    /// attempts lose their locks in the anchor slots too, so that no later listing hides the loss.
     pub(super) fn drop_listings_of(&mut self, slot: SlotId) {
         if self.transactions.listings.is_empty() || mutant!("a listing locked across a new term") {
             return;

@@ -68,9 +68,9 @@ impl Server {
     }
 
     /// Returns the unlocked keys for which scripts or commands on collections await their turn.
-    /// These keys are not granted yet. Like other writes, such commands run between two holders of
-    /// a lock (R44), but each needs a step of its own (R26). Commands that arrive meanwhile are
-    /// ignored, or they could starve the next holder.
+    /// Locks on these keys are not granted yet. Like other writes, such commands run between two
+    /// holders of a lock (R44), but each needs a step of its own (R26). Commands that arrive
+    /// meanwhile are ignored, or they could starve the next holder.
     fn keys_left_to_scripts(&mut self, slot: SlotId, now: Time) -> BTreeSet<Bytes> {
         let Some(table) = self.transactions.tables.get_mut(&slot) else { return BTreeSet::new() };
         let since = table.yielding_since.take().unwrap_or(now);
@@ -111,8 +111,9 @@ impl Server {
             }
         }
         let is_late = cx.now.since(candidate.since) >= WAIT_MAX;
-        // A short attempt does not wait for a long one. It would keep its other keys locked all
-        // that time, and the clients of those keys would hold up shared links (R61).
+        // Refuse a short attempt instead of letting it wait for a long one. It would keep its other
+        // keys locked all that time, and the clients of those keys would hold up shared links
+        // (R61).
         let may_give_up = is_late || candidate.lock.age != LONG_AGE;
         if may_give_up && self.meets_long_attempt(slot, candidate, cx.now) {
             return Some(Reply::Refused(Refusal::Occupied));
@@ -190,8 +191,9 @@ impl Server {
         Ok(Some(self.complete_grant(answer, slot, &lock.read.keys, cx.storage)))
     }
 
-    /// Wound-wait: revokes the locks of the rivals if all of them are younger or have expired.
-    /// Returns `false` if the request must wait for a rival.
+    /// Wound-wait: revokes the locks of the `rivals`, the attempts that hold the requested keys, if
+    /// all of them are younger or have expired. Returns `false` if the request must wait for a
+    /// rival.
     pub(super) fn wound(
         &mut self,
         rivals: &[HolderId],

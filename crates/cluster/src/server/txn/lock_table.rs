@@ -32,7 +32,7 @@ use crate::txn::vote_parts;
 use crate::types::{Bytes, Lsn, SlotId, Time};
 
 /// The invariants of a table with more keys than this are not checked, because each lock would cost
-/// a walk over all the keys.
+/// a pass over all the keys.
 const CHECKED_COUNT_MAX: usize = 256;
 
 /// An attempt that has locks.
@@ -305,7 +305,8 @@ impl LockTable {
     pub(super) fn open(&mut self, open: OpenVote) {
         let name = open.vote.name;
         assert!(self.is_exempt() || self.vote_of(name).is_none(), "an attempt votes once");
-        // A vote that has no parts names all the keys that stay locked.
+        // Drop the attempt's old entry, because a vote that has no parts names all the keys that
+        // stay locked.
         self.holders.remove(&name);
         self.add_part(open);
     }
@@ -419,7 +420,7 @@ impl LockTable {
             || mutant!("an attempt goes on without its locks")
     }
 
-    /// Walks the whole table, in tests and debug builds.
+    /// Asserts the table's invariants, in tests and debug builds.
     fn check_invariants(&self) {
         if !HAS_SLOW_CHECKS || self.owners.len() > CHECKED_COUNT_MAX {
             return;

@@ -9,7 +9,8 @@
 //! | a younger attempt | waits | waits | waits |
 //! | an older attempt | takes the lock | waits | waits |
 //!
-//! A key that matches a locked listing counts as locked, except for upkeep (R193).
+//! A key that matches a locked listing counts as locked, except for *upkeep*: expiry, eviction and
+//! the sweep (R193).
 //!
 //! Reads and writes wait in the credit queue (`requests/credit.rs`), which keeps their order. At
 //! the end of a step that queue is served before new locks are granted. So waiting reads and writes
@@ -130,7 +131,8 @@ impl Server {
         let local = self.local_slot(slot)?;
         let primary = local.primary()?;
         let role_number = local.role_number();
-        // A get that has waited for one vote's change does not wait for later votes.
+        // Find out whether the get has already waited for one vote's change. If so, it does not
+        // wait for later votes.
         let seen = before.and_then(|awaited| awaited.change);
         // A vote that is still pending has committed nothing, but may renew an expired value (R76).
         let may_be_renewed =
@@ -212,9 +214,10 @@ impl Server {
         STUCK_AFTER + 4 * self.liveness.own_syncs().slowest
     }
 
-    /// Returns when each vote last showed progress, for the slot's votes that were cast by `at` and
-    /// are open, or whose resolution is not committed. The client of such a vote may have been
-    /// answered although readers do not see its changes yet, so a list of keys waits for it.
+    /// Returns the time of the last progress of each vote that a list of keys must wait for. These
+    /// are the slot's votes that were cast by `at`, and are open or have an uncommitted resolution.
+    /// The client of such a vote may have been answered although readers do not see its changes
+    /// yet.
     pub(crate) fn votes_from_before(&self, slot: SlotId, at: Time) -> impl Iterator<Item = Time> {
         let commit = self.local_slot(slot).map(LocalSlot::commit_point);
         let votes = self.transactions.tables.get(&slot).into_iter().flat_map(move |table| {

@@ -47,7 +47,8 @@ impl Server {
             table.resolving.retain(|vote| Some(vote.lsn) > commit_point);
             end_abandoned_locks(table, cx.now);
             tell_of_commits(slot, commit_point, table, cx);
-            // The locks that the candidates wait for may have expired.
+            // Check the waiting requests again, because the locks that they wait for may have
+            // expired.
             if !table.candidates.is_empty() {
                 self.transactions.grants_due.insert(slot);
             }
@@ -110,7 +111,8 @@ fn tell_of_commits(
     cx: &mut Context<'_>,
 ) {
     for commit in table.commits.iter_mut() {
-        // A failover may still undo a pending record (R41).
+        // Announce only a committed decision, because a failover may still undo a pending record
+        // (R41).
         let is_decided =
             Some(commit.lsn) <= commit_point || mutant!("a pending commit told to the others");
         if is_decided && commit.due_at <= cx.now {

@@ -1,7 +1,7 @@
 //! An ordered map that needs no allocation for a single entry.
 //!
-//! A transaction over a thousand slots has one holder and one key in nearly all of them. A tree
-//! would allocate a node for eleven entries each time.
+//! This matters because a transaction over a thousand slots has one holder and one key in nearly
+//! all of them. A `BTreeMap` would allocate a node for eleven entries each time.
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;

@@ -88,7 +88,8 @@ impl Server {
         let place = table.map_or(Ok(0), |table| table.votes().first_free())?;
         let holder = table.and_then(|table| table.holder(vote.name));
         let is_long = holder.is_some_and(Holder::is_long);
-        // The changes are written twice: in the vote, and when it is resolved.
+        // Claim space for the changes twice, because they are written in the vote, and again when
+        // it is resolved.
         let record = vote.to_bytes();
         let sizes = vote.records().map(|edit| ChangeSize::of(slot, edit));
         self.claim_space(slot, sizes, Edit::HEAD_LEN + record.len(), purpose, cx.storage)?;
