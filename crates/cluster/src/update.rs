@@ -2,8 +2,8 @@
 //! transaction or a script.
 //!
 //! The slot's primary runs an update under its lock, on the newest records, even those that are not
-//! committed or not appended yet. So nothing comes between reading and writing, and no request has
-//! to retry, however many clients change a key.
+//! committed or not appended yet. So no other write comes between the update's reads and writes,
+//! and no request has to retry, however many clients change a key.
 
 use std::fmt;
 use std::sync::Arc;
@@ -45,12 +45,12 @@ pub trait Compute: fmt::Debug + Send + Sync {
     }
 
     /// Returns whether the update may run on an open batch, and join it (R197). Such an update must
-    /// only read and write values, and must show no version.
+    /// only read and write values, and must not reveal any version.
     fn may_share_batch(&self) -> bool {
         false
     }
 
-    /// Returns whether the update is the try of a blocked client that has gone (R57).
+    /// Returns whether the update is a try for a blocked client that has since gone away (R57).
     fn is_abandoned(&self) -> bool {
         false
     }
@@ -60,14 +60,15 @@ pub trait Compute: fmt::Debug + Send + Sync {
         false
     }
 
-    /// Returns until when the reply must be kept for a repetition, in milliseconds since 1970
-    /// (R47). Returns `None` if the reply can be derived from the fact that the update changed
-    /// something.
+    /// Returns the time until which the reply must be kept in case the request is repeated, in
+    /// milliseconds since 1970 (R47). Returns `None` if the reply can be derived from the fact that
+    /// the update changed something.
     fn reply_until_ms(&self) -> Option<u64> {
         None
     }
 
-    /// Encodes a reply as a number, if that is possible. A small number needs no record of its own.
+    /// Encodes a reply as a number, if that is possible. A reply with a small number can be kept
+    /// without a separate record.
     fn code_of(&self, _reply: &[u8]) -> Option<i64> {
         None
     }
@@ -77,7 +78,7 @@ pub trait Compute: fmt::Debug + Send + Sync {
         Vec::new()
     }
 
-    /// Returns whether the reply is the string that the update leaves under its key. If that string
+    /// Returns whether the reply is the string that the update stores under its key. If that string
     /// lies in a single page, its short head is kept instead of the reply (R47).
     fn replies_with_string(&self) -> bool {
         false

@@ -20,14 +20,14 @@ pub struct Write<'a> {
     pub request: Option<(u64, u64)>,
 }
 
-/// When a write may be answered. The client's server decides that (R137).
+/// When a write may be answered. The server that the client is connected to decides this (R137).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Durability {
     /// When all members have synced the write.
     #[default]
     Synced,
-    /// When all members have handed the write to their kernels, provided that it changes only this
-    /// stored database.
+    /// When all members have handed the write to their kernels. This applies only if the write
+    /// changes nothing outside the given stored database.
     Relaxed(u8),
 }
 

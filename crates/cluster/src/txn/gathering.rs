@@ -12,22 +12,24 @@ use crate::event::Refusal;
 use crate::types::{Bytes, SlotId};
 use crate::write::Durability;
 
-/// A group that needs more attempts is broken up. Among many short-lived keys, one may always
-/// expire between its lock and its vote (R40).
+/// A group that needs more attempts than this is broken up. Among many short-lived keys, some key
+/// may expire between its lock and its vote in every attempt (R40).
 const ATTEMPT_COUNT_MAX: u32 = 8;
 
-/// A group that needs more memory is broken up, because some of its keys have large values.
+/// A group that needs more memory than this is broken up, because some of its keys have large
+/// values.
 pub(super) const MEMORY_LEN_MAX: usize = 16 << 20;
 
-/// A group's waves, and the reads that it may make before it counts as long, are this many times
-/// those of one request. Other servers' groups would be refused by a long group, not queued (R61).
+/// Compared with a single request, a group gets waves that are this many times larger, and may make
+/// this many times more reads before it counts as long. A long group would cause other servers'
+/// groups to be refused instead of queued (R61).
 const SIZE_FACTOR: usize = 4;
 
 /// The keys of a group's members. They may repeat.
 #[derive(Clone, Debug, Default)]
 pub struct Gathered {
     pub(crate) keys: Vec<Bytes>,
-    /// The keys for which an outline is probably enough.
+    /// The keys for which the run probably needs only the outline of a long string, not its bytes.
     pub(crate) outline_keys: Vec<Bytes>,
     /// The keys whose values are not needed.
     pub(crate) blind_keys: Vec<Bytes>,
@@ -41,7 +43,7 @@ impl Transaction {
     /// Creates the transaction of a group. `plan` names only the hot key, or no key.
     pub(crate) fn of_group(plan: Plan, usual: Budget) -> Self {
         let budget = Budget {
-            // Nothing is staged, because members that large have left the group.
+            // Stage nothing, because members that are large enough for staging have left the group.
             piece_len: CHANGES_LEN_MAX,
             wave_count: SIZE_FACTOR * usual.wave_count,
             wave_len: SIZE_FACTOR * usual.wave_len,
@@ -50,7 +52,8 @@ impl Transaction {
         };
         let mut transaction = Self::with_budget(plan, budget);
         transaction.is_group = true;
-        // A blocked client may join. Other members are retried within their own time limits.
+        // Use the short timeout, because a blocked client may join. Other members are retried
+        // within their own time limits.
         transaction.is_brief = true;
         transaction
     }
@@ -67,7 +70,8 @@ impl Transaction {
     }
 
     pub(super) fn ask_for_members(&mut self, cx: &mut TxnContext<'_>) {
-        // Reads that could go one by one must not hold up writers with locks (R151).
+        // Break up a group of reads that would need locks. Its reads can be executed one by one, so
+        // they must not hold up writers (R151).
         let is_failed_snapshot = !self.plan.is_write && self.needs_locks;
         if self.attempt_count > ATTEMPT_COUNT_MAX || is_failed_snapshot {
             return self.refuse(Refusal::NeedsLocks, cx);
@@ -87,7 +91,8 @@ impl Transaction {
             (&gathered.blind_keys, KeyNeed::Write),
         ] {
             for name in names {
-                // Most keys repeat, and a token takes longer than a look-up.
+                // Reuse a known key's slot. Most keys repeat, and computing a token takes longer
+                // than a look-up.
                 let known = keys.get(name).map(|key| key.slot);
                 let slot = known.unwrap_or_else(|| cx.view.map.ring().slot_of(token_of(name)));
                 let index = keys.add(slot, name);
@@ -95,7 +100,7 @@ impl Transaction {
                 key.used = key.used.max(used);
             }
         }
-        // Each connection may use this much without a claim.
+        // Each of the group's connections may use this much memory without a claim.
         let own_len = self.plan.small_len_max.unwrap_or(0);
         let shared_len = own_len.saturating_mul(gathered.connection_count).min(MEMORY_LEN_MAX);
         self.claimed_len = self.claimed_len.max(shared_len);

@@ -10,7 +10,7 @@ use super::steps::Found;
 use crate::rules::expiry;
 use crate::types::{Bytes, SlotId};
 
-/// Number of keys that are freed together. That takes the allocator about a millisecond.
+/// Number of keys that are freed together. The allocator needs about a millisecond for that many.
 const FREED_COUNT: usize = 4096;
 
 /// Where the state of a key comes from.
@@ -18,13 +18,13 @@ const FREED_COUNT: usize = 4096;
 pub(super) enum Origin {
     /// The key was only written, never read.
     Unread,
-    /// From this server's own copy, which may be old or missing.
+    /// The state is from this server's own copy, which may be old or missing.
     Guessed,
-    /// From a step, so it is locked if the attempt takes locks.
+    /// The state is from the answer to a step, so the key is locked if the attempt takes locks.
     Fetched,
 }
 
-/// The most that a run has needed of a key.
+/// How much of a key a run has needed. Later variants are greater needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum KeyNeed {
     None,
@@ -44,7 +44,7 @@ pub(super) struct Key {
     pub(super) used: KeyNeed,
     /// Whether the value was live at the runs' time, but had expired when it was fetched.
     pub(super) has_expired: bool,
-    /// Whether the key was first fetched after the runs' time was fixed.
+    /// Whether the key was first fetched after the runs' time (`Keys::now_ms`) was fixed.
     is_late: bool,
 }
 
@@ -55,7 +55,7 @@ struct KeyPlace {
     index: usize,
 }
 
-/// The keys, in the order in which they were met.
+/// An attempt's keys, in the order of their first use.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Keys {
     all: Vec<Key>,
@@ -165,7 +165,7 @@ impl Keys {
         self.values_len -= std::mem::replace(&mut self.at(index).found, found).value_len();
     }
 
-    /// Forgets what the last run has done.
+    /// Forgets how the last run used the keys, and whether it guessed wrongly.
     pub(super) fn begin_run(&mut self) {
         self.has_wrong_guess = false;
         for key in &mut self.all {
@@ -221,7 +221,8 @@ impl Keys {
                 mutant!("a guess that is not validated")
             }
             Origin::Guessed if !is_live && !self.has_exact_versions => true,
-            // Equal bytes are not enough: a change of a page may leave its head as it was.
+            // Compare versions, because equal bytes are not enough: a page may change while its
+            // head stays the same.
             Origin::Guessed => {
                 seen.version == found.version
                     || seen.value == found.value && mutant!("a guess validated by its bytes")

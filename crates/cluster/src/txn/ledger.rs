@@ -1,5 +1,6 @@
-//! The records of transactions in a slot. Their keys are [reserved](bitcask::reserved), and nothing
-//! else is special about them: they are replicated, moved and repaired like any value.
+//! The records that transactions store in a slot: votes, commits and replies. Their keys are
+//! [reserved](bitcask::reserved). Otherwise they are ordinary records, which are replicated, moved
+//! and repaired like any value.
 //!
 //! | key, after the prefix | value |
 //! |---|---|
@@ -7,9 +8,9 @@
 //! | `c`, a place | an attempt that is committed, and the other slots that took part |
 //! | `r`, a client, its number modulo 128 | the number, and the reply to that request. It expires |
 //!
-//! Places are numbered from zero without gaps, so a new primary finds them without a search, and a
-//! slot has an open vote if and only if place zero has a record. Places are reused, so that
-//! transactions leave no tombstones behind.
+//! A *place* is a numbered key for a vote or a commit. Places are numbered from zero without gaps,
+//! so a new primary finds them without a search, and a slot has an open vote if and only if place
+//! zero has a record. Places are reused, so that transactions leave no tombstones behind.
 
 use std::sync::LazyLock;
 
@@ -29,7 +30,7 @@ pub(crate) const REPLY_COUNT: u64 = 128;
 /// The longest reply that is kept.
 pub(crate) const REPLY_LEN_MAX: usize = 1 << 20;
 
-/// What follows the prefix in the key of a vote, of a commit, and of a reply.
+/// The byte after the reserved prefix in the key of a vote, of a commit, and of a reply.
 pub(crate) const VOTE: u8 = b'v';
 pub(crate) const COMMIT: u8 = b'c';
 pub(crate) const REPLY: u8 = b'r';
@@ -65,7 +66,7 @@ impl Vote {
         self.read.iter().chain(self.records().map(|edit| &edit.key))
     }
 
-    /// Returns the vote's changes, without their announcement.
+    /// Returns the vote's changes, without the edit that carries their announcement.
     pub(crate) fn records(&self) -> impl Iterator<Item = &Edit> + Clone {
         self.edits.iter().filter(|edit| edit.is_record())
     }

@@ -1,11 +1,13 @@
-//! The sizes at which a transaction is refused. They depend on where it runs.
+//! The size limits above which a transaction is refused. They differ between a cluster and a
+//! standalone server.
 
 use records::budget::Budget;
 
 use super::steps::READ_LEN_MAX;
 use crate::event::Refusal;
 
-/// What a key takes in memory besides its name and value: at the coordinator, and as a lock.
+/// The memory that a key takes besides its name and value, counting both the coordinator's entry
+/// and the lock.
 pub(super) const KEY_HEAD_LEN: usize = 256;
 
 /// Where a transaction runs. That decides which limits and steps apply.
@@ -16,7 +18,7 @@ pub(super) enum Setting {
 }
 
 impl Setting {
-    /// Checks the bytes of a transaction's keys, and of their values.
+    /// Checks the total size of a transaction's keys and values against the limits.
     pub(super) fn check(
         self,
         budget: &Budget,

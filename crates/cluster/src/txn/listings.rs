@@ -2,9 +2,10 @@
 //! commits (R193). These are the *predicate locks* of two-phase locking. The primaries' side is
 //! `server/txn/listing_locks.rs`.
 //!
-//! A spread database has keys in every slot, and a vote in each would take thousands of records. So
-//! each primary gets one lock for all its slots. The lock belongs to the attempt's locks in one of
-//! those slots, its *anchor*, and is renewed, revoked and released with them.
+//! A spread database has keys in every slot, and a vote in each slot would take thousands of
+//! records. So the attempt takes one lock at each primary, for all of that primary's slots. This
+//! lock is attached to the attempt's locks in one of those slots, the *anchor*, and is renewed,
+//! revoked and released with them.
 //!
 //! A failover releases such a lock, even after a vote. So the lock is checked as late as possible:
 //!
@@ -13,8 +14,8 @@
 //! | runs on a standalone server, or uses one slot | by the commit, like the locks of keys that it has read |
 //! | any other | between the votes and the commit. The home slot votes too |
 //!
-//! *Otherwise*, without the home's vote, a reader could see a key that was created after the check,
-//! and then the home slot's old values.
+//! If the home slot did not vote, a reader could see a key that was created after the check, and
+//! then the home slot's old values.
 
 use std::collections::BTreeSet;
 
@@ -36,8 +37,8 @@ use crate::types::{Bytes, SlotId, millis};
 /// each write at a primary is compared with every pattern.
 const PATTERN_COUNT_MAX: usize = 16;
 
-/// The keys of a database that contain a substring. They include all matches of a glob pattern with
-/// that literal, and the test takes only linear time under the server's lock.
+/// Describes the keys of a database that contain a substring. These include all matches of a glob
+/// pattern with that literal, and a substring test takes only linear time under the server's lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pattern {
     /// The stored number of the database.
@@ -135,8 +136,8 @@ impl Transaction {
         if unlocked.is_empty() { Ok(()) } else { Err(Refusal::Stopped) }
     }
 
-    /// Decides how the final run's listings are checked. If the commit checks them, their anchors
-    /// count as slots that the run has read.
+    /// Decides how the final run's listings are checked. If the commit checks them, their anchor
+    /// slots count as slots that the run has read.
     pub(super) fn plan_listing_checks(&mut self) {
         let Some(listings) = &self.attempt.listings else { return };
         let mut slots = listings.slots.clone();

@@ -1,8 +1,8 @@
 //! The coordinator of one transaction: its attempts, their phases, and time limits.
 //!
 //! If an attempt loses its locks, the next one starts at once. A refusal ends the transaction, and
-//! the caller retries later. Only a commit is resent here, because only its answer reveals the
-//! outcome.
+//! the caller retries later. The commit is the only step that is resent here, because only its
+//! answer reveals the outcome.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -27,11 +27,12 @@ use crate::update::Purpose;
 /// How often the map is checked while steps are under way.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 
-/// Number of attempts that may read without locks, and that get a fresh age. Later attempts keep
-/// the first one's age, and so abort other transactions, which would then do the same.
+/// Number of attempts that may read without locks, and that get a fresh *age* (the timestamp that
+/// decides priority). Later attempts keep the first attempt's age. They then abort younger
+/// transactions, which would soon do the same to others.
 const OPTIMIST_COUNT: u32 = 3;
 
-/// No attempt begins after this time.
+/// No attempt begins once the transaction has lasted this long.
 const ATTEMPTS_FOR: Duration = Duration::from_secs(20);
 
 /// A small value takes this many times its size in memory: as fetched, in the reply, and in the
@@ -62,7 +63,7 @@ pub struct Transaction {
     pub(super) is_long: bool,
     /// Bytes of memory that the transaction may use.
     pub(super) claimed_len: usize,
-    /// Most times that the request names the same key.
+    /// The highest number of times that the request names any one key.
     pub(super) use_count_max: usize,
     /// Undeclared keys that each attempt reads at its start.
     pub(super) early_keys: BTreeSet<Bytes>,
@@ -86,7 +87,7 @@ pub(super) struct TxnAttempt {
     /// Number of keys that the request declares. They come first in `keys`.
     declared_count: usize,
     pub(super) listings: Option<Box<LockedListings>>,
-    /// Whether the listings are checked in a round of their own, and not by the commit (R193).
+    /// Whether the listings are checked in a separate round, instead of by the commit (R193).
     pub(super) must_check_listings: bool,
     /// Whether the keys of the group's members have been gathered.
     pub(super) has_members: bool,
@@ -94,17 +95,18 @@ pub(super) struct TxnAttempt {
     /// The wall-clock time of the last run, and whether the clock was read for that run.
     pub(super) run_ms: u64,
     pub(super) has_new_time: bool,
-    /// The latest time that the grants reported, and the latest that the run has shown (R89).
+    /// The latest time that primaries have reported with their locks, and the latest time that the
+    /// run has shown to its client (R89).
     granted_us: u64,
     pub(super) shown_us: Option<u64>,
-    /// The conditions of clients that are blocked on the keys, and whether the last run missed
-    /// some.
+    /// The conditions of clients that are blocked on the keys, and whether the last run was unaware
+    /// of some of them.
     pub(super) awaited: BTreeMap<Bytes, Vec<Bytes>>,
     pub(super) has_unseen_waits: bool,
     /// The memory that the waiting run holds, and the records fetched for it.
     pub(super) held_len: usize,
     pub(super) supplied: Vec<(Bytes, Found)>,
-    /// The run whose guesses are being validated.
+    /// The results of the run whose guesses are being validated.
     pub(super) results: Option<Box<Results>>,
     /// The reply and the changes of the final run.
     pub(super) reply: Vec<u8>,
@@ -153,7 +155,7 @@ pub(super) enum Interruption {
     End(TryOutcome),
 }
 
-/// The environment of a step.
+/// The inputs and the output list that `Transaction::step` passes to its helpers.
 pub(super) struct TxnContext<'a> {
     pub(super) now: Time,
     pub(super) view: TxnView<'a>,
@@ -272,7 +274,7 @@ impl Transaction {
     }
 
     pub(super) fn begin_attempt(&mut self, cx: &mut TxnContext<'_>) {
-        // End the last attempt.
+        // End the previous attempt.
         self.release(cx);
         if self.is_running {
             return self.abandon_run(Interruption::NextAttempt, cx);
@@ -295,7 +297,7 @@ impl Transaction {
         let is_starved = !is_optimist && !mutant!("a snapshot that never takes locks");
         self.needs_locks |= self.is_long || is_starved;
 
-        // Begin with the keys that the last attempt has found to be needed.
+        // Begin with the keys that the previous attempt needed.
         let name = if self.needs_locks { Some(name) } else { None };
         let new = TxnAttempt { name, age, renewed_at: cx.now, ..TxnAttempt::default() };
         let last = std::mem::replace(&mut self.attempt, new);
@@ -329,7 +331,8 @@ impl Transaction {
             add(keys, name, KeyNeed::Value);
         }
         if self.is_long {
-            // A wrong guess would cost a long run, and the keys that are met first are the busy ones.
+            // Lock the previous attempt's first keys at once. A wrong guess would waste a long run,
+            // and the keys that a run uses first are the busy ones.
             for key in last.used().take(self.budget.piece_count) {
                 add(keys, &key.name, key.used);
             }
@@ -352,7 +355,7 @@ impl Transaction {
         self.send_wave(cx);
     }
 
-    /// Sends the round's next steps, or ends it if it has no more.
+    /// Sends the round's next wave of steps, or ends the round if no steps are left.
     fn send_wave(&mut self, cx: &mut TxnContext<'_>) {
         let map = cx.view.map;
         if self.phase == Phase::Reading && !self.may_read_on(cx) {
@@ -374,7 +377,7 @@ impl Transaction {
             self.become_long(cx);
         }
 
-        // Send one step to each, and wait for all.
+        // Send one step to each slot, and wait for all the replies.
         self.round.wave += 1;
         self.round.sent_at = cx.now;
         let step_count = wave.len();
@@ -421,7 +424,7 @@ impl Transaction {
         self.wait(cx);
     }
 
-    /// Takes the reply to a step of the present wave.
+    /// Handles the reply to a step of the current wave.
     fn take(&mut self, slot: SlotId, reply: Reply, cx: &mut TxnContext<'_>) {
         let Some(sent) = self.round.open.remove(&slot) else { return };
         let Reply::Answered { answer, .. } = reply else {
@@ -494,8 +497,8 @@ impl Transaction {
         cx.actions.push(TxnAction::WakeAt(cx.now + Router::RETRY_PAUSE));
     }
 
-    /// Resends a lost commit, unless the home slot may have forgotten it (R24). The check comes
-    /// here, because this server may have been paused since the loss.
+    /// Resends a lost commit, unless the home slot may have forgotten it (R24). That is checked
+    /// just before sending, because this server may have been paused since the loss.
     fn repeat_commit(&mut self, cx: &mut TxnContext<'_>) {
         if Router::may_be_forgotten(cx.now, self.attempt.commit_sent_at) {
             return self.give_up_commit(cx);
@@ -566,7 +569,7 @@ impl Transaction {
         keys.sort_unstable();
         let claimed_len = match plan.small_len_max {
             Some(len) => len.saturating_mul(VALUE_COST),
-            // The host does not count memory.
+            // The host does not count memory, so there is no limit.
             None if plan.claimed_len == 0 => usize::MAX,
             None => plan.claimed_len,
         };
@@ -600,7 +603,8 @@ impl Transaction {
         self.early_keys.extend(keys);
     }
 
-    /// Returns the keys whose values the last run has read although the request does not name them.
+    /// Returns the keys whose values the last run has read although the request does not declare
+    /// them.
     pub fn undeclared_keys(&self) -> impl Iterator<Item = &Bytes> {
         let undeclared = self.attempt.keys.all().iter().skip(self.attempt.declared_count);
         undeclared.filter(|key| key.used == KeyNeed::Value).map(|key| &key.name)

@@ -1,8 +1,8 @@
 //! Transactions: updates over keys of any slots that are atomic, isolated and executed only once.
 //!
-//! The server that receives the client's request is the *coordinator*. Each *attempt* is a
-//! two-phase commit. Its decision is a replicated record in one slot, the *home*, so the outcome
-//! never depends on the return of a failed server.
+//! The server that receives the client's request is the transaction's *coordinator*. Each *attempt*
+//! is a two-phase commit. Its decision is a replicated record in one slot, the *home*, so the
+//! outcome never has to wait for a failed server to come back.
 //!
 //! ```text
 //! lock ───▶ all slots of its keys: locks in memory, and the values                  one round trip
@@ -34,7 +34,7 @@
 //! | `sync_pace` | lets the records of transactions share their syncs |
 //! | `codec` | the bytes of steps and records |
 //!
-//! The primaries' side is in `server/txn/`, and the end in [`Settlement`].
+//! The primaries' side is in `server/txn/`. [`Settlement`] cleans up after an attempt.
 //!
 //! **Owns** a coordinator's attempts, and the formats of steps and of their records.
 //!

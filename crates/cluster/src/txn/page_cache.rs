@@ -1,7 +1,8 @@
-//! The pages that a run has read lately, or will read soon. A scan drops those behind it (R53).
+//! Caches the pages that a run has read recently, or will read soon. During a scan, the pages that
+//! it has passed are dropped (R53).
 //!
-//! There are two generations. When the newer one is full it replaces the older one, and a page that
-//! is found in the older one moves back.
+//! The cache has two generations. When the newer one is full, it replaces the older one. A page
+//! that is found in the older generation moves back to the newer one.
 
 use foldhash::fast::RandomState;
 use hashbrown::HashMap;
@@ -9,12 +10,13 @@ use hashbrown::HashMap;
 use crate::txn::steps::Found;
 use crate::types::Bytes;
 
-/// The bytes of a full generation. Both fit into what a request may use without a claim.
+/// The size of a full generation, in bytes. Both generations fit into the memory that a request may
+/// use without a claim.
 const GENERATION_LEN: usize = 128 << 10;
 
 #[derive(Debug, Default)]
 struct Generation {
-    /// Nothing depends on its order.
+    /// The pages by name. Nothing depends on the map's iteration order, so it may be random.
     pages: HashMap<Bytes, Found, RandomState>,
     len: usize,
 }

@@ -1,16 +1,18 @@
 //! The first half of an attempt: it fetches keys, runs the update, and validates the run's guesses
 //! (R60).
 //!
-//! One time decides all expiry of a run. An attempt takes it when it has read its first keys.
-//! Otherwise a key could expire between `SET NX` and `INCR`, and the counter would stay for ever
-//! (R40). A key that is locked later is read as of that time. If the attempt changes one that has
-//! expired since, the next attempt locks it at its start. A collection that a sweep has taken
-//! meanwhile counts as deleted.
+//! A run uses a single time for all expiry decisions. The attempt fixes that time when it has read
+//! its first keys. Otherwise a key could expire between `SET NX` and `INCR`, and the counter would
+//! never expire (R40). A key that is locked later is read as of that time. If the attempt changes a
+//! key that has expired since, the next attempt locks that key at its start. A collection whose
+//! pages have been swept meanwhile counts as deleted.
 //!
-//! A run on guesses may see a state that never existed. So its reply, errors, messages and timeout
-//! count only after validation, and each run gets the full time limit. A key that is only deleted
-//! or overwritten needs no value. A standalone server also compares the versions of absent keys, so
-//! a guess fails there when its slot's tombstone floor rises during the run.
+//! A *guess* is a key's state as read without a lock from this server's own copy. A run that uses
+//! guesses may see a state that never existed. So its reply, errors, messages and timeout count
+//! only after validation, and each run gets the full time limit. A key that is only deleted or
+//! overwritten needs no value. A standalone server also compares the versions of absent keys. That
+//! version is the slot's *tombstone floor*, the lsn below which records may have vanished, so such
+//! a guess fails if the floor rises during the run.
 
 use std::collections::BTreeMap;
 
@@ -26,16 +28,17 @@ use crate::router::TryOutcome;
 use crate::types::{SlotId, millis};
 use crate::update::Extent;
 
-/// Runs of an attempt that may guess. The next run locks each key at its first use.
+/// Number of an attempt's runs that may guess. The next run locks each key at its first use.
 const GUESSING_RUN_COUNT: u32 = 2;
 
 /// Bytes of values that a step may return before their size is known. The largest of three
-/// allowances applies: its share of the wave's, the step's own, and the sum for its keys.
+/// allowances applies: the step's part of the allowance per wave, the allowance per step, and the
+/// allowance per key times its keys.
 const WAVE_VALUES_LEN: usize = 256 << 10;
 const STEP_VALUES_LEN: usize = 4096;
 const KEY_VALUE_LEN: usize = 1024;
 
-/// A claim is this many times what is needed, so that it seldom has to grow.
+/// A memory claim is this many times the need, so that it seldom has to grow.
 const CLAIM_FACTOR: usize = 2;
 
 impl Transaction {
@@ -46,7 +49,8 @@ impl Transaction {
     }
 
     pub(super) fn runner(&self, keys: Keys) -> Runner {
-        // A run without a locked key only shows which keys it needs.
+        // A run without any locked key fetches nothing, because it only serves to find out which
+        // keys are needed.
         let may_fetch = !self.is_group && keys.has_locks && keys.now_ms.is_some();
         Runner {
             keys,
@@ -88,7 +92,7 @@ impl Transaction {
         let len_max = (WAVE_VALUES_LEN / self.use_count_max / step_count)
             .max(STEP_VALUES_LEN)
             .max(piece.keys.len() * KEY_VALUE_LEN)
-            // The values may have grown since their size was reported.
+            // Leave a margin, because the values may have grown since their size was reported.
             .max(piece.known_len.saturating_mul(CLAIM_FACTOR));
         let is_for_a_run = self.attempt.run_count > 0 && self.phase != Phase::Checking;
         let len_max = if piece.has_outline {
@@ -130,7 +134,8 @@ impl Transaction {
         let key_len = len.div_ceil(piece.keys.len().max(1)).max(1);
         let mut count_max = (self.budget.piece_len / key_len).max(1);
         if self.is_running {
-            // The head and the first page must be read together. The others are only read ahead.
+            // Keep at least two keys, because the head and the first page must be read together.
+            // The other pages are only read ahead, and may be dropped.
             count_max = count_max.max(2);
             piece.keys.truncate(count_max);
             piece.known_len = key_len.saturating_mul(piece.keys.len());
@@ -144,7 +149,8 @@ impl Transaction {
         let Keys { keys_len, values_len, .. } = self.attempt.keys;
         let coming_len = self.round.known_len();
         let held_len = if self.is_running { self.attempt.held_len } else { keys_len + values_len };
-        // After a run, fetched values mostly replace guesses.
+        // Count the coming values as new only before the first run. Later, they mostly replace
+        // guessed values.
         let new_len = if self.attempt.run_count == 0 { coming_len } else { 0 };
         let checked =
             self.setting.check(&self.budget, keys_len, values_len.saturating_add(new_len));
@@ -158,7 +164,8 @@ impl Transaction {
         if len <= self.claimed_len {
             return true;
         }
-        // Reads of large values gain nothing as a snapshot, and their replies would not fit.
+        // Refuse a group that needs too much memory, and a group of reads that needs a claim. Reads
+        // of large values gain nothing as a snapshot, and their replies would not fit.
         if self.is_group && (len > gathering::MEMORY_LEN_MAX || !self.plan.is_write) {
             self.refuse(Refusal::TooLarge, cx);
             return false;
@@ -169,15 +176,15 @@ impl Transaction {
         false
     }
 
-    /// Ends the transaction because the memory is not free. Waiting with locks could deadlock, so
-    /// the router waits instead. A running update asks for extra, because its final need is
-    /// unknown.
+    /// Ends the transaction because the memory that it needs is not free. Waiting with locks could
+    /// deadlock, so the router waits instead. A running update asks for extra memory, because its
+    /// final need is unknown.
     pub(super) fn end_without_memory(&mut self, cx: &mut TxnContext<'_>) {
         let factor = if self.is_running { CLAIM_FACTOR } else { 1 };
         self.end(TryOutcome::Large(self.claimed_len.saturating_mul(factor)), cx);
     }
 
-    /// Fetches or claims what the run waits for.
+    /// Obtains what the waiting run needs: records, a listing's lock, memory, or more time.
     pub(super) fn take_need(&mut self, need: Need, cx: &mut TxnContext<'_>) {
         self.attempt.held_len = 0;
         match need {
@@ -265,12 +272,14 @@ impl Transaction {
             self.is_long = true;
             self.begin_attempt(cx);
         } else if keys.has_wrong_guess && !keys.has_locks {
-            // A key has changed under the run, and would do so again.
+            // A key has changed during the run, and would probably change again. So retry with
+            // locks.
             self.needs_locks = true;
             self.begin_attempt(cx);
         } else {
-            // A run whose time was taken before any lock only shows which keys it needs. The time of a
-            // long run is old in any case, so its keys count as locked late (R40).
+            // If a run's time was taken before any lock, the run only serves to find out which keys
+            // are needed, and is repeated. A long run is not repeated for that, because its time is
+            // old in any case. Its keys count as locked late instead (R40).
             if self.is_long && keys.all().iter().all(|key| key.origin != Origin::Fetched) {
                 keys.now_ms = Some(self.attempt.run_ms);
             }

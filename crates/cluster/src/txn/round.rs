@@ -17,7 +17,7 @@ const STEP_KEY_COUNT: usize = 2;
 pub(super) struct Piece {
     pub(super) keys: Vec<Bytes>,
     pub(super) wants_values: bool,
-    /// If set, long strings return only their outlines. A run that needs the bytes of one fetches
+    /// If set, long strings return only their outlines. A run that needs a string's bytes fetches
     /// them later, so no slot needs two steps.
     pub(super) has_outline: bool,
     /// The size of the values, if an answer has reported it. Otherwise 0.
@@ -38,7 +38,7 @@ pub(super) enum RoundTask {
     Step(Step, Weight),
 }
 
-/// A step that is not answered.
+/// A step that has been sent and not yet answered.
 #[derive(Debug)]
 pub(super) struct Sent {
     pub(super) to: ServerId,
@@ -52,7 +52,7 @@ pub(super) struct Sent {
 pub(super) struct Round {
     pub(super) queue: VecDeque<(SlotId, RoundTask)>,
     pub(super) open: BTreeMap<SlotId, Sent>,
-    /// The number of the last wave, and when it left.
+    /// The number of the last wave, and when it was sent.
     pub(super) wave: u64,
     pub(super) sent_at: Time,
 }
@@ -89,7 +89,8 @@ impl Round {
         }
     }
 
-    /// Returns the bytes that the queued reads are known to bring.
+    /// Returns the total size of the values that the queued reads will return, as far as it is
+    /// known.
     pub(super) fn known_len(&self) -> usize {
         self.queue.iter().fold(0, |sum, (_, task)| sum.saturating_add(task.weight().len))
     }

@@ -1,4 +1,5 @@
-//! One run of an update at its coordinator (R53, R60).
+//! One run of an update at its coordinator (R53, R60). The table shows where the run reads each
+//! kind of record from.
 //!
 //! | it reads | from |
 //! |---|---|
@@ -7,13 +8,14 @@
 //! | such a key without a copy here | its primary; in a group or among many, it is guessed to be absent |
 //! | a page | this server's own copy, if that has the head's version; otherwise its primary |
 //!
-//! For a primary the run *waits*: its host steps the coordinator meanwhile. Once a read has failed,
-//! all further ones fail, and the run counts for nothing.
+//! To read from a primary, the run *waits*, and its host (the server that runs it) drives the
+//! coordinator meanwhile. Once a read has failed, all further reads fail, and the run's results are
+//! discarded.
 //!
-//! A run keeps only the last pages, so a search does not need the memory of its collection. Its
-//! claim of memory follows its keys, changes and reply. If that memory is not free, it gives up its
-//! locks and waits, so that two runs cannot wait for each other. If the head of a read without
-//! locks has changed, the read starts again with locks.
+//! A run keeps only its most recent pages, so a search does not need memory for a whole collection.
+//! The run's memory claim grows with its keys, changes and reply. If that memory is not free, the
+//! run gives up its locks before it waits, so that two runs cannot wait for each other. If a read
+//! without locks finds that a head has changed, it starts again with locks.
 
 use std::collections::BTreeMap;
 
@@ -35,44 +37,47 @@ use crate::storage_types::Entry;
 use crate::types::{Bytes, SlotId};
 use crate::update::{Current, Extent, Look, NewState, Purpose, Records};
 
-/// A wait takes as long as this many reads, and so do these bytes of a value as one.
+/// A run's work is measured in reads. A wait counts as `WAIT_READ_COUNT` reads, and each `READ_LEN`
+/// bytes of a value count as one read.
 const WAIT_READ_COUNT: usize = 16;
 const READ_LEN: usize = 4096;
 
-/// A request that has its batch to itself waits for so many keys of which its server has no copy.
-/// Any more are guessed to be absent, because each wait is a round trip.
+/// A request that is not in a group fetches at most this many keys of which its server has no copy.
+/// Further such keys are guessed to be absent, because each fetch is a round trip.
 pub(super) const FETCHED_COUNT_MAX: usize = 16;
 
-/// A run that has used so many keys may be looping because of a wrong guess.
+/// A run that has used this many keys may be looping because of a wrong guess, so some guesses are
+/// checked.
 const DOUBTED_COUNT: usize = 4096;
 
-/// So may a run that has listed keys so often, such as one that deletes until none is left.
+/// A run that has listed keys this many times may also be looping because of a wrong guess. An
+/// example is a script that deletes keys until none is left.
 const DOUBTED_LISTING_COUNT: usize = 256;
 
-/// Most bytes of announced pages that are read from this server's copy together, with one look at
-/// their head. They fit into the cache beside those of a few other trees.
+/// Most bytes of read-ahead pages that are read together from this server's copy, with a single
+/// check of their head. They fit into the cache beside the pages of a few other trees.
 const AHEAD_LEN_MAX: u64 = 48 << 10;
 
-/// A reply and the changes are each copied once on their way.
+/// The reply and the changes are each copied once, so they count twice towards the memory claim.
 const COPY_COUNT: usize = 2;
 
 /// Whether a run's attempt locks the head whose pages the run reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HeadLock {
-    /// The attempt only reads, so another one may change the pages meanwhile.
+    /// The attempt only reads, so another attempt may change the pages meanwhile.
     None,
-    /// The attempt has the lock, or takes it before the run counts.
+    /// The attempt holds the lock, or takes it before the run's results are accepted.
     Taken,
 }
 
 /// What a server's own copy must satisfy to be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CopyCheck {
-    /// Nothing. The copy may be old or incomplete, which is enough for a guess.
+    /// No check. The copy may be old or incomplete, which is enough for a guess.
     None,
-    /// The slot has a permit, so the records are those of one moment.
+    /// The slot must have a read permit, so that the records are from one point in time.
     Permit,
-    /// That of [`Server::read_busy_copy`](crate::Server::read_busy_copy).
+    /// The copy must pass the check of [`Server::read_busy_copy`](crate::Server::read_busy_copy).
     Busy(HeadLock),
 }
 
@@ -95,13 +100,13 @@ pub trait RunHost {
         ask();
     }
 
-    /// Returns how many bytes this server's disk takes before it is full.
+    /// Returns how many more bytes this server's disk can take before it is full.
     fn free_len(&self) -> u64 {
         0
     }
 }
 
-/// A run that has not begun. It has the attempt's keys until it ends.
+/// A run that has not begun. It holds the attempt's keys until the run ends.
 #[derive(Debug)]
 pub struct Runner {
     pub(super) keys: Keys,
@@ -110,13 +115,13 @@ pub struct Runner {
     pub(super) now_ms: u64,
     pub(super) claimed_len: usize,
     pub(super) may_guess: bool,
-    /// How many more keys are fetched if no copy is here to guess by.
+    /// How many more keys may be fetched because this server has no copy to guess from.
     pub(super) fetched_count_max: usize,
     pub(crate) has_long_limit: bool,
     pub(super) awaited: BTreeMap<Bytes, Vec<Bytes>>,
 }
 
-/// What a run has brought.
+/// The results of a run.
 #[derive(Debug, Default)]
 pub struct Ran(pub(super) Box<Results>);
 
@@ -128,17 +133,19 @@ pub(super) struct Results {
     pub(super) announcements: Vec<(SlotId, Announcement)>,
     pub(super) purpose: Purpose,
     pub(super) shown_us: Option<u64>,
-    /// The stored collections that it has met, each with the index of its head among the keys.
+    /// The stored collections that the run has used, each with the index of its head among the
+    /// keys.
     pub(super) heads: BTreeMap<PagesId, usize>,
-    /// Why its first read failed.
+    /// The reason for the run's first failed read.
     pub(super) refusal: Option<Refusal>,
-    /// What its host did not bring.
+    /// The need that the run's host did not meet.
     pub(super) unmet: Option<Need>,
-    /// Whether it was stopped by the short time limit.
+    /// Whether the run was stopped by the short time limit.
     pub(super) wants_time: bool,
-    /// The memory that must be claimed before it runs again.
+    /// The memory that must be claimed before the update runs again.
     pub(super) wanted_claim_len: Option<usize>,
-    /// Whether it is a large one of a standalone server, whose changes fit into votes (R69).
+    /// Whether this is a large transaction on a standalone server, and its changes fit into votes
+    /// (R69).
     pub(super) fits_votes: bool,
 }
 
@@ -153,11 +160,12 @@ struct TxnRun<'a> {
     ahead: Vec<u64>,
     /// Whether those pages have not been tried at this server's own copy yet.
     may_read_own_ahead: bool,
-    /// The reads of pages, in the order in which they are tried. The last that worked is first.
+    /// The checks with which a page is read from the own copy, in the order in which they are
+    /// tried. The check that last succeeded comes first.
     page_checks: [CopyCheck; 2],
     used_count: usize,
     listing_count: usize,
-    /// Its work since the coordinator last heard that it is long.
+    /// The run's work, measured in reads, since it last told the coordinator that it is long.
     read_count: usize,
     reserved_len: usize,
 }
@@ -194,7 +202,7 @@ impl Runner {
     }
 }
 
-/// Returns whether a copy with `own_head` has the pages of `head` (R53).
+/// Returns whether a copy whose head is `own_head` holds the same pages as `head` refers to (R53).
 fn leads_to_same_pages(own_head: &Found, head: &Found) -> bool {
     own_head.is_same(head) || mutant!("a page from a copy with another head")
 }
@@ -203,12 +211,13 @@ impl TxnRun<'_> {
     fn fits_votes(&self) -> bool {
         let lens = self.results.edits.iter().map(|(_, edit)| edit.byte_len());
         self.runner.setting == Setting::Standalone
-            // This spares small requests a system call.
+            // Test the size first, which spares small requests the system call in `free_len`.
             && self.runner.budget.is_large_commit(self.used_count, lens.clone())
             && vote_parts::fit(lens, self.host.free_len())
     }
 
-    /// Does `work` unless the run has failed, and remembers its failure.
+    /// Calls `work` unless the run has already failed. If `work` fails, the run is marked as
+    /// failed.
     fn unless_failed<T>(
         &mut self,
         work: impl FnOnce(&mut Self) -> Result<T, Refusal>,
@@ -234,7 +243,7 @@ impl TxnRun<'_> {
         self.reserved_len.saturating_mul(COPY_COUNT).saturating_add(read_len)
     }
 
-    /// Makes sure that memory is claimed for what it has, and for `more_len` bytes.
+    /// Makes sure that the claim covers the run's current memory and `more_len` further bytes.
     fn claim(&mut self, more_len: usize) -> Result<(), Refusal> {
         let len = self.memory_len().saturating_add(more_len);
         if len > self.runner.claimed_len {
@@ -263,13 +272,15 @@ impl TxnRun<'_> {
         self.used_count += usize::from(is_new);
         key.used = key.used.max(used);
         if is_new && self.used_count == DOUBTED_COUNT {
-            // A search that has missed a key would go on until it passes a limit.
+            // Check the guesses now. A search that has wrongly guessed a key to be absent would
+            // continue until it exceeds a limit.
             self.check_guesses(|key, host| !host.has_copy(key.slot))?;
         }
         Ok(index)
     }
 
-    /// Fetches the first guessed keys that are doubtful. The run fails if one of them was wrong.
+    /// Fetches the first guessed keys for which `is_doubtful` holds. The run fails if one of these
+    /// guesses was wrong.
     #[cold]
     fn check_guesses(
         &mut self,
@@ -293,7 +304,8 @@ impl TxnRun<'_> {
     ) -> Result<Vec<Found>, Refusal> {
         let mut read = Read { keys, len_max: None, now_ms: self.runner.now_ms };
         loop {
-            // Ask for no more bytes than are claimed, and claim more if the records have them.
+            // Ask for no more bytes than are claimed. If the records are larger, claim more and try
+            // again.
             if used == KeyNeed::Value {
                 let free_len = self.runner.claimed_len.saturating_sub(self.memory_len());
                 read.len_max = Some(free_len.max(1) as u64);
@@ -308,8 +320,8 @@ impl TxnRun<'_> {
         }
     }
 
-    /// Waits until a step has read a key, and pages of it at the same moment. The run fails if it
-    /// has seen the key in another state.
+    /// Waits until a step has read a key together with the given pages. The run fails if it has
+    /// already seen the key in another state.
     fn fetch(&mut self, index: usize, pages: Vec<Bytes>) -> Result<(), Refusal> {
         let held_len = self.memory_len();
         let key = self.runner.keys.at(index);
@@ -346,7 +358,7 @@ impl TxnRun<'_> {
         } else if key.origin == Origin::Unread {
             self.fetch(index, Vec::new())?;
         } else if lacks_value {
-            // A version has the same value in every copy.
+            // Try the own copy first, because a version has the same value in every copy.
             match self.read_own(slot, vec![key.name], used, CopyCheck::None)?.pop() {
                 Some(own) if own.is_same(&key.found) => self.runner.keys.set(index, own),
                 _ => self.fetch(index, Vec::new())?,
@@ -363,12 +375,13 @@ impl TxnRun<'_> {
         if let Some(found) = self.pages.get(name) {
             return Ok(found);
         }
-        // A host that cannot wait has its pages read with the attempt's first keys.
+        // If the host cannot suspend a run, the pages were read earlier, with the attempt's first
+        // keys.
         if let Some(early) = self.runner.keys.get(name) {
             return Ok(early.found.clone());
         }
         let Some(&index) = PagesId::in_name(name).and_then(|id| self.results.heads.get(&id)) else {
-            // No stored head leads to it.
+            // No stored head that the run has read points to this page, so it is absent.
             return Ok(Found::default());
         };
         let name = Bytes::from(name);
@@ -391,13 +404,13 @@ impl TxnRun<'_> {
         self.pages.get(&name).ok_or(Refusal::Stopped)
     }
 
-    /// Reads a page from this server's own copy, and keeps those that were announced to follow it.
-    /// Gives up unless they are short, and the claimed memory has room for them.
+    /// Reads a page from this server's own copy, and caches the read-ahead pages that follow it.
+    /// Returns `None` unless they are small and fit into the claimed memory.
     fn read_own_ahead(&mut self, head: &Key, name: &Bytes) -> Option<Found> {
         if self.ahead_id != PagesId::in_name(name) || !self.may_read_own_ahead {
             return None;
         }
-        // If this fails, the announcement's other pages do not try it again.
+        // Try only once: if this read fails, it is not repeated for the other read-ahead pages.
         self.may_read_own_ahead = false;
         let mut keys = self.with_pages_ahead(name);
         keys.insert(0, head.name.clone());
@@ -415,7 +428,7 @@ impl TxnRun<'_> {
         self.pages.get(name)
     }
 
-    /// Returns the name of a page, and of those that were announced to follow it.
+    /// Returns the name of a page, and the names of the read-ahead pages that follow it.
     fn with_pages_ahead(&self, name: &Bytes) -> Vec<Bytes> {
         let mut pages = vec![name.clone()];
         if let Some(id) = self.ahead_id {
@@ -438,7 +451,7 @@ impl TxnRun<'_> {
         })
     }
 
-    /// Gives so much of a record's value to `look`.
+    /// Passes the given extent of a record's value to `look`.
     #[inline]
     fn read_to(
         &mut self,
@@ -522,13 +535,15 @@ impl Records for TxnRun<'_> {
 
     fn exit(&mut self, why: Exit) -> bool {
         match why {
-            // The script could not become long in place, so it waits for its turn and starts again.
+            // The script could not be turned into a long one while it ran, so it waits for its turn
+            // and starts again.
             Exit::Time | Exit::LongScript => {
                 self.results.wants_time = !self.runner.has_long_limit;
                 self.results.wants_time
             }
             Exit::Size => self.unless_failed(|run| run.wait(Need::Time)).is_err(),
-            // The locks end, so the blocked client can try before the router comes back.
+            // Refuse, which releases the locks. The blocked client can then try before the router
+            // retries this request.
             Exit::Held => {
                 self.results.refusal.get_or_insert(Refusal::Occupied);
                 true
@@ -546,7 +561,8 @@ impl Records for TxnRun<'_> {
         self.listing_count += 1;
         self.unless_failed(|run| {
             if run.listing_count.is_multiple_of(DOUBTED_LISTING_COUNT) {
-                // A delete does nothing to a key that is taken for absent, so that is listed again.
+                // Check the keys that were guessed to be absent. A delete does nothing to such a
+                // key, so it would be listed again and again.
                 run.check_guesses(|key, _| !key.found.is_live)?;
             }
             Ok(run.wait(need)?.listing_attempt)

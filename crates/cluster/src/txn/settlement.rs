@@ -15,7 +15,7 @@ use crate::types::SlotId;
 /// The next round of an attempt's clean-up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Settlement {
-    /// Ask the home slot about the vote of another slot.
+    /// Ask the home slot for the outcome, on behalf of another slot with an open vote.
     Decide {
         /// The attempt.
         name: Name,

@@ -1,10 +1,12 @@
-//! Takes the pages of new collections out of a slot's changes, to be written before its vote (R63).
+//! *Staging* writes the pages of new collections before a slot's vote (R63). This file takes those
+//! pages out of the slot's changes, and splits them into batches.
 //!
 //! No head points to these pages until the commit, so they need not be written atomically.
 //!
-//! Each run draws new ids, and the primary checks the owner's lock for each batch. Otherwise a
-//! batch of an aborted attempt would never be swept. The sweep spares staged pages while their
-//! owner is locked or has an open vote (R54).
+//! Each run draws new collection ids, and for each batch the primary checks the lock of the
+//! *owner*, the key whose head will point to the pages. Otherwise a batch of an aborted attempt
+//! would never be swept. The sweep skips staged pages while their owner is locked or has an open
+//! vote (R54).
 
 use std::collections::BTreeMap;
 
@@ -33,7 +35,8 @@ pub(super) fn take_batches(
             && (!is_stored(id) || mutant!("a stored collection staged"))
             && *edit.key == *id.anchor()
             && let Some(owner) = edit.value.clone()
-            // The sweep would take the pages of a staged cut, even if the attempt aborts (R64).
+            // Do not stage a *cut*, which names pages that a trim has detached. The sweep would
+            // delete those pages even if the attempt aborts (R64).
             && Cut::parse(&owner).is_none()
         {
             collections.insert(id, StagedEdits { owner, pages: Vec::new() });
@@ -60,7 +63,7 @@ pub(super) fn take_batches(
 
 fn split(id: PagesId, whole: StagedEdits, budget: &Budget) -> Vec<StagedEdits> {
     let StagedEdits { owner, mut pages } = whole;
-    // The anchor goes first, because the sweep finds the pages of an aborted attempt by it.
+    // The anchor goes first, because the sweep needs it to find the pages of an aborted attempt.
     let anchor = id.anchor();
     pages.sort_by_key(|edit| *edit.key != *anchor);
     if mutant!("pages staged before their anchor") {

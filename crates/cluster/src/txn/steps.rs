@@ -15,18 +15,19 @@ use crate::txn::listings::Pattern;
 use crate::types::{Bytes, Lsn, SlotId};
 use crate::update::{Extent, Purpose};
 
-/// Most keys of a request that its primary executes in one step, or that shares a batch with other
-/// requests.
+/// Most keys that a request may have if its primary executes it in one step, or if it shares a
+/// batch with other requests.
 pub const KEY_COUNT_MAX: usize = 1024;
 
 /// Most bytes of one atomic batch in a cluster. The batch must fit into a message of 16 MiB, which
 /// may carry other records too.
 pub const CHANGES_LEN_MAX: usize = 15 << 20;
 
-/// Most bytes of values that an update reads at its primary. Leases must wait during that read.
+/// Most bytes of values that an update reads at its primary. The limit is needed because leases
+/// must wait during that read.
 pub const READ_LEN_MAX: usize = 64 << 20;
 
-/// How long locks outlast a coordinator that is gone.
+/// How long locks last after their coordinator has stopped renewing them.
 pub(crate) const LOCK_LIFETIME: Duration = Duration::from_millis(800);
 
 /// The age of a long attempt. It counts as the oldest, because losing its locks would waste too
@@ -36,10 +37,10 @@ pub(crate) const LONG_AGE: u64 = 0;
 /// Names one attempt of a transaction. No two have the same name (R40).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Name {
-    /// Increases within the coordinator's process. Of two attempts of one age, the lower number
-    /// wins.
+    /// A number that increases within the coordinator's process. Of two attempts with the same age,
+    /// the one with the lower number wins.
     pub number: u64,
-    /// The random number of that process.
+    /// The random number that identifies the coordinator's process.
     pub run: u64,
 }
 
@@ -58,8 +59,8 @@ pub struct Read {
 /// The state of a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Found {
-    /// The lsn of the key's newest record. Without one, the lsn below which records may have
-    /// vanished.
+    /// The lsn of the key's newest record. If the key has no record, the lsn below which records
+    /// may have vanished.
     pub version: Lsn,
     /// Whether the key has an unexpired value.
     pub is_live: bool,
@@ -101,7 +102,7 @@ pub struct Lock {
 pub struct ListingLock {
     /// The keys, whether they exist or not.
     pub pattern: Pattern,
-    /// The slots of that primary in which they can lie.
+    /// The slots of that primary that can hold such keys.
     pub slots: SlotSet,
 }
 
@@ -124,16 +125,16 @@ pub struct Commit {
     /// The other slots that take part, and the home slot if it has voted (R193).
     pub others: Vec<SlotId>,
     /// The changes of the home slot. If the other slots have not voted, as is usual on a standalone
-    /// server, the changes of all slots, in slot order.
+    /// server, this holds the changes of all slots, in slot order.
     pub edits: Vec<(SlotId, Edit)>,
     /// The reply, if a client may repeat the request, and until when it is kept (R47).
     pub reply: Option<(Bytes, u64)>,
 }
 
-/// Says that clients of one server are blocked on a key (R90).
+/// Reports that clients of one server are blocked on a key (R90).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WaitReport {
-    /// The random number of that server's process.
+    /// The random number that identifies that server's process.
     pub run: u64,
     /// The key.
     pub key: Bytes,
@@ -165,10 +166,10 @@ pub enum Step {
     /// Commits an attempt, if it still holds its locks in this slot, its home.
     Commit(Commit),
     /// Releases an attempt's locks in its home slot, and answers like a late `Commit`. The receiver
-    /// substitutes this step for a commit from behind the fence (R177).
+    /// substitutes this step for a commit that was sent from behind the fence (R177).
     Recall(Commit),
-    /// Releases an attempt's locks, and applies its vote if it is committed. *Yes* says that the
-    /// locks were still held. A vote in parts is resolved one part at a time.
+    /// Releases an attempt's locks, and applies its vote if the attempt is committed. The answer
+    /// `Yes` means that the locks were still held. A vote in parts is resolved one part at a time.
     Resolve(Name, bool),
     /// Asks the home slot whether an attempt is committed.
     Decide(Name),
@@ -184,14 +185,15 @@ pub enum Step {
     Timed(u64, Purpose, Box<Step>),
     /// Reports or renews a wait of blocked clients.
     Wait(WaitReport),
-    /// Ends that wait.
+    /// Ends a wait that `Wait` has reported.
     EndWait(WaitReport),
     /// Adds a part to an attempt's vote (R69, R110). The attempt must have its lock in the home slot.
     VotePart(Name, SlotId, VotePart),
     /// A commit without votes whose requests all use this relaxed database (R138). It also carries
     /// the time and the purpose, like [`Timed`](Self::Timed).
     RelaxedCommit(u8, Option<u64>, Purpose, Commit),
-    /// Locks the keys of a listing in many slots, as a part of the attempt's locks in this one.
+    /// Locks the keys of a listing in many slots. The lock is attached to the attempt's locks in
+    /// this slot.
     LockListing(Lock, Box<ListingLock>),
     /// Asks whether all listings that an attempt has locked through this slot are still locked.
     CheckListings(Name),
@@ -202,7 +204,7 @@ pub enum Step {
 pub enum Answer {
     /// The states of the keys in their order, and the highest age that the server has seen.
     Found(Vec<Found>, u64),
-    /// The values have this many bytes, which is more than was allowed.
+    /// The values have this many bytes, which is more than the step allowed.
     Large(u64),
     /// The step succeeded, or the attempt is committed.
     Yes,
@@ -247,7 +249,7 @@ impl Wire for Box<Step> {
         Step::put(self, out);
     }
 
-    /// Accepts only votes, `Commit` and `Stage`, so that no input nests steps without end.
+    /// Accepts only votes, `Commit` and `Stage`, so that no input can nest steps endlessly.
     fn take(input: &mut &[u8]) -> Option<Self> {
         if matches!(input.first()?, 3 | 4 | 9 | 14) {
             Step::take(input).map(Self::new)
@@ -292,7 +294,7 @@ impl Read {
 }
 
 impl Edit {
-    /// The bytes that a change counts besides its key and value.
+    /// The bytes that are counted for a change, besides its key and value.
     pub(crate) const HEAD_LEN: usize = 64;
 
     /// Returns whether the edit becomes a record. An edit that carries an announcement does not.
@@ -308,7 +310,7 @@ impl Edit {
 }
 
 impl VotePart {
-    /// Returns the bytes of its keys and changes.
+    /// Returns the size of the part's keys and changes, in bytes.
     pub(super) fn byte_len(&self) -> usize {
         let read_len: usize = self.read.iter().map(|key| key.len()).sum();
         read_len + self.edits.iter().map(Edit::byte_len).sum::<usize>()

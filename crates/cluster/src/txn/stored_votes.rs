@@ -9,7 +9,7 @@ use crate::types::{Bytes, SlotId};
 /// returns the value of a key.
 ///
 /// # Errors
-/// Those of `read`.
+/// Returns the errors of `read`.
 pub fn committed_edits<E>(
     slot: SlotId,
     read: impl Fn(SlotId, &[u8]) -> Result<Option<Vec<u8>>, E>,

@@ -14,7 +14,8 @@ use bitcask::reserved::PREFIX;
 use super::ledger::{COMMIT, VOTE};
 use crate::types::{Record, Time};
 
-/// Syncs faster than this are never delayed, because the extra wake-up would cost more.
+/// If syncs are faster than this, they are never delayed, because the extra wake-up would cost more
+/// than it saves.
 const SLOW_SYNC: Duration = Duration::from_millis(1);
 
 /// The longest delay of a resolution. Reads of its keys wait that long too.
@@ -56,7 +57,8 @@ pub struct SyncPace {
     /// The urgency of the most urgent record that the next sync covers.
     urgency: Option<Urgency>,
     due_at: Time,
-    /// How long the last two syncs took. One slow sync alone does not count.
+    /// How long the last two syncs took. The shorter time is used, so a single slow sync causes no
+    /// delay.
     sync_times: [Duration; 2],
 }
 

@@ -1,17 +1,18 @@
 //! Cuts a slot's changes into the parts of its vote (R69, R110).
 //!
-//! Each part is a record of its own. One step writes it, and another resolves it and unlocks its
+//! Each part is a separate record. One step writes it, and another step resolves it and unlocks its
 //! keys. Pages come first, then anchors and cuts, and heads last. So neither a reader nor the sweep
 //! can reach a page that has yet to change. A reader that holds the old head must wait for the last
 //! part.
 //!
-//! A part has about 1,024 changes or 1 MiB, or a 128th of the slot's changes. It ends with the
-//! change that fills it, so one large value never shares a message with another. On a standalone
+//! A part has about 1,024 changes or 1 MiB, or a 128th of the slot's changes if that is more. It
+//! ends with the change that fills it, so two large values never share a message. On a standalone
 //! server the home is the slot with the fewest changes, and each wave waits up to 100 ms for a
 //! sync, so that other clients' syncs stay short.
 //!
-//! Votes write the changes twice. So a standalone server commits in one step if its free space, not
-//! counting the reserve, is under three times their size, or if a value exceeds 64 MiB.
+//! Votes write the changes twice. So a standalone server commits in one step, without votes, in two
+//! cases: its free space (not counting the reserve) is under three times the size of the changes,
+//! or a value exceeds 64 MiB.
 
 use record_names::PagesId;
 use records::budget::Budget;
@@ -19,8 +20,9 @@ use records::budget::Budget;
 use super::steps::{Edit, VotePart};
 use crate::types::Bytes;
 
-/// A part has at least this fraction of its slot's records or bytes. So a vote takes about a
-/// quarter of the slot's places at most, and as many for the keys that were only read.
+/// A part holds at least 1/`FRACTION_MIN` of its slot's records or bytes. So a vote's changes take
+/// at most about a quarter of the slot's *places* (its numbered keys for votes), and the keys that
+/// were only read take at most another quarter.
 const FRACTION_MIN: usize = 128;
 
 /// A larger change might not fit into one record with the rest of its part.
@@ -46,7 +48,7 @@ fn kind_of(edit: &Edit) -> PartKind {
     }
 }
 
-/// Returns whether changes of these lengths fit into votes, on a disk with so many free bytes.
+/// Returns whether changes of these lengths fit into votes, on a disk with `free_len` free bytes.
 pub(super) fn fit(mut lens: impl Iterator<Item = usize> + Clone, free_len: u64) -> bool {
     let total_len = lens.clone().sum::<usize>() as u64;
     total_len.saturating_mul(SPACE_FACTOR) <= free_len && lens.all(|len| len <= EDIT_LEN_MAX)
@@ -90,7 +92,8 @@ fn cut<T>(
     })
 }
 
-/// Returns a sort key that restores the order of stored parts. Their places do not preserve it.
+/// Returns a sort key that restores the order of stored parts, because the numbers of their places
+/// do not preserve that order.
 pub(crate) fn rank(part: &[Edit]) -> impl Ord + use<> {
     let kinds = part.iter().filter(|edit| edit.is_record()).map(kind_of);
     (kinds.clone().min(), kinds.max())
