@@ -84,7 +84,7 @@ pub trait Compute: fmt::Debug + Send + Sync {
         false
     }
 
-    /// Builds the reply from [such a string](Self::replies_with_string).
+    /// Builds the reply from the stored string, if `replies_with_string` returns `true`.
     fn reply_with_string(&self, _string: &[u8]) -> Vec<u8> {
         Vec::new()
     }
