@@ -12,8 +12,8 @@
 //! Original and copy share their bytes on the disk until one of them merges the files away.
 //!
 //! The *store id* is part of every checksum, so a copy keeps it. The *server id* in the manifest
-//! identifies a server to its cluster, so a copy gets a new one. If two servers had the same id,
-//! one of them would lack writes that the other has acknowledged.
+//! identifies a server to its cluster, so a copy gets a new server id. If two servers had the same
+//! id, one of them would lack writes that the other has acknowledged.
 
 use std::path::Path;
 use std::sync::{Arc, MutexGuard};
@@ -73,7 +73,8 @@ impl<'s> OpenBackup<'s> {
         engine.health.check()?;
         let mut state = engine.lock_manifest().state.clone();
         engine.log.seal(&engine.log_context())?;
-        // The active file may have received a record of a higher version before it was sealed.
+        // Read the version again: the active file may have received a record that needs a higher
+        // format version before it was sealed.
         state.version = engine.lock_manifest().state.version;
         Ok(SealedFiles { engine, state })
     }
@@ -96,7 +97,8 @@ impl SealedFiles<'_> {
     /// Holds the files open, so that they can be read after merges have removed them.
     #[must_use]
     pub fn hold(self) -> Snapshot {
-        // Without a hint file, each pass over the snapshot would read the whole data file.
+        // Write the missing hint files. Without them, each pass over the snapshot would read whole
+        // data files.
         for file in self.engine.files.all().iter().filter(|it| self.state.files.contains(&it.id)) {
             // Hints only save time. After a failure, the background thread retries and reports the
             // error.

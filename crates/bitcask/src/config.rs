@@ -28,11 +28,12 @@ pub struct MergeConfig {
     /// to half a data file, unless the disk is short of space.
     ///
     /// While more than a mebibyte per second is written, the threshold is two thirds higher, up to
-    /// 50 %. That saves copying: one live record for each dead one instead of two or three.
+    /// 50 %. That saves copying: a merge then copies one live record per dead record, instead of
+    /// two or three.
     pub dead_percent: u8,
     /// The bytes per second that merges read. They read four times as fast when the dead bytes
     /// reach 1.5 times the merge threshold, and sixteen times as fast at twice the threshold,
-    /// because a full disk is worse than a busy one.
+    /// because a full disk is worse than a busy disk.
     pub rate: u64,
     /// Merges combine small data files (under an eighth of a full one) when there are this many.
     /// Each restart leaves one small file.

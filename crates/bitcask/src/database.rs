@@ -6,8 +6,8 @@
 //! A deleted key leaves a tombstone in memory until no older write of the key can still arrive. The
 //! database releases such tombstones after every [`DELETE_COUNT`] deletes, and when it opens.
 //!
-//! A mark in the first slot says that a `Database` wrote the folder. Servers assign keys to slots
-//! differently, so a server's folder is refused.
+//! A marker record (`MARK`) in the first slot says that a `Database` wrote the folder. Servers
+//! assign keys to slots differently, so a server's folder is refused.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,8 +26,8 @@ use crate::write::{Request, Write};
 
 /// The number of deletes after which old tombstones are released. That many take about 4 MB.
 const DELETE_COUNT: u64 = 1 << 16;
-/// Marks a folder as written by a `Database`. It is a request that no client makes, and its number
-/// is the version of the mapping from keys to slots.
+/// The marker record that identifies a folder as written by a `Database`. It is stored as a request
+/// of a client that does not exist. Its number is the version of the mapping from keys to slots.
 const MARK: Request = Request { client: u64::from_le_bytes(*b"Database"), number: 1, outcome: 0 };
 
 /// A persistent map from keys to values, in a folder of its own.
@@ -95,13 +95,14 @@ impl Database {
         let (store, recovery) = Store::open_on(disk, config)?;
         let (highest, marked_slot) = (store.highest_lsn(), slot_of(&[]));
         let is_marked = store.request(marked_slot, MARK.client).is_some();
-        // Damage may have destroyed the mark itself. That must not make the other keys unreadable.
+        // Refuse an unmarked folder only if it is undamaged. Damage may have destroyed the marker,
+        // and that must not make the other keys unreadable.
         if !is_marked && highest > Lsn(0) && recovery.damage.is_empty() {
             let what = "a server wrote this folder: open it with `Store`, not with `Database`";
             return Err(Error::Missing { path: folder, what });
         }
-        // After a power cut, records below a slot's tombstone floor may be gone. Their numbers must
-        // not be reused.
+        // Continue numbering above every tombstone floor. After a power cut, records below a floor
+        // may be gone, and their numbers must not be reused.
         let floors = slots().into_iter().filter_map(|slot| store.slot_stats(slot));
         let last = floors.map(|stats| stats.tombstone_floor).fold(highest, Lsn::max).0;
         let sequence = Mutex::new(Sequence { last, under_way: Vec::new() });
@@ -189,7 +190,7 @@ impl Database {
     /// start faster.
     ///
     /// # Errors
-    /// [`Error::Io`] and [`Error::Full`]. The next start finishes the work.
+    /// [`Error::Io`] and [`Error::Full`]. The next start then completes what closing could not.
     pub fn close(self) -> Result<()> {
         self.store.close()
     }

@@ -68,8 +68,8 @@ pub(crate) struct Engine {
     pub(crate) memory_pressure: SharedPressure,
     /// The manifest's version number, cached for appends, which do not take the manifest's lock.
     pub(crate) version: AtomicU8,
-    /// Whether a merge failed and its counts could not be restored. The counts of older values may
-    /// then be too low until the next restart.
+    /// Whether the keydir's counts of older values per key may be too low until the next restart.
+    /// Set when a merge fails and cannot restore those counts.
     pub(crate) counts_are_low: AtomicBool,
     /// Dropped slots whose bytes are not counted as dead yet.
     pub(crate) dropped_slots: Mutex<Vec<Slot>>,
@@ -109,8 +109,8 @@ impl Engine {
         DataFile::create(&self.disk, self.id, self.files.next_id())
     }
 
-    /// Caches the record of `key` that was read from `entry` into the front of `buf`, if it is
-    /// still the key's newest record.
+    /// Caches the record of `key` that was read from `entry` into the front of `buf`. Does nothing
+    /// if the key has a newer record by now.
     pub(crate) fn cache_record(
         &self,
         slot: SlotId,
@@ -132,8 +132,8 @@ impl Engine {
         if !self.config.has_background {
             return Ok(());
         }
-        // A merge can occupy this thread for minutes, and cleared keys take memory until they are
-        // removed.
+        // Also remove the keys of emptied databases here. They take memory until then, and a merge
+        // can occupy this thread for minutes.
         self.remove_cleared();
         let rate = self.config.merge.rate.max(1) as f64 * self.merge_speedup();
         self.merge_rate.take(len, rate, &|| self.is_stopping())
@@ -143,8 +143,8 @@ impl Engine {
         self.background.is_stopping()
     }
 
-    /// Returns the factor by which merges may exceed the configured rate. It grows as the dead
-    /// bytes rise above the trigger, because a full disk is worse than a busy one.
+    /// Returns the factor by which merges may exceed the configured rate. The factor grows as the
+    /// dead bytes rise above the trigger, because a full disk is worse than a busy disk.
     pub(crate) fn merge_speedup(&self) -> f64 {
         let trigger = self.config.merge_trigger(self.background.is_busy(), self.log.is_tight());
         if self.log.is_full() { SPEEDUP_MAX } else { self.files.space_usage().speedup(trigger) }

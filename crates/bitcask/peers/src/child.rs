@@ -18,7 +18,7 @@ pub(crate) fn ask<T: DeserializeOwned>(args: &[String]) -> Result<T> {
     Ok(serde_json::from_slice(&output.stdout)?)
 }
 
-/// Prints the answer for the process that asked.
+/// Prints the answer as JSON, for the parent process to read.
 pub(crate) fn answer(answer: &impl Serialize) -> Result<()> {
     Ok(serde_json::to_writer(std::io::stdout(), answer)?)
 }

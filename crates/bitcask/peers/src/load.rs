@@ -1,8 +1,10 @@
-//! The keys and values of every measurement: what an engine is given, and what it must give back.
+//! Generates the keys and values of every measurement, and verifies the values that an engine
+//! returns.
 //!
-//! Key number *n* is 16 bytes that look random, so keys in the order of their numbers come in random order. A value is
-//! the key's number, a version, and a piece of one random string that both of them choose: it costs nothing
-//! to make again, so every byte read can be checked, and it cannot be compressed.
+//! Key number *n* is 16 bytes that look random, so consecutive numbers give keys in random order. A
+//! value consists of the key's number, a version, and a slice of one random string. The number and
+//! the version select the slice. A value is therefore cheap to generate again, so every byte read
+//! can be checked, and it cannot be compressed.
 
 use std::thread;
 use std::time::Duration;
@@ -72,12 +74,12 @@ impl Values {
     }
 }
 
-/// Waits for `time`: here a time itself is what is wanted, a pause between two phases or the pace of a load.
+/// Sleeps for `time`, to pause between two phases or to pace a workload.
 pub(crate) fn wait_out(time: Duration) {
     thread::sleep(time);
 }
 
-/// Returns the numbers below `count`, each once, in an order that only `seed` decides.
+/// Returns the numbers below `count`, shuffled. The same `seed` gives the same order.
 pub(crate) fn shuffled(count: u64, seed: u64) -> Vec<u64> {
     let mut numbers: Vec<_> = (0..count).collect();
     fastrand::Rng::with_seed(seed).shuffle(&mut numbers);

@@ -1,4 +1,4 @@
-//! Measures the engine beside other embedded stores, and by itself.
+//! Benchmarks the Bitcask engine, alone and against other embedded stores.
 //!
 //! ```text
 //! cargo run --release -- race                 puts, overwrites and gets of ours, fjall and LMDB
@@ -6,8 +6,9 @@
 //! cargo run --release -- memory | start | space | merge   ours alone
 //! ```
 //!
-//! Run it in this folder: it is a package of its own, so that its rivals are built only by who wants them. Each
-//! subcommand prints a Markdown table; `--json` prints one JSON object instead.
+//! Run the commands in this folder. It is a separate package, so that the other stores are built
+//! only on demand. Each subcommand prints a Markdown table; `--json` prints one JSON object
+//! instead.
 //!
 //! | subcommand | figures |
 //! |---|---|
@@ -19,11 +20,14 @@
 //!
 //! How the numbers are kept honest:
 //!
-//! * Every engine runs the same loop (`race`) over the same keys in the same order (`load`), in a fresh process and
-//!   folder for each run. Rounds are interleaved, each begins with another engine, and medians are reported; a ratio
-//!   is the median of the ratios of runs of the same round, so that a noisy hour harms both sides.
-//! * Every value read is compared with what was written, byte for byte; a run with a wrong value is no run.
-//! * Nobody syncs. The settings of each engine are in its file under `engines`, chosen for this load.
+//! * Every engine runs the same loop (`race`) over the same keys in the same order (`load`), in a
+//!   fresh process and folder for each run. Rounds are interleaved, each round begins with a
+//!   different engine, and medians are reported. A ratio is computed within each round, and its
+//!   median is reported, so that noise on the machine affects both sides alike.
+//! * Every value read is compared with what was written, byte for byte. A wrong value fails the
+//!   run.
+//! * No engine syncs. The settings of each engine are in its file under `engines`, chosen for this
+//!   workload.
 //! * All data fit in the page cache; what is measured is the engine, not the disk.
 //!
 //! Left out: range scans, which a Bitcask does not have, and synced puts, which measure the disk.
@@ -48,7 +52,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-/// What every fallible function here returns: a person reads the message, nobody matches on it.
+/// The result type of this program. Errors are only printed, so they need no variants.
 pub(crate) type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// Measures the engine beside other embedded stores, and by itself
@@ -104,7 +108,7 @@ fn main() -> ExitCode {
     match run(&Args::parse()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // Nothing is left to do if even this cannot be said.
+            // If even the error cannot be printed, only the exit code reports the failure.
             drop(writeln!(std::io::stderr(), "peers: {error}"));
             ExitCode::FAILURE
         }

@@ -1,8 +1,9 @@
-//! What a key costs in memory, all told.
+//! Measures the total memory cost of a key.
 //!
-//! Resident memory of the process (`/proc/self/statm`) before the store is opened and after it was filled, divided by the
-//! keys: so allocator losses, locks and threads count. Data files are read and written by system calls, so
-//! the page cache is not in it. Beside it stands the keydir's own account, which `stats` reports.
+//! The cost is the growth of the process's resident memory (`/proc/self/statm`) while the store is
+//! opened and filled, divided by the number of keys. So it includes allocator overhead, locks and
+//! threads. It excludes the page cache, because data files are read and written with system calls.
+//! The report also shows the keydir's size according to `stats`.
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +15,7 @@ use crate::load::{KEY_LEN, Values};
 use crate::ours::{self, Writer};
 use crate::report::{Figure, Report};
 
-/// Bytes of a page, in which `statm` counts.
+/// The size of a memory page, which is the unit of `statm`.
 const PAGE_LEN: u64 = 4096;
 
 #[derive(Debug, ClapArgs)]
@@ -50,7 +51,7 @@ pub(crate) fn run(args: &Args, folder: &Path) -> Result<Report> {
     Ok(report)
 }
 
-/// Returns the bytes of memory that this process has resident.
+/// Returns the resident memory of this process, in bytes.
 fn resident_len() -> Result<u64> {
     let statm = fs::read_to_string("/proc/self/statm")?;
     let pages = statm.split_ascii_whitespace().nth(1).ok_or("no second number in statm")?;

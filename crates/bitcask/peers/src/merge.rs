@@ -1,12 +1,13 @@
-//! Latency of gets while a merge runs and without, in the same process.
+//! Compares the latency of gets during a merge with their latency afterwards, in the same process.
 //!
 //! ```text
 //! round   fill anew a share of the keys → merge until nothing is left to merge: gets "while merging"
 //!         → as many seconds without:     gets "quiet"
 //! ```
 //!
-//! Readers get random keys as fast as they can; each get's time goes into the histogram of the window in which it
-//! began. What is compared is each round's percentile with the other of the same round.
+//! Readers get random keys as fast as they can. Each round has two time windows, "merging" and
+//! "quiet". A get's latency is recorded in the histogram of the window in which the get began.
+//! Percentiles are compared between the two windows of the same round.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -22,9 +23,9 @@ use crate::load::{self, Values};
 use crate::ours::{self, Writer};
 use crate::report::{Figure, Report, median};
 
-/// The longest latency told apart, in nanoseconds.
+/// The longest latency that a histogram can record, in nanoseconds.
 const LATENCY_MAX_NS: u64 = 10_000_000_000;
-/// The share of the keys that is written anew before each merge.
+/// The fraction of the keys that is overwritten before each merge.
 const REWRITTEN_SHARE: f64 = 0.7;
 
 const IDLE: u8 = 0;
@@ -42,7 +43,8 @@ pub(crate) struct Args {
     rounds: usize,
 }
 
-/// The two latencies that are reported, in microseconds, and the gets a second.
+/// The results of one time window: two latency percentiles in microseconds, and the gets per
+/// second.
 struct Window {
     p50: f64,
     p99: f64,
@@ -91,7 +93,8 @@ pub(crate) fn run(args: &Args, folder: &Path) -> Result<Report> {
     Ok(report)
 }
 
-/// Makes bytes dead, merges them away under the eyes of the readers, and lets these go on for as long without.
+/// Overwrites keys to create dead bytes, and merges while the readers run. Then lets the readers
+/// run for the same time without a merge. Returns the results of both windows.
 fn run_round(
     store: &Store,
     values: &Values,
@@ -147,7 +150,7 @@ fn merge_all(store: &Store, window: &AtomicU8) -> Result<Duration> {
     Ok(began_at.elapsed())
 }
 
-/// Gets random keys until all is over; returns the latencies while merging and while not.
+/// Gets random keys until `window` is `OVER`. Returns the latencies during the merge and after it.
 fn read(
     store: &Store,
     values: &Values,

@@ -1,6 +1,7 @@
 //! Our own engine: how it is opened and filled for every measurement.
 //!
-//! A key's slot is its top 12 bits. The server takes those of the key's MD5; these keys are as good as hashed already.
+//! A key's slot is the key's top 12 bits. The server uses the top bits of the key's MD5, but the
+//! benchmark's keys already look random.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -10,7 +11,7 @@ use bitcask::{Config, Lsn, SLOT_COUNT, SlotId, Store, SyncPolicy, Write};
 use crate::Result;
 use crate::load::{self, Key, Value, Values};
 
-/// Records appended at once where a store is only filled.
+/// The number of records per append while a store is being filled.
 const FILL_COUNT: usize = 64;
 
 /// Returns the settings of a store that is measured: the defaults, but not synced.
@@ -18,7 +19,7 @@ pub(crate) fn config() -> Config {
     Config { sync: SyncPolicy::Never, ..Config::default() }
 }
 
-/// Opens the store in `folder` with all slots.
+/// Opens the store in `folder`, and creates all slots.
 pub(crate) fn open(folder: &Path, config: Config) -> Result<Store> {
     let (store, recovery) = Store::open(folder, config)?;
     if !recovery.damage.is_empty() {
@@ -41,11 +42,12 @@ pub(crate) struct Writer<'a> {
     counter: u64,
 }
 
-/// The epochs given out so far; two writers of one process never use the same lsn.
+/// The highest epoch given to a writer so far. Each writer has its own epoch, so that two writers
+/// never use the same lsn.
 static EPOCH: AtomicU32 = AtomicU32::new(0);
 
 impl<'a> Writer<'a> {
-    /// Returns a writer whose lsns are above those of all writers before.
+    /// Returns a writer whose lsns are above those of all earlier writers.
     pub(crate) fn new(store: &'a Store) -> Self {
         Self { store, epoch: EPOCH.fetch_add(1, Ordering::Relaxed) + 1, counter: 0 }
     }
@@ -66,7 +68,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Writes version `version` of each of the keys `indexes`, many at once.
+    /// Writes `version` of each key whose number is in `indexes`, in batches.
     pub(crate) fn fill(
         &mut self,
         indexes: impl Iterator<Item = u64>,

@@ -1,4 +1,5 @@
-//! The race: every engine puts fresh keys, overwrites them, and gets them, in one process each and one loop for all.
+//! The `race` benchmark: every engine puts fresh keys, overwrites them, and gets them. All engines
+//! run the same loop, each in its own process.
 //!
 //! ```text
 //! round 1   ours  fjall  lmdb …   a process each, 1 thread, then 2
@@ -7,13 +8,14 @@
 //!           → get as many, at random
 //! ```
 //!
-//! Threads share the keys evenly. A phase's time is from the moment when all threads are ready until the last is done,
-//! so work that an engine puts off to its background threads counts only as far as it gets in the way. The
-//! pause lets such work end, and the first gets, which do not count, fill the caches of those that have one.
+//! Threads share the keys evenly. A phase is timed from when all threads are ready until the last
+//! thread is done. So work that an engine defers to background threads counts only if it slows the
+//! phase down. The pause lets such work finish. The first pass of gets is not timed: it warms the
+//! engine's cache.
 //!
-//! Each figure is given twice: by the clock on the wall, and by the time that the slowest thread spent on a processor. The
-//! second bears a machine that is not quiet, and hides all waiting: for locks, for the disk, for an engine that
-//! holds writers back.
+//! Each rate is reported twice: by wall-clock time, and by the CPU time of the slowest thread. CPU
+//! time is less sensitive to a busy machine, but it hides all waiting: for locks, for the disk, or
+//! for an engine that stalls writers.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -59,23 +61,23 @@ pub(crate) struct OnceArgs {
     keys: u64,
 }
 
-/// What a phase's time is.
+/// The clock by which a phase is timed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Clock {
-    /// Time on the wall.
+    /// Wall-clock time.
     Wall,
-    /// Time on a processor of the slowest thread.
+    /// CPU time of the slowest thread.
     Processor,
 }
 
-/// Returns the time that the calling thread has spent on a processor.
+/// Returns the CPU time of the calling thread.
 fn thread_time() -> Result<Duration> {
     let stat = fs::read_to_string("/proc/thread-self/schedstat")?;
     let nanoseconds = stat.split_ascii_whitespace().next().ok_or("schedstat is empty")?;
     Ok(Duration::from_nanos(nanoseconds.parse()?))
 }
 
-/// What is done in one part of a run.
+/// One part of a run, in which all operations are of the same kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
     Put,
@@ -151,7 +153,7 @@ pub(crate) fn run_once(args: &OnceArgs, folder: &Path) -> Result<Rates> {
     Ok(rates)
 }
 
-/// Runs one phase; returns the time on the wall and the slowest thread's on a processor.
+/// Runs one phase. Returns its wall-clock time, and the CPU time of its slowest thread.
 fn run_phase(
     phase: Phase,
     engine: &dyn Engine,
@@ -233,7 +235,8 @@ fn report(args: &Args, names: &[String], rounds: &Rounds) -> Report {
     report
 }
 
-/// Returns one row: every engine's median, and ours in proportion.
+/// Returns one row: every engine's median, and our engine's rate relative to the best other engine
+/// and to its own rate on one thread.
 fn row(
     names: &[String],
     rounds: &Rounds,
@@ -257,7 +260,7 @@ fn row(
     figures
 }
 
-/// Returns the median of the ratios of the same rounds.
+/// Divides each round's rate in `a` by the same round's rate in `b`, and returns the median.
 fn ratio(a: &[f64], b: &[f64]) -> f64 {
     median(a.iter().zip(b).map(|(a, b)| a / b))
 }

@@ -1,19 +1,19 @@
-//! A result as a Markdown table or as JSON, and the arithmetic of medians.
+//! Formats results as a Markdown table or as JSON, and computes medians.
 
 use serde_json::{Map, Value, json};
 
-/// One figure of a row.
+/// One measured value in a row.
 #[derive(Clone, Debug)]
 pub(crate) struct Figure {
     name: String,
     value: f64,
-    /// Digits behind the point in Markdown.
+    /// The number of decimal places in Markdown.
     precision: usize,
     unit: &'static str,
 }
 
 impl Figure {
-    /// Returns the figure `name` with its unit, shown with so many digits behind the point.
+    /// Returns a measured value that is shown with `precision` decimal places and its `unit`.
     pub(crate) fn new(
         name: impl Into<String>,
         value: f64,
@@ -24,10 +24,10 @@ impl Figure {
     }
 }
 
-/// A table: rows of the same figures, each row with a name.
+/// A table of results. Each row has a name, and all rows have the same columns.
 #[derive(Debug)]
 pub(crate) struct Report {
-    /// What was measured, with the numbers that matter.
+    /// Says what was measured, and with which parameters.
     title: String,
     rows: Vec<(String, Vec<Figure>)>,
 }
@@ -74,7 +74,8 @@ impl Report {
     }
 }
 
-/// Returns the median; of an even number of values, the lower of the two in the middle. None: NaN.
+/// Returns the median, or NaN if there are no values. For an even count, returns the lower of the
+/// two middle values.
 pub(crate) fn median(values: impl IntoIterator<Item = f64>) -> f64 {
     let mut sorted: Vec<_> = values.into_iter().collect();
     sorted.sort_by(f64::total_cmp);

@@ -1,9 +1,12 @@
 //! What random overwrites cost on disk: bytes held per live byte, and bytes written per byte put.
 //!
-//! Merges run in the background with their default settings while keys are overwritten at random, as many times a
-//! round as there are keys. After the last round merges settle: the figure that stays. Bytes on disk are
-//! those of every file in the folder, hint files too. They are given per live byte as the engine counts it (whole records)
-//! and, stricter, per byte of live keys and values. Bytes written are what this process gave to system calls.
+//! Keys are overwritten at random while background merges run with their default settings. A round
+//! has as many overwrites as there are keys. After the last round, the benchmark waits for merges
+//! to settle, and reports the final size.
+//!
+//! Bytes on disk include every file in the folder, even hint files. They are given per live byte as
+//! the engine counts it (whole records) and, more strictly, per byte of live keys and values. Bytes
+//! written are those that this process passed to system calls.
 
 use std::fs;
 use std::path::Path;
@@ -19,7 +22,7 @@ use crate::report::{Figure, Report};
 
 /// Time without a change of any file's length after which merges count as settled.
 const SETTLED_FOR: Duration = Duration::from_secs(4);
-/// The longest wait for that.
+/// The longest wait for merges to settle.
 const SETTLE_MAX: Duration = Duration::from_secs(120);
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
@@ -36,14 +39,14 @@ pub(crate) struct Args {
     rate: Option<f64>,
 }
 
-/// What was put and written so far.
+/// Counters from which the bytes written per byte put are computed.
 struct Ledger {
     put_len: u64,
     written_before: u64,
 }
 
 impl Ledger {
-    /// Returns the figures of the store in `folder` as it is now.
+    /// Returns the current measurements of the store in `folder`.
     fn figures(&self, store: &Store, folder: &Path, keys: u64) -> Result<Vec<Figure>> {
         let disk_len = folder_len(folder)? as f64;
         let stats = store.stats();
@@ -59,7 +62,7 @@ impl Ledger {
     }
 }
 
-/// Overwrites at random and looks at the folder.
+/// Overwrites keys at random, and measures the folder after each round.
 pub(crate) fn run(args: &Args, folder: &Path) -> Result<Report> {
     let folder = tempfile::tempdir_in(folder)?;
     let values = Values::new();

@@ -1,7 +1,8 @@
 //! How long it takes to open a store whose data files have hint files.
 //!
-//! The store is filled, closed, opened again so that the last file gets its hint too, and closed. Then it is opened
-//! some times, each in a fresh process, with its files in the page cache.
+//! The store is filled and closed. It is opened and closed once more, so that the last data file
+//! gets its hint file too. Then it is opened several times, each time in a fresh process, with its
+//! files in the page cache.
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -32,7 +33,7 @@ pub(crate) struct OnceArgs {
     store: PathBuf,
 }
 
-/// What one opening found, and how long it took.
+/// What one call of `Store::open` found, and how long it took.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Opening {
     seconds: f64,
@@ -52,7 +53,7 @@ pub(crate) fn run_once(args: &OnceArgs) -> Result<Opening> {
     Ok(Opening { seconds, key_count, file_count, hint_count })
 }
 
-/// Fills a store and opens it again and again.
+/// Fills a store, and measures repeatedly how long it takes to open.
 pub(crate) fn run(args: &Args, folder: &Path) -> Result<Report> {
     let folder = tempfile::tempdir_in(folder)?;
     fill(folder.path(), args.keys)?;

@@ -22,7 +22,7 @@ use crate::write::{Op, Request, Write};
 /// The buffer capacity that is kept for reuse by the next writes: enough for a typical batch.
 const KEPT_LEN: usize = 64 * 1024;
 
-/// Encoded records, preceded by space for a mark.
+/// Encoded records, preceded by space for a mark: a record that says how far the file is durable.
 #[derive(Debug)]
 pub(crate) struct Batch {
     bytes: Vec<u8>,
@@ -119,7 +119,8 @@ impl Batch {
         self.records.iter().rev().find(is_it)
     }
 
-    /// Returns a record's expiry and request. Most records have neither, and are not decoded again.
+    /// Returns a record's expiry and request id. Most records have neither, and are not decoded
+    /// again.
     fn extensions(&self, record: &Placed) -> (Option<u64>, Option<Request>) {
         if !record.has_expiry && !record.has_request {
             return (None, None);

@@ -49,15 +49,16 @@ pub(crate) fn risen(engine: &Engine) -> Vec<(Generation, Lsn)> {
     slots.into_iter().filter_map(risen).collect()
 }
 
-/// Writes those of `points` that the manifest does not contain yet. The log must have been synced
-/// since they were noted.
+/// Writes to the manifest the `points` that it does not contain yet. The log must have been synced
+/// since the points were promised.
 fn write_promised(engine: &Engine, points: &[(Generation, Lsn)]) -> Result<()> {
     let is_kept = |(generation, lsn): &(Generation, Lsn)| {
         let slot = engine.keydir.lock_current(*generation);
         slot.is_none_or(|slot| slot.commit_point.is_some_and(|point| point.kept >= Some(*lsn)))
     };
     let unkept: Vec<_> = points.iter().filter(|point| !is_kept(point)).copied().collect();
-    // Edits that took effect before a point was requested become durable together with it.
+    // Write even if `unkept` is empty: edits that took effect before a point was requested must
+    // become durable together with that point.
     write(engine, &unkept)
 }
 
@@ -66,7 +67,8 @@ fn write_promised(engine: &Engine, points: &[(Generation, Lsn)]) -> Result<()> {
 pub(crate) fn write(engine: &Engine, points: &[(Generation, Lsn)]) -> Result<()> {
     let edit = (!points.is_empty()).then(|| Edit::CommitPoints(points.to_vec()));
     if edit.is_some() && !mutant!("commit points stored before the note") {
-        // No server resends records below a commit point, so their loss must be detected (R99).
+        // Record in the sync note how far the log is synced, so that recovery can detect lost
+        // records. No server resends records below a commit point (R99).
         engine.write_sync_note(Flush::Later);
     }
     let committed = engine.lock_manifest().commit(edit.as_slice());

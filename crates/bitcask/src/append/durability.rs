@@ -59,8 +59,8 @@ struct Turn {
     is_taken: bool,
     /// The active file.
     file: Option<Arc<DataFile>>,
-    /// The number of threads that wait for the turn to end. Counting them avoids the system call of
-    /// a wake-up when no thread waits.
+    /// The number of threads that wait for the running sync to end. Counting them avoids the system
+    /// call of a wake-up when no thread waits.
     waiter_count: usize,
 }
 
@@ -73,7 +73,7 @@ impl Durability {
         Position(self.appended.load(Ordering::Acquire))
     }
 
-    /// Notes that everything up to `position` has been written to the active file.
+    /// Records that everything up to `position` has been written to the active file.
     pub(crate) fn note_appended(&self, position: u64) {
         self.appended.store(position, Ordering::Release);
     }
@@ -96,7 +96,7 @@ impl Durability {
         Ok(())
     }
 
-    /// Notes that the log was synced up to `upto`. The durable position stops short of the first
+    /// Records that the log was synced up to `upto`. The durable position stops short of the first
     /// promised commit point that is not stored yet.
     fn advance(&self, upto: Position) {
         let first = self.lock_promised().first().map_or(u64::MAX, |promised| promised.position);
@@ -143,9 +143,9 @@ impl Durability {
         }
     }
 
-    /// Takes the free turn, syncs the log, stores the promised commit points, and releases the
-    /// turn. The inner result says whether the points were stored: on a full disk that can fail
-    /// although the log is durable.
+    /// Takes the turn (the exclusive right to sync), syncs the log, stores the promised commit
+    /// points, and releases the turn. The inner result says whether the points were stored: on a
+    /// full disk that can fail although the log is durable.
     fn sync_in<'a>(
         &'a self,
         mut turn: MutexGuard<'a, Turn>,

@@ -1,9 +1,9 @@
 //! Divides the free space of a disk that is full, or nearly so (R8, R65).
 //!
-//! Some kinds of writes may continue in the reserve, each up to its quota ([`Share`]). Quotas are
-//! fractions of the space that the store actually has: the free bytes, plus the bytes by which its
-//! files have grown since the disk became full. So the quotas also exist when another program has
-//! taken most of the reserve.
+//! A disk counts as full when only its *reserve* is free. Some kinds of writes may continue in the
+//! reserve, each up to its quota ([`Share`]). Quotas are fractions of the space that the store
+//! actually has: the free bytes, plus the bytes by which its files have grown since the disk became
+//! full. So the quotas also exist when another program has taken most of the reserve.
 //!
 //! ```text
 //! full ├── copies ──┤
@@ -12,7 +12,8 @@
 //!      ├── deletes and merges ─────────────────────────────┤ no byte is free
 //! ```
 //!
-//! A merge needs space for the live records of a whole file. So files get shorter as the disk fills.
+//! A merge needs space for the live records of a whole file. So the fuller the disk, the sooner the
+//! active file is sealed.
 //!
 //! When free space nears the reserve, merges take any file that is at least one fifth dead, and new
 //! files end at an eighth of the free reserve. Otherwise the quota of drains would be used up
@@ -49,7 +50,8 @@ pub enum Share {
 pub(crate) struct FreeSpace {
     free_len: u64,
     files_len: u64,
-    /// The smallest total length of the data files since the disk became full.
+    /// The smallest total length of the data files since the disk became full. Growth beyond this
+    /// length counts against the quotas. `None` while the disk is not full.
     full_files_len: Option<u64>,
     /// The most bytes that the running merge will write.
     pub(super) merging_len: u64,
@@ -58,7 +60,7 @@ pub(crate) struct FreeSpace {
     /// Whether less than one full file is free beyond the reserve. Dead bytes must then be
     /// reclaimed without delay.
     pub(crate) is_tight: bool,
-    /// Whether less than half the reserve's size is free beyond the reserve.
+    /// Whether the free space is less than one and a half times the reserve.
     pub(crate) is_nearly_full: bool,
 }
 
@@ -98,7 +100,8 @@ impl FreeSpace {
             Share::Drains if mutant!("drains take the whole reserve") => self.free_len,
             Share::Copies => (whole_len / 4).saturating_sub(used_len).min(beside_merge_len),
             Share::Drains => (whole_len / 2).saturating_sub(used_len).min(beside_merge_len),
-            // A merge's space is freed again, so it must not cause a primary to fail.
+            // Count the running merge's space as available. That space is freed again, so a merge
+            // must not cause a primary to fail.
             Share::Promised => {
                 (whole_len.saturating_add(self.merging_len) / 4 * 3).saturating_sub(used_len)
             }

@@ -86,16 +86,17 @@ impl Keeper {
         self.is_keeping.store(!ranges.is_empty(), Ordering::Release);
     }
 
-    /// Marks the snapshot as incomplete for a slot that loses all its entries at once.
+    /// Marks the snapshot as incomplete for `slot`. Called when the slot loses all its entries at
+    /// once.
     pub(crate) fn give_up(&self, slot: SlotId) {
         if self.is_keeping() {
             self.lock().slots.remove(&slot);
         }
     }
 
-    /// Removes and returns the kept entries in the lsn range of `changed`, which begins above
-    /// `above`. Shortens `changed` if their records exceed `len_max` bytes. Returns `None` if the
-    /// snapshot is incomplete.
+    /// Removes and returns the kept entries with lsns above `above`, up to `changed.upto`. If their
+    /// records exceed `len_max` bytes, shortens the range of `changed` to match. Returns `None` if
+    /// the snapshot is incomplete.
     pub(crate) fn take(
         &self,
         id: u64,
@@ -182,8 +183,8 @@ impl Engine {
         }
     }
 
-    /// Marks the snapshot as incomplete for `slot`, if the clearing at `lsn` has deleted entries
-    /// that the snapshot may still need.
+    /// Marks the snapshot as incomplete for `slot`, if the record at `lsn`, which clears the slot's
+    /// keys, has deleted entries that the snapshot may still need.
     #[cold]
     pub(crate) fn note_clearing(&self, slot: SlotId, lsn: Lsn) {
         let mut moment = self.keeper.lock();

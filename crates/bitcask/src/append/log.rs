@@ -61,7 +61,7 @@ const SPIN_COUNT: u32 = 60;
 /// of the lock run.
 const YIELD_COUNT: u32 = 8;
 
-/// The append lock and what it guards.
+/// The append lock, and the end of the log (the *tail*) that the lock guards.
 #[derive(Debug)]
 pub(crate) struct Log {
     tail: Mutex<Tail>,
@@ -101,7 +101,8 @@ struct Active {
     footer: Footer,
     /// The log's position at the file's first record.
     first_position: u64,
-    /// The offset up to which the file is durable according to its last mark.
+    /// The offset up to which the file is durable according to its last *mark*, a record that
+    /// states this offset. A new mark is written only when more of the file is durable.
     marked_upto: u64,
     /// Whether a failed write left bytes after the last record. They must be truncated before the
     /// next write.
@@ -109,7 +110,8 @@ struct Active {
 }
 
 impl Active {
-    /// Returns how far the file is durable, if that is more than its last mark says.
+    /// Returns the offset for a new mark: how far the file is durable. Returns `None` if the last
+    /// mark already covers that offset.
     fn mark(&self, durable: Position) -> Option<u64> {
         let upto = durable.0.checked_sub(self.first_position)? + FILE_HEADER_LEN;
         Some(upto).filter(|upto| *upto > self.marked_upto)
@@ -150,7 +152,8 @@ impl Log {
 
     /// Takes the append lock, spinning briefly before it sleeps. The lock is held for one system
     /// call of a microsecond or two, which is less than it takes to put a thread to sleep and wake
-    /// it. Also, one sleeping waiter causes the next, and every append then costs two wake-ups.
+    /// it. Also, once one waiter sleeps, the next one has to sleep too, and every append then costs
+    /// two wake-ups.
     fn lock(&self) -> MutexGuard<'_, Tail> {
         for round in 0..SPIN_COUNT + YIELD_COUNT {
             match self.tail.try_lock() {
@@ -259,8 +262,8 @@ impl Log {
     ) -> Position {
         let mut tail = self.lock();
         tail.position += 1;
-        // File offsets are derived from positions, so compensate for the extra one. Until the log
-        // is durable up to here, the derived durable offset is one byte too low.
+        // File offsets are derived from positions, so compensate for the step that wrote no byte.
+        // Until the log is durable up to here, the derived durable offset is one byte too low.
         if let Some(active) = tail.active.as_mut() {
             active.first_position += 1;
         }
@@ -356,8 +359,8 @@ fn truncate_remains(active: &mut Active, context: &LogContext<'_>) -> Result<()>
     let (file, end) = (&active.file, active.footer.data_end);
     let cut = context.durability.replace_file(|| {
         file.set_len(end)?;
-        // The remaining records will need no further sync, so this sync must count for the sync
-        // note (R99).
+        // No later sync may cover the remaining records. So use `sync_records`, which lets the sync
+        // note report them as durable (R99).
         file.sync_records()?;
         Ok(Some(Arc::clone(file)))
     });
@@ -457,7 +460,8 @@ fn has_room(tail: &Tail, len: u64, context: &LogContext<'_>) -> bool {
     footer.record_count == 0 || footer.data_end + len <= len_max.max(tail.next_try_len)
 }
 
-/// Begins a new file for a write of `len` bytes. If that is refused, the old file keeps growing.
+/// Begins a new file for a write of `len` bytes. If a transient error prevents that, the old file
+/// keeps growing.
 fn make_room(tail: &mut Tail, len: u64, context: &LogContext<'_>) -> Result<()> {
     match tail.active.as_ref().map(|active| active.footer.data_end + len) {
         None => change_file(tail, context),

@@ -10,12 +10,13 @@
 //! | `publish` | makes records visible to readers |
 //! | `kept` | keeps replaced entries for a recorder's snapshot |
 //! | `commit_point_writer` | stores how far each slot is committed |
-//! | `sync_note_writer` | notes how much is durable, so that a start notices its loss |
+//! | `sync_note_writer` | records how much is durable, so that recovery notices a loss |
 //!
 //! **Owns** the end of the log, and how much of it is durable.
 //!
-//! **May call** `disk/`, `format/`, `keydir/` and `rules/`. It wakes `background/` when the trigger
-//! of `merge/` says so. `publish` and `without_syncs` add methods to `store/`.
+//! **May call** `disk/`, `format/`, `keydir/` and `rules/`. It wakes `background/` when the dead
+//! bytes reach the merge trigger of `merge/`. `publish` and `without_syncs` add methods to
+//! `store/`.
 
 pub(crate) mod batch;
 pub(crate) mod commit_point_writer;

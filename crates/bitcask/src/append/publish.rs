@@ -9,8 +9,9 @@
 //! | found by recovery, above the commit point | the same place as a pending one | |
 //! | *remembered*, found by recovery | the request table, whatever the commit point: its record was published | |
 //!
-//! Each step holds the slot's lock once, so readers never see a record twice or miss it. The files' counts of live bytes are
-//! updated after that. They only serve to choose files for merges, so they may be a little late.
+//! Each step happens within one hold of the slot's lock, so readers never see a record twice or
+//! miss it. The files' counts of live bytes are updated after that. Those counts only serve to
+//! choose files for merges, so they may be a little late.
 
 use crate::engine::Engine;
 use crate::format::data_file::DataFile;
@@ -32,7 +33,8 @@ const CHUNK_COUNT: usize = 64;
 /// How a published record changed the live bytes of files.
 #[derive(Debug, Default)]
 struct Effect {
-    /// Whether the record is the newest of its key, or is the newest request-only record.
+    /// Whether the record is the newest of its key, or is the newest request-only record (one that
+    /// stores a request id and no key).
     is_live: bool,
     /// The older record of the key, which is dead now.
     replaced: Option<Entry>,
@@ -40,7 +42,8 @@ struct Effect {
     twin: Option<Entry>,
     /// The file that holds an older request-only record, which is dead now.
     freed_in: Option<FileId>,
-    /// The entries that were removed because the published record is a clearing.
+    /// The entries that were removed because the published record is a *clearing*, which empties a
+    /// database.
     cleared: Vec<Entry>,
 }
 
@@ -61,7 +64,7 @@ impl Engine {
         has_point
     }
 
-    /// Publishes a record. Returns its twin, if the table has one.
+    /// Publishes a record. Returns its twin (same key and lsn), if the table has one.
     fn publish_in(
         &self,
         mut slot: SlotGuard<'_>,
@@ -207,7 +210,8 @@ impl Engine {
         None
     }
 
-    /// Puts a record that was pending into the locked slot's tables, and counts its other copies.
+    /// Puts a record that was pending into the locked slot's tables. Counts the record's other
+    /// copies on disk as older values of its key.
     fn publish_into(
         &self,
         slot: &mut Slot,

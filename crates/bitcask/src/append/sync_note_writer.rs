@@ -1,10 +1,12 @@
-//! Keeps the [sync note](crate::format::sync_note) up to date (R99).
+//! Keeps the [sync note](crate::format::sync_note) up to date. The note is a small file that says
+//! how much of the log is durable, so that recovery can detect lost records (R99).
 //!
 //! The note is written when the store has opened, about once a second, before commit points are
 //! stored, and when the store closes. It is overwritten in place, and writes never wait for a sync
 //! of it: a power loss leaves an older note or a torn one, and neither claims too much.
 //!
-//! Failed writes of the note are ignored for the same reason. The next update tries again.
+//! A failed write of the note is ignored, because it too leaves an older note or a torn one. The
+//! next update tries again.
 
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -78,7 +80,7 @@ impl Engine {
         if self.health.cause().is_some() {
             return;
         }
-        // The note is made under the lock, so that an older one never replaces a newer one.
+        // Build the note under the lock, so that an older note never replaces a newer one.
         let mut file = self.sync_note.0.lock().unwrap_or_else(PoisonError::into_inner);
         file.write(&*self.disk, self.current_sync_note(), flush).unwrap_or_default();
     }

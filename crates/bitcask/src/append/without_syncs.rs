@@ -12,12 +12,12 @@ use crate::slot_id::SlotId;
 use crate::store::Store;
 
 impl Store {
-    /// Calls [`append_prepared`](Self::append_prepared), unless that would wait for a sync. The one
-    /// exception is a write that finds the disk full, which can still wait for a sync.
+    /// Calls [`append_prepared`](Self::append_prepared), unless that would wait for a sync. Only a
+    /// write that finds the disk full can still wait for a sync.
     ///
     /// # Errors
-    /// Returns the writes unchanged if [`make_ready_for`](Self::make_ready_for) must be called
-    /// first. Nothing was appended.
+    /// Returns the writes unchanged, with nothing appended, if
+    /// [`make_ready_for`](Self::make_ready_for) must be called first.
     pub fn try_append(
         &self,
         prepared: Prepared,

@@ -1,6 +1,6 @@
-//! Removes the keydir entries that a *clearing*, a record that empties a database, has deleted
-//! (R50). In a large slot they are removed in the background, because all writes wait while the
-//! clearing is published (R108).
+//! Removes the keydir entries that a *clearing* has deleted. A clearing is a record that empties a
+//! database (R50). In a large slot the entries are removed in the background, because all writes
+//! wait while the clearing is published (R108).
 
 use std::sync::PoisonError;
 

@@ -44,7 +44,8 @@ fn compact(engine: &Engine) -> bool {
     if !engine.compactor.status().is_running {
         return false;
     }
-    // The last pass selects the files with dead bytes, so all dead bytes must be counted first.
+    // The compaction's last pass selects the files with dead bytes, so all dead bytes must be
+    // counted first.
     count_dropped_as_dead(engine);
     engine.remove_cleared();
     compaction::step(engine)

@@ -3,8 +3,8 @@
 //! | file | what it does |
 //! |---|---|
 //! | `threads`, `signals` | start the threads, wake them and stop them |
-//! | `maintain` | writes hint files, and starts merges and sweeps |
-//! | `clearings` | removes the entries that a clearing has deleted |
+//! | `maintain` | writes hint files, and starts merges and tombstone sweeps |
+//! | `clearings` | removes the keydir entries of a database that was emptied |
 //! | `trim` | frees unused memory, and divides the cache's memory among the slots |
 //! | `rate_limit` | limits the bytes that a merge moves in a second |
 //!

@@ -12,7 +12,8 @@ const WAIT_MAX: Duration = Duration::from_millis(50);
 /// A token bucket that starts empty, and holds at most `WAIT_MAX` worth of tokens.
 #[derive(Debug, Default)]
 pub(crate) struct RateLimit {
-    /// The time at which the rate has covered all bytes taken so far.
+    /// The time at which the bytes taken so far are paid for at the allowed rate. Callers wait
+    /// until then.
     paid_until: Mutex<Option<Instant>>,
     stopped: Condvar,
 }
@@ -41,7 +42,7 @@ impl RateLimit {
         }
     }
 
-    /// Ends the waits of a store that is being closed.
+    /// Wakes all waiters, so that they notice that the store is closing.
     pub(crate) fn stop(&self) {
         self.stopped.notify_all();
     }
@@ -57,7 +58,8 @@ impl LastRun {
         Self(AtomicU64::new(now_ms))
     }
 
-    /// Returns whether the job is due: `every_ms` have passed since it ran, or the clock was set back. If so, it counts as run now.
+    /// Returns whether the job is due: `every_ms` have passed since it ran, or the clock was set
+    /// back. If so, records `now_ms` as the time of its last run.
     pub(crate) fn is_due(&self, every_ms: u64, now_ms: u64) -> bool {
         let last_ms = self.0.load(Ordering::Relaxed);
         let is_due = now_ms < last_ms || now_ms - last_ms >= every_ms;

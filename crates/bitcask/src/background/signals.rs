@@ -24,7 +24,8 @@ pub(crate) struct Background {
 struct State {
     is_stopping: bool,
     is_woken: bool,
-    /// The bytes in the log at the last check, and when that was.
+    /// The time of the last check, and the bytes in the log then. The append rate is computed from
+    /// them.
     appended: Option<(Instant, u64)>,
 }
 
@@ -71,8 +72,8 @@ impl Background {
         }
     }
 
-    /// Waits until a commit point has risen or the threads must end, for `time` at most. Returns
-    /// whether one has risen.
+    /// Waits at most `time`, until a commit point has risen or the threads must stop. Returns
+    /// whether a point has risen.
     pub(crate) fn wait_for_commit_points(&self, time: Duration) -> bool {
         let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let is_idle =

@@ -17,11 +17,12 @@ use crate::merge::mass_deletes::MassDeletes;
 const MAINTAIN_EVERY: Duration = Duration::from_secs(1);
 /// Time between two checks of the unsynced bytes, under the policy `Never`.
 const WRITE_BACK_EVERY: Duration = Duration::from_millis(100);
-/// Under `Never`, the number of unsynced bytes at which they are written back early. Otherwise
-/// sealing the file would write them, while all appends wait. This is an eighth of a file; with
-/// half a file, appends waited more than twice as long.
+/// Under `Never`, the log is synced when this many bytes are unsynced. Otherwise they would all be
+/// written when the file is sealed, while all appends wait. This is an eighth of a file; with half
+/// a file, appends waited more than twice as long.
 const WRITE_BACK_LEN: u64 = 16 << 20;
-/// Time between two writes of commit points. Records that were committed since the last one are pending after a crash.
+/// Time between two writes of commit points. Records that were committed since the last write are
+/// pending after a crash.
 const KEEP_EVERY: Duration = Duration::from_secs(1);
 /// Time between two updates of the sync note while no commit point rises.
 const NOTE_EVERY: Duration = Duration::from_secs(1);
@@ -29,8 +30,9 @@ const NOTE_EVERY: Duration = Duration::from_secs(1);
 const PATIENCE: Duration = Duration::from_secs(10);
 /// Time between two checks whether another thread has synced.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// The store allows one record above the stored commit points for this many bytes of key memory.
-/// After a crash such a record is pending, and takes about a quarter of this amount (R78).
+/// Limits the records above the stored commit points: one is allowed per this many bytes of key
+/// memory. After a crash each such record is pending, and takes about a quarter of this amount
+/// (R78).
 const UNKEPT_RECORD_LEN: u64 = 2048;
 
 /// The running background threads. Dropping this value stops them.
@@ -47,7 +49,7 @@ impl Drop for Threads {
             engine.merge_rate.stop();
         }
         for handle in self.handles.drain(..) {
-            // The last handle may be dropped by one of the threads itself, which cannot wait for itself.
+            // The last handle may be dropped by a background thread, which cannot join itself.
             if handle.thread().id() != thread::current().id() {
                 drop(handle.join());
             }
@@ -127,7 +129,8 @@ fn pause_until(engine: &Engine, limit: Duration, is_over: impl Fn() -> bool) {
 }
 
 /// Writes commit points to the manifest, and updates the sync note, until the store is closed.
-/// Skips its pauses once `unkept_count_max` records have been appended since the last points.
+/// Stops pausing once `unkept_count_max` records have been appended since the points were last
+/// gathered.
 fn run_commit_points(engine: &Engine, unkept_count_max: u64) {
     let mut kept_count = 0;
     while !engine.is_stopping() {
@@ -145,9 +148,9 @@ fn run_commit_points(engine: &Engine, unkept_count_max: u64) {
             pause_until(engine, PATIENCE, || engine.durability.durable() >= upto || is_due());
         }
         let has_ended = engine.is_stopping() || engine.health.check().is_err();
-        // Closing the store writes the points itself. A failed sync poisons the store, and every
-        // later write reports it. On a full disk the points stay in memory, and are retried when
-        // the next one rises.
+        // On each early exit below, nothing more is needed. Closing the store writes the points
+        // itself. A failed sync poisons the store, and every later write reports it. On a full disk
+        // the points stay in memory, and are retried when the next point rises.
         if has_ended {
             return;
         }

@@ -1,9 +1,10 @@
 //! Frees memory that slots no longer need, and shifts cache memory to the slots that are being
 //! read.
 //!
-//! Caches grow until their shared budget is used up. After a cache was refused memory, a clock hand
-//! sweeps over the slots and halves each cache that it passes, until the refused amount is free. A
-//! slot that is still being read refills its cache, and the others do not.
+//! Caches grow until their shared budget is used up. After a cache was refused memory, a cursor
+//! (the *hand* of the CLOCK algorithm) sweeps over the slots and halves each cache that it passes,
+//! until the refused amount is free. A slot that is still being read refills its cache, and the
+//! others do not.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -22,7 +23,7 @@ pub(crate) struct Trimmer {
     hand: Mutex<Hand>,
 }
 
-/// The clock hand: the slot, and the part of it, whose cache is halved next.
+/// The clock hand: identifies the slot, and the part of its table, whose cache is halved next.
 #[derive(Debug, Default)]
 struct Hand {
     slot_index: u16,
@@ -46,8 +47,8 @@ impl Trimmer {
     /// Halves caches until `missing_len` bytes are freed, each cache at most once.
     pub(crate) fn free_caches(&self, keydir: &Keydir, mut missing_len: usize) {
         let mut hand = self.hand.lock().unwrap_or_else(PoisonError::into_inner);
-        // If the hand starts in the middle of a slot, it visits that slot again for its first
-        // parts.
+        // If the hand starts in the middle of a slot, one extra step is needed to visit that slot's
+        // first parts.
         for _ in 0..SLOT_COUNT + u16::from(hand.part > ScanHash::FIRST) {
             let Some(slot) = SlotId::new(hand.slot_index) else { return };
             let mut walk = Walk::from(slot, hand.part);

@@ -2,7 +2,8 @@
 //! a store that has no other copy to compare with (R99).
 //!
 //! The operator identifies the loss by an id. The id stays the same across restarts, and changes
-//! with any further damage. So an id that is left in a configuration never accepts a later loss.
+//! with any further damage. So an id that is left in a configuration never accepts a later loss. In
+//! the table, the *marker* is the file `UNVERIFIED` in the store's folder.
 //!
 //! | the damage | is remembered by | the id derives from | accepting it |
 //! |---|---|---|---|
@@ -72,7 +73,8 @@ pub(crate) fn accept_loss(engine: &Engine) -> Result<()> {
             let pace = &mut |_| Ok(());
             hint_file::write(&engine.disk, engine.id, &file, &footer, OnDamage::Skip, pace)?;
         }
-        // An inspection lists the keys whose values are lost, and looks for further damage.
+        // Have the file inspected: that lists the keys whose values are lost, and looks for further
+        // damage.
         file.note_suspect();
     }
     if engine.damage.has_marker.swap(false, Ordering::AcqRel) {

@@ -80,12 +80,13 @@ pub(crate) fn scrub(engine: &Engine, file: &DataFile, pace: Pace<'_>) -> Result<
     let view = file.through(uncached.context("open", || file.path())?).tolerant();
     let ranges = damaged_ranges(engine, &view, pace)?;
     if !ranges.is_empty() && !mutant!("scrub ignores damaged data") {
-        // The page cache may still hold the good bytes. If so, a merge copies them.
+        // Flag the file for removal. If the page cache still holds the good bytes, the merge copies
+        // them.
         file.note_damage();
         file.note_suspect();
         return Ok(());
     }
-    // Merges remove hint files, and backups link them.
+    // Exclude merges, which remove hint files, and backups, which link them.
     let _no_merges = engine.lock_merging();
     let is_current = engine.files.with(file.id, |_| ()).is_some();
     if is_current

@@ -77,8 +77,8 @@ pub(crate) struct Ledger {
     pub(crate) has_marker: AtomicBool,
     pub(crate) found_count: AtomicU64,
     pub(crate) repaired_count: AtomicU64,
-    /// Counts the open snapshots, each of which holds a clone. No damaged file is removed while a
-    /// snapshot exists.
+    /// Each open snapshot holds a clone of this `Arc`, so its reference count shows whether
+    /// snapshots exist. No damaged file is removed while one does.
     pub(crate) snapshots: Arc<()>,
 }
 

@@ -22,17 +22,19 @@ use crate::merge::copy::Salvage;
 use crate::merge::run;
 use crate::slot_id::{Generation, SlotId};
 
-/// The name of the marker file, which says that recovery has set aside a file with unnamed damage.
+/// The name of the marker file. It says that recovery has set aside a file with *unnamed* damage:
+/// lost records whose keys are unknown.
 pub(crate) const MARKER_NAME: &str = "UNVERIFIED";
 
 /// The name suffix of a file that was set aside.
 pub(crate) const SET_ASIDE_SUFFIX: &str = ".damaged";
 
-/// The most damaged records that an inspection lists, which take about 10 MB. It lists more once
-/// those are repaired.
+/// The most damaged records that an inspection lists. That many take about 10 MB. More are listed
+/// once those are repaired.
 const LISTED_COUNT_MAX: usize = 1 << 16;
 
-/// Records durably that a file with unnamed damage is about to be set aside.
+/// Creates the marker file, to record durably that a file with unnamed damage is about to be set
+/// aside.
 pub(crate) fn mark_unnamed(engine: &Engine) -> Result<()> {
     engine.damage.has_unnamed.store(true, Ordering::Release);
     let path = || engine.disk.path().join(MARKER_NAME);
@@ -94,12 +96,13 @@ fn tend_file(engine: &Engine, file: &Arc<DataFile>) -> Result<()> {
     for slot in SlotId::all() {
         is_needed |= list_damaged_records(engine, file, slot, &mut salvage);
     }
-    // A snapshot would lose the hint file, and with it the names of the damaged records.
+    // Keep the file while a snapshot is open. The snapshot would otherwise lose the hint file,
+    // which names the damaged records.
     let is_held = Arc::strong_count(&engine.damage.snapshots) > 1;
     if is_needed && !mutant!("a file removed before its repair") || is_held {
         return Ok(());
     }
-    // New damage makes the merge fail.
+    // The merge fails if it meets new damage. The file is then inspected again.
     if run::salvage(engine, file, salvage).inspect_err(|_| file.note_suspect())? {
         engine.damage.lock().inspected.remove(&file.id);
         engine.damage.report(Finding::Removed(file.path()));
@@ -137,8 +140,8 @@ fn inspect(engine: &Engine, file: &DataFile) -> Result<Vec<Range<u64>>> {
     Ok(ranges)
 }
 
-/// Lists a slot's records that lie in a file's damaged bytes, and adds the requests that these bytes
-/// carried to `salvage`. Returns whether the keydir still needs any of the bytes.
+/// Adds to the ledger a slot's records that lie in a file's damaged bytes. Also adds to `salvage`
+/// the request ids that those bytes held. Returns whether the keydir still needs any of the bytes.
 fn list_damaged_records(
     engine: &Engine,
     file: &DataFile,
@@ -203,7 +206,8 @@ fn remove_set_aside(engine: &Engine) -> Result<()> {
     {
         return Ok(());
     }
-    // The records and tombstone floors that came from the comparison must be durable first.
+    // First make durable the records and tombstone floors that were received in the comparison with
+    // another copy.
     engine.sync()?;
     engine.health.poison_on_failure(engine.lock_manifest().commit(&[]))?;
     let names = engine.disk.list().context("list", || engine.disk.path().to_owned())?;

@@ -2,7 +2,8 @@
 //!
 //! The copy is appended like any record, with the old lsn. So until a merge, the files contain
 //! *twins*: two records with the same key and lsn. Recovery prefers a tombstone to a value, and a
-//! readable record to a damaged one. Older versions pick either twin, and report the damage again.
+//! readable record to a damaged one. Older versions of the program pick either twin, and report the
+//! damage again.
 
 use std::sync::atomic::Ordering;
 
@@ -23,7 +24,7 @@ impl Engine {
     pub(crate) fn replace(&self, head: &Head<'_>, value: &[u8]) -> Result<()> {
         let appended = self.append_from_reserve(head, value)?;
         for mut info in appended.records() {
-            // The cache would serve the placeholder for a lost record as a value.
+            // Do not cache the placeholder for a lost record: the cache would serve it as a value.
             info.bytes = info.bytes.filter(|_| head.kind != Kind::Lost);
             if !self.replace_twin(&info, &appended.file) {
                 self.publish(&info, &appended.file);
@@ -87,8 +88,8 @@ impl Engine {
         self.replace_twin(info, file);
     }
 
-    /// Repairs a record without another copy, if memory holds all that is needed: for a tombstone,
-    /// an expired value, or a cached record.
+    /// Repairs a record from memory alone, if that is possible: when the record is a tombstone, has
+    /// expired, or is cached.
     pub(super) fn repair_from_memory(&self, record: &DamagedRecord) -> Result<()> {
         let DamagedRecord { generation, ref key, entry } = *record;
         let hash = self.keydir.hash(key);

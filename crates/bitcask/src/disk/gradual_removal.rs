@@ -16,7 +16,8 @@ use std::path::Path;
 /// Bytes that one step frees. Discarding them takes about as long as a sync.
 const STEP_LEN: u64 = 4 << 20;
 
-/// Keeps [`remove`] from truncating the file until it is closed. Returns whether that succeeded.
+/// Pins the file: keeps [`remove`] from truncating it until it is closed. Returns whether that
+/// succeeded.
 pub(super) fn pin(file: &File) -> bool {
     file.try_lock_shared().is_ok()
 }
@@ -41,7 +42,7 @@ fn has_links(file: &File, count: u64) -> bool {
     file.metadata().is_ok_and(|metadata| metadata.nlink() == count)
 }
 
-/// Truncates the file until at most one step is left. Closing the file frees that rest.
+/// Truncates the file until at most `STEP_LEN` bytes are left. Closing the file frees those.
 fn truncate_in_steps(file: &File) -> io::Result<()> {
     let mut len = file.metadata()?.len();
     while len > STEP_LEN {
@@ -73,7 +74,8 @@ mod tests {
         Store::open(path, config()).unwrap().0
     }
 
-    /// Returns a new store with a sealed data file of over two steps, and that file without a pin.
+    /// Returns a new store with a sealed data file that is longer than two steps, and an unpinned
+    /// handle to that file.
     fn filled(path: &Path) -> (Store, File) {
         let store = open(path);
         store.create_slots(&[slot()]).unwrap();

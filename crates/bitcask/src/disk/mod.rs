@@ -1,8 +1,8 @@
 //! The disk as the engine sees it: one flat folder of files, behind two small traits.
 //!
-//! [`RealDisk`] uses the operating system. `SimDisk` (feature `sim`) keeps a *volatile* and a
-//! *durable* image of each file and folder, and can crash or fail at any operation. The engine does
-//! all its I/O through these traits, so that tests can inject a fault at every operation.
+//! [`RealDisk`] uses the operating system. `SimDisk` (feature `sim`) keeps two copies of each file
+//! and folder, a *volatile* and a *durable* one, and can crash or fail at any operation. The engine
+//! does all its I/O through these traits, so that tests can inject a fault at every operation.
 //!
 //! What the engine relies on, and nothing more:
 //!

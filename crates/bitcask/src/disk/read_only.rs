@@ -28,7 +28,7 @@ enum Content {
     Memory(Vec<u8>),
 }
 
-/// Holds the shared lock, if the folder has a lock file.
+/// Holds a shared lock on the folder's lock file, if there is such a file.
 #[derive(Debug)]
 struct SharedLock(#[expect(dead_code, reason = "closing the file ends the lock")] Option<File>);
 
@@ -109,7 +109,8 @@ impl Disk for ReadOnlyDisk {
         Ok(())
     }
 
-    /// Takes a shared lock: it keeps out a server, and needs no permission to write.
+    /// Takes a shared lock, which keeps a server from opening the folder and needs no write
+    /// permission.
     fn lock(&self, name: &str) -> io::Result<Box<dyn DiskLock>> {
         if !lock(&self.files).contains_key(name) {
             return Ok(Box::new(SharedLock(None)));

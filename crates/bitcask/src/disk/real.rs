@@ -83,7 +83,8 @@ impl Disk for RealDisk {
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
         let path = self.at(name);
         let file = match OpenOptions::new().read(true).write(true).open(&path) {
-            // A store on a read-only medium can still be read and verified.
+            // Fall back to read-only, so that a store on a read-only medium can still be read and
+            // verified.
             Err(error) if is_write_denied(&error) => File::open(&path)?,
             opened => opened?,
         };
@@ -198,8 +199,8 @@ impl DiskFile for RealFile {
     }
 
     fn begin_write_back(&self, offset: u64, len: u64) {
-        // For `DontNeed`, Linux starts writing the range's dirty pages without waiting. It evicts
-        // only clean pages, and these are not clean yet.
+        // On `DontNeed`, Linux starts writing the range's dirty pages without waiting. The pages
+        // stay cached, because Linux evicts only clean pages.
         rustix::fs::fadvise(&self.file, offset, NonZeroU64::new(len), Advice::DontNeed).ok();
     }
 
@@ -222,8 +223,9 @@ struct RealLock(File);
 
 impl Drop for RealLock {
     fn drop(&mut self) {
-        // Closing is not enough: a child process that another thread is spawning briefly shares the
-        // descriptor. If unlocking fails, the lock ends when the last descriptor is closed.
+        // Unlock explicitly. Closing is not enough, because a child process that another thread is
+        // spawning briefly shares the descriptor. If unlocking fails, the lock ends when the last
+        // descriptor is closed.
         self.0.unlock().unwrap_or_default();
     }
 }

@@ -1,15 +1,15 @@
 //! The reserve file: disk space that a store preallocates, for use when other programs have filled
 //! the rest of the disk.
 //!
-//! Deletes and merges reclaim space, but they need some themselves: for a few records, and for
+//! Deletes and merges reclaim space, but they first need a little space: for a few records, and for
 //! edits of the manifest. A limit on what *this* store writes does not help when another program
 //! fills the disk. So the file [`NAME`] holds a few mebibytes of allocated blocks. An operation
 //! that finds the disk full truncates a piece of the file and retries. Once there is free space,
 //! the file grows back.
 //!
-//! A released piece is briefly available to every program, and one that writes constantly may take
-//! it first. The next piece is then released. When none is left, the operation is refused like any
-//! other on a full disk.
+//! A released piece is briefly available to every program, and a program that writes constantly may
+//! take it first. The next piece is then released. When no piece is left, the operation is refused
+//! like any other on a full disk.
 //!
 //! On file systems that cannot preallocate (`fallocate`), nothing is reserved.
 

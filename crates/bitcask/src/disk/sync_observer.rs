@@ -8,7 +8,8 @@ pub type SyncObserver = fn(&dyn Fn() -> io::Result<()>) -> io::Result<()>;
 
 static OBSERVER: OnceLock<SyncObserver> = OnceLock::new();
 
-/// Passes all sync calls on real disks through `observer`. Only the first call has an effect.
+/// Passes all sync calls on real disks through `observer`. Only the first observer that is set
+/// takes effect.
 pub fn observe_syncs(observer: SyncObserver) {
     OBSERVER.get_or_init(|| observer);
 }

@@ -25,7 +25,7 @@ impl Uncached {
     pub(super) fn open(path: &Path) -> io::Result<Option<Self>> {
         let direct = OFlags::DIRECT.bits().cast_signed();
         let opened = OpenOptions::new().read(true).custom_flags(direct).open(path).map(Self);
-        // Some file systems accept the flag, and refuse the reads.
+        // Try a read, because some file systems accept the flag but refuse the reads.
         match opened.and_then(|file| file.read_at(&mut [0], 0).map(|_| file)) {
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(None),
             Err(error) if is_bad_sector(&error) => Ok(None),

@@ -9,8 +9,8 @@
 //! ```
 //!
 //! A file is named `<id>.data`, with the id in ten decimal digits. Ids rise and are never reused.
-//! Only the newest file, the *active* one, grows. It is synced and sealed before the next one
-//! receives a write, so a later file never survives a power cut that an earlier one did not.
+//! Only the newest file, the *active* one, grows. It is synced and sealed before the next file
+//! receives a write. So a power cut never keeps a later file's records and loses an earlier file's.
 //!
 //! A file without a footer was active when its process ended. Recovery copies its intact records to
 //! a new file, which it syncs and seals, because after a failed sync the page cache may show bytes
@@ -118,8 +118,8 @@ pub(crate) struct DataFile {
     live_len: AtomicU64,
     /// Counts of the live records that have an expiry time, for users' keys.
     expiry_counts: Mutex<ExpiryCounts>,
-    /// Counts of the live records that have an expiry time, for the servers' own keys. These count
-    /// as bytes but not as keys.
+    /// Counts of the live records that have an expiry time, for the servers' own keys. These
+    /// records are included in byte totals, but not in key counts.
     internal_expiry_counts: Mutex<ExpiryCounts>,
     /// The number of records that are appended and not yet published. While there are any, a merge
     /// must leave the file alone.
@@ -127,7 +127,7 @@ pub(crate) struct DataFile {
     is_sealed: AtomicBool,
     /// Whether some of the file's bytes are unreadable. If so, a merge must not delete the file.
     is_damaged: AtomicBool,
-    /// A read has failed since the file was last inspected.
+    /// Whether the file needs an inspection, because a read has failed since the last one.
     is_suspect: AtomicBool,
     /// Whether recovery could not tell which records lay in the file's damaged bytes.
     has_unnamed_damage: AtomicBool,
@@ -291,8 +291,8 @@ impl DataFile {
         Ok(())
     }
 
-    /// Seals a file whose records are durable, and which may have a torn tail. The footer is
-    /// written before the truncation, so that it can reuse the tail's space on a full disk.
+    /// Seals a file whose records are durable, but may be followed by a torn write. The footer is
+    /// written before the truncation, so that on a full disk it can reuse the torn write's space.
     pub(crate) fn seal_in_place(&self, footer: &Footer) -> Result<()> {
         self.write(&footer.encode(self.seed), footer.data_end)?;
         self.set_len(footer.data_end + FOOTER_LEN)?;
@@ -371,21 +371,21 @@ impl DataFile {
         self.live_len.fetch_sub(len, Ordering::Relaxed);
     }
 
-    /// Counts a record that the table now points to as live.
+    /// Counts a record that the keydir now points to as live.
     pub(crate) fn count_newest(&self, entry: &Entry, expires_at_ms: Option<u64>) {
         self.add_live(entry.live_len());
         self.count_ending(entry, expires_at_ms);
     }
 
-    /// Adds a record that the table now points to, and that is already counted as live, to the
-    /// expiry counts.
+    /// Adds a record to the expiry counts. The keydir now points to the record, and it is already
+    /// counted as live.
     pub(crate) fn count_ending(&self, entry: &Entry, expires_at_ms: Option<u64>) {
         if let Some(expires_at_ms) = expires_at_ms.filter(|_| entry.has_expiry) {
             self.expiry_counts(!entry.is_users()).add(expires_at_ms, entry.live_len());
         }
     }
 
-    /// Removes a record that the table no longer points to from the live and expiry counts.
+    /// Removes a record from the live and expiry counts, because the keydir no longer points to it.
     pub(crate) fn uncount_newest(&self, entry: &Entry) {
         self.sub_live(entry.live_len());
         if entry.has_expiry {
@@ -405,7 +405,8 @@ impl DataFile {
         usize::try_from(self.expiry_counts(false).expired(now_ms).count).unwrap_or(0)
     }
 
-    /// Returns how many live records of users' keys have an expiry time that may still be ahead of `now_ms`.
+    /// Returns how many live records of users' keys have an expiry time, and may not have expired
+    /// by `now_ms`.
     pub(crate) fn expiring_count(&self, now_ms: u64) -> usize {
         let counts = self.expiry_counts(false);
         usize::try_from(counts.count() - counts.expired(now_ms).count).unwrap_or(0)

@@ -139,7 +139,8 @@ impl Writer<'_> {
         let crc = block_crc(&self.block, self.data.seed, self.offset);
         put_at(&mut self.block, 4, &crc.to_le_bytes());
         self.file.write_at(&self.block, self.offset).context("write", || self.path.clone())?;
-        // Otherwise the log's syncs would wait behind the sync of the whole file.
+        // Start the write-back now. Otherwise the log's syncs would wait behind one large sync of
+        // the whole hint file.
         self.file.begin_write_back(self.offset, self.block.len() as u64);
         self.offset += self.block.len() as u64;
         self.block.truncate(BLOCK_HEADER_LEN);
@@ -197,7 +198,7 @@ pub(crate) fn write(
     let block = vec![0; BLOCK_HEADER_LEN];
     let writer = Writer { data, file, path: path.clone(), offset: HEADER_LEN, block, count: 0 };
     if let Err(error) = fill(writer, store_id, footer, on_damage, pace) {
-        // The disk may be full, and merges need the space.
+        // Remove the partial file: the disk may be full, and merges need the space.
         return folder.remove(&temporary).context("remove", || path).and(Err(error));
     }
     folder.rename(&temporary, &name).context("rename", || path.clone())?;

@@ -1,8 +1,9 @@
 //! fjall: a log-structured merge tree in Rust.
 //!
-//! By default a put writes its journal entry to the system before it returns, and syncs nothing; that is kept. The cache
-//! holds everything; a hash index in each block and filters on every level speed point reads, as its documentation
-//! says they do for loads that stay in memory.
+//! By default a put hands its journal entry to the operating system before it returns, and syncs
+//! nothing. The benchmark keeps that default. The cache is large enough for all data. Each block
+//! has a hash index and each level has filters, which fjall's documentation recommends for point
+//! reads of data that stays in memory.
 
 use std::path::Path;
 
@@ -13,7 +14,7 @@ use super::{CACHE_LEN, Check, Engine, Session};
 use crate::Result;
 use crate::load::{Key, Value};
 
-/// Entries of the hash index a key.
+/// The number of hash index entries per key.
 const HASH_RATIO: f32 = 1.0;
 
 struct Fjall {

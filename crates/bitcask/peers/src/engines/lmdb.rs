@@ -1,9 +1,12 @@
-//! LMDB, by way of heed: a copy-on-write B+tree in a memory map, written in C.
+//! LMDB, through the `heed` crate: a copy-on-write B+tree in a memory map, written in C.
 //!
-//! No sync of data or of meta pages. A transaction a put and a get: nothing else makes a put visible, or lets a get see the
-//! newest one. Values are shown in the map. It runs twice: with `WRITE_MAP`, writes go straight to the map, without any
-//! system call; the price, its documentation says, is that a stray pointer anywhere in the process can destroy the
-//! database. Without, which is its default, pages are written by system calls.
+//! Neither data nor meta pages are synced. Each put and each get is its own transaction, because
+//! only that makes a put visible and lets a get see the newest value. Gets read values in the map,
+//! without a copy.
+//!
+//! LMDB is measured twice. By default it writes pages with system calls. With `WRITE_MAP` it writes
+//! straight to the map; its documentation warns that a stray pointer anywhere in the process can
+//! then destroy the database.
 
 #![expect(
     unsafe_code,
@@ -19,7 +22,7 @@ use super::{Check, Engine, Session};
 use crate::Result;
 use crate::load::{Key, Value};
 
-/// Length of the map, in bytes: more than a race ever writes.
+/// Length of the map, in bytes: more than the benchmark ever writes.
 const MAP_LEN: usize = 16 << 30;
 
 struct Lmdb {
@@ -27,12 +30,12 @@ struct Lmdb {
     database: Database<'static, Bytes, Bytes>,
 }
 
-/// Opens the environment in `folder`, to be written by system calls.
+/// Opens the environment in `folder`. Pages are written with system calls.
 pub(super) fn open(folder: &Path) -> Result<Box<dyn Engine>> {
     open_with(folder, EnvFlags::empty())
 }
 
-/// Opens the environment in `folder`, to be written in its map.
+/// Opens the environment in `folder`. Pages are written directly to the memory map.
 pub(super) fn open_mapped(folder: &Path) -> Result<Box<dyn Engine>> {
     open_with(folder, EnvFlags::WRITE_MAP)
 }

@@ -1,8 +1,9 @@
-//! The engines of a race, all behind one interface.
+//! The storage engines that the `race` benchmark compares, behind one interface.
 //!
-//! Each stands for one caller that needs its write to be visible to everyone when the call returns, and its read to
-//! see everything that was written before: so an engine with transactions gets a transaction a call.
-//! Nobody syncs. Caches hold everything; compression is off, because the values cannot be compressed.
+//! Each engine is used the same way: a write must be visible to all threads when its call returns,
+//! and a read must see every earlier write. So an engine with transactions runs one transaction per
+//! call. No engine syncs. Caches are large enough for all data. Compression is off, because the
+//! values cannot be compressed.
 //!
 //! | engine | a put reaches, when it returns | settings that matter |
 //! |---|---|---|
@@ -29,24 +30,24 @@ use std::path::Path;
 use crate::Result;
 use crate::load::{Key, Value};
 
-/// Bytes of cache that each engine with one of its own gets: more than the data.
+/// The cache size in bytes, for each engine that has its own cache. It is larger than the data.
 pub(crate) const CACHE_LEN: usize = 1 << 30;
 
 /// An open engine.
 pub(crate) trait Engine: Sync {
-    /// Returns what one thread works with.
+    /// Returns a session, through which one thread uses the engine.
     fn session(&self) -> Result<Box<dyn Session + '_>>;
 }
 
-/// What looks at a value that was read.
+/// A callback that verifies the value that a get has found.
 pub(crate) type Check<'a> = &'a mut dyn FnMut(Option<&[u8]>) -> Result<()>;
 
 /// One thread's access to an engine.
 pub(crate) trait Session {
-    /// Writes a value, visible to all when it returns.
+    /// Writes a value. The value is visible to all threads when the call returns.
     fn put(&mut self, key: &Key, value: &Value) -> Result<()>;
 
-    /// Shows the newest value to `check`, without a copy where the engine can do without.
+    /// Passes the newest value of `key` to `check`, without a copy if the engine allows that.
     fn get(&mut self, key: &Key, check: Check<'_>) -> Result<()>;
 }
 
@@ -65,7 +66,7 @@ const ENGINES: &[(&str, Open)] = &[
     ("rocksdb", rocksdb::open),
 ];
 
-/// The name of the engine that is measured.
+/// The name of Ringcask's own engine.
 pub(crate) const OURS: &str = "ours";
 
 /// Returns the names of the engines that were built in, ours first.

@@ -1,4 +1,5 @@
-//! Ours, as its server uses it: one append and one publish a put, all slots there.
+//! Ringcask's own engine, used as the server uses it: all slots exist, and each put is one append
+//! and one publish.
 
 use std::path::Path;
 

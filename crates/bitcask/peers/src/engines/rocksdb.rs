@@ -1,8 +1,9 @@
 //! RocksDB: a log-structured merge tree in C++.
 //!
-//! The write-ahead log is on and not synced, so a put reaches the page cache. `optimize_for_point_lookup` is its own
-//! preset for this load: a hash index in each block, bloom filters in blocks and memtable, and a block
-//! cache. Memtables have 64 MiB; with more of them a flush holds nobody up.
+//! The write-ahead log is on and not synced, so a put reaches the page cache.
+//! `optimize_for_point_lookup` is RocksDB's preset for this workload: a hash index in each block,
+//! bloom filters in blocks and memtable, and a block cache. There are several memtables of 64 MiB,
+//! so that a flush does not stall writers.
 //!
 //! Built against the system's library, so that its C++ need not be compiled:
 //!

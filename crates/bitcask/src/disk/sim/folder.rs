@@ -1,4 +1,5 @@
-//! One simulated folder: its names as the process sees them, and what a power cut may leave of them.
+//! One simulated folder: its file names as the process sees them, and the names that survive a
+//! power cut.
 //!
 //! Creating, renaming or removing a name is durable only after the folder's sync. Until then, a
 //! crash keeps or loses each such step independently, because POSIX promises no order. A rename is

@@ -1,4 +1,4 @@
-//! One simulated file: its bytes as the process sees them, and what a power cut may leave of them.
+//! One simulated file: its bytes as the process sees them, and the bytes that survive a power cut.
 //!
 //! ```text
 //!  volatile  what reads return: every write so far

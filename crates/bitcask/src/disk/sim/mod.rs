@@ -1,9 +1,9 @@
 //! An in-memory disk for tests, which can lose power or fail at any chosen operation.
 //!
 //! [`SimWorld`] is a machine's storage: folders, files, locks, and a seed. [`SimDisk`] is one of
-//! its folders, as the engine sees it. Each file and each folder has a *volatile* and a *durable*
-//! image. They differ by the changes that are not synced yet, and the crash mode decides which of
-//! those changes survive:
+//! its folders, as the engine sees it. Each file and each folder exists in two versions: the
+//! *volatile* one that the process sees, and the *durable* one. They differ by the changes that are
+//! not synced yet, and the crash mode decides which of those changes survive:
 //!
 //! | mode | of the bytes not yet synced | of the names not yet synced |
 //! |---|---|---|
@@ -50,15 +50,15 @@ const FILE_LEN_MAX: usize = 1 << 32;
 /// Which unsynced changes survive a crash. See the module's table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CrashMode {
-    /// Everything: only the process died.
+    /// All changes survive: only the process died.
     Kept,
-    /// Nothing.
+    /// No unsynced change survives.
     Lost,
-    /// A prefix, cut at any byte.
+    /// The oldest changes survive. The last of them may be cut at any byte.
     Cut,
-    /// A prefix, then zeros.
+    /// The oldest changes survive, and are followed by zeros.
     Zeroed,
-    /// Any pages.
+    /// A random subset of the pages survives.
     Reordered,
     /// One of the other power-cut modes, chosen separately for each file.
     Any,
@@ -183,8 +183,8 @@ impl SimDisk {
         &self.world
     }
 
-    /// Returns the sorted names of the files. This method and the following ones are for tests:
-    /// they do not count as operations, and cannot fail.
+    /// Returns the sorted names of the files. This method and the following ones let tests access
+    /// files directly: they do not count as operations, and cannot fail.
     #[must_use]
     pub fn names(&self) -> Vec<String> {
         self.world.state().names(&self.path)

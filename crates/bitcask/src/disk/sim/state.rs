@@ -196,7 +196,8 @@ impl State {
     }
 }
 
-/// An open file: its inode, and the incarnation in which and the name by which it was opened.
+/// An open file: its inode, its name at the time of opening, and the machine's incarnation at that
+/// time.
 #[derive(Debug)]
 pub(super) struct Handle {
     pub(super) life: u64,

@@ -18,7 +18,8 @@ fn synced_file(disk: &SimDisk, name: &str, bytes: &[u8]) -> Arc<dyn DiskFile> {
     file
 }
 
-/// Returns every different content that `file` can have after the crash, over many seeds.
+/// Runs `scenario` and a crash with many seeds. Returns the distinct contents that the file named
+/// "file" has afterwards.
 fn images(mode: CrashMode, scenario: impl Fn(&SimDisk)) -> Vec<Option<Vec<u8>>> {
     let mut found = Vec::new();
     for seed in 0..SEEDS {

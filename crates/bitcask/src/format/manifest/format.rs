@@ -13,8 +13,8 @@
 //! ignored because it never took effect. An invalid edit that is followed by a valid one is
 //! corruption, and the manifest is rejected: one wrong edit could bring deleted data back.
 //!
-//! The *end* is a final edit that changes nothing. It shows that the edit before it was written
-//! completely. The next edit overwrites it.
+//! The *end* is a final edit that changes nothing. Its presence shows that the edit before it was
+//! written completely. The next edit overwrites the end.
 //!
 //! | magic | version |
 //! |---|---|
@@ -65,7 +65,8 @@ const HEADER_LEN: usize = 28;
 const EDIT_HEADER_LEN: usize = 8;
 /// The longest edit that is read, in bytes: a merge of a hundred thousand files.
 const PAYLOAD_LEN_MAX: usize = 1 << 20;
-/// The file id in the manifest's checksums. Data files begin at 1.
+/// The file id that seeds the manifest's checksums. No data file has it, because their ids begin
+/// at 1.
 const SEED_ID: u32 = 0;
 
 /// Returns the seed of the checksums in a store's manifest.
@@ -111,7 +112,7 @@ pub(crate) struct Parsed {
     pub(crate) tail_len: usize,
 }
 
-/// Parses a manifest. The error is the offset and the kind of the damage.
+/// Parses a manifest. An error gives the offset and the kind of the damage.
 pub(crate) fn parse(bytes: &[u8]) -> std::result::Result<Parsed, (usize, &'static str)> {
     let mut reader = Reader::new(bytes);
     let header = (|| {
