@@ -19,7 +19,8 @@ impl Lsn {
     /// Returns the lsn of `counter` in `epoch`.
     ///
     /// # Panics
-    /// If `epoch` or `counter` is out of range. Such an lsn would be misordered permanently.
+    /// If `epoch` or `counter` is out of range. Such an lsn would sort incorrectly, and would stay
+    /// in the files.
     #[must_use]
     pub fn new(epoch: u32, counter: u64) -> Self {
         assert!(epoch <= Self::EPOCH_MAX && counter <= Self::COUNTER_MAX, "lsn out of range");

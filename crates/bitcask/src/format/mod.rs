@@ -9,8 +9,8 @@
 //!
 //! **Owns** the open files, and the counts of their live and dead bytes.
 //!
-//! **May call** `disk/` and `rules/`. Of `keydir/` it uses only a record's entry, and of `merge/`
-//! the count of expired values.
+//! **May call** `disk/` and `rules/`. From `keydir/` it uses only a record's entry, and from
+//! `merge/` only the counts of expired values.
 
 pub(crate) mod codec;
 pub(crate) mod data_file;

@@ -33,9 +33,10 @@
 //!
 //! # Marks
 //!
-//! The first record after a sync is preceded by a mark. Recovery uses marks to classify bad bytes:
-//! before the highest marked offset they are corruption, and after it they are a write that a crash
-//! tore. The idea is from Alagappan et al., *Protocol-Aware Recovery*, FAST 2018.
+//! A *mark* is a record that states the offset up to which the file was durable. The first record
+//! after a sync is preceded by a mark. Recovery uses marks to classify bad bytes: before the
+//! highest marked offset they are corruption, and after it they are a write that a crash tore. The
+//! idea is from Alagappan et al., *Protocol-Aware Recovery*, FAST 2018.
 
 use crate::format::codec::{Reader, put_at, to_u32};
 use crate::lsn::Lsn;
@@ -58,8 +59,8 @@ const EMPTY_CRC: u32 = 0;
 pub(crate) const REQUEST_RECORD_LEN: usize = HEADER_LEN + Request::LEN;
 /// The most bytes before a record's key: the fixed header and both extensions.
 pub(crate) const KEY_OFFSET_MAX: usize = HEADER_LEN + EXPIRY_LEN + Request::LEN;
-/// The longest head (fixed header, extensions, key), in bytes. Up to this much must be read before
-/// a header's lengths can be verified.
+/// The longest head (fixed header, extensions, key), in bytes. A reader may need this many bytes
+/// before it can verify the lengths in a header.
 pub(crate) const HEAD_LEN_MAX: usize = KEY_OFFSET_MAX + u16::MAX as usize;
 /// The longest value that a header may claim, in bytes. It covers
 /// [`Config::VALUE_LEN_CEILING`](crate::Config).
@@ -116,8 +117,8 @@ impl Seed {
     pub(crate) fn crc(self, offset: u64, bytes: &[u8]) -> u32 {
         let mut hasher = crc32fast::Hasher::new_with_initial(self.0);
         let offset = damage::covered_offset(offset).to_le_bytes();
-        // Hashing a short piece takes as long as hashing a typical head, so join the offset and the
-        // head, and hash them in one call.
+        // Join the offset and the head, and hash them in one call. A separate call for the offset
+        // would take as long as hashing a typical head.
         let mut joined = [0; 128];
         let (first, rest) = bytes.split_at(bytes.len().min(joined.len() - offset.len()));
         put_at(&mut joined, 0, &offset);

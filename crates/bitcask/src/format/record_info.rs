@@ -1,6 +1,6 @@
 //! What the keydir needs to know about a record: its location, its key and its request.
 //!
-//! This information comes from an append, from a hint file, or from the record itself.
+//! What a record holds. This is known from an append, from a hint file, or from the record itself.
 
 use crate::format::codec::{to_u32, to_usize};
 use crate::format::file_id::FileId;
@@ -43,7 +43,8 @@ pub(crate) struct RecordInfo<'a> {
 }
 
 impl<'a> RecordInfo<'a> {
-    /// Returns the information of a record at `offset`, or `None` for a mark.
+    /// Returns the information of a record at `offset`. Returns `None` for a mark, which only says
+    /// how far the file was durable.
     pub(crate) fn of_head(head: &Head<'a>, file: FileId, offset: u64) -> Option<Self> {
         let (content, is_tombstone) = match head.kind {
             Kind::Put | Kind::Lost => (Content::Key, false),

@@ -103,13 +103,14 @@ impl<'f> Scan<'f> {
         let (offset, file) = (&mut self.offset, self.file);
         let bytes = self.window.bytes(file, at, HEADER_LEN, end)?;
         let Some(head) = Head::decode(bytes) else { unreachable!("it was just read") };
-        // A value that extends past the end is incomplete, but its head still gives the key.
+        // Return the record even if its value is cut off by the end, because its head still gives
+        // the key.
         *offset = (at + head.record_len() as u64).min(end);
         Ok(Some((at, Item::Record(head))))
     }
 
-    /// Returns the upcoming heads that are already in memory. They are not verified, so they serve
-    /// only as hints.
+    /// Returns the upcoming heads that are already in memory. Their checksums are not verified, so
+    /// the caller must not rely on them.
     pub(crate) fn peek(&self) -> impl Iterator<Item = Head<'_>> {
         let Window { buf, start, len } = &self.window;
         let mut at = to_usize(self.offset.saturating_sub(*start));
@@ -118,8 +119,8 @@ impl<'f> Scan<'f> {
         })
     }
 
-    /// Returns `Some` if there is a valid head at `at`. Asking for few bytes first saves a read for
-    /// each large value.
+    /// Returns `Some` if there is a valid head at `at`. Tries with few bytes first, which saves a
+    /// read for each large value.
     fn head_at(&mut self, at: u64, seed: Seed) -> Result<Option<()>> {
         for want_len in [HEADER_LEN, HEAD_LEN_MAX] {
             let bytes = self.window.bytes(self.file, at, want_len, self.end)?;

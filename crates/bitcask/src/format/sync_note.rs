@@ -1,8 +1,8 @@
 //! The sync note: a small file that records how much of the store was durable when the note was
 //! written (R99).
 //!
-//! A file that has lost its end looks like one that a crash has torn, so the file alone cannot
-//! reveal the loss. The note provides the outside evidence.
+//! A data file that has lost its end looks like a file whose last write a crash tore. So the data
+//! file alone cannot reveal the loss, but a comparison with the note can.
 //!
 //! ```text
 //! 0 magic "RCSYNC1\n" | 8 store id 16 | 24 server id 16 | 40 slot changes 8 | 48 sum of points 16
@@ -10,8 +10,8 @@
 //! ```
 //!
 //! Everything in a note stays true: synced records are never truncated, file ids are never reused,
-//! and the manifest's [progress](Progress) never falls. So a stale note is only weaker evidence,
-//! even after an older version has run on the folder. A torn note is ignored.
+//! and the manifest's [progress](Progress) never falls. So a stale note is never wrong, even after
+//! an older version has run on the folder; it only proves less. A torn note is ignored.
 
 use std::collections::BTreeMap;
 
@@ -26,13 +26,15 @@ pub(crate) const NAME: &str = "SYNCED";
 
 const MAGIC: &[u8; 8] = b"RCSYNC1\n";
 
-/// One sector. The length is fixed, so that a new note needs no more space than the old one.
+/// The note fills one sector. The length is fixed, so that a new note needs no more space than the
+/// old one.
 const NOTE_LEN: usize = 512;
 
 /// The bytes that the checksum covers.
 const BODY_LEN: usize = NOTE_LEN - 4;
 
-/// The most files that fit into a note. There is more than one only after a crash in a merge.
+/// The most files that fit into a note. A note lists more than one file only after a crash during a
+/// merge.
 const FILE_COUNT_MAX: u8 = 36;
 
 /// What was durable when the note was written.
@@ -41,8 +43,8 @@ pub(crate) struct SyncNote {
     pub(crate) store_id: u128,
     pub(crate) server_id: u128,
     pub(crate) progress: Progress,
-    /// The offset at which the synced records end, for each file that may have a torn tail
-    /// according to the manifest.
+    /// For each file that the manifest does not know to be sealed, the offset at which its synced
+    /// records end.
     pub(crate) ends: BTreeMap<FileId, u64>,
 }
 
@@ -50,7 +52,7 @@ impl SyncNote {
     /// Returns the folder's note, if it is valid and belongs to this manifest's store and server.
     ///
     /// # Errors
-    /// A lack of descriptors or memory. Any other failure counts as a missing note.
+    /// Fails only for a lack of descriptors or memory. Any other failure counts as a missing note.
     pub(crate) fn load(disk: &dyn Disk, store_id: u128, state: &State) -> Result<Option<Self>> {
         let mut bytes = [0; NOTE_LEN];
         match disk.open(NAME).and_then(|file| file.read_at(&mut bytes, 0)) {
@@ -60,8 +62,8 @@ impl SyncNote {
             }
             Err(_) => return Ok(None),
         }
-        // A backup has a different server id. If it is restored over this folder it reuses file
-        // ids, so the old note does not apply.
+        // Ignore the note of another server. A backup has a different server id, and reuses file
+        // ids if it is restored over this folder, so the old note does not apply to it.
         let is_own = |note: &Self| {
             let is_same_server = state.server.is_none_or(|id| id == note.server_id);
             note.store_id == store_id && (is_same_server || mutant!("note of another server used"))

@@ -3,8 +3,8 @@
 //! Every slot has several such maps. If they were arrays up to the highest number, a single spread
 //! database with number 63 would cost 32 MiB of empty entries (R120).
 //!
-//! A slot in which database n was cleared keeps 8 (n + 1) bytes, which makes at most 2 MiB per
-//! server.
+//! A slot in which database n was cleared still keeps an array of 8 × (n + 1) bytes. That is at
+//! most 2 MiB per server.
 
 use smallvec::SmallVec;
 

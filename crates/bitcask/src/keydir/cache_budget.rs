@@ -42,7 +42,8 @@ impl CacheBudget {
         self.len_max.load(Relaxed).saturating_sub(self.held_len.load(Relaxed))
     }
 
-    /// Returns how many bytes should be free for the caches that were refused since the last call.
+    /// Returns how many bytes should be freed for the caches that were refused memory since the
+    /// last call.
     pub(crate) fn take_shortage(&self) -> usize {
         self.refused_len.swap(0, Relaxed).min(self.len_max.load(Relaxed) / FREED_PART)
     }
@@ -51,7 +52,8 @@ impl CacheBudget {
         let len_max = self.len_max.load(Relaxed);
         let grown = |held_len: usize| held_len.checked_add(len).filter(|sum| *sum <= len_max);
         let taken = self.held_len.try_update(Relaxed, Relaxed, grown);
-        // Once the shortage is at its limit, refusals stop writing to this shared counter.
+        // Stop adding once the shortage has reached its limit, to avoid needless writes to this
+        // shared counter.
         if taken.is_err() && self.refused_len.load(Relaxed) < len_max / FREED_PART {
             self.refused_len.fetch_add(len, Relaxed);
         }

@@ -1,4 +1,5 @@
-//! Tracks which slots have changed, so that totals are updated from those slots only.
+//! Tracks which slots have changed, so that cached totals (of keys, bytes and memory) are updated
+//! from those slots only.
 //!
 //! Borrowing a locked slot mutably marks it as changed. So no change can be missed, and a read
 //! marks nothing unless it fills the cache.
@@ -82,8 +83,8 @@ pub(crate) struct SlotGuard<'a> {
 }
 
 impl SlotGuard<'_> {
-    /// Returns the table without marking the slot. Only for changes that affect no total, or only
-    /// by a few bytes.
+    /// Returns the table without marking the slot as changed. Only for changes that leave all
+    /// totals the same, or alter them by just a few bytes.
     #[inline]
     pub(crate) fn unmarked_table(&mut self) -> &mut Table {
         &mut self.slot.table
@@ -93,8 +94,8 @@ impl SlotGuard<'_> {
         self.id
     }
 
-    /// Calls `change`, and marks the slot only if its memory use changed. No other total may depend
-    /// on the change.
+    /// Calls `change`, and marks the slot as changed only if its memory use changed. No other total
+    /// may depend on the change.
     pub(crate) fn change_memory<T>(&mut self, change: impl FnOnce(&mut Slot) -> T) -> T {
         let lens = |slot: &Slot| (slot.memory_len(), slot.table.cache_len());
         let old = lens(&self.slot);
@@ -114,7 +115,7 @@ impl SlotGuard<'_> {
         }
     }
 
-    /// Notes that a total has changed.
+    /// Marks the slot as changed, so that each total is updated from it.
     #[cold]
     pub(crate) fn mark(&mut self) {
         self.slot.is_marked = true;

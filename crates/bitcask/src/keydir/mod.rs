@@ -56,7 +56,7 @@ pub(crate) use usage_sums::Measuring;
 pub use usage_sums::UsageSums;
 pub(crate) use walk::Walk;
 
-/// The most entries in one part of a table. Walking or rehashing that many takes about a
+/// The most entries in one part of a table. Visiting or rehashing that many takes about a
 /// millisecond.
 const PART_COUNT_MAX: usize = 1 << 14;
 
@@ -87,7 +87,7 @@ pub(crate) struct Slot {
     pub(crate) pending: PendingTable,
     /// The newest published request of each client.
     pub(crate) requests: RequestTable,
-    /// The lsn below which the last sweep looked for unneeded tombstones.
+    /// The lsn below which the last sweep (a search for unneeded tombstones) looked.
     pub(crate) swept_below: Lsn,
     /// Whether the slot is already in every consumer's set of changed slots.
     pub(crate) is_marked: bool,
@@ -95,7 +95,7 @@ pub(crate) struct Slot {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CommitPoint {
-    /// The highest commit point that the store was told.
+    /// The highest commit point that the caller has reported to the store.
     pub(crate) noted: Lsn,
     /// The commit point that is stored in the manifest, if any.
     pub(crate) kept: Option<Lsn>,
@@ -117,8 +117,8 @@ impl Slot {
         tombstones::unneeded_below(self.tombstone_floor, self.pending.lowest(), reported_from)
     }
 
-    /// Begins a sweep, and returns the lsn below which it may find unneeded tombstones. Returns
-    /// `None` if it would find none that the last sweep did not.
+    /// Begins a sweep for unneeded tombstones, and returns the lsn below which to search. Returns
+    /// `None` if the sweep could find nothing that the last sweep did not.
     pub(crate) fn begin_sweep(&mut self) -> Option<Lsn> {
         let below = self.unneeded_below();
         let has_risen = below > std::mem::replace(&mut self.swept_below, below);
@@ -132,8 +132,7 @@ impl Slot {
         if Some(point.noted) > point.kept { Some(point.noted) } else { None }
     }
 
-    /// Returns whether a record with this lsn that recovery finds must stay pending until its
-    /// commit.
+    /// Returns whether recovery must keep a record with this lsn pending until it is committed.
     pub(crate) fn is_above_commit_point(&self, lsn: Lsn) -> bool {
         self.commit_point
             .is_some_and(|point| commit_points::is_pending_at_opening(lsn, point.noted))
@@ -186,7 +185,8 @@ pub(crate) struct Keydir {
     totals: Mutex<KeptTotals>,
     key_counts: Mutex<KeptKeyCounts>,
     usage: Mutex<KeptUsage>,
-    /// The clock that stamps each use of a key, in seconds since the store was opened.
+    /// The current time for recording uses of keys, in seconds since the store was opened. Eviction
+    /// reads these use times.
     use_time_s: AtomicU32,
 }
 
@@ -223,7 +223,7 @@ impl Keydir {
         self.use_time_s.load(Ordering::Relaxed)
     }
 
-    /// Advances the clock that stamps uses of keys, and returns its previous time.
+    /// Advances the clock for uses of keys, and returns its previous time.
     pub(crate) fn advance_use_time(&self, now_s: u32) -> u32 {
         self.use_time_s.fetch_max(now_s, Ordering::Relaxed)
     }
@@ -271,7 +271,7 @@ impl Keydir {
         let is_here = |slot: &SlotId| self.generation(*slot).is_some();
         let slot_count = SlotId::all().filter(is_here).count().max(1) as u64;
         let share = |total: u64| to_usize(total.div_ceil(slot_count) * 17 / 16);
-        // A table that will split gains nothing from capacity for more than one part.
+        // Reserve for one part only: a table that will split gains nothing from more capacity.
         let part_count = share(count).div_ceil(self.part_count_max).max(1);
         for slot in SlotId::all().filter(is_here) {
             let table = &mut self.lock(slot).table;

@@ -27,7 +27,8 @@ use crate::write::Request;
 /// full.
 const MEMORY_LEN: usize = (size_of::<Key>() + size_of::<Pending>()) * 3 / 2;
 
-/// Shifting up to this many records in the queue is faster than allocating a tree node.
+/// Up to this many records stay in the queue, because shifting them is faster than allocating a
+/// tree node.
 const FEW_COUNT_MAX: usize = 16;
 
 /// A record's key. Most keys fit inline, including those of pages.
@@ -182,8 +183,8 @@ impl Map {
 }
 
 impl PendingTable {
-    /// Returns whether the table could contain a record with this lsn. Most lookups are for older
-    /// records.
+    /// Returns whether the table could contain a record with this lsn. This is a fast filter: most
+    /// lookups are for records older than any pending one.
     fn may_have(&self, lsn: Lsn) -> bool {
         self.lowest().is_some_and(|lowest| lsn >= lowest)
     }

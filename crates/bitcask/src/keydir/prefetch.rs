@@ -1,4 +1,5 @@
-//! Prefetches the keydir entries and cached records of several keys into the CPU cache.
+//! Prefetches the keydir entries and cached records of several keys into the CPU cache, to speed up
+//! the reads or writes that follow.
 //!
 //! Finding a key takes three or four dependent memory reads. A CPU can wait for many independent
 //! reads at once, so each step is done for all keys before the next step. Taking or releasing a
@@ -44,7 +45,7 @@ impl Keydir {
         let mut keys = keys.into_iter().fuse().peekable();
         while let Some(first) = keys.next() {
             if keys.peek().is_none() {
-                // The cache misses of a single key have nothing to overlap with.
+                // Skip a lone key: its cache misses have nothing to overlap with.
                 return;
             }
             let mut first = Some(first);
@@ -55,7 +56,8 @@ impl Keydir {
 
     fn prefetch_together(&self, keys: [Option<(SlotId, &[u8])>; PREFETCH_COUNT], intent: Intent) {
         for (slot, _) in keys.iter().flatten() {
-            // The only way to read a lock's memory without taking it.
+            // Prefetch the lock's memory. `is_poisoned` is the only way to read it without taking
+            // the lock.
             black_box(self.mutex(*slot).is_poisoned());
         }
         let mut lookups = keys.map(|key| {

@@ -41,13 +41,14 @@ use crate::reserved::is_reserved;
 pub const CACHED_LEN_MAX: usize = 4096;
 /// The longest ring, in bytes. Its records are moved under the slot's lock, which takes some tens of milliseconds at this length.
 const RING_LEN_MAX: usize = 32 << 20;
-/// A ring shorter than this shrinks only when it is [trimmed](RecordCache::trim), so that
-/// alternating reads and writes of a key allocate nothing.
+/// A ring shorter than this shrinks only when it is [trimmed](RecordCache::trim). So alternating
+/// reads and writes of a key cause no allocations.
 const SHRUNK_LEN_MIN: usize = 512;
 /// The entries per set. They take 64 bytes, one CPU cache line.
 const SET_COUNT: usize = 4;
-/// Below this many sets (8 KiB), their number doubles whenever one set is full. In a larger index
-/// some set fills long before the others, so it doubles only at three records per two sets.
+/// Below this many sets (8 KiB), the number of sets doubles whenever one set is full. In a larger
+/// index some set fills long before the others, so the number doubles only when there are three
+/// records per two sets.
 const FEW_SETS_COUNT: usize = 128;
 /// The number of bits in a place that hold the record's length.
 const LEN_BITS: u32 = 13;
@@ -141,8 +142,8 @@ impl RecordCache {
     #[inline]
     pub(crate) fn forget(&mut self, hash: u64) {
         if let Some(place) = self.place(hash) {
-            // A queue's head is cached again with its next job, so keep the ring until the next
-            // trim.
+            // Keep a ring that a collection's head mostly fills, until the next trim. The head of a
+            // job queue is cached again with the next job.
             let is_ring_kept = 2 * len_of(place) >= self.ring.len() && self.is_collection(hash);
             self.remove(hash, place);
             if !is_ring_kept {
@@ -180,8 +181,8 @@ impl RecordCache {
     pub(crate) fn overwrite(&mut self, hash: u64, record: &[u8]) {
         let Some(place) = self.place(hash) else { return };
         let Some(old) = self.range(place).filter(|old| record.len() <= old.len()) else {
-            // Try to keep the longer record: a list's leaf grows with each push, and the next push
-            // reads it under the server's lock.
+            // The new record is longer, so try to append it. A list's leaf grows with each push,
+            // and the next push reads the leaf under the server's lock.
             self.remove(hash, place);
             if self.has_unused_space(record) {
                 return self.append(hash, record);
@@ -195,8 +196,9 @@ impl RecordCache {
         }
     }
 
-    /// Caches the new record of a key that was deleted, if that evicts nothing. A queue is deleted
-    /// when it runs empty, and its next pop would otherwise read a file.
+    /// Caches the new record of a key that was deleted, if that evicts nothing. This helps job
+    /// queues: a queue's key is deleted when it runs empty, and its next pop would otherwise read a
+    /// file.
     pub(crate) fn keep_if_free(&mut self, hash: u64, record: &[u8]) {
         let has_free_entry = |set: &Set| set.0.iter().any(|(_, place)| *place == 0);
         if self.has_unused_space(record) && self.set(hash).is_some_and(has_free_entry) {
@@ -275,8 +277,8 @@ impl RecordCache {
         if self.position > self.ring.len() as u64 {
             self.keep_newest(self.ring.len());
         }
-        // Leave more free space the more records have died. Otherwise the live records would be
-        // moved constantly.
+        // The more records have died, the more free space is left. Otherwise the live records would
+        // be moved constantly.
         let (needed_len, dead_len) = (self.live_len + len, self.ring.len() - self.live_len);
         let free_len = (2 * dead_len).clamp(needed_len / 4, needed_len);
         let wanted_len = (needed_len + free_len).min(RING_LEN_MAX);
@@ -341,7 +343,8 @@ impl RecordCache {
     fn needs_more_sets(&self, hash: u64) -> bool {
         let is_taken =
             |(known, place): &CachedAt| *known != hash && self.is_within(*place, self.ring.len());
-        // In a ring that has wrapped, `live_count` can be twice too high.
+        // In a ring that has wrapped, `live_count` includes overwritten records, and can be up to
+        // twice the true count.
         let lap_count = if self.position > self.ring.len() as u64 { 2 } else { 1 };
         let is_crowded = 2 * self.live_count > 3 * lap_count * self.sets.len();
         (is_crowded || self.sets.len() < FEW_SETS_COUNT)

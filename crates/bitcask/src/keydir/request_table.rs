@@ -15,7 +15,7 @@
 //!
 //! Records have no timestamp. To forget old requests, a caller periodically notes the slot's newest
 //! lsn, and makes it the *request floor* an hour later. The table has no size limit of its own,
-//! because a client whose entry is gone may have its write executed twice.
+//! because evicting a client's entry could cause its write to be executed twice.
 
 use std::hash::BuildHasher as _;
 
@@ -37,7 +37,8 @@ struct LastRequest {
     file: FileId,
     offset: u32,
     outcome: u8,
-    /// Whether the carrier holds only the request, so that only this entry keeps it live.
+    /// Whether the carrier holds only the request. Such a record is live only as long as this entry
+    /// exists.
     is_request_only: bool,
 }
 
@@ -93,7 +94,8 @@ impl RequestTable {
         entries
     }
 
-    /// Notes the request of a published record, whose location is `carrier`.
+    /// Stores the request of a published record, unless the client has a newer request or `lsn` is
+    /// below the floor. `carrier` is the record's location.
     pub(crate) fn note(&mut self, request: &Request, lsn: Lsn, carrier: Carrier) -> RequestChange {
         if requests::is_forgotten(lsn, self.floor) {
             return RequestChange::default();
@@ -244,7 +246,8 @@ mod tests {
         for lsns in [[1, 2, 3], [3, 2, 1], [2, 3, 1], [3, 3, 1]] {
             let mut requests = RequestTable::default();
             for lsn in lsns {
-                // The newest has the lowest number: it overrides an orphan.
+                // The newest request gets the lowest number. It must still replace the others, as
+                // it would replace a write that never finished.
                 requests.note(&request(7, 3 - lsn), Lsn(lsn), carrier(1, false));
             }
             assert_eq!(requests.get(7), Some((request(7, 0), Lsn(3))));

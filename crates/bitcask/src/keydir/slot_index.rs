@@ -1,5 +1,6 @@
-//! Indexes the slots by what they contain (keys, tombstones, anchors and so on), so that a search
-//! visits only the relevant slots. The index is updated together with the totals.
+//! Indexes the slots by what they contain (keys, tombstones, anchors of collections and so on), so
+//! that a search visits only the relevant slots. The index is updated together with the keydir's
+//! cached totals.
 
 use super::Slot;
 use super::by_database::ByDatabase;

@@ -1,13 +1,16 @@
 //! One slot's table, which maps each key to the location of its newest record.
 //!
+//! A large table is divided into *parts*, by the keys' *scan hashes*. Each part stores its entries
+//! in one buffer, its *arena*. An entry's *place* is its offset in the arena.
+//!
 //! | file | job |
 //! |---|---|
 //! | [`layout`], [`part`], [`editor`] | the entries of up to 16,384 keys, and their changes |
 //! | [`parts`] | divides a larger table |
 //! | [`listing`], [`scan_order`], [`counts`], [`order`] | list and count keys, and find them by lsn |
-//! | [`changes`] | finds what has changed since a recorder's position |
+//! | [`changes`] | finds what has changed since a history's recorder last read |
 //! | [`removals`] | removes cleared entries and old tombstones |
-//! | [`ledger`], [`usage`], [`uses`] | what eviction needs |
+//! | [`ledger`], [`usage`], [`uses`] | measure the size and use of keys, for eviction |
 //!
 //! A method with the parameter `at` works only on the part that contains this scan hash. A
 //! [`Walk`](super::Walk) calls such a method for all parts, and releases the slot's lock in
@@ -65,10 +68,11 @@ pub use uses::Sampled;
 /// can fill an arena.
 const ARENA_FULL_LEN: usize = 3 << 30;
 
-/// An arena is compacted when one in this many of its bytes is vacant.
+/// An arena is compacted when one in this many of its bytes is vacant (left by a removed entry).
 const VACANT_SHARE: usize = 4;
 
-/// Bytes of memory for an anchor's id: the set's nodes are about two thirds full.
+/// Bytes of memory for the id of one collection's anchor, in a B-tree whose nodes are about two
+/// thirds full.
 const ANCHOR_MEMORY_LEN: usize = size_of::<u128>() * 3 / 2;
 
 /// The result of publishing a record in a table.
@@ -91,7 +95,8 @@ pub(crate) struct Table {
     parts: Parts,
     sums: Sums,
     highest: Lsn,
-    /// The lsn of each database's newest published clearing; zero if there is none.
+    /// For each database, the lsn of its newest published *clearing*, a record that empties the
+    /// database. Zero if there is none.
     clearings: SmallVec<Lsn, 1>,
     /// The random generator's state, for the probabilistic counters of key uses.
     dice: u32,
@@ -193,8 +198,8 @@ impl Table {
     }
 
     /// Removes the records that have expired by `now_ms` from a part's cache, and frees the cache's
-    /// spare memory. Also drops the part's unused orders, such as that of an abandoned slot copy.
-    /// Returns whether the cache's size has changed.
+    /// spare memory. Also drops the part's unused sorted lists of entries, such as those that an
+    /// abandoned slot copy left. Returns whether the cache's size has changed.
     pub(crate) fn trim(&mut self, at: ScanHash, now_ms: u64) -> bool {
         let part = self.parts.at_mut(at);
         let len = part.cache.memory_len();
@@ -234,7 +239,7 @@ impl Table {
         }
     }
 
-    /// Notes the lsn of a record that has no key.
+    /// Raises the table's highest lsn for a record that has no key.
     pub(crate) fn note_lsn(&mut self, lsn: Lsn) {
         self.highest = self.highest.max(lsn);
     }
@@ -333,8 +338,8 @@ impl Table {
         }
     }
 
-    /// Points `key` to `new`, if its newest record has the same lsn. Returns the old entry, whose
-    /// record counts as an older one from now on.
+    /// Points `key` to `new`, if the key's newest record has the same lsn. Returns the old entry,
+    /// whose record counts as an older value from now on.
     pub(crate) fn replace_twin(
         &mut self,
         hash: u64,

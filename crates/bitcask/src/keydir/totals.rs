@@ -140,7 +140,8 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Keydir {
-    /// Locks a slot that has changed, so that its next change is noted again.
+    /// Locks a slot that has changed, and clears its flag, so that its next change marks it as
+    /// changed again.
     pub(super) fn lock_changed(&self, slot: SlotId) -> MutexGuard<'_, Slot> {
         let mut slot = lock(self.mutex(slot));
         slot.is_marked = false;
@@ -226,7 +227,8 @@ impl Keydir {
 
     /// Counts the live keys of a slot that has changed.
     fn count_live(&self, slot: SlotId, now_ms: u64) -> SlotKeyCounts {
-        // Read first, so that a key which is replaced during the walk does not count twice.
+        // Read this count before the walk, so that a key which is replaced during the walk does not
+        // count twice.
         let expired_count = self.lock_changed(slot).table.expired_count();
         let mut counts =
             SlotKeyCounts { databases: ByDatabase::default(), until_ms: u64::MAX, expired_count };
@@ -242,7 +244,8 @@ impl Keydir {
         self.present_key_counts(now_ms).sums.clone()
     }
 
-    /// Returns how many keys of each slot were found expired by the counts since the last call.
+    /// Returns, for each slot, how many keys the key counting has found newly expired since the
+    /// last call.
     pub(crate) fn take_expired_counts(&self) -> BTreeMap<SlotId, u64> {
         std::mem::take(&mut lock(&self.key_counts).newly_expired)
     }
@@ -305,7 +308,8 @@ mod tests {
             let new = (&entry, expires_at_ms);
             keydir.lock(slot).generation = Some(Generation::new(slot, 1));
             keydir.lock(slot).table.publish(keydir.hash(&key), &key, new, None, keydir.hasher());
-            // The clock goes back now and then. A slot that never changes must not be waited for.
+            // The clock goes back now and then. The test also holds the lock of an unchanged slot,
+            // to show that the totals do not visit that slot.
             let now_ms = lsn + rng.u64(..3);
             let idle = (lsn > 1 && now_ms == lsn + 2).then(|| keydir.lock(SlotId::new(1).unwrap()));
             let counted = keydir.all_key_counts(now_ms).first().copied().unwrap_or_default();

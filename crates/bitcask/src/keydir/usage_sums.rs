@@ -1,5 +1,6 @@
-//! Sums of the slots' ledgers. Eviction asks for them many times a second, so they are cached like
-//! the other [totals](super::totals), and only the slots that have changed are visited (R98).
+//! Sums the slots' ledgers, which hold the keys and bytes that each database uses. Eviction asks
+//! for the sums many times a second. So they are cached like the other [totals](super::totals), and
+//! only the slots that have changed are visited (R98).
 
 use super::by_database::{ByDatabase, sum_of};
 use super::totals::lock;
@@ -18,7 +19,7 @@ pub struct UsageSums {
 /// The settings by which slots are measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Measuring {
-    /// A bit for each database whose keys count their uses.
+    /// A bit for each database whose keys record how often they are used (LFU).
     pub(crate) counted_databases: u64,
     pub(crate) is_memory_short: bool,
 }

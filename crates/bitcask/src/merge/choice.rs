@@ -33,9 +33,9 @@ impl Candidate {
 pub(crate) struct MergePolicy {
     /// The amount of dead bytes, over all files, at which merges run.
     pub(crate) trigger: Trigger,
-    /// If above zero, merges ignore the trigger, and a file needs this many times fewer dead bytes
-    /// to be merged. Pressure comes from [tombstones](crate::merge::sweep), or from a disk that is
-    /// nearly full.
+    /// How urgently dead bytes must be removed. If above zero, merges ignore the trigger, and a
+    /// file's threshold of dead bytes is divided by this number. Pressure comes from
+    /// [tombstones](crate::merge::sweep), or from a disk that is nearly full.
     pub(crate) pressure: u64,
     pub(crate) small_file_count: usize,
 }
@@ -55,7 +55,7 @@ impl MergePolicy {
     }
 }
 
-/// Returns the files to merge, or none when it would gain too little.
+/// Returns the files to merge. Returns none if a merge would gain too little.
 ///
 /// Files without live records are always chosen. If there are enough dead bytes, the files with the
 /// highest fraction of dead bytes are chosen too, up to [`merge_len`] of live bytes. If that
@@ -103,8 +103,8 @@ pub(super) fn take_up_to(
     let (mut live_len, mut chosen) = (0, Vec::new());
     for file in files.take(INPUT_COUNT_MAX) {
         live_len += file.live_len;
-        // The first file is taken whatever its size: one long record can make a file longer than a
-        // full one.
+        // Take the first file whatever its size, because one long record can make a file exceed the
+        // limit.
         if live_len > live_len_max && !chosen.is_empty() {
             break;
         }

@@ -8,9 +8,9 @@
 //!   cut could keep a later one and lose an earlier one, because a disk writes in any order.
 //! * **The log stays short.** At every start, and when the log has grown long, the state is written
 //!   as a new log under a temporary name, synced and renamed.
-//! * **It works on a full disk.** If there is no space for a new log, the old one stays in use. At
-//!   a start, its edits are then first rewritten in place, because after a failed sync the kernel
-//!   may show bytes that are not on the disk.
+//! * **It works on a full disk.** If there is no space for a new log, the old log stays in use. If
+//!   that happens at a start, the old log's edits are first rewritten in place, because after a
+//!   failed sync the kernel may show bytes that are not on the disk.
 //!
 //! **Owns** the file `MANIFEST`, and the state that it describes.
 //!
@@ -41,9 +41,9 @@ const LOG_LEN_MAX: u64 = 1 << 20;
 /// The longest manifest that is read, in bytes.
 const FILE_LEN_MAX: u64 = 1 << 30;
 
-/// Edits that have taken effect in memory, and are written along with the next edit, ahead of it.
-/// So the manifest on disk always describes a state that once existed, and no file is deleted
-/// because of an edit that a crash undoes.
+/// Edits that have taken effect in memory but are not written yet. They are written together with
+/// the next edit, and ahead of it. So the manifest on disk always describes a state that once
+/// existed, and no file is deleted because of an edit that a crash undoes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DeferredEdits(Arc<Mutex<Vec<Edit>>>);
 
@@ -155,7 +155,8 @@ impl Manifest {
         };
         format::push_edit(&edit, seed, self.len, &mut bytes);
         if let Err(error) = self.file.write_at(&bytes, self.len) {
-            // The truncation must be durable too, or a power cut could bring the refused edit back.
+            // On a shortage, undo the write by truncating. Sync the truncation too, or a power cut
+            // could bring the refused edit back.
             let is_undone = shortage(&error).is_some()
                 && self.file.set_len(self.len).and_then(|()| self.file.sync()).is_ok();
             let failed = Err(error).context("write", || path(&self.folder));
@@ -171,7 +172,8 @@ impl Manifest {
         drop(self.file.write_at(&end, self.len));
         if self.len > self.long_len {
             match write_new(&self.folder, self.store_id, &self.state) {
-                // The edits are durable in the old log, and a long log does no harm.
+                // Postpone the rewrite. The edits are durable in the old log, and a long log does
+                // no harm.
                 Err(error) if error.is_passing() => self.long_len = self.len + LOG_LEN_MAX,
                 written => {
                     (self.file, self.len) = written?;
@@ -245,8 +247,8 @@ fn write_again(folder: &Arc<dyn Disk>, tail_len: usize) -> Result<(Arc<dyn DiskF
     file.write_at(&bytes, 0).context("write", || path(folder))?;
     file.set_len(read_len as u64).context("cut", || path(folder))?;
     file.sync().context("sync", || path(folder))?;
-    // The previous process may have left file names that are not durable yet. The next edits rely
-    // on them.
+    // Sync the folder, because the next edits rely on file names that the previous process may not
+    // have made durable.
     folder.sync_folder().context("sync", || folder.path().to_owned())?;
     Ok((file, read_len as u64))
 }

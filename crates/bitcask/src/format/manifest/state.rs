@@ -27,9 +27,10 @@ impl SlotState {
         Self { generation, is_live, tombstone_floor, commit_point, request_floor }
     }
 
-    /// Returns what this slot adds to its manifest's progress.
+    /// Returns this slot's contribution to the manifest's `Progress`.
     fn progress(&self) -> Progress {
-        // Each generation goes through up to three stages.
+        // Each generation goes through up to three stages: created, given a commit point, and
+        // dropped.
         let stage = if self.is_live { u64::from(self.commit_point.is_some()) } else { 2 };
         let sum_with = |commit_point| {
             let points = [commit_point, self.tombstone_floor, self.request_floor];
@@ -42,7 +43,8 @@ impl SlotState {
     }
 }
 
-/// What a folder's data files may hold. Each version includes those before it.
+/// The format version of a folder: which kinds of records its data files may hold. Each version
+/// includes those before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Version {
     #[default]
@@ -51,7 +53,7 @@ pub(crate) enum Version {
     Groups = 3,
     /// Records of [reserved keys](crate::reserved).
     ReservedKeys = 4,
-    /// Keys of further databases, and collections.
+    /// Keys of databases other than 0, and collections.
     Collections = 5,
     /// Hashes whose fields expire.
     ExpiringFields = 6,
@@ -59,7 +61,7 @@ pub(crate) enum Version {
     PagedStrings = 7,
     /// Keys of pinned databases.
     PinnedDatabases = 8,
-    /// Keys and clearings of the databases above 15.
+    /// Keys and clearings (records that empty a database) of the databases above 15.
     HighDatabases = 9,
     /// JSON documents.
     Documents = 10,

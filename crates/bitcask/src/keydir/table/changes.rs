@@ -1,15 +1,17 @@
-//! Finds the entries that have changed since a recorder's position, without walking the whole table
-//! (R130).
+//! Finds the entries that have changed since a history's recorder last read the table, without
+//! walking the whole table (R130).
 //!
-//! Each part keeps a *change list*: the places of its records above that position, in lsn order. An
-//! entry that has changed again is skipped, because its new lsn comes later. The list is dropped
-//! when entries move, when a record arrives out of order, and when the list has grown by half the
-//! part's entry count. The next read then walks the part, which costs about as much as those
-//! changes did.
+//! The recorder's *position* is the lsn up to which it has read. Each part of the table keeps a
+//! *change list*: the places (arena offsets) of its entries above that position, in lsn order. An
+//! entry that has changed again is skipped, because its new lsn comes later in the list.
 //!
-//! The lists count as key memory. A server selects entries under the slots' locks at normal
-//! priority, and reads their records without a lock at low priority. Otherwise a write could wait
-//! for a lock whose holder gets no CPU time.
+//! The list is dropped when entries move, when a record arrives out of order, and when the list has
+//! grown by half the part's entry count. The next read then walks the part, which costs about as
+//! much as those changes did.
+//!
+//! The lists count as key memory. A server selects entries at normal thread priority, because it
+//! holds the slots' locks for that. It reads their records at low priority, without a lock.
+//! Otherwise a write could wait for a lock whose holder gets no CPU time.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -70,7 +72,8 @@ impl Changes {
 }
 
 impl Part {
-    /// Notes that the entry at a place has a new record.
+    /// Adds the entry at `place`, which has a new record, to the change list. Drops the list if it
+    /// is full or the record is out of order.
     #[inline]
     pub(super) fn note_change(&mut self, lsn: Lsn, place: u32) {
         let Some(changes) = self.changes.as_mut().filter(|it| lsn > it.above) else { return };

@@ -1,4 +1,4 @@
-//! Counts a part's values by database, and finds those that have expired.
+//! Counts the values in one part of a slot's table by database, and finds those that have expired.
 
 use super::{ScanHash, Table};
 use crate::keydir::by_database::ByDatabase;
@@ -7,7 +7,8 @@ use crate::keydir::totals::SlotKeyCounts;
 use crate::reserved::Space;
 use crate::stats::KeyCounts;
 
-/// A part's value counts, by database number. Cleared values are not counted.
+/// A part's value counts, by database number. Values of a database that was emptied (*cleared*)
+/// since they were written are not counted.
 #[derive(Debug, Default)]
 pub(super) struct DatabaseCounts(ByDatabase<Database>);
 
@@ -189,7 +190,7 @@ impl Table {
         }
     }
 
-    /// Returns the counts of all parts.
+    /// Returns each part's counts per database.
     fn database_counts(&self) -> impl Iterator<Item = &(u8, Database)> {
         self.parts.all().iter().flat_map(|part| part.databases.0.as_slice())
     }

@@ -1,4 +1,5 @@
-//! Adds, changes and removes the entries of a part, and keeps all counts in step with them.
+//! Adds, changes and removes the entries in one part of a slot's table, and keeps all counts in
+//! step with them.
 
 use std::collections::BTreeSet;
 
@@ -19,21 +20,23 @@ use crate::rules::newest_wins;
 /// The totals over all parts of a table.
 #[derive(Debug, Default)]
 pub(super) struct Sums {
-    /// The number of users' keys that have a value. A clearing lowers it at once. The other sums
-    /// follow when the cleared entries are removed.
+    /// The number of users' keys that have a value. A clearing (a record that empties a database)
+    /// lowers this count at once. The other sums are lowered later, when the cleared entries are
+    /// removed.
     pub(super) key_count: usize,
     pub(super) page_count: usize,
     pub(super) pages_len: u64,
-    /// The anchors' ids. Listed separately, so that finding them needs no walk over a million
-    /// pages.
+    /// The ids of the anchors, which link collections' pages to their keys. Listed separately, so
+    /// that finding them needs no walk over a million pages.
     pub(super) anchors: BTreeSet<u128>,
     pub(super) tombstone_count: usize,
-    /// The number of tombstones that hide a value.
+    /// The number of tombstones whose key still has an older value in a data file.
     pub(super) hiding_count: usize,
     pub(super) live_len: u64,
     /// The usage of each database. Present only while usage is being measured.
     pub(super) ledger: Option<Box<Ledger>>,
-    /// Whether a tombstone that hides nothing has appeared since the last sweep.
+    /// Whether a tombstone without any older value in a file has appeared since the last sweep. If
+    /// so, the next sweep may have work.
     pub(super) has_unneeded: bool,
 }
 
@@ -49,7 +52,7 @@ pub(super) fn id_in(anchor: &[u8]) -> u128 {
 }
 
 impl Editor<'_> {
-    /// Returns a key's entry and its place, unless it is cleared.
+    /// Returns a key's entry and its place (its offset in the arena), unless the entry is cleared.
     #[inline]
     pub(super) fn find(&self, hash: u64, key: &[u8]) -> Option<(usize, Placed<'_>)> {
         self.part.find(hash, key, self.clearings)

@@ -43,7 +43,7 @@ pub(super) fn encode(entry: &Entry, is_wide: bool) -> [u8; OLDER_COUNT_AT] {
     bytes
 }
 
-/// An entry that is decoded from the arena.
+/// An entry, decoded from the arena.
 #[derive(Clone, Copy)]
 pub(super) struct Placed<'a> {
     pub(super) entry: Entry,

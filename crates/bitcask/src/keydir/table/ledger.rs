@@ -1,10 +1,10 @@
 //! The ledger: the bytes and keys that each database uses in a slot, including the live pages of
 //! its collections. Eviction is based on these numbers (R93).
 //!
-//! A page's name has the id of its collection, but not the collection's key, the *owner*. The owner
-//! is stored in the value of the collection's anchor. Only the owner's head shows whether the pages
-//! are still in use. The keydir never reads values, so the ledger lists the anchors and owners that
-//! have changed. The store reads their values, and reports back:
+//! A page's name has the id of its collection, but not the collection's key, the *owner*. Each
+//! collection has one *anchor* record, whose value names the owner. Only the owner's value, the
+//! *head*, shows whether the pages are still in use. The keydir never reads values, so the ledger
+//! lists the anchors and owners that have changed. The store reads their values, and reports back:
 //!
 //! ```text
 //! a new anchor ─▶ note_owner ─▶ a changed owner ─▶ note_head ─▶ the head's pages are counted
@@ -34,10 +34,11 @@ const COLLECTION_LEN: usize = 256;
 pub struct HeadSummary {
     /// The id of the collection's pages.
     pub id: u128,
-    /// The number of live pages. Any further pages with this id are garbage that awaits the sweep.
+    /// The number of live pages. Any further pages with this id are garbage, which a later sweep
+    /// deletes.
     pub page_count: u64,
-    /// Whether the key is a hash with expiring fields and no deadline of its own. Its record may
-    /// have an expiry, but the key does not count as an expiring one.
+    /// Whether the key is a hash with expiring fields and no expiry time of its own. Its record may
+    /// have an expiry, but the key does not count as expiring.
     pub has_only_field_deadlines: bool,
 }
 
@@ -182,7 +183,7 @@ impl Ledger {
     fn set_owner(&mut self, id: u128, key: Option<&[u8]>) {
         let Some(collection) = self.collections.get_mut(&id) else { return };
         let old = collection.owner.take();
-        // A detach record (R64) is an anchor without an owner.
+        // The anchor may name no owner: a detach record (R64) is such an anchor.
         if let Some(key) = key
             && let Space::Database(database) = Space::of(key)
         {
@@ -236,8 +237,9 @@ impl Ledger {
         }
     }
 
-    /// Returns whether a key is known to have a time to live. A record that is not measured yet may
-    /// be the head of a hash that expires with its fields.
+    /// Returns whether a key is known to have a time to live. Returns `false` for a record that is
+    /// not measured yet, because that may be the head of a hash whose expiry only comes from its
+    /// fields.
     pub(super) fn is_known_to_expire(&self, entry: &Entry, key: &[u8]) -> bool {
         entry.lsn <= self.measured_upto && self.expires(entry, key)
     }

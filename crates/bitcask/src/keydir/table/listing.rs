@@ -1,4 +1,5 @@
-//! Lists a table's entries in the order of their scan hashes, at most one part at a time.
+//! Lists a table's entries for scans. A table is divided into parts by its keys' *scan hashes*,
+//! which also serve as cursors. Each call lists at most one part.
 
 use super::layout::{Placed, read_entry};
 use super::scan_order::ScanOrder;
@@ -13,8 +14,8 @@ impl Table {
         self.parts.after(at)
     }
 
-    /// Returns the entries of one part from the scan hash `from` on, with their places. `from` can
-    /// be in the middle of a part if parts were joined during a walk.
+    /// Returns the entries of one part from the scan hash `from` on, with their arena offsets.
+    /// `from` can be in the middle of a part if parts were joined during a walk.
     pub(super) fn placed_from(&self, from: ScanHash) -> impl Iterator<Item = (usize, Placed<'_>)> {
         let is_start = self.parts.is_start(from);
         let entries = self.parts.at(from).entries(&self.clearings);
@@ -33,7 +34,8 @@ impl Table {
         expiring.filter_map(|(_, it)| Some((it.key, it.entry.lsn, it.lives_until_ms()?)))
     }
 
-    /// Returns all entries that files count as live, including cleared ones.
+    /// Returns all entries whose records the data files count as live, including those of cleared
+    /// databases.
     pub(crate) fn all_stored(&self) -> impl Iterator<Item = Entry> {
         self.parts.all().iter().flat_map(|part| part.stored().map(|(_, placed)| placed.entry))
     }
@@ -70,8 +72,8 @@ impl Table {
             return self.after(from);
         }
 
-        // A cursor points into the middle of such a small part only if it is from before a split,
-        // or from another copy of the slot.
+        // Here a small part is listed from its middle. That happens only with a cursor from before
+        // a split, or from another copy of the slot.
         if is_small && mutant!("a scan that skips the rest of a part") {
             return self.after(from);
         }

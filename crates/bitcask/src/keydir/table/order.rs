@@ -1,9 +1,10 @@
 //! Lists a slot's entries in lsn order, for readers that copy or compare the slot (R55, R108).
 //!
-//! One walk over a part sorts the places of its next entries into a list, called an *order*. A page
-//! of results is a k-way merge of the parts' orders, and a part is walked again only when its order
-//! is used up. An entry that has changed since the walk is skipped, because its new lsn comes
-//! later. An order is dropped when a record arrives out of order, and when entries move.
+//! One walk over a part of the table sorts the places (arena offsets) of its next entries into a
+//! list, called an *order*. A page of results is a k-way merge of the parts' orders, and a part is
+//! walked again only when its order is used up. An entry that has changed since the walk is
+//! skipped, because its new lsn comes later. An order is dropped when a record arrives out of
+//! order, and when entries move.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -19,8 +20,8 @@ use crate::lsn::Lsn;
 /// MiB.
 const ORDERED_COUNT_MAX: usize = 1 << 19;
 
-/// The longest order may have at least this many entries, however many parts there are. So a reader
-/// walks a part at most 16 times.
+/// The lower bound on the length limit of orders, however many parts there are. It ensures that a
+/// reader walks a part at most 16 times.
 const ORDER_COUNT_MIN: usize = 2048;
 
 /// The most orders per part. Replicas and learners read at different lsns, and each needs its own
@@ -54,7 +55,7 @@ impl Order {
         let mut places: Vec<(Lsn, u32)> = all.filter(|(lsn, _)| *lsn > above).collect();
         let mut upto = OPEN_END;
         if places.len() > count_max {
-            // The entries of the last lsn stay together.
+            // Keep all entries that share the last lsn, even beyond `count_max`.
             let (_, (last, _), _) = places.select_nth_unstable(count_max - 1);
             upto = *last;
             places.retain(|(lsn, _)| *lsn <= upto);
@@ -86,7 +87,7 @@ impl Order {
 }
 
 impl Orders {
-    /// Notes that the entry at a place has a new record.
+    /// Adds the entry at `place`, which has a new record, to every order that covers `lsn`.
     #[inline]
     pub(super) fn note(&mut self, lsn: Lsn, place: u32) {
         if !self.0.is_empty() {
@@ -218,7 +219,7 @@ impl Table {
             heads.extend(part.next_lsn(lsn).map(|next| Reverse((next, index))));
         }
 
-        // The reader has reached the end.
+        // The reader has reached the end, so free its orders.
         for part in parts.iter_mut().filter(|part| part.highest > above) {
             part.orders.0.pop();
             part.orders.0.shrink_to_fit();
@@ -285,7 +286,7 @@ mod tests {
         assert!((240_000..300_000).contains(&page.len()), "{}", page.len());
         assert!(page.iter().map(|(_, entry)| entry.lsn.0).eq(1..=page.len() as u64));
 
-        // Otherwise they are replaced on the way.
+        // Without a limit on walks, the orders that are used up are replaced during the read.
         let mut above = Lsn(0);
         while let page @ [_, ..] = &table.lowest_above(above, (5_000, usize::MAX))[..] {
             assert!(page.iter().map(|(_, entry)| entry.lsn.0).eq(above.0 + 1..=above.0 + 5_000));

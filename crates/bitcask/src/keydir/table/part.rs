@@ -40,7 +40,7 @@ pub(super) struct Part {
     pub(super) databases: DatabaseCounts,
     pub(super) orders: Orders,
     pub(super) scan_order: ScanOrder,
-    /// The list of recent changes, while a recorder follows the table.
+    /// The list of recent changes, while a history's recorder follows the table.
     pub(super) changes: Option<Box<Changes>>,
     pub(super) cache: RecordCache,
     pub(super) progress: Progress,
@@ -49,11 +49,13 @@ pub(super) struct Part {
 /// Tracks which table-wide changes have been applied to a part. Walks apply them part by part.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Progress {
-    /// Whether entries that a clearing has deleted may still be in the arena.
+    /// Whether the arena may still hold *cleared* entries: those of a database that has been
+    /// emptied.
     pub(super) has_cleared: bool,
     /// Whether the table's ledger counts this part's entries.
     pub(super) is_in_ledger: bool,
-    /// A bit for each database whose stamps count uses.
+    /// A bit for each database whose entries record how often a key is used (LFU), instead of when
+    /// (LRU).
     pub(super) counted_databases: u64,
 }
 
@@ -173,7 +175,8 @@ impl Part {
         }
     }
 
-    /// Compacts the arena if over one in `share` of its bytes is vacant. Returns whether it did.
+    /// Compacts the arena if more than the fraction `1 / share` of its bytes is vacant. Returns
+    /// whether it did.
     pub(super) fn compact_beyond(&mut self, share: usize, hasher: &SeedableRandomState) -> bool {
         if self.vacant_len <= self.arena.len() / share {
             return false;

@@ -5,8 +5,8 @@
 //! works as a cursor: it stays valid while parts split and join, and on another copy of the slot
 //! that has split at different times.
 //!
-//! Limits: recovery under a memory limit divides its work only by slots (R79), and a new epoch
-//! walks every part with a record that some member lacks.
+//! Two jobs gain little from parts. Recovery under a memory limit divides its work only by slots
+//! (R79). And a new epoch walks every part that holds a record which some member lacks.
 
 use foldhash::fast::SeedableRandomState;
 

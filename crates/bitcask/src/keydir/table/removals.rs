@@ -1,10 +1,11 @@
 //! Removes entries in bulk: those that a clearing has deleted, and unneeded tombstones.
 //!
-//! A [clearing](crate::reserved::CLEARING) takes effect at once, however large the table is: its
-//! entries are no longer found, listed or counted as keys. They are removed afterwards, part by
-//! part, along with their counts of older values. If a clearing is published after a later record
-//! of a key, that key's count stays too high until the next recovery. That only keeps a tombstone
-//! longer.
+//! A [clearing](crate::reserved::CLEARING) is a record that empties a database. It takes effect at
+//! once, however large the table is: the database's entries are no longer found, listed or counted
+//! as keys. They are removed afterwards, part by part, along with their counts of older values.
+//!
+//! If a clearing is published after a later record of a key, that key's count of older values stays
+//! too high until the next recovery. The only effect is that a tombstone is kept longer.
 
 use std::hash::BuildHasher as _;
 
@@ -17,7 +18,8 @@ use crate::keydir::record_cache::RecordCache;
 use crate::lsn::Lsn;
 use crate::reserved::Space;
 
-/// While memory is full, an arena is compacted when one in this many of its bytes is vacant.
+/// While memory is full, a part's entry buffer (its arena) is compacted when one in this many of
+/// its bytes is vacant.
 const EARLY_VACANT_SHARE: usize = 64;
 
 /// A table's parts are joined when all its entries would fill only a quarter of one part. So a
@@ -110,8 +112,8 @@ impl Table {
         swept
     }
 
-    /// Resets the count of older values to zero for a part's tombstones below `floor`. No data file
-    /// may contain a value that they hide.
+    /// Resets the count of older values to zero for a part's tombstones below `floor`. The caller
+    /// must know that no data file contains an older value of their keys.
     pub(crate) fn forget_hidden_values(&mut self, at: ScanHash, floor: Lsn) {
         let mut editor = self.editor_at(at);
         let mut place = 0;
@@ -126,7 +128,8 @@ impl Table {
         }
     }
 
-    /// Returns whether a tombstone that hides nothing has appeared since the last call.
+    /// Returns whether a tombstone without any older value in a file has appeared since the last
+    /// call.
     pub(crate) fn take_has_unneeded(&mut self) -> bool {
         std::mem::take(&mut self.sums.has_unneeded)
     }

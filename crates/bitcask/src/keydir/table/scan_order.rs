@@ -1,14 +1,15 @@
-//! Keeps a part's entries sorted by their scan hashes, while a scan is inside the part (R108).
+//! Keeps the entries of one part of a table sorted by scan hash, the order of scans, while a scan
+//! is inside that part (R108).
 //!
-//! Otherwise each page of a scan would hash all keys of the part, to return a few hundred. An arena
-//! only grows at its end until it is compacted, so writes need not update the order: the next page
-//! adds the entries that were appended since.
+//! Otherwise each page of a scan would hash all keys of the part, to return a few hundred. The
+//! part's entry buffer (its *arena*) only grows at its end until it is compacted. So writes need
+//! not update the order: the next page adds the entries that were appended since.
 
 use super::layout::read_entry;
 use super::parts::ScanHash;
 use crate::format::codec::to_u32;
 
-/// The places of a part's entries, in scan order. Takes 8 bytes per entry.
+/// The places (arena offsets) of a part's entries, in scan order. Takes 8 bytes per entry.
 #[derive(Debug, Default)]
 pub(super) struct ScanOrder {
     /// Sorted by scan hash. A place may have become vacant.

@@ -164,7 +164,8 @@ fn a_table_agrees_with_a_map_through_removals_clearings_splits_and_joins_r108() 
                     assert!(table.parts.all().iter().all(is_compact));
                 }
                 10 => {
-                    // A clearing comes after some later records, or before all.
+                    // The clearing's lsn is either above all records, or slightly below the newest
+                    // ones.
                     clearing = clearing.max(lsn + 1 - random.u64(..3));
                     table.clear(0, Lsn(clearing));
                     model.retain(|_, entry| entry.lsn.0 >= clearing);

@@ -40,7 +40,8 @@ const RECENT_MAX_S: u32 = 4 * 3600;
 /// The use count of a new key, so that it is not the first to be evicted.
 const FIRST_COUNT: u8 = 5;
 
-/// Each step above the first count takes this many more uses than the one before.
+/// Raising the count by one takes this many more uses, on average, with each step above
+/// `FIRST_COUNT`.
 const COUNT_FACTOR: u32 = 10;
 
 /// Sampling examines up to this many entries per requested key, because many entries are
@@ -135,14 +136,14 @@ impl Part {
 }
 
 impl Table {
-    /// Notes that a user's key is read.
+    /// Records that a user's key is read.
     #[inline]
     pub(crate) fn note_read(&mut self, hash: u64, key: &[u8], now_s: u32) {
         self.note_use(hash, key, now_s, 0);
     }
 
-    /// Notes that a user's key is written. Recovery writes all keys at time 0, which their stamps
-    /// already say, so it is skipped.
+    /// Records that a user's key is written. Writes at time 0 are skipped: they come from recovery,
+    /// and a new stamp is already 0.
     #[inline]
     pub(crate) fn note_write(&mut self, hash: u64, key: &[u8], now_s: u32) {
         if now_s > 0 {
@@ -169,8 +170,9 @@ impl Table {
         placed.lives_until_ms().map(|_| self.parts.of(key).coldness_of(&placed, now_s))
     }
 
-    /// Makes a part's stamps count uses for the databases in the bit set `databases`, and record
-    /// the last use for all others. The keys of a database whose mode changes are stamped as new.
+    /// Sets the mode of a part's stamps. For the databases in the bit set `databases`, stamps count
+    /// uses (LFU). For all others, they record the last use (LRU). The keys of a database whose
+    /// mode changes are stamped as new.
     pub(crate) fn count_uses_of(&mut self, at: ScanHash, databases: u64, now_s: u32) {
         let part = self.parts.at_mut(at);
         let changed =
