@@ -1,4 +1,5 @@
-//! The defects that tests can plant in the engine. Each was seen in another engine, or in this one.
+//! The defects that tests can plant in the engine, to prove that the tests detect them. Each defect
+//! was seen in another engine, or in this one.
 //!
 //! A planted defect is active in one thread only, so an engine under such a test runs without
 //! background threads.

@@ -2,14 +2,15 @@
 //!
 //! Users' keys can be any bytes, so no short prefix is free. A reserved key therefore begins with
 //! 96 random bits, which no key contains by accident. Its record is appended, replicated, merged
-//! and backed up like any other, but no client may use the key. Only the format's ceilings limit
-//! the lengths of the key and its value. The first reserved key raises the folder's version to
-//! `RCMANI4`, which earlier programs refuse.
+//! and backed up like any other, but no client may use the key. The configured length limits do not
+//! apply to the key and its value; only the format's ceilings do. The first reserved key raises the
+//! folder's version to `RCMANI4`, which earlier programs refuse.
 //!
 //! The byte after the prefix identifies three special kinds of reserved key: keys of databases
-//! other than 0, and the pages and anchors of collections. The engine counts these, and lists them
-//! on request. A *value* with the prefix is the head of a collection, and is also limited only by
-//! the ceiling. All four need `RCMANI5`.
+//! other than 0, *pages*, which hold the elements of collections, and *anchors*, which link pages
+//! to their collection's key. The engine counts these, and lists them on request. A *value* with
+//! the prefix is the head of a collection, and its length too is limited only by the format's
+//! ceiling. These keys and values need `RCMANI5`.
 
 use std::sync::LazyLock;
 
@@ -72,8 +73,9 @@ pub fn is_reserved(key: &[u8]) -> bool {
 pub const DATABASE: u8 = b'd';
 /// The database in which servers keep cluster-wide data. Its keys do not count as users' keys.
 pub const SYSTEM_DATABASE: u8 = u8::MAX;
-/// The key of a *pinned* database stores the database's number plus this offset, which needs
-/// `RCMANI8`. The engine counts, lists and clears it like any other key of that database.
+/// A key of a *pinned* database (one that lives in a single shard) stores the database's number
+/// plus this offset. Such keys need `RCMANI8`. The engine counts, lists and clears them like any
+/// other key of that database.
 pub const PINNED: u8 = 128;
 /// The stored number of the last database that can be pinned.
 const PINNED_LAST: u8 = PINNED + 63;

@@ -111,8 +111,8 @@ impl Records {
     }
 }
 
-/// Reads the newest record of `key`, starting from `entry`. Returns `None` if the record is gone,
-/// because its slot was dropped or its tombstone was swept.
+/// Reads the newest record of `key`, first trying the location `entry`. Returns `None` if the
+/// record is gone, because its slot was dropped or its tombstone was swept.
 fn read(
     engine: &Engine,
     generation: Generation,
@@ -212,9 +212,9 @@ pub(crate) fn page(
         }
         page.next = Some(entry.lsn);
     }
-    // If a record was overwritten and merged away meanwhile, the newer record was read instead.
-    // Drop it if it is above the page's end, since a later page returns it. Otherwise it would be
-    // missed, so sort it into place.
+    // If a record was overwritten and merged away meanwhile, the newer record was read instead. If
+    // that record's lsn is above the page's end, drop it, since a later page returns it. Otherwise
+    // no other page returns it, so sort it into place.
     page.records.retain(|record| Some(record.lsn) <= page.next);
     page.records.sort_by_key(|record| record.lsn);
     Ok(page)
@@ -228,7 +228,7 @@ impl Iterator for Records {
             if self.chunk.is_empty() {
                 self.fill();
             }
-            // The key may have been written or cleared since it was listed.
+            // Look the key up again: it may have been written or cleared since it was listed.
             let key = self.chunk.pop_front()?;
             let keydir = &self.engine.keydir;
             let found = keydir.lock_current(self.generation)?.table.find(keydir.hash(&key), &key);

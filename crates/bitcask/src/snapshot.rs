@@ -60,7 +60,7 @@ impl Snapshot {
     }
 
     /// Opens a store that contains only the keys of `slots` that `filter` accepts. The filter must
-    /// accept the clearings, or cleared keys come back.
+    /// accept the clearings (the records that empty a database), or cleared keys come back.
     ///
     /// # Errors
     /// As [`open`](Self::open).
@@ -85,7 +85,8 @@ impl Snapshot {
         if let Some(Damage { path, offset, what, .. }) = recovery.damage.into_iter().next() {
             return Err(Error::Corrupt { path, offset, what });
         }
-        // This closes the hint files, and changes nothing in the folder.
+        // Close the hint files. On this read-only disk, removing a name changes nothing in the real
+        // folder.
         for (id, _) in &self.files {
             disk.remove(&id.hint_name()).context("close", path)?;
         }

@@ -1,11 +1,13 @@
-//! A compaction merges all data files, however few of their bytes are dead (R187).
+//! A compaction merges all data files, however few of their bytes are dead, so that deleted data
+//! leaves the disk (R187).
 //!
 //! 1. **Begin**: note the lsn below which each slot's tombstones may be removed, and seal the
 //!    active file.
 //! 2. **Remove values**: merge every file that exists now. The counts of dead bytes are ignored,
 //!    because they can be too low, for example for expired values.
-//! 3. **Remove tombstones**: those below the noted lsns now hide no value. Sweep them, and merge
-//!    the files that have dead bytes again, because a tombstone contains its key.
+//! 3. **Remove tombstones**: those below the noted lsns now hide no value, so remove them from the
+//!    keydir. Their records still contain the deleted keys, so merge the files that have dead bytes
+//!    once more.
 //!
 //! The merge thread runs one step at a time, between its other work. If an ordinary merge takes a
 //! file first, that serves equally well. A crash ends the compaction, and harms nothing (R7).
@@ -122,8 +124,9 @@ pub(crate) fn step(engine: &Engine) -> bool {
 impl Pass {
     /// Begins a compaction. The caller keeps other merges from running.
     fn first(engine: &Engine) -> Self {
-        // Note the floors before sealing, so that all records below them are in sealed files. Skip
-        // that after unnamed damage, because a repair may still add such records (R81).
+        // Note the floors before sealing, so that all records below them are in sealed files. Note
+        // none if the store has lost records with unknown keys (*unnamed* damage), because a repair
+        // may still add records below the floors (R81).
         let floor_of = |slot| {
             let slot = engine.keydir.lock(slot);
             Some((slot.generation?, slot.unneeded_below()))
@@ -175,9 +178,10 @@ impl Pass {
         true
     }
 
-    /// Ends a pass that has no file left. The first pass turns into the second.
+    /// Ends a pass that has no file left. After the first pass, removes the tombstones and sets up
+    /// the second pass.
     fn finish(&mut self, engine: &Engine) {
-        // Otherwise a power cut could bring the removed files back.
+        // Sync the folder, or a power cut could bring the removed files back.
         if let Err(error) = engine.disk.sync_folder().context("sync", || folder(engine)) {
             self.note_failure(error);
         }
@@ -199,7 +203,8 @@ fn folder(engine: &Engine) -> std::path::PathBuf {
 /// not know. Such a file is left behind when a removal fails.
 fn seal(engine: &Engine) -> Result<()> {
     engine.health.check()?;
-    // List first: a file that the log is creating now is in the table after the seal.
+    // List the folder before sealing. A listed file that the log is just creating is then in the
+    // file table by the time of the check.
     let names = engine.disk.list().context("list", || folder(engine))?;
     engine.log.seal(&engine.log_context())?;
     let is_unknown = |name: &&String| {
@@ -227,8 +232,9 @@ fn smallest(mut files: Vec<Arc<DataFile>>, live_len_max: u64) -> Vec<Arc<DataFil
     files
 }
 
-/// Removes a slot's tombstones below `floor` from the keydir. No file has a value that they hide,
-/// so their counts of older values are ignored: a saturated count never falls.
+/// Removes a slot's tombstones below `floor` from the keydir. No file has an older value of their
+/// keys any more. Their counts of older values are reset first, because a saturated count never
+/// falls by itself.
 fn remove_tombstones(engine: &Engine, generation: Generation, floor: Lsn) {
     let keydir = &engine.keydir;
     let mut walk = Walk::of(generation);

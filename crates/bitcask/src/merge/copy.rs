@@ -44,7 +44,8 @@ const PACED_LEN: u64 = 1 << 16;
 pub(crate) struct Salvage {
     /// The damaged ranges, in order. No record in them is needed any more.
     pub(crate) ranges: Vec<Range<u64>>,
-    /// The clients' newest requests whose carriers were in the damaged ranges.
+    /// The clients' newest requests whose records were in the damaged ranges. The merge writes them
+    /// again.
     pub(crate) requests: Vec<(Request, Generation, Lsn)>,
 }
 
@@ -193,7 +194,8 @@ impl<'a> MergeCopier<'a> {
         }
     }
 
-    /// Returns how much of the record the tables still need. If that is nothing, lowers the count of older values.
+    /// Returns how much of the record the slot's tables still need. If they need none of it, lowers
+    /// the key's count of older values.
     fn needed_by_tables(&mut self, slot: &mut Slot, info: &RecordInfo<'_>) -> Needed {
         let RecordInfo { entry, key, .. } = info;
         let pending = slot.pending.find(entry.lsn, key).filter(|pending| pending.entry == *entry);
@@ -296,8 +298,8 @@ fn relocate_one(engine: &Engine, output: &DataFile, inputs: &[FileId], info: &Re
     let RecordInfo { entry, key, .. } = info;
     let Some(mut slot) = engine.keydir.lock_current(info.generation) else { return };
     let (mut was_pending, mut was_newest) = (None, None);
-    // The requests of one atomic batch share their lsn and key, and only one of them can be
-    // pending.
+    // Leave the pending table alone if it holds a different request. The requests of one atomic
+    // batch share their lsn and key, and only one of them can be pending.
     let is_other_request = info.content != Content::Key
         && slot.pending.find(entry.lsn, key).is_some_and(|twin| twin.request != info.request);
     if pending_records::must_relocate(info.content != Content::Remembered) && !is_other_request {

@@ -47,7 +47,8 @@ impl OpenFile {
 
     fn flush(&mut self) -> Result<()> {
         self.file.write(&self.buffer, self.written_to)?;
-        // Otherwise the log's syncs would queue behind the final sync of this whole file.
+        // Start the write-back now. Otherwise the log's syncs would queue behind the final sync of
+        // this whole file.
         self.file.begin_write_back(self.written_to, self.buffer.len() as u64);
         self.written_to += self.buffer.len() as u64;
         self.buffer.clear();
@@ -77,7 +78,7 @@ impl<'a> DataFileWriter<'a> {
         let place = current.buffer.get_mut(start..).unwrap_or_default();
         stamp(place, head.len(), current.file.seed, current.footer.data_end);
         current.footer.count(lsn, record_len);
-        // Tombstones have no value to append.
+        // Flush here too, because the caller appends nothing for a tombstone, which has no value.
         current.flush_if_full()?;
         Ok(current)
     }
@@ -159,9 +160,11 @@ pub(crate) fn remove_input(disk: &dyn Disk, file: Arc<DataFile>) -> Result<()> {
     if !file.handle().pin() {
         return remove_file(disk, id);
     }
-    // Readers share this handle, so dropping it ends the pin unless a reader still has the file.
+    // Readers share this handle. So dropping it ends the pin, which prevents truncation, unless a
+    // reader still has the file.
     drop(file);
-    // A snapshot may have opened the hint file, without a pin.
+    // Remove the hint file without truncating it, because a snapshot may have it open without a
+    // pin.
     let name = id.hint_name();
     allow_missing(disk.remove(&name)).context("remove", || disk.path().join(&name))?;
     let name = id.data_name();

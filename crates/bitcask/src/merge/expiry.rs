@@ -6,9 +6,9 @@
 //! * for each expiry time, all records that were ever counted for it;
 //! * all records with an expiry time that the keydir points to now.
 //!
-//! The second sum minus everything that expires later is a lower bound on the expired records that
-//! the keydir still points to. It may be too low until overwritten values expire too, but it is
-//! never too high. So no merge runs for nothing.
+//! Take the second sum, and subtract the first sums of all times that are still ahead. The result
+//! is a lower bound on the expired records that the keydir still points to. It may be too low until
+//! the overwritten values expire too, but it is never too high. So no merge runs for nothing.
 //!
 //! Expiry times are rounded up to minutes. A file keeps [`TIME_COUNT_MAX`] of them in 2 KiB. When
 //! there are more, the two closest are combined into the later one. So values that expire within a
@@ -66,7 +66,7 @@ impl ExpiryCounts {
         }
     }
 
-    /// Counts a record that the keydir no longer points to.
+    /// Subtracts a record that the keydir no longer points to.
     pub(crate) fn remove(&mut self, len: u64) {
         self.current.add(Total { count: -1, len: -len.cast_signed() });
     }
@@ -122,7 +122,7 @@ mod tests {
         assert_eq!(ended_len(&ends, 11 * MINUTE_MS - 1), 0);
         assert_eq!(ended_len(&ends, 11 * MINUTE_MS), 120);
         assert_eq!(ended_len(&ends, 1_000_001 * MINUTE_MS), 127);
-        // It is unknown whether the removed record had expired, or expires later.
+        // The counts cannot tell whether the removed record had expired, so the lower bound falls.
         ends.remove(7);
         assert_eq!(ended_len(&ends, 11 * MINUTE_MS), 113);
         assert_eq!(ended_len(&ends, 1_000_001 * MINUTE_MS), 120);
@@ -133,7 +133,7 @@ mod tests {
     #[test]
     fn as_many_times_as_the_limit_are_told_apart_and_one_more_joins_the_two_closest() {
         let mut ends = ExpiryCounts::default();
-        // 64 times, an hour apart but for the last two.
+        // 64 times, each an hour after the one before, except for the last.
         (1..64).for_each(|hour| ends.add(hour * 60 * MINUTE_MS, 1));
         ends.add(63 * 60 * MINUTE_MS + 2 * MINUTE_MS, 1);
         assert_eq!(ends.by_time.len(), TIME_COUNT_MAX);

@@ -1,9 +1,10 @@
 //! Delays background merges while a large fraction of the keys is being deleted.
 //!
-//! A merge would copy values that are deleted a moment later, and then copy the tombstones again
-//! and again. That takes as much CPU time as the deletes. Waiting costs no memory, because each
-//! tombstone replaces a key. The wait cannot last forever, because it continues only while the
-//! number of keys falls. Merges never wait when the disk has little free space.
+//! During such a *mass delete*, a merge would copy values that are deleted a moment later, and then
+//! copy the tombstones again and again. That takes as much CPU time as the deletes. Waiting costs
+//! no memory, because each tombstone replaces a key. The wait cannot last forever, because it
+//! continues only while the number of keys falls. Merges never wait when the disk has little free
+//! space.
 
 use crate::engine::Engine;
 use crate::merge::sweep;
@@ -30,7 +31,8 @@ impl MassDeletes {
         self.look(key_count) && !engine.log.is_tight()
     }
 
-    /// Notes the number of keys, and returns whether a mass delete has lowered it.
+    /// Stores the number of keys, and returns whether it has fallen enough to indicate a mass
+    /// delete.
     fn look(&mut self, key_count: usize) -> bool {
         let before = std::mem::replace(&mut self.key_count, key_count);
         before.saturating_sub(key_count) >= (before / DELETED_PART).max(DELETED_COUNT_MIN)
@@ -64,8 +66,8 @@ mod tests {
         }
     }
 
-    /// Deletes all keys of a store part by part, with the background's work after each. Returns the
-    /// number of merges meanwhile, and after one more check.
+    /// Deletes all keys of a store in batches, and runs the maintenance after each batch. Returns
+    /// the number of merges during the deletes, and the number after one more maintenance run.
     fn merge_counts(is_disk_tight: bool) -> (u64, u64) {
         let (world, clock) = (SimWorld::new(1), Clock::by_hand(1_000_000));
         let usual = Config { has_background: false, reserve_len: 0, ..Config::default() };

@@ -28,8 +28,8 @@ use crate::merge::data_file_writer::{remove_file, remove_input};
 use crate::merge::sweep;
 use crate::rules::merges;
 
-/// The fewest dead bytes for which the active file is sealed early, unless tombstones crowd the
-/// keydir.
+/// The fewest dead bytes for which the active file is sealed early. There is no minimum while too
+/// many tombstones wait for a merge.
 const SEAL_DEAD_LEN_MIN: u64 = 64 << 10;
 
 /// On a full disk with few writes, a file is merged when a fiftieth of it is dead.
@@ -50,7 +50,7 @@ pub struct MergeReport {
 
 /// Merges the files that gain the most, if any are worth merging.
 ///
-/// `now` is for an explicit request, which needs fewer dead bytes than a background merge.
+/// Set `now` for an explicit request, which needs fewer dead bytes than a background merge.
 pub(crate) fn run(engine: &Engine, now: bool) -> Result<Option<MergeReport>> {
     let _one_at_a_time = engine.lock_merging();
     let now_ms = engine.config.clock.merge_ms();
@@ -110,8 +110,9 @@ pub(super) fn merge_if_it_fits(
     merged.map(Some)
 }
 
-/// Returns the merge [pressure](MergePolicy::pressure) from a disk that is nearly full. Without it,
-/// the reserve would be used up long before the usual fraction of a large store is dead (R65).
+/// Returns the merge [pressure](MergePolicy::pressure) from a disk that is nearly full. Without
+/// this pressure, a large store would use up its reserve long before enough of it is dead for an
+/// ordinary merge (R65).
 fn space_pressure(engine: &Engine, space: &FreeSpace) -> u64 {
     if !space.is_nearly_full || mutant!("merges wait for their trigger on a full disk") {
         0
@@ -204,7 +205,8 @@ fn merge(engine: &Engine, inputs: Vec<Arc<DataFile>>, salvage: Salvage) -> Resul
         freed_len: len(&inputs).saturating_sub(len(&outputs)),
         copied_len: copier.copied_len,
     };
-    // The copier has the inputs open, and would count as a reader that pins them.
+    // Drop the copier first. It has the inputs open, and would count as a reader that prevents
+    // their gradual removal.
     drop(copier);
     for input in inputs {
         remove_input(&*engine.disk, input)?;

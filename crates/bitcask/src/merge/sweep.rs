@@ -15,9 +15,9 @@
 //! sealed files only, so the active file may be sealed early for them, at most once in
 //! [`SEAL_EVERY_MS`].
 //!
-//! While memory is full, sweeps and these merges run sooner and for fewer tombstones, because
-//! clients are waiting for that memory (R79). They also do so while the caller evicts keys for lack
-//! of memory or disk space (R93).
+//! While memory is full, sweeps and the merges for tombstones run sooner and for fewer tombstones,
+//! because clients are waiting for that memory (R79). The same applies while the caller evicts keys
+//! for lack of memory or disk space (R93).
 
 use std::sync::atomic::Ordering;
 
@@ -33,20 +33,22 @@ const SWEEP_EVERY_MS: u64 = 20_000;
 const SEAL_EVERY_MS: u64 = 30_000;
 /// `SWEEP_EVERY_MS` and `SEAL_EVERY_MS` are divided by this while memory is full.
 const FULL_SPEEDUP: u64 = 10;
-/// While writes wait for evictions, sweeps and early seals are at most one millisecond apart for
-/// every this many keys. A small store has little memory to spare, and is swept quickly.
+/// While writes wait for evictions, the pause between sweeps, and between early seals, is at most
+/// one millisecond per this many keys. A small store has little memory to spare, and is swept
+/// quickly.
 const KEYS_PER_MS: u64 = 500;
 /// While memory is full, one waiting tombstone per this many keys causes the maximum pressure.
 const FULL_PRESSURE_PART: usize = 64;
 /// Waiting tombstones cause pressure when there is more than one per this many keys.
 const PRESSURE_PART: usize = 4;
-/// This many waiting tombstones (about 3 MB) do not justify more copying per dead byte than usual.
+/// Up to this many waiting tombstones (about 3 MB) do not raise the pressure above 1: they do not
+/// justify more copying per dead byte than usual.
 const FEW_COUNT: usize = 1 << 16;
 /// The maximum pressure, at which a file is merged when a five-hundredth of it is dead.
 const PRESSURE_MAX: usize = 100;
 
-/// Returns the merge pressure from tombstones and expired values that wait for a merge: the factor
-/// by which a file needs fewer dead bytes than usual. Returns 0 if few are waiting.
+/// Returns the merge pressure from tombstones and expired values that wait for a merge. A file's
+/// threshold of dead bytes is divided by the pressure. Returns 0 if few are waiting.
 fn tombstone_pressure(waiting_count: usize, key_count: usize) -> u64 {
     match waiting_count > key_count / PRESSURE_PART {
         true => {

@@ -14,8 +14,8 @@ pub(crate) struct Trigger {
 const SPEEDUP: f64 = 4.0;
 /// The speedup when the dead bytes are at twice the trigger. That is as fast as a disk can write.
 pub(crate) const SPEEDUP_MAX: f64 = SPEEDUP * SPEEDUP;
-/// The speedup treats higher triggers as this percentage, because the dead bytes could never reach
-/// twice such a trigger.
+/// For the speedup, a trigger above this percentage counts as this percentage. Otherwise the dead
+/// bytes could never reach twice the trigger.
 const SPEEDUP_TRIGGER_MAX: u8 = 45;
 
 /// How many bytes there are in all data files, and how many of them are dead.

@@ -1,5 +1,6 @@
-//! Compares a folder with its [sync note](crate::format::sync_note), to detect synced bytes that
-//! have disappeared (R99).
+//! Compares a folder with its [sync note](crate::format::sync_note), which records how much was
+//! durable, to detect synced bytes that have disappeared (R99). In the table, *unnamed damage*
+//! means that the store opens, but knows that it has lost records of unknown keys.
 //!
 //! | gone | result |
 //! |---|---|
@@ -8,8 +9,7 @@
 //! | edits that created or dropped a slot, or named the server | the store does not open |
 //! | a data file, with the edit that named it | the store does not open |
 //!
-//! If edits that created or dropped a slot were lost, old and new copies of the slot would mix
-//! (R6).
+//! Lost edits of slots are fatal, because old and new copies of a slot would otherwise mix (R6).
 //!
 //! A sealed file without its footer is unnamed damage even without a note, if a later file has
 //! begun. A note applies only to the files that the manifest lists, and only to its own server id.

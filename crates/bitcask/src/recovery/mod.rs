@@ -11,9 +11,9 @@
 //!
 //! **Owns** nothing once the store is open.
 //!
-//! **May call** `disk/`, `format/`, `keydir/` and `rules/`; `append/` to begin the log and to note
-//! what is synced, and the
-//! writer of `merge/` to copy records, and its sweep; `damage/` to list what cannot be read.
+//! **May call** `disk/`, `format/`, `keydir/` and `rules/`. It also uses `append/` to begin the log
+//! and to record what is synced, `merge/` to copy records and sweep tombstones, and `damage/` to
+//! list what cannot be read.
 
 mod loader;
 mod losses;

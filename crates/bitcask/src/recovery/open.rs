@@ -7,8 +7,9 @@
 //! * If a slot has a commit point, records above it become pending and not visible (R2).
 //!
 //! A file without a footer was active when its process ended. Its complete records are copied to a
-//! new file, which is synced before anything is served. Bad bytes in such a file can mean two
-//! things:
+//! new file, which is synced before anything is served. Two things say how far such a file was
+//! durable: *marks*, which are records in the file, and the *sync note*, a separate file. Bad bytes
+//! in the file can mean two things:
 //!
 //! * **Before an offset that a mark or the sync note proves durable**, they are corruption. The
 //!   records after them are kept, the damage is reported, and the old file stays as `….damaged`.
@@ -133,7 +134,8 @@ pub(crate) fn run(engine: &Engine, loading: Loading<'_>) -> Result<Recovery> {
         let path = || engine.disk.path().join(&name);
         engine.disk.remove(&name).context("remove", path)?;
     }
-    // Replace the old note only now that its losses are marked. It must not report them again.
+    // Replace the old sync note only now that the losses that it revealed are recorded. They must
+    // not be reported again.
     engine.write_sync_note(if recovery.damage.is_empty() { Flush::Begin } else { Flush::Wait });
     if has_space(engine, 0) {
         log::hold_room(&engine.log_context());
@@ -190,9 +192,9 @@ fn load_in_passes(
     let mut recovery = Recovery::default();
     for pass in estimate.passes(keys_len_max) {
         let records = pass.records(engine, loading);
-        // Reserve capacity, because tables that grow key by key are copied many times. But the
-        // capacity is divided evenly, so it is wasted if one slot has most of the keys, or a filter
-        // skips most of them.
+        // Reserve capacity, because tables that grow key by key are copied many times. Reserve only
+        // if all records are loaded and memory is ample: the capacity is divided evenly, so it is
+        // wasted if one slot has most of the keys, or a filter skips most of them.
         if matches!(loading, Loading::All { .. }) && estimate.fits(keys_len_max / 2) {
             engine.keydir.reserve(estimate.count, estimate.entries_len);
         }
@@ -348,7 +350,8 @@ fn salvage(
     let outputs = output.finish()?;
     if !recovery.damage.is_empty() {
         removal::mark_unnamed(engine)?;
-        // An inspection finds the placeholders for lost records.
+        // Have the new files inspected, so that their placeholders for lost records are listed as
+        // damaged.
         outputs.iter().for_each(|file| file.note_suspect());
     }
     let added = outputs.iter().map(|file| file.id).collect();
@@ -374,7 +377,7 @@ fn has_space(engine: &Engine, len: u64) -> bool {
 /// sync failed. The operation can be interrupted at any point and repeated.
 fn write_again(file: &DataFile, store_id: u128, end: u64) -> Result<Footer> {
     let mut chunk = vec![0; REWRITE_LEN];
-    // The header may be torn too, if no record after it was ever durable.
+    // Rewrite the header too. It may be torn if no record after it was ever durable.
     file.write_header(store_id)?;
     let (mut at, upto) = (FILE_HEADER_LEN, rules::opening::written_again_upto(end));
     while at < upto {

@@ -13,7 +13,7 @@ use crate::format::hint_file;
 use crate::keydir::{ENTRY_LEN, INDEX_ENTRY_LEN};
 use crate::slot_id::SlotId;
 
-/// The dead records of one pass may take an eighth of the memory for keys.
+/// The dead records that one pass loads may take an eighth of the memory for keys.
 const DEAD_PART: u64 = 8;
 
 /// The most passes. Limited because each pass reads all hint files again.

@@ -39,7 +39,7 @@ pub(crate) struct Survey {
 /// What is known of a file's end.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Ending {
-    /// The file was sealed, so each record is judged on its own.
+    /// The file was sealed, so it has no torn tail, and each record is checked on its own.
     Sealed,
     /// The file may have been active, so it must end with a complete atomic batch.
     Open,
@@ -102,7 +102,8 @@ fn survey(file: &DataFile, durable_min: u64, ending: Ending) -> Result<Survey> {
         }
     }
     let corruption_end = rules::damage::corruption_end(durable_upto, file_end);
-    // A log that has lost its synced end also ends before the affected batch.
+    // If synced bytes are missing at the file's end, the log likewise ends before the atomic batch
+    // that was cut.
     let has_lost_end = ending == Ending::Open
         && (file_end < durable_min || ends_in_garbage && durable_min > 0)
         && !mutant!("half a batch kept before a cut");

@@ -60,7 +60,8 @@ impl VerifyReport {
 /// # Errors
 /// `Missing` when there is no store, or its manifest has lost edits of slots; `Busy` when it is open; `Corrupt` when its manifest is not readable; `Io`.
 pub fn verify(path: &Path, progress: &mut dyn FnMut(&Progress)) -> Result<VerifyReport> {
-    // Any other error is reported below: the folder may belong to another user.
+    // Handle only a missing manifest here. Any other error, such as a folder of another user, is
+    // reported below.
     if path.join(manifest::NAME).try_exists().is_ok_and(|is_there| !is_there) {
         let what = "no manifest here: this is no store's folder";
         return Err(Error::Missing { path: path.to_owned(), what });

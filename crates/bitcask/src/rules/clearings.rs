@@ -27,15 +27,15 @@ pub(crate) fn is_ignored(is_ended: bool) -> bool {
     is_ended && !mutant!("cleared record taken when it comes late")
 }
 
-/// Returns whether a merge that drops a value lowers its key's count of older values. A cleared
-/// value does not: it is not included in the count of a key that was written afterwards, whose
-/// tombstone would otherwise be removed too early (R5).
+/// Returns whether a merge that drops a value lowers its key's count of older values. For a cleared
+/// value it does not. A key that is written after the clearing starts with a count of zero, so
+/// lowering the count would let its tombstone be removed too early (R5).
 pub(crate) fn is_counted(is_ended: bool) -> bool {
     !is_ended || mutant!("cleared value lowers the count of a later key")
 }
 
-/// Returns whether a tombstone is kept forever. A clearing's tombstone is, because the values that
-/// it hides are not counted (R50).
+/// Returns whether a tombstone is kept forever. That is true of a clearing's tombstone, because
+/// nothing counts the values that it hides (R50).
 pub(crate) fn is_never_swept(key: &[u8]) -> bool {
     is_clearing(key) && !mutant!("clearing swept")
 }

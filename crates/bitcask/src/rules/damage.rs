@@ -22,8 +22,8 @@ pub(crate) fn corruption_end(durable_upto: u64, file_end: u64) -> u64 {
     if mutant!("zeros taken for corruption") { file_end } else { durable_upto }
 }
 
-/// Returns the offset at which the search for a valid record starts after damage: the `next` byte,
-/// however long the rest of the file is (R4).
+/// Returns the offset at which the search for a valid record starts after damage. It is the `next`
+/// byte, so that no intact record after the damage is skipped (R4).
 pub(crate) fn search_start(next: u64, file_end: u64) -> u64 {
     if mutant!("scan ends at damage") { file_end } else { next }
 }
@@ -40,8 +40,8 @@ pub(crate) fn is_hint_usable(is_whole: bool) -> bool {
     is_whole || mutant!("hint taken unchecked")
 }
 
-/// Returns the result of a read that failed with `error`, which is that error. Answering "not
-/// found" would hide the damage (R4).
+/// Returns the result of a read that failed with `error`. The error is passed on, because answering
+/// "not found" would hide the damage (R4).
 pub(crate) fn answer<T>(error: Error) -> Result<Option<T>> {
     if mutant!("unreadable is not found") { Ok(None) } else { Err(error) }
 }

@@ -11,8 +11,9 @@ pub(crate) fn remembered_early(request: Option<Request>) -> Option<Request> {
     request.filter(|_| mutant!("request noted before it is published"))
 }
 
-/// Returns how many other copies of a pending record are in data files, after one more was found. Each counts as an older value once the
-/// record is published, because a later tombstone must hide it (R5).
+/// Returns how many other copies of a pending record are in data files, after one more was found.
+/// Once the record is published, each copy counts as an older value, because a later tombstone must
+/// hide that copy (R5).
 pub(crate) fn with_one_more_copy(copy_count: u32) -> u32 {
     if mutant!("copy of a pending record uncounted") { copy_count } else { copy_count + 1 }
 }
@@ -22,8 +23,8 @@ pub(crate) fn must_copy(is_pending: bool) -> bool {
     is_pending && !mutant!("merge drops what is pending")
 }
 
-/// Returns whether a merge must copy a record because it is its key's newest published one. It must
-/// even if the key has pending records, because they may never be committed (R2).
+/// Returns whether a merge must copy a record because it is its key's newest published record. That
+/// holds even if the key has pending records, because they may never be committed (R2).
 pub(crate) fn must_copy_published(is_newest: bool, has_pending: impl FnOnce() -> bool) -> bool {
     is_newest && !(mutant!("merge drops what a pending record will replace") && has_pending())
 }

@@ -25,8 +25,8 @@ pub(crate) fn replaces(new: (Lsn, u64), old: (Lsn, u64)) -> bool {
     new > old || mutant!("lower request lsn wins")
 }
 
-/// Returns whether a request is kept when a merge removes its record. It is if it is its client's
-/// remembered request (R24).
+/// Returns whether a request is kept when a merge removes its record. Only the request that the
+/// slot remembers for its client is kept (R24).
 pub(crate) fn outlives_record(is_remembered: bool) -> bool {
     is_remembered && !mutant!("request dropped with its record")
 }

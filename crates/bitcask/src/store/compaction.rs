@@ -24,9 +24,9 @@ impl Store {
         self.engine.compactor.status()
     }
 
-    /// Returns the time from which merges remove all of a slot's expiring values for which
-    /// `is_wanted` holds, or zero if there are none. `is_wanted` receives a key and its expiry
-    /// time.
+    /// Returns the time from which merges may remove all of a slot's expiring values that
+    /// `is_wanted` accepts, or zero if there are no such values. `is_wanted` receives a key and its
+    /// expiry time.
     pub fn removable_from_ms(&self, slot: SlotId, is_wanted: impl Fn(&[u8], u64) -> bool) -> u64 {
         let mut latest_ms = None;
         let mut walk = Walk::new(slot);

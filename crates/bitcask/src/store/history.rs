@@ -1,5 +1,6 @@
-//! Reads a slot's records for the recorder of a history (a continuous backup): for an increment, as
-//! they were at its snapshot, or for a base (R130).
+//! Reads a slot's records for the recorder of a history (a continuous backup) (R130). An
+//! *increment* holds the changes up to a snapshot, and needs the records as they were at that
+//! snapshot. A *base* is a full copy.
 //!
 //! A read has two steps. The first *chooses* entries under the slot's lock, and opens their files.
 //! The second reads the records and takes no lock, so it may run at a low priority.
@@ -51,8 +52,8 @@ pub struct Chosen {
 }
 
 impl Store {
-    /// Begins a snapshot: entries that it needs are kept when they are replaced, in up to `len_max`
-    /// bytes of memory. Ends the previous snapshot.
+    /// Begins a snapshot, and ends the previous one. When a write replaces an entry that the
+    /// snapshot needs, the old entry is kept, in up to `len_max` bytes of memory.
     pub fn begin_moment(&self, id: u64, ranges: &[KeptRange], len_max: usize) {
         self.engine.keeper.begin(id, ranges, len_max);
     }
@@ -196,7 +197,7 @@ fn first_entries(table: &mut Table, wanted: &Wanted, visited_count: &mut usize) 
         }
         return Some(table.changed(above, upto, CHOSEN_COUNT_MAX, len_max));
     }
-    // A base is read like a learner's copy, through orders of limited size.
+    // A base is read like a learner's copy of the slot, through sorted lists of limited size.
     if !table.prepare_order(above, ORDERED_PART_COUNT_MAX) {
         return None;
     }

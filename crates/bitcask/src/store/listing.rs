@@ -8,7 +8,8 @@ use crate::slot_id::SlotId;
 use crate::stats::KeyCounts;
 use crate::store::Store;
 
-/// A page of keys ends after this many parts, however few of their keys are live.
+/// A page of keys ends after this many parts of the slot's table, even if few of their keys are
+/// live.
 const PAGE_PART_COUNT_MAX: usize = 16;
 
 impl Store {

@@ -16,9 +16,9 @@ pub enum MemoryPressure {
     None,
     /// Clients may add no more keys.
     Full,
-    /// The quota for drains, such as pops, is used up too.
+    /// The extra memory for drains (writes that shrink a backlog, such as pops) is used up too.
     NoDrains,
-    /// The quota for the slot copies that the server regains is used up too.
+    /// The extra memory for copies of slots that the server regains is used up too.
     NoCopies,
 }
 

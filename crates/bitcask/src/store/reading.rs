@@ -78,9 +78,9 @@ impl Store {
         Some(if self.has_expired(found.expires_at_ms) { None } else { Some(found) })
     }
 
-    /// Reads only the head of a long string's record, and returns it with the string's outline.
-    /// Returns `None` for any other record, and for an unreadable one, whose full read then reports
-    /// the error.
+    /// Reads only the head of a long string's record, and returns it with the string's outline,
+    /// which holds its length. Returns `None` for any other record. Also returns `None` for an
+    /// unreadable record, so that a full read reports the error.
     fn read_outline(&self, key: &[u8], entry: &Entry) -> Option<(Read, Vec<u8>)> {
         if entry.record_len as usize <= CACHED_LEN_MAX || entry.is_tombstone {
             return None;
@@ -138,7 +138,8 @@ impl Store {
         unreachable!("a record cannot move so often within one read")
     }
 
-    /// Returns whether a value has expired by now. The clock is read only for one that expires.
+    /// Returns whether a value has expired by now. The clock is read only if the value has an
+    /// expiry time.
     #[inline]
     fn has_expired(&self, expires_at_ms: Option<u64>) -> bool {
         expires_at_ms.is_some_and(|at_ms| at_ms <= self.engine.config.clock.now_ms())
@@ -226,7 +227,7 @@ impl Store {
     /// **in lsn order**. A page has about `count_max` records, and ends once they total `len_max`
     /// bytes. A key that is overwritten between two pages appears again, and no key is missed.
     ///
-    /// It visits every entry of the slot, but only once for many consecutive pages.
+    /// The call visits every entry of the slot, but only once for many consecutive pages.
     ///
     /// # Errors
     /// `NoSlot`.
@@ -366,8 +367,9 @@ impl Store {
         self.engine.keydir.lock(slot).table.anchors()
     }
 
-    /// Returns the lsn below which a key's record may have vanished without a trace. Above it, a key without
-    /// an [`entry`](Self::entry) was not written.
+    /// Returns the lsn below which a key's record may have vanished without a trace, through a
+    /// swept tombstone or a clearing. A key without an [`entry`](Self::entry) was not written above
+    /// this lsn.
     #[must_use]
     pub fn horizon(&self, slot: SlotId) -> Lsn {
         let slot = self.engine.keydir.lock(slot);

@@ -125,8 +125,8 @@ impl Store {
         self.engine.damage.count_in(slot)
     }
 
-    /// Returns the name of the slot's next unreadable record after `after`, whether pending or
-    /// published.
+    /// Returns the lsn and key of the slot's next unreadable record after `after`, whether pending
+    /// or published.
     #[must_use]
     pub fn next_damaged(&self, slot: SlotId, after: Option<&RecordName>) -> Option<RecordName> {
         self.engine.next_damaged(slot, after).map(|record| (record.entry.lsn, record.key))
@@ -155,9 +155,9 @@ impl Store {
         self.engine.replace(&Head { kind: Kind::Lost, ..head }, value)
     }
 
-    /// Returns whether the store has unnamed damage in a file that was active, or in a file that
-    /// has lost its end. The lost records are then the newest ones, so other servers may have lost
-    /// them too.
+    /// Returns whether the store has *unnamed* damage (lost records whose keys are unknown) in a
+    /// file that was active, or in a file that has lost its end. The lost records are then the
+    /// newest ones, so other servers may have lost them too.
     #[must_use]
     pub fn has_damaged_end(&self) -> bool {
         let damage = &self.engine.damage;

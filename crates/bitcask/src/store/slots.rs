@@ -1,4 +1,5 @@
-//! Creating and dropping slots, and raising the floors below which merges forget their tombstones and requests.
+//! Creates and drops slots, and raises their *floors*: the lsns below which a slot may forget its
+//! tombstones and its remembered requests.
 
 use std::sync::PoisonError;
 

@@ -8,8 +8,8 @@ use crate::reserved::{ANCHOR, PREFIX, Space};
 use crate::slot_id::SlotId;
 use crate::store::Store;
 
-/// Seconds between two passes over all stamps. The stamps that count uses would wrap around first,
-/// after 256 minutes.
+/// Seconds between two passes that age the *stamps*, in which keydir entries record the use of
+/// their keys. The stamps that count uses would wrap around first, after 256 minutes.
 const AGEING_EVERY_S: u32 = 3600;
 
 /// Parses a value, if it is the head of a collection with an anchor.
@@ -72,12 +72,13 @@ impl Store {
 
     fn measure_slot(&self, slot: SlotId, measuring: Measuring, summarize: Summarize) {
         let keydir = &self.engine.keydir;
-        // Cleared keys are not live data, so remove them now instead of waiting for the background
-        // thread.
+        // The keys of an emptied database must not be counted, so remove them now instead of
+        // waiting for the background thread.
         if keydir.lock(slot).table.has_cleared() {
             self.engine.remove_cleared_in(slot);
         }
-        // An evicted key's tombstone does not reuse its value's place in the arena.
+        // Compact the table, because an evicted key's tombstone does not reuse the memory of its
+        // value's entry.
         if measuring.is_memory_short {
             keydir.compact_early(slot);
         }
@@ -92,7 +93,8 @@ impl Store {
             }
         }
 
-        // Ignore a damaged record here: its readers report it, and its repair lists it again.
+        // Ignore a damaged record here. Its readers report the damage, and its repair causes it to
+        // be measured again.
         let value_of = |key: &[u8]| self.record(slot, key).ok().flatten()?.value;
         for id in new_anchors {
             if let Some(owner) = value_of(&[&PREFIX[..], &[ANCHOR], &id.to_be_bytes()].concat()) {

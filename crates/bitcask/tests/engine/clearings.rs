@@ -21,7 +21,7 @@ fn keys(store: &Store) -> Vec<String> {
     keys
 }
 
-/// Puts a value that keeps its file from being merged.
+/// Puts a value so large that its file has too few dead bytes to be merged.
 fn pin(store: &Store, lsn: u64) {
     let (key, value) = ([&PREFIX[..], &lsn.to_le_bytes()].concat(), [0; 7_000]);
     store.publish(store.append(&[Write::put(slot(), Lsn(lsn), &key, &value)]).unwrap());
@@ -60,7 +60,7 @@ pub(crate) fn a_clearing_ends_older_records_in_any_order_r50() {
             // This fills the cache.
             store.get(slot(), write.key, &mut Vec::new()).unwrap();
         }
-        // The log is read first, then a hint file or a merged file.
+        // The first restart reads the log, and the second a hint file or a merged file.
         for _ in 0..2 {
             check(&store);
             store = close_and_open(store, &world).0;

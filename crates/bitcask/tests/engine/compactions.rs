@@ -11,7 +11,7 @@ use crate::small::{
 
 const KEPT_COUNT: u64 = 40;
 
-/// The lsn after those of [`with_few_dead_bytes`].
+/// The first lsn that [`with_few_dead_bytes`] does not use.
 const NEXT_LSN: u64 = KEPT_COUNT + 5;
 
 fn has(world: &SimWorld, text: &str) -> bool {
@@ -23,7 +23,8 @@ fn kept_value() -> String {
     "v".repeat(500)
 }
 
-/// Writes several files, a deleted key and a replaced value. No merge is worth its cost.
+/// Writes several files, a deleted key and a replaced value. That leaves too few dead bytes for an
+/// ordinary merge.
 fn with_few_dead_bytes(store: &Store) {
     put(store, 1, "deleted name", "deleted value");
     put(store, 2, "replaced", "old value");
