@@ -7,14 +7,14 @@
 //! connection that takes such a place is on probation: within [`PROBATION`], it must send a first
 //! line that the service considers privileged. If these places are full too, the connection that
 //! has been on probation longest is refused. So clients that send nothing cannot hold the places. A
-//! connection on probation gets a thread and a TLS handshake, so its refusal is encrypted if
-//! necessary, and uses the protocol that its first byte indicates.
+//! connection on probation gets a thread and a TLS handshake. Its refusal can therefore be
+//! encrypted, and can use the protocol that its first byte indicates.
 //!
 //! *Health.* To show that it works, the loop counts its iterations (`Counters::accept_turns`), at
-//! least one every `TURN_MAX`. It keeps counting while it is at its limit or out of descriptors:
-//! the server still answers its clients, and the clients that used up its descriptors would do the
-//! same to a replacement server. A loop that hangs, has panicked or has lost its socket stops
-//! counting.
+//! least one every `TURN_MAX`. A loop that hangs, has panicked or has lost its socket stops
+//! counting. A loop that is at its limit or out of descriptors keeps counting, because replacing
+//! the server would not help: it still answers its clients, and they would use up a new server's
+//! descriptors too.
 //!
 //! *No threads.* If the system cannot start a thread and there are reserved places, a reserved thread (module
 //! `threads`) serves the connection, on probation.
@@ -23,9 +23,9 @@
 //! waits for a peer. The peer's input is read once and discarded, because otherwise the kernel
 //! would reset the connection.
 //!
-//! Connections beyond the limit wait for their refusal on the reserved threads, of which two stay
-//! free. If each got its own thread, their stacks could reach an rlimit, and the next allocation
-//! would end the server (R78).
+//! Connections beyond the limit wait for their refusal on the reserved threads, two of which stay
+//! free. If each connection got its own thread, their stacks could reach an rlimit, and the next
+//! allocation would end the server (R78).
 
 use std::io::IoSlice;
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -217,11 +217,12 @@ pub(crate) fn run<S: Service>(
     if outcome.is_err() {
         count(&connection.counters.panicked);
         log::error!("{remote}: closing the connection after a panic in its thread");
-        // The socket may be closed already.
+        // Ignore errors: the socket may be closed already.
         connection.socket.shutdown(Shutdown::Both).unwrap_or_default();
     }
     log::debug!("{remote}: closed");
-    // Drop the service first: when no connection is registered, nothing may use the service any more.
+    // Drop the service before the registration. Once no connection is registered, nothing may use
+    // the service any more.
     drop(service);
     drop(registered);
 }
@@ -284,7 +285,7 @@ fn pass_probation<S: Service>(
     refuse(socket, counters, service, refusal, cycle.first_byte());
     match thread_kind {
         ThreadKind::Own => linger(socket.tcp()),
-        // Do not linger: another server may need this thread.
+        // Do not wait for the peer to close: a connection from another server may need this thread.
         ThreadKind::Reserved => drop(receive_once(socket)),
     }
     false
@@ -339,8 +340,8 @@ fn refuse<S: Service>(
     refusal: Refusal,
     first_byte: Option<u8>,
 ) {
-    // The count tells operators that the server is at capacity, so a peer's own mistake is not
-    // counted.
+    // Do not count a peer that lacks TLS. That is the peer's own mistake, and the count tells
+    // operators that the server is at capacity.
     if refusal != Refusal::NeedsTls {
         count(&counters.refused);
     }
@@ -348,7 +349,7 @@ fn refuse<S: Service>(
         Some(first_byte) => service.refusal_after(first_byte, refusal),
         None => service.refusal(refusal),
     };
-    // The peer may be gone.
+    // Ignore errors: the peer may be gone.
     send_ready(socket, &mut [IoSlice::new(&line)]).unwrap_or_default();
     socket.shutdown(Shutdown::Write).unwrap_or_default();
 }

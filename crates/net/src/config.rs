@@ -11,7 +11,8 @@ const LINE_LEN_MAX: usize = 64 * 1024;
 /// How long a connection may be idle: longer than the pauses of connection pools, short enough to find dead peers.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
-/// How long a request may take from its first byte to its LF. This stops clients that send byte by byte.
+/// How long a request may take from its first byte to its LF. This limit stops clients that send
+/// byte by byte.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a send may stall because the peer does not read.
@@ -28,7 +29,8 @@ const INPUT_LEN_MAX: usize = 256 * 1024 * 1024;
 /// connections together.
 const OWED_LEN_MAX: usize = 256 * 1024 * 1024;
 
-/// A connection is not read while it has this many open tickets.
+/// A connection is not read while it has this many open tickets. A ticket reserves the place of a
+/// reply that is produced later.
 const TICKET_COUNT_MAX: usize = 256;
 
 /// Bytes that may be queued in a [`crate::Sender`]: four of the largest values, or seconds of
@@ -44,8 +46,8 @@ pub struct Config {
     /// Connections served at once. Further ones are refused, unless they get a reserved place.
     pub connection_count_max: usize,
     /// Places beyond `connection_count_max` for connections whose first line the service considers
-    /// privileged. Other connections on these places are refused, with TLS and in their own
-    /// protocol.
+    /// privileged. Any other connection that takes such a place is refused, after the TLS handshake
+    /// and in its own protocol.
     pub reserved_count: usize,
     /// The longest line in bytes, without its LF.
     pub line_len_max: usize,
@@ -66,7 +68,8 @@ pub struct Config {
     pub input_budget_len: usize,
     /// Bytes that all connections together may hold for large replies, and the same again for unsent replies.
     pub reply_budget_len: usize,
-    /// A connection is not read while it has this many open tickets.
+    /// A connection is not read while it has this many open tickets. A ticket reserves the place of
+    /// a reply that is produced later.
     pub ticket_count_max: usize,
     /// Bytes that may be queued in a connection's sender. Exceeding this closes the connection.
     pub queue_len_max: usize,

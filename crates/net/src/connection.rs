@@ -2,8 +2,8 @@
 //! and repeats.
 //!
 //! The kernel's receive time-out (`SO_RCVTIMEO`) limits how long the thread waits for the peer. The
-//! time-out changes only when the connection changes its state, so a busy connection needs no
-//! system call for it:
+//! time-out is set only when the connection changes its state, so a busy connection needs no system
+//! call for that:
 //!
 //! | state | waits at most | then |
 //! |---|---|---|
@@ -77,7 +77,7 @@ enum Read {
 enum End {
     /// The peer is gone or the socket failed, so nothing more is sent.
     Gone,
-    /// Everything is answered, but the peer may still be sending.
+    /// Close in an orderly way: everything is answered, but the peer may still be sending.
     Close,
     Refuse(Refusal),
 }
@@ -147,7 +147,8 @@ impl<'a> Loop<'a> {
             service.open(&Peer { is_encrypted, ..self.connection.peer }, &mut self.replies);
         self.replies.flush_all();
         let end = self.answer(&mut session).unwrap_or_else(|| self.run(&mut session));
-        // Free the input buffer: the rest is not read, and the peer may take long to close.
+        // Free the input buffer now, because no more requests are read, and the peer may take long
+        // to close.
         self.input = Input::new(0);
         self.replies.input_claim.shrink_to(0);
         self.replies.input_claim.end_turn();
@@ -260,7 +261,8 @@ impl Loop<'_> {
         self.is_large = self.input.is_large() || self.replies.is_large() || session.is_large();
         let waiting_since = (len == 0 && !self.replies.is_idle()).then(Instant::now);
         self.replies.wait_for_room();
-        // The request time-out does not run while the connection is not being read.
+        // Set the deadline of an unfinished line. Time in which the connection was not being read
+        // is added, because that is not the peer's fault.
         if !self.input.has_begun_line() {
             self.request_due_at = None;
         } else if len > 0 || self.request_due_at.is_none() {
@@ -292,8 +294,8 @@ impl Loop<'_> {
         } else if self.is_large {
             receive_timeout = Some(QUIET_AFTER.min(receive_timeout.unwrap_or(QUIET_AFTER)));
         }
-        // Only an unfinished line can fill the buffer, so the request time-out always limits this
-        // wait.
+        // Claim memory for a larger buffer if necessary, which may mean waiting. Only an unfinished
+        // line can fill the buffer, so the request time-out always limits that wait.
         let parsed_len = if self.input.is_large() { self.replies.parsed_len } else { 0 };
         let wanted_len = self.input.wanted_len().max(self.input.extra_len()) + parsed_len;
         if wanted_len > self.input.extra_len() {
@@ -303,7 +305,7 @@ impl Loop<'_> {
                 Grant::Late => return Ok(Read::Starved),
                 Grant::Over => return Ok(Read::End),
             }
-            // The request time-out does not run while the connection is not being read.
+            // Extend the deadline by the wait, during which the connection was not being read.
             if let Some(due_at) = &mut self.request_due_at {
                 *due_at += asked_at.elapsed();
             }

@@ -1,4 +1,5 @@
-//! Tests of a replicated slot: commit points, pending records, and the walk that a learner reads.
+//! Tests of a replicated slot: commit points, pending records, and the listing of records that a
+//! learner copies.
 //!
 //! `mutants.rs` plants the defects that these tests guard against. Requests are tested in
 //! `requests.rs`.
@@ -99,7 +100,8 @@ fn a_pending_record_is_read_by_lsn_and_key_and_seen_once_it_is_published_r2() {
 
 #[test]
 pub(crate) fn an_opening_publishes_up_to_the_commit_point_and_offers_the_rest_as_pending() {
-    // The file may have been active, or sealed, or read through its hint file.
+    // The rounds cover a file that was active, a sealed file, and a file that is read through its
+    // hint file.
     for step_count in 0..3 {
         let world = SimWorld::new(1);
         let mut store = open_copy(&world);
@@ -171,7 +173,7 @@ fn a_slot_gets_its_first_commit_point_when_it_is_kept_and_has_none_before() {
     let (store, _) = close_and_open(store, &world);
     assert_eq!(get(&store, "key").as_deref(), Some("new"), "one server alone has nothing pending");
     pend(&store, 3, "key", "newest");
-    // Zero, too, is a commit point.
+    // Zero counts as a commit point too.
     set_commit_point(&store, 0);
     store.close().unwrap();
     drop(store);
@@ -228,7 +230,7 @@ pub(crate) fn a_merge_keeps_the_published_record_of_a_key_that_has_a_newer_one_p
     assert_eq!(read_pending(&store, 2, "key").unwrap().value, Some(b"pending".to_vec()));
 }
 
-/// A record may arrive a second time, and late.
+/// The tombstone is needed because an older record may arrive a second time, and late.
 #[test]
 pub(crate) fn a_tombstone_stays_while_an_older_record_of_the_slot_is_pending() {
     let world = SimWorld::new(1);
@@ -322,7 +324,8 @@ fn a_commit_point_without_room_leaves_the_log_short_of_it_until_there_is() {
     let appended = store.appended();
     set_commit_point(&store, 1);
     let at = store.keep_commit_point(slot());
-    // The log's sync is next, then the writes of the sync note and of the manifest.
+    // Fail the third operation from now, the manifest's write. The log's sync and the write of the
+    // sync note come before it.
     world.fail(Fault::once(world.op_count() + 3, FaultKind::Enospc));
     assert!(store.wait_durable(at).is_err_and(|error| error.is_full()));
     assert_eq!((store.durable(), store.kept_commit_point(slot())), (appended, Some(Lsn(0))));
@@ -360,8 +363,8 @@ pub(crate) fn each_copy_of_a_record_that_was_appended_twice_keeps_the_tombstone_
     assert_eq!(get(&store, "key"), None, "a deleted key came back");
 }
 
-/// A tombstone must outlive both copies of a record, also if both are pending at once, and the
-/// second is merged away before they are published.
+/// A tombstone must outlive both copies of a record, even if both are pending at once, and the
+/// second copy is merged away before they are published.
 #[test]
 pub(crate) fn the_copies_of_a_pending_record_are_counted_when_it_is_published() {
     let world = SimWorld::new(1);
@@ -457,7 +460,7 @@ fn page_lsns(store: &Store, above: u64) -> Vec<u64> {
     page.records.iter().map(|record| record.lsn.0).collect()
 }
 
-/// Adopted records have lsns below those that are published already.
+/// Records that a server adopts from another have lsns below those that are already published.
 #[test]
 fn a_walk_meets_what_was_published_late_with_a_lower_lsn_tombstones_and_ended_values() {
     let world = SimWorld::new(1);

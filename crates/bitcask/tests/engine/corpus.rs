@@ -5,7 +5,8 @@ use std::path::Path;
 
 use bitcask::probe;
 
-/// The number of changed copies of each input that are tried: a minute of fuzzing in a second.
+/// The number of changed copies that are tried for each input. That takes a second, and does the
+/// work of a minute of fuzzing.
 const CHANGED_COUNT: u64 = 64;
 
 fn replay(target: &str, check: fn(&[u8])) {

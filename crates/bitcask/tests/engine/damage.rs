@@ -9,7 +9,8 @@ use crate::small::{config, copy, data_names, delete, disk, open, put, reopen, sl
 
 const KEY_COUNT: u64 = 8;
 
-/// Returns a world whose store has eight keys, one of them deleted and one overwritten, closed or not.
+/// Returns a world whose store has eight keys, one of them deleted and one overwritten. `is_closed`
+/// says whether the store was closed cleanly.
 fn world(is_closed: bool) -> SimWorld {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
@@ -17,7 +18,8 @@ fn world(is_closed: bool) -> SimWorld {
     (0..KEY_COUNT).for_each(|index| put(&store, 10 + index, &format!("key{index}"), "the value"));
     delete(&store, 30, "key7");
     store.sync().unwrap();
-    // A mark of what is durable is written with the next record.
+    // Write one more record, because the mark that says how far the file is durable is written with
+    // the next record.
     put(&store, 40, "last", "the value");
     store.sync().unwrap();
     if is_closed {
@@ -88,7 +90,8 @@ fn a_growing_file_cut_at_any_byte_keeps_a_prefix() {
             let found = try_get(&store, &format!("key{index}")).unwrap();
             missing_count += u64::from(found.as_deref().is_none_or(|value| value == "older"));
         }
-        // The delete at the end makes one more of them missing again.
+        // A longer prefix never misses more keys, except for one: the delete at the end removes a
+        // key again.
         assert!(missing_count <= last_missing_count.saturating_add(1), "cut at {at}");
         last_missing_count = missing_count;
     }

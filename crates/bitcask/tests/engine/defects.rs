@@ -11,26 +11,28 @@
 //! * **Recovery gives a file up after some number of errors.** Here there is no such limit.
 //! * **An I/O error reads as *not found*.** Here only a key that has no value is *not found*.
 //! * **A value that looks like a tombstone deletes its key.** Here a delete is a type of record.
-//! * **Deleted keys come back after a merge and a restart.** See R5.
+//! * **Deleted keys come back after a merge and a restart.** Here a tombstone stays while an older
+//!   value may exist (R5).
 //! * **A stale lock file blocks the start.** Here the operating system locks an open file.
 //! * **Merges run without gain.** Here a merge needs a computed gain.
-//! * **Merges block reads and writes.** See R7.
+//! * **Merges block reads and writes.** Here both continue during a merge (R7).
 //! * **A new file is missing after a power loss.** Here the folder is synced after every create,
 //!   rename and delete.
 //! * **The next file takes writes before the last one is synced.** Here a file is synced and sealed
 //!   first.
-//! * **Records lie behind half a record and are lost.** Here nothing is appended behind a partial
+//! * **Records that follow half a record are lost.** Here nothing is appended after a partial
 //!   record.
-//! * **A failed sync is repeated and reports success.** See R3.
+//! * **A failed sync is repeated and reports success.** Here a failed sync stops all writes (R3).
 //! * **Damaged bytes get a fresh checksum.** Here a failed checksum is never computed again.
 //! * **An index points to another valid record.** Here checksums are seeded with the record's
 //!   place, and a read compares the key.
-//! * **Damage in the middle of a file is taken for a torn tail.** Here marks in the file say how
-//!   far it was synced: damage before a mark is damage, and after it a torn tail.
+//! * **Damage in the middle of a file is taken for a torn tail.** Here *marks*, special records in
+//!   the file, say how far it was synced. Bad bytes before a mark are damage, and bad bytes after
+//!   the last mark are a torn tail.
 //! * **Zeros at the end of a file after a power loss.** Here they are a torn tail, unless they were
 //!   synced.
-//! * **A file that has lost its end is taken for a torn one.** Here a note outside the file says
-//!   how far it was synced (R99).
+//! * **A file that has lost its end is taken for a torn one.** Here a separate file, the sync note,
+//!   says how far it was synced (R99).
 //! * **A broken index file slows a start or loses data.** Here hint files are checked whole, and
 //!   rebuilt from the data.
 
@@ -98,7 +100,7 @@ pub(crate) fn a_damaged_length_costs_one_record_and_no_merge_deletes_the_others(
         assert_eq!(recovery.damage.len(), 1, "{recovery:?}");
         assert_eq!(recovery.damage[0].offset, offsets[record] as u64);
         check_rest(&store, 30, &[record]);
-        // Enough dead bytes for a merge of this file.
+        // Overwrite keys, so that the file has enough dead bytes for a merge.
         for index in 0..20 {
             put(&store, 100 + index, &format!("key{index:04}"), &format!("value{index:04}"));
         }
@@ -176,8 +178,8 @@ pub(crate) fn a_value_that_looks_like_a_tombstone_is_a_value() {
     }
 }
 
-/// The first file has the old value among mostly live records, and the second has its tombstone
-/// among mostly dead ones.
+/// Returns a store whose first file has a key's old value among mostly live records. Its second
+/// file has the key's tombstone among mostly dead records.
 fn deleted_in_the_second_file() -> (SimWorld, Store) {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
@@ -212,7 +214,7 @@ pub(crate) fn a_tombstone_stays_until_it_is_below_the_floor() {
     put(&store, 5, "dead", "");
     assert!(store.merge().unwrap().is_some());
     assert!(store.entry(slot(), b"key").is_some_and(|entry| entry.is_tombstone));
-    // A late record below the tombstone stays hidden, also after a restart.
+    // A late record with a lower lsn than the tombstone stays hidden, even after a restart.
     put(&store, 2, "key", "late");
     assert_eq!(get(&store, "key"), None);
     let (store, _) = close_and_open(store, &world);
@@ -286,7 +288,7 @@ pub(crate) fn a_file_is_durable_before_the_next_one_takes_a_write() {
     let (store, _) = open(&world);
     put(&store, 1, "early", "v");
     (2..20).for_each(|lsn| put(&store, lsn, "late", &"x".repeat(700)));
-    // One sync, of the last file.
+    // This syncs only the last file. The earlier files must already be durable.
     store.sync().unwrap();
     world.crash(CrashMode::Lost);
     let (store, recovery) = open(&world);
@@ -383,7 +385,7 @@ pub(crate) fn a_damaged_value_never_gets_a_fresh_checksum() {
     for lsn in 0..3 {
         let found = try_get(&store, "first");
         assert!(matches!(found, Err(Error::Corrupt { .. })), "{found:?}");
-        // Restarts and merges do not change that.
+        // The value stays unreadable through merges and restarts.
         (0..9).for_each(|index| put(&store, 10 + 10 * lsn + index, "dead", &"x".repeat(300)));
         drop(store.merge());
         store = close_and_open(store, &world).0;
@@ -489,7 +491,8 @@ pub(crate) fn merge_held_up(planted: Option<&'static str>) {
     assert_eq!(get(&store, "new").as_deref(), Some("w"), "a write during the merge is kept");
 }
 
-/// A merge removes a value that was overwritten, but not durably.
+/// A merge removes a value whose overwrite is not durable yet. After a power cut, one of the two
+/// values must exist.
 #[test]
 pub(crate) fn a_durable_value_outlives_an_overwrite_that_a_power_cut_takes_back() {
     let world = SimWorld::new(1);

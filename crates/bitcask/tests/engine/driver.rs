@@ -26,7 +26,7 @@ const FAR_FUTURE_MS: u64 = 10 * BEGIN_MS;
 /// The longest time that passes in one step. Values are merged away a minute after they expire.
 const STEP_MS_MAX: u64 = 200_000;
 
-/// The name of the sync note.
+/// The name of the sync note, the file that says how much of the store is durable.
 const NOTE: &str = "SYNCED";
 
 /// The slots that a history uses, including the first and the last possible one.
@@ -35,10 +35,10 @@ const SLOTS: [u16; 3] = [0, 7, 4095];
 /// The result of a check. The error is a sentence that says what is wrong.
 pub(crate) type Check<T = ()> = Result<T, String>;
 
-/// The faults that are injected.
+/// The faults that are injected into a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Trouble {
-    /// Nothing.
+    /// No fault.
     None,
     /// Power cuts and failures at random, as the seed decides.
     Any,
@@ -142,7 +142,7 @@ impl Driver {
         self.steps.push(format!("{:>5} {}", self.world.op_count(), what.into()));
     }
 
-    /// Accepts an error if a fault was injected.
+    /// Checks that an injected fault explains `error`. Any other error fails the history.
     fn excuse(&mut self, what: &str, error: &Error) -> Check {
         self.say(format!("{what}: {error}"));
         let is_expected = self.is_faulty || (self.is_small && is_lack_of_space(error));
@@ -216,7 +216,8 @@ impl Driver {
         Ok(())
     }
 
-    /// Sometimes puts an earlier sync note back, as if an older version had run since (R99).
+    /// Sometimes puts an earlier sync note back, as if an older version of the program, which
+    /// ignores the note, had run since (R99).
     fn age_note(&mut self) {
         let disk = self.world.folder(FOLDER);
         self.old_notes.extend(disk.contents(NOTE));
@@ -380,7 +381,8 @@ impl Driver {
         let now_ms = self.config.clock.now_ms() + self.rng.u64(1..STEP_MS_MAX);
         self.say(format!("it is {now_ms}"));
         self.config.clock.set(now_ms);
-        // While nothing is written, floors catch up, and merges drop expired values.
+        // Sometimes raise the tombstone floors and merge, as an idle server does. The merge drops
+        // expired values.
         if self.rng.bool() {
             for slot in self.oracle.present_slots() {
                 if let Some(floor) = self.possible_floors(slot).into_iter().max() {
@@ -501,12 +503,13 @@ impl Driver {
         }
     }
 
-    /// Returns the next lsn, or occasionally a late one: above the slot's floor, but below the
-    /// newest.
+    /// Returns the next lsn, or occasionally a late lsn: above the slot's tombstone floor, but
+    /// below the newest lsn.
     fn make_lsn(&mut self, slot: SlotId) -> Lsn {
         self.counter += 1;
         if self.rng.u8(..10) == 0 {
-            // Late lsns lie between the others, each used once.
+            // Regular lsns are multiples of 2^20. A late lsn lies between two of them, and adding
+            // the counter makes it unique.
             let late = Lsn::new(self.epoch, self.counter.saturating_sub(self.rng.u64(1..20)) << 20);
             let late = Lsn(late.0 + self.counter);
             if late > self.oracle.floor(slot) {
@@ -576,7 +579,8 @@ impl Driver {
 
     // Reads.
 
-    /// Returns everything the store shows, or `None` if a read failed from an injected fault.
+    /// Returns all records that can be read from the store, or `None` if a read failed from an
+    /// injected fault.
     fn observe(&mut self) -> Check<Option<State>> {
         let Some(store) = self.store.clone() else { return Ok(None) };
         match observe(&store, &self.oracle) {
@@ -661,7 +665,8 @@ impl Driver {
         floor.map_or(Ok(()), |floor| self.raise_floor(slot, floor))
     }
 
-    /// Returns the lsns of the slot's newest records below which nothing is still to be published.
+    /// Returns the lsns that could become the slot's tombstone floor: those of its newest records
+    /// that are below every unpublished record.
     fn possible_floors(&self, slot: SlotId) -> Vec<Lsn> {
         let unpublished = self.pending.iter().flat_map(|pending| &pending.recs);
         let ceiling = unpublished.map(|rec| rec.lsn).min().unwrap_or(Lsn(u64::MAX));

@@ -75,7 +75,7 @@ fn a_value_that_ends_later_is_merged_as_it_is() {
 pub(crate) fn a_key_put_again_after_its_ended_value_was_dropped_has_the_new_one() {
     let world = SimWorld::new(1);
     let clock = Clock::by_hand(1_000_000);
-    // A file for each record, so that a merge can take it.
+    // Make files so small that each holds one record, so that a merge can remove that record alone.
     let config = Config { clock: clock.clone(), file_len_max: 1_000, ..config() };
     let (store, _) = Store::open_on(Arc::new(disk(&world)), config).unwrap();
     store.create_slots(&[slot()]).unwrap();

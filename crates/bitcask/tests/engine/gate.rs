@@ -7,7 +7,7 @@ use std::sync::{Arc, Condvar, Mutex};
 
 use bitcask::{Disk, DiskFile, DiskLock, SimDisk};
 
-/// What cannot be created while the gate is closed.
+/// What a thread cannot create while the gate is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Held {
     Files,
@@ -20,7 +20,7 @@ struct State {
     is_somebody_waiting: bool,
 }
 
-/// The gate and the disk behind it.
+/// A disk with a gate: while the gate is closed, the chosen kind of creation blocks.
 #[derive(Clone, Debug)]
 pub(crate) struct GateDisk {
     disk: SimDisk,

@@ -69,7 +69,7 @@ fn only_a_store_with_groups_is_closed_to_earlier_versions() {
     assert_eq!(magic(&world), b"RCMANI2\n");
     put_group(&store, 2, "value");
     assert_eq!(magic(&world), b"RCMANI3\n");
-    // The version stays, also when the manifest is rewritten.
+    // The version stays, even when the manifest is rewritten.
     drop(store);
     let (store, _) = open(&world);
     store.create_slots(&[SlotId::new(9).unwrap()]).unwrap();

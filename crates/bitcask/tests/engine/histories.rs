@@ -1,7 +1,9 @@
-//! Runs seeded random histories, and histories in which each single operation fails in turn.
+//! Runs random *histories*, which are seeded sequences of operations and faults on one store. Also
+//! runs histories in which each single disk operation fails in turn.
 //!
-//! `RINGCASK_SEEDS=N` sets how many histories are run (two hundred by default, a thousand in the heavy test);
-//! `RINGCASK_SEED=N` runs that one alone, and prints its steps when it fails.
+//! `RINGCASK_SEEDS=N` sets how many histories are run (two hundred by default, a thousand in the
+//! heavy test). `RINGCASK_SEED=N` runs only the history of that seed, and prints its steps when it
+//! fails.
 
 use bitcask::{Fault, FaultKind};
 
@@ -18,7 +20,8 @@ const COPIES_EVERY: usize = 3;
 const STEP_COUNT: usize = 120;
 /// Steps of a history whose operations are made to fail one by one.
 const SWEEP_STEP_COUNT: usize = 40;
-/// A plain `cargo test` makes one in this many operations fail, and different ones in each run.
+/// A plain `cargo test` makes only one in this many operations fail, and picks different operations
+/// in each run.
 const SWEEP_EVERY: usize = 4;
 /// The number of last steps that a failing history prints.
 const SHOWN_COUNT: usize = 60;
@@ -37,13 +40,13 @@ fn seed_count() -> u64 {
 }
 
 /// Returns a seed that probably no earlier run has used, because repeating the same seeds would
-/// find nothing new. `RINGCASK_SEED` repeats one.
+/// find nothing new. `RINGCASK_SEED` overrides the choice.
 fn new_seed() -> u64 {
     number_from("RINGCASK_SEED").unwrap_or_else(|| draws().u64(1 << 20..1 << 50))
 }
 
-/// Returns the seeds to run: the requested one, or else every other seed, beginning with the first
-/// or the second.
+/// Returns the seeds to run: the one in `RINGCASK_SEED`, or else either the even or the odd seeds,
+/// chosen at random.
 fn seeds() -> impl Iterator<Item = u64> {
     let seeds = match number_from("RINGCASK_SEED") {
         Some(seed) => seed..seed + 1,
@@ -137,7 +140,7 @@ fn no_crash_and_no_failing_disk_breaks_a_promise_in_a_thousand_new_histories() {
     }
 }
 
-/// The faults that the sweeps inject at operation N.
+/// The faults that a sweep injects, each given the number of the operation that fails.
 const SWEEPS: [fn(u64) -> Trouble; 5] = [
     |at| Trouble::Fault(Fault::once(at, FaultKind::Eio)),
     |at| Trouble::Fault(Fault::lasting(at, FaultKind::Eio)),
@@ -146,12 +149,13 @@ const SWEEPS: [fn(u64) -> Trouble; 5] = [
     Trouble::CrashAt,
 ];
 
-/// Runs a history once for every one of its operations, with that one failing.
+/// Runs a history once for each of its disk operations, with that operation failing.
 fn sweep(run: Run, seed: u64, trouble_at: fn(u64) -> Trouble) {
     sweep_some(run, seed, trouble_at, 1);
 }
 
-/// Like `sweep`, for one in `every` operations, or for all if a seed was requested.
+/// Like `sweep`, but fails only one in `every` operations. If a seed was requested, fails each
+/// operation.
 fn sweep_some(run: Run, seed: u64, trouble_at: fn(u64) -> Trouble, every: usize) {
     let op_count = run(seed, Trouble::None, SWEEP_STEP_COUNT);
     let every = if number_from("RINGCASK_SEED").is_some() { 1 } else { every };
@@ -200,7 +204,8 @@ fn any_failure_at_any_operation_of_a_new_history_is_survived() {
     }
 }
 
-/// The planted defects that histories of replicated slots find by themselves.
+/// The planted defects that random histories of replicated slots must find without a dedicated
+/// test.
 const FOUND: [&str; 11] = [
     "commit point before its records",
     "commit point falls",
@@ -214,10 +219,12 @@ const FOUND: [&str; 11] = [
     "request noted before it is published",
     "request of an overwritten record lost",
 ];
-/// The number of histories within which each defect must be found. The rarest is found by the 38th.
+/// The number of histories within which each defect must be found. The hardest defect to find shows
+/// up in the 38th history.
 const FINDING_COUNT: u64 = 100;
 
-/// Runs the histories of the first [`FINDING_COUNT`] seeds with a planted defect until one fails.
+/// Plants a defect, and returns whether the history of any of the first [`FINDING_COUNT`] seeds
+/// fails.
 fn is_found(name: &'static str, run: impl Fn(u64) -> Result<(), String>) -> bool {
     (0..FINDING_COUNT).any(|seed| {
         let _planted = bitcask::Planted::new(name);
@@ -243,7 +250,8 @@ fn histories_find_the_planted_defects_of_the_sync_note() {
     }
 }
 
-/// The planted defects that histories with expiring values find by themselves.
+/// The planted defects that random histories with expiring values must find without a dedicated
+/// test.
 const FOUND_IN_TIME: [&str; 2] =
     ["ended value dropped before older records", "record of a dropped key kept in memory"];
 

@@ -9,7 +9,8 @@ use crate::small::{close_and_open, config, data_names, delete, disk, get, open, 
 
 const MIB: usize = 1 << 20;
 
-/// Not a multiple of any piece's length.
+/// The length of the large value. It is not a multiple of any piece's length, so the last piece is
+/// short.
 const VALUE_LEN: usize = 8 * MIB + 77;
 
 /// Returns a value in which no two pieces are alike.
@@ -29,7 +30,7 @@ fn store_in(world: &SimWorld) -> Store {
     close_and_open(store, world).0
 }
 
-/// Returns how many places of data files `work` reads or writes.
+/// Returns at how many distinct offsets of data files `work` performs `operation`.
 fn place_count(world: &SimWorld, operation: Operation, work: impl FnOnce()) -> usize {
     let first = world.op_count();
     work();

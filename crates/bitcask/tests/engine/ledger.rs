@@ -9,10 +9,10 @@
 //!
 //! While a store runs, it must match the model exactly. After a recovery:
 //!
-//! * The commit point is one that was noted, and not below the last one that was certainly stored.
-//!   Every record below it is there.
+//! * The commit point is one that the test has set, and is not below the last one that was
+//!   certainly stored. Every record below it exists.
 //! * Records up to the commit point are published, and the others are pending. No durable record is
-//!   lost, and of the rest a prefix is there.
+//!   lost. Of the records that were not durable, a prefix exists.
 //! * A published record may be gone if its key has a newer published one, because a merge may have
 //!   removed it.
 //! * The request floor is the last that was stored, or a higher one whose storing failed.
@@ -52,12 +52,13 @@ impl Rec {
 #[derive(Clone, Debug)]
 struct Item {
     rec: Rec,
-    /// In the log, and neither published nor kept as pending.
+    /// Whether the record is in the log, but neither published nor kept as pending.
     is_loose: bool,
     is_published: bool,
     /// Whether the append failed without being refused, so that the record may or may not be there.
     is_limbo: bool,
-    /// Whether this is a second append of the same record. The first one shows whether it is there.
+    /// Whether this is a second append of the same record. Only the first append is checked for
+    /// presence.
     is_copy: bool,
 }
 
@@ -66,7 +67,7 @@ struct Item {
 enum Trace {
     /// The item was seen.
     Seen,
-    /// The item was not seen, and need not be.
+    /// The item was not seen, and its absence is allowed.
     Open,
     Missing,
 }
@@ -74,15 +75,15 @@ enum Trace {
 #[derive(Clone, Debug)]
 struct Slot {
     presence: Presence,
-    /// The commit point that was noted last, and a lower bound on the one on disk.
+    /// The commit point that the test set last, and a lower bound on the commit point on disk.
     noted: Lsn,
     kept_min: Lsn,
     floor: Lsn,
     /// The lower and the upper bound on the request floor.
     request_floor: (Lsn, Lsn),
     requests: BTreeMap<u64, (Request, Lsn)>,
-    /// Every request that was ever known, because a merge's remains of an older one may still be on
-    /// disk.
+    /// Every request that was ever known. An older request may reappear, because a merge may have
+    /// left a request-only record of it on disk.
     ever_known: Vec<(Request, Lsn)>,
 }
 
@@ -113,7 +114,7 @@ impl Slot {
     }
 }
 
-/// What a store shows of a slot.
+/// Everything that can be read from a store about one slot.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Seen {
     commit_point: Option<Lsn>,
@@ -123,7 +124,7 @@ pub(crate) struct Seen {
     requests: BTreeMap<u64, (Request, Lsn)>,
 }
 
-/// Collects everything that a store shows of `slot`.
+/// Reads a slot's commit point, records and requests through all of the store's interfaces.
 pub(crate) fn look(store: &Store, slot: SlotId) -> Result<Check<Seen>, Error> {
     let (commit_point, request_floor) = (store.commit_point(slot), store.request_floor(slot));
     let mut seen = Seen { commit_point, request_floor, ..Seen::default() };
@@ -402,7 +403,7 @@ impl Ledger {
         let is_alone_and_below = rec.key.is_empty() && Some(rec.lsn) <= slot.commit_point;
         let is_hidden = slot.published.get(&rec.key).is_some_and(|newest| newest.lsn > rec.lsn);
         let floor = self.slots.get(&rec.slot).map_or(Lsn(0), |slot| slot.floor);
-        // Published, newest and below the floor: a merge may have dropped it.
+        // A published tombstone below the floor may have been dropped by a merge.
         let is_free = item.is_published && rec.value.is_none() && rec.lsn < floor;
         let is_superseded = item.is_published
             && (0..self.items.len()).rev().any(|other| {

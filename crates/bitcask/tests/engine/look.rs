@@ -4,7 +4,8 @@ use bitcask::{Error, Lsn, Op, SlotId, Store, Write};
 
 use crate::oracle::{Oracle, Rec, State};
 
-/// Why reading the whole store ended early.
+/// Why reading the whole store ended early: the store returned an error, or its interfaces
+/// disagreed.
 pub(crate) enum Trip {
     Error(Error),
     Wrong(String),
@@ -19,7 +20,7 @@ impl Trip {
     }
 }
 
-/// Returns everything `store` shows, after checking that all its interfaces agree.
+/// Returns the newest record of each key in `store`, after checking that all its interfaces agree.
 pub(crate) fn observe(store: &Store, oracle: &Oracle) -> Result<State, Trip> {
     let mut state = State::new();
     for slot in oracle.present_slots() {
@@ -45,7 +46,7 @@ pub(crate) fn observe(store: &Store, oracle: &Oracle) -> Result<State, Trip> {
     Ok(state)
 }
 
-/// Checks that a get and the keydir agree with the record that the walk listed.
+/// Checks that `get`, `contains` and `entry` agree with the record that `Store::records` listed.
 fn check_ways(
     store: &Store,
     oracle: &Oracle,

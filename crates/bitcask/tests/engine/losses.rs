@@ -1,4 +1,6 @@
-//! Lost synced bytes: the store detects them, and raises no false alarm (R99).
+//! Tests that a store detects the loss of synced bytes, and raises no false alarm (R99). The
+//! *alarm* is the flag `has_unnamed`: records are lost, and their keys are unknown. The *note* is
+//! the sync note, the file that says how much was durable.
 
 use std::path::Path;
 use std::sync::Arc;

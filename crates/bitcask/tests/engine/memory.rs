@@ -122,8 +122,8 @@ fn a_hot_slot_gets_the_memory_of_slots_that_are_no_longer_read() {
     assert!((4 * MIB - MIB / 16..=4 * MIB).contains(&sessions.cache_len()), "it is full");
     let hot = |range: Range<u64>| range.map(|index| (1_000 + index) * SLOT_COUNT);
     hot(0..4_000).for_each(|key| sessions.put_and_get(key, None));
-    // Use the best round: whenever a full ring wraps around, some of its live records are evicted
-    // for a while.
+    // Use the best round, because whenever a cache's full ring buffer wraps around, some of its
+    // live records are evicted for a while.
     let mut count = 0;
     for _ in 0..20 {
         sessions.maintain_after(1_000);

@@ -1,5 +1,5 @@
-//! A recorder's reads: records as they were at a snapshot, at a cost proportional to the changes
-//! (R130).
+//! Tests the reads of a history's recorder. It must get records as they were at a snapshot, at a
+//! cost proportional to the changes (R130).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -138,7 +138,8 @@ fn an_increment_of_1000_changes_visits_1000_entries_at_both_sizes_of_data_r130()
             assert_eq!(read(&store, position, upto, || {}).visited_count, 1000);
         }
 
-        // The lists count as memory of keys. Without them the parts are walked.
+        // The change lists count as key memory. Without them, a read visits every entry of the
+        // table.
         let listed_len = store.keys_len();
         store.follow_changes(slot(), None);
         assert!(store.keys_len() + 16_000 <= listed_len);

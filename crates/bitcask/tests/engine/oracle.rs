@@ -7,8 +7,8 @@
 //! ```
 //!
 //! An append that failed without being refused leaves *limbo* records in the tail, each of which
-//! may or may not be there. After a recovery, everything that is there is durable (it was copied
-//! into a synced file), so it becomes the base.
+//! may or may not exist. After a recovery, every record that exists is durable, because it was
+//! copied into a synced file. Those records become the new base.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -121,7 +121,7 @@ impl Oracle {
         Ok(())
     }
 
-    /// Notes that tombstones of `slot` up to `floor` may be gone.
+    /// Records that tombstones of `slot` up to `floor` may be gone.
     pub(crate) fn raise_floor(&mut self, slot: SlotId, floor: Lsn) {
         let old = self.floors.entry(slot).or_default();
         *old = floor.max(*old);
@@ -148,7 +148,7 @@ impl Oracle {
         }
     }
 
-    /// Notes that `rec`, and everything appended before it, is durable.
+    /// Records that `last`, and everything appended before it, is durable.
     pub(crate) fn acknowledge(&mut self, last: &Rec) {
         if let Some(at) = self.tail.iter().rposition(|appended| appended.rec == *last) {
             self.acknowledge_first(at + 1);
@@ -176,7 +176,7 @@ impl Oracle {
         self.tail.last().map(|appended| &appended.rec)
     }
 
-    /// Checks what a store shows against what is visible.
+    /// Checks that the records read from a store match the model's visible records.
     pub(crate) fn check_visible(&self, observed: &State) -> Result<(), String> {
         self.compare(observed, &self.visible, &[])
     }

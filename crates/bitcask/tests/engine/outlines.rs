@@ -1,4 +1,5 @@
-//! Reads that leave a long string unread, and records that stay in the cache when they change.
+//! Tests *outlines*, which give a long string's length without reading its bytes, and records that
+//! stay in the cache when they change.
 
 use std::sync::Arc;
 

@@ -79,15 +79,16 @@ fn what_the_system_lacks_for_a_moment_refuses_a_write_at_most_and_only_a_failed_
             let note = format!("{kind:?} at {hit:?}");
             *struck.entry((format!("{kind:?}"), format!("{:?}", hit.operation))).or_insert(0) += 1;
             if is_grave(hit.operation) {
-                // A failed merge only deletes its copies.
+                // A failed sync poisons the store, unless it hit the maintenance after the writes:
+                // a failed merge only deletes its copies.
                 assert!(store.poison_cause().is_some() || hit.number > written_at, "{note}");
                 continue;
             }
             assert_eq!(store.poison_cause(), None, "{note}");
             assert_eq!(unknown, None, "{note}: a write that lacked something was undone");
             if hit.operation == Operation::Write && hit.name.ends_with(".hint.new") {
-                // The next attempt would remove the file too, but the merges before that need its
-                // space.
+                // The partial hint file must be removed at once. The next attempt would remove it
+                // too, but merges need its space before that.
                 let next = world.trace().into_iter().find(|it| it.number > hit.number).unwrap();
                 assert_eq!((next.operation, &next.name), (Operation::Remove, &hit.name), "{note}");
             }
@@ -128,7 +129,7 @@ fn without_descriptors_the_file_that_grows_takes_every_write() {
         (2..=50).for_each(|lsn| put(&store, lsn).unwrap());
         assert_eq!(store.stats().file_count, count, "{kind:?}");
         world.heal();
-        // The log retries after more bytes were appended.
+        // Append a mebibyte, after which the log tries again to begin a new file.
         let large = vec![0; 1 << 20];
         let write = Write::put(slot(), Lsn(51), b"large", &large);
         store.commit(store.append(&[write]).unwrap()).unwrap();

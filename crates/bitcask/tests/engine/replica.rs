@@ -30,7 +30,7 @@ pub(crate) struct Replica {
     store: Option<Store>,
     config: Config,
     trouble: Trouble,
-    /// Appended, and neither published nor kept as pending.
+    /// The *loose* records: appended, but neither published nor kept as pending.
     loose: Vec<(Appended, Vec<Rec>)>,
     counter: u64,
     is_faulty: bool,
@@ -95,7 +95,7 @@ impl Replica {
         self.steps.push(format!("{:>5} {}", self.world.op_count(), what.into()));
     }
 
-    /// Accepts an error if a fault was injected.
+    /// Checks that an injected fault explains `error`. Any other error fails the history.
     fn excuse(&mut self, what: &str, error: &Error) -> Check {
         self.say(format!("{what}: {error}"));
         if !(self.is_faulty || self.is_small && is_lack_of_space(error)) {
@@ -269,7 +269,8 @@ impl Replica {
         match store.append(&writes) {
             Ok(appended) => {
                 self.say(format!("append {lsns:?}"));
-                // A record that is already pending is only kept as pending again.
+                // If the batch repeats a pending record, it must be kept as pending, and not be
+                // published at once.
                 let is_again = recs.iter().any(|rec| self.ledger.pending(rec.slot).contains(rec));
                 self.ledger.append(&recs, false);
                 match self.rng.u8(..8) {
@@ -339,8 +340,8 @@ impl Replica {
         Some(Rec { slot, lsn, key, value, request })
     }
 
-    /// Returns the next lsn, or occasionally a late one above the slot's commit point and floor.
-    /// Each is used once.
+    /// Returns the next lsn, or occasionally a late lsn above the slot's commit point and floor. No
+    /// lsn is returned twice.
     fn make_lsn(&mut self, slot: SlotId) -> Lsn {
         self.counter += 1;
         if self.rng.u8(..6) == 0 {
@@ -482,7 +483,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Raises a floor, of tombstones or of requests, no higher than what is still to be published.
+    /// Raises a tombstone floor or a request floor, but not above any unpublished record.
     fn set_floors(&mut self, store: &Store) -> Check {
         let Some(slot) = self.rng.choice(self.ledger.present_slots()) else { return Ok(()) };
         let loose = self.loose.iter().flat_map(|(_, recs)| recs).map(|rec| rec.lsn);

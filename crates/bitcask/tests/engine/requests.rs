@@ -25,7 +25,7 @@ fn known(store: &Store, client: u64) -> Option<(u64, u64)> {
     Some((request.number, lsn.0))
 }
 
-/// Overwrites a key until there is something to merge, and merges until there is not.
+/// Overwrites a key until a merge is worthwhile, and then merges until nothing is left to merge.
 fn merge_away(store: &Store, lsn: u64) {
     (0..30).for_each(|index| put(store, lsn + index, "filler", &"x".repeat(900)));
     assert!(store.merge().unwrap().is_some());
@@ -39,7 +39,7 @@ pub(crate) fn a_clients_newest_request_outlives_its_record_merges_and_restarts_r
     put_as(&store, 1, "key", request(7, 41));
     put_as(&store, 2, "other", request(7, 42));
     put_as(&store, 3, "third", request(8, 1));
-    // Another client overwrites both keys of the first.
+    // Overwrite both keys of client 7, without a request.
     for (index, key) in (0..).zip(["key", "other"]) {
         put(&store, 10 + index, key, "w");
     }
@@ -55,7 +55,8 @@ pub(crate) fn a_clients_newest_request_outlives_its_record_merges_and_restarts_r
     assert_eq!(store.requests(slot()), [(request(7, 42), Lsn(2)), (request(8, 1), Lsn(3))]);
     let stats = store.stats();
     assert_eq!((stats.request_count, stats.request_len), (2, 45), "one alone, one with its key");
-    // A newer request replaces it, and the record that held the older one is dead.
+    // A newer request replaces client 7's request, so the record that held the older request is
+    // dead.
     put_as(&store, 20_000, "key", request(7, 43));
     assert_eq!((known(&store, 7), store.stats().request_len), (Some((43, 20_000)), 0));
 }
@@ -101,7 +102,8 @@ pub(crate) fn requests_below_the_floor_are_forgotten_for_good() {
     assert_eq!(known(&store, 7), Some((1, 10)));
 }
 
-/// A *remembered* record belongs to a committed request, whatever the commit point on disk is.
+/// A *remembered* record, which a merge writes to preserve a request, always belongs to a committed
+/// request. So it counts whatever the commit point on disk is.
 #[test]
 fn a_remembered_request_is_known_at_once_after_an_opening() {
     let world = SimWorld::new(1);
@@ -148,7 +150,8 @@ fn no_client_s_request_is_pushed_out_by_those_of_others_r24() {
     check(&store);
     let (store, _) = close_and_open(store, &world);
     check(&store);
-    // The last request's record is still the key's newest record.
+    // All requests but the last are in request-only records. The last request's record is still the
+    // key's newest record.
     assert_eq!(store.stats().request_len, 1_099 * 45);
 }
 
@@ -156,7 +159,7 @@ fn no_client_s_request_is_pushed_out_by_those_of_others_r24() {
 fn the_requests_of_one_atomic_batch_are_all_kept_without_their_records_r197() {
     let world = SimWorld::new(1);
     let store = open_copy(&world);
-    // A learner publishes them at once, and its commit point is lower when it restarts.
+    // A learner publishes such requests at once, and has a lower commit point when it restarts.
     for client in [7, 8, 9] {
         store.append_pending(&[Write::request(slot(), Lsn(5), request(client, 1))]).unwrap();
         assert!(store.publish_pending(slot(), Lsn(5), b""));

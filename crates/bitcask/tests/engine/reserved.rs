@@ -1,4 +1,5 @@
-//! Reserved keys: stored like others, but not limited, listed or counted, and only in folders of version 4.
+//! Tests reserved keys. They are stored like other keys, but are not limited, listed or counted,
+//! and they raise the folder's version to 4.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! Small stores on a simulated disk, for tests that spell out what is written and what is damaged.
+//! Helpers that open small stores on a simulated disk, for tests that spell out what is written and
+//! what is damaged.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -38,7 +39,7 @@ pub(crate) fn open(world: &SimWorld) -> (Store, Recovery) {
     (store, recovery)
 }
 
-/// Opens the store as it is.
+/// Opens the store in `world`, without creating its slot.
 pub(crate) fn reopen(world: &SimWorld) -> (Store, Recovery) {
     Store::open_on(Arc::new(disk(world)), config()).unwrap()
 }

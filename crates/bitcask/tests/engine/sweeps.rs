@@ -149,7 +149,8 @@ fn values_that_have_ended_leave_the_figures_memory_and_disk_though_nobody_reads_
     assert!(stats.disk_len <= 100_000, "{stats:?}");
 }
 
-/// The values that the failed merge had counted as removed are still there.
+/// A failed merge has counted values as removed that are still in their files. It must restore
+/// those counts.
 #[test]
 fn a_merge_that_was_given_up_neither_keeps_all_tombstones_nor_brings_a_value_back() {
     let world = SimWorld::new(1);

@@ -69,8 +69,8 @@ fn every_write_that_a_group_commit_confirmed_survives_the_power_cut_r3() {
         assert_eq!(recovery.damage, [], "seed {seed}");
         for (thread, confirmed_count) in (0..).zip(confirmed) {
             for count in (0..confirmed_count).filter(|count| {
-                // The newest acknowledged write of each key, which one more write may have
-                // replaced.
+                // Check only the newest acknowledged write of each key. One more, unacknowledged
+                // write may have replaced it.
                 key(thread, *count) != key(thread, count + 1) || count + 1 == confirmed_count
             }) {
                 let found = try_get(&store, &key(thread, count)).unwrap();
@@ -81,10 +81,10 @@ fn every_write_that_a_group_commit_confirmed_survives_the_power_cut_r3() {
     }
 }
 
-/// Writes of a thread whose records wait as pending.
+/// The number of writes per thread in the test of pending records.
 const PENDING_COUNT: u64 = 3_000;
 
-/// Appends records, resends some that wait, and publishes them, the newer ones often before the older.
+/// Appends pending records, reads some of them back, and publishes them in random order.
 fn pend_and_publish(store: &Store, thread: u64) {
     let mut random = fastrand::Rng::with_seed(thread);
     let mut waiting: Vec<(Lsn, String)> = Vec::new();

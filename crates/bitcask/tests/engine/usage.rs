@@ -20,7 +20,8 @@ fn key_in(database: u8, key: u8) -> Vec<u8> {
     if database == 0 { vec![key] } else { [&PREFIX[..], &[DATABASE, database, key]].concat() }
 }
 
-/// A head has one byte of its id, its count of pages, and 1 if only its fields have deadlines.
+/// Parses the test's collection heads. A head has three bytes: its id, its count of pages, and 1 if
+/// only its fields have deadlines.
 fn summarize(value: &[u8]) -> Option<HeadSummary> {
     let &[id, page_count, only_fields] = value else { return None };
     Some(HeadSummary {
@@ -85,7 +86,8 @@ fn a_collection_counts_once_it_is_measured_even_if_a_report_came_between() {
 #[test]
 fn a_round_visits_only_the_changed_slots_unless_the_settings_have_changed_r98() {
     let (store, [slot, ..]) = store_with_slots();
-    // Each measured slot is added up again, so this counts the visits of both steps.
+    // `usage` calls the closure for each slot that was measured again. So the count covers the
+    // visits of both `measure` and `usage`.
     let visit_count = |counted_databases| {
         let count = Cell::new(0);
         store.measure(counted_databases, summarize);
