@@ -27,7 +27,7 @@ impl Failure {
 
 pub(crate) type Attempt<T> = Result<T, Failure>;
 
-/// A page as one server returns it.
+/// A page of a scan, as one server returns it.
 #[derive(Debug, Default)]
 pub(crate) struct ServerPage {
     pub(crate) entries: Vec<(Vec<u8>, Vec<u8>)>,

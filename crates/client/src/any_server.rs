@@ -21,7 +21,7 @@ use crate::{Error, ServerState};
 pub(crate) const ATTEMPT_MIN: Duration = Duration::from_millis(100);
 
 /// The time-out of the first attempt, if another server can be asked. It doubles whenever an
-/// attempt times out. So a server that hangs is replaced after about this time.
+/// attempt times out. So the client leaves a server that hangs after about this time.
 pub(crate) const PATIENCE_MIN: Duration = Duration::from_secs(1);
 
 /// The kind of a request, which decides whether it may be retried when it may already have been
@@ -37,8 +37,9 @@ pub(crate) enum Kind {
 }
 
 impl ClientState {
-    /// Sends a request to the home server, or to another if that fails. Each attempt calls `begin`
-    /// for a reply handler, and passes it the reply's lines until it returns a result.
+    /// Sends a request to the home server, or to another server if that fails. Each attempt calls
+    /// `begin` to get a reply handler. The handler receives the reply's lines until it returns a
+    /// result.
     pub(crate) fn ask<T, F>(
         &mut self,
         request: &Request<'_>,
@@ -74,7 +75,8 @@ impl ClientState {
                 Ok(value) => return Ok(value),
                 Err(failure) => failure,
             };
-            // A refusal says nothing about an earlier attempt, which may still be executed.
+            // Once an attempt's outcome is unknown, the request's outcome stays unknown. A later
+            // refusal says nothing about that attempt, which may still be executed.
             is_doubtful |= has_id && !failure.is_definite;
             failure.is_definite &= !is_doubtful;
             self.has_strays |= is_doubtful;
@@ -93,7 +95,7 @@ impl ClientState {
             }
             log::debug!("{}; trying again in {} ms", failure.error, pause.as_millis());
             std::thread::sleep(pause);
-            // The pause may have been longer than requested.
+            // Check the deadline again, because the sleep may have been longer than requested.
             if deadline.remaining().is_none() {
                 return Err(failure);
             }
@@ -103,7 +105,8 @@ impl ClientState {
     /// Connects to the first server that can be reached, beginning with the one used last.
     pub(crate) fn find_home(&mut self, deadline: &Deadline) -> Result<(), Error> {
         self.tidy();
-        // Replies are read one by one here, so the next one must belong to the next request.
+        // Cancel any outstanding request for the cluster map. Replies are read one by one here, so
+        // the next reply must belong to the next request.
         self.cancel_map_query();
         let count = self.router.server_count();
         let mut first_error = None;
@@ -138,7 +141,8 @@ impl ClientState {
             return Err(Failure::definite(Error::Broken { server: address, source: None }));
         };
         if connection.dialect().is_none() && !request.is_same_everywhere() {
-            // Any reply shows which dialect the server speaks.
+            // The server's dialect is not known yet, so send a harmless request first. Any reply
+            // shows which dialect the server speaks.
             connection.queue(|out| Request::Ecs.encode_into(out));
             let refusal = match connection.line(deadline) {
                 Ok(line) => line.refusal(&address),

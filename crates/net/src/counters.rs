@@ -22,7 +22,8 @@ pub struct Counters {
     pub(crate) claimed_reply_len: AtomicU64,
     pub(crate) reply_waiting: AtomicU64,
     pub(crate) accept_turns: AtomicU64,
-    /// Limits that follow from the process's free memory, whatever the settings allow.
+    /// Limits on buffers and connections that follow from the process's free memory. They apply
+    /// even if the settings allow more.
     pub(crate) buffer_cap: Cap,
     pub(crate) connection_cap: Cap,
     pub(crate) traffic: Traffic,
@@ -116,9 +117,8 @@ impl Counters {
         Some(self.accept_turns.load(Relaxed)).filter(|turns| *turns != Self::NO_MORE_TURNS)
     }
 
-    /// Keeps the listener within the free memory: each kind of buffer gets at most `buffer_len`
-    /// bytes, and at most `new_count` more connections are accepted besides those that are open
-    /// now.
+    /// Keeps the listener within the free memory. Each kind of buffer gets at most `buffer_len`
+    /// bytes. At most `new_count` connections are accepted beyond those that are open now.
     pub fn limit_memory(&self, buffer_len: usize, new_count: usize) {
         let open_count = usize::try_from(self.open.load(Relaxed)).unwrap_or(usize::MAX);
         self.buffer_cap.0.store(buffer_len, Relaxed);

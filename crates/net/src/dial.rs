@@ -4,8 +4,9 @@
 //! sender. When the connection ends, its session is dropped.
 //!
 //! A connection to a local port without a listener may by chance get that port as its own source
-//! port, and TCP then connects it to itself. This counts as a failure to connect. The caller
-//! decides how often to retry and how many connections to make.
+//! port, and TCP then connects the socket to itself. This counts as a failure to connect.
+//!
+//! The caller decides how often to retry and how many connections to make.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs};
@@ -46,8 +47,8 @@ impl Remote {
 
 /// Connects to `address` (`ip:port` or `name:port`) on a thread of its own, which then serves the connection.
 ///
-/// If it cannot connect, it calls `failed` on that thread instead of `Service::open`. Each address of a host name is
-/// tried for `connect_timeout`.
+/// If the thread cannot connect, it calls `failed` instead of `Service::open`. Each address of a
+/// host name is tried for `connect_timeout`.
 ///
 /// # Errors
 /// [`Error::Thread`] if no thread can be started. `failed` is not called then.

@@ -2,9 +2,9 @@
 //!
 //! The kernel resets a socket that is closed with unread bytes, or that receives bytes when both
 //! its sides are shut down. A reset discards unsent replies, and many clients also drop the replies
-//! that they have not read yet. So a busy connection ends by itself when it sees the stop flag.
-//! Only a connection that is waiting for its peer is woken from outside, by shutting down its read
-//! side.
+//! that they have not read yet. So a busy connection is not shut down from outside: it ends by
+//! itself when it sees the stop flag. Only a connection that is waiting for its peer is woken from
+//! outside, by shutting down its read side.
 
 use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -49,7 +49,8 @@ impl Ending {
         self.is_due.load(Relaxed)
     }
 
-    /// Sets whether the thread will check [`is_due`](Self::is_due) without being woken.
+    /// Sets whether the thread is busy, so that it will check [`is_due`](Self::is_due) without
+    /// being woken.
     pub(crate) fn set_busy(&self, is_busy: bool) {
         self.is_busy.store(is_busy, Relaxed);
     }
@@ -62,7 +63,8 @@ impl Ending {
         self.is_privileged.store(true, Relaxed);
     }
 
-    /// Returns whether the connection stays open while clients are drained.
+    /// Returns whether the connection is privileged, so that it stays open while clients are
+    /// drained.
     pub(crate) fn is_privileged(&self) -> bool {
         self.is_privileged.load(Relaxed)
     }

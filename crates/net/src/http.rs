@@ -40,7 +40,7 @@ const REQUEST_LEN_MAX: usize = 8 * 1024;
 /// The most headers in a request. A browser sends about twenty.
 const HEADER_COUNT_MAX: usize = 64;
 
-/// The time limit for a request, and for a client that sends nothing.
+/// The time limit for sending a request, and for a client that sends nothing.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long connections get to finish when the server stops.
@@ -214,7 +214,8 @@ impl Service for HttpService {
     fn open(&self, peer: &Peer, replies: &mut Replies) -> HttpSession {
         replies.frame_by_session();
         let is_at_risk = peer.local.ip().is_loopback() || self.0.is_for_browsers();
-        // With TLS, the browser has checked the name against our certificate.
+        // A TLS connection needs no check, because the browser has checked the name against our
+        // certificate.
         HttpSession { site: Arc::clone(&self.0), must_check_name: is_at_risk && !peer.is_encrypted }
     }
 
@@ -250,7 +251,7 @@ impl Session for HttpSession {
                 replies.keep_rest(input.len());
                 return Next::Continue;
             }
-            // The buffer may hold more than the limit.
+            // Check the limit here too, because the input buffer can hold a request that is longer.
             Ok(Progress::Complete(len)) if len > REQUEST_LEN_MAX => {
                 let refusal = Refusal::LineTooLong { limit: REQUEST_LEN_MAX };
                 HttpReply::refusal(TOO_LARGE, &refusal.to_string())

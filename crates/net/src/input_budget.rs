@@ -1,4 +1,5 @@
-//! Limits the memory that all connections of a listener together use for unfinished lines, and for requests that are read ahead.
+//! Limits the memory that all connections of a listener together use for unfinished lines, and for
+//! requests that are read ahead.
 //!
 //! Each connection has a small buffer for ordinary requests, which is not counted. A line that does
 //! not fit *claims* more memory as its bytes arrive, up to
@@ -8,10 +9,10 @@
 //! refused. Small requests never wait for large ones.
 //!
 //! Lines that hold memory and wait for more could deadlock. So each line gets a *turn* number when
-//! it first needs more memory, and the lowest number is always granted, even beyond the limit. That
-//! line ends within the request time-out, and the next one follows. So the memory in use is at most
-//! the limit plus one line. That line is refused if it grows too large for the server's memory to
-//! execute.
+//! it first needs more memory, and the line with the lowest number always gets its memory, even
+//! beyond the limit. That line ends within the request time-out, and the next line takes over. So
+//! the memory in use is at most the limit plus one line. A line is refused if it grows so large
+//! that the server lacks the memory to execute it.
 //!
 //! ```text
 //!                 fits, or has the turn                       answered
@@ -21,13 +22,14 @@
 //!                      └─ time is over: refused                               given back
 //! ```
 //!
-//! A client that sends large lines slowly to block others must repeat them within each request
-//! time-out, and sends at least half a byte for each byte held. There are no separate limits per
-//! peer address.
+//! Blocking others is costly for a client: it must resend its large lines within each request
+//! time-out, and must send at least half a byte for each byte that it holds. There are no separate
+//! limits per peer address.
 //!
-//! *Reading ahead* (module `read_ahead`) gets memory while half of the limit is free. Pipelines
-//! that all need more memory would deadlock, so one stuck connection at a time may continue into
-//! the other half. No connection gets more than half, and reading ahead never exceeds the limit.
+//! *Reading ahead* (module `read_ahead`) buffers the requests of a client that is not reading its
+//! replies. It gets memory while half of the limit is free. Pipelines that all need more memory
+//! would deadlock, so one stuck connection at a time may continue into the second half. No
+//! connection gets more than half, and reading ahead never exceeds the limit.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
@@ -56,7 +58,8 @@ struct State {
     next_turn: u64,
     waiting_count: usize,
     is_closed: bool,
-    /// Whether a connection may read ahead into the second half.
+    /// Whether one connection already has the right to read ahead into the second half of the
+    /// budget.
     is_second_half_taken: bool,
 }
 
@@ -160,7 +163,7 @@ impl InputClaim {
         Self { input_budget, len: 0, turn: None }
     }
 
-    /// Raises the claim to `len` bytes. Waits for the memory until `until` at most.
+    /// Raises the claim to `len` bytes. Waits for the memory, at most until the deadline `until`.
     pub(crate) fn grow_to(&mut self, len: usize, until: Option<Instant>) -> Grant {
         let Some(input_budget) = &self.input_budget else { return Grant::Granted };
         let more = len.saturating_sub(self.len);
@@ -223,7 +226,8 @@ impl InputClaim {
         true
     }
 
-    /// Ends the turn of a line that was answered. Returns whether its memory should be freed too.
+    /// Ends the turn of a line that was answered. Returns whether the line's memory should be freed
+    /// too, because memory is scarce.
     pub(crate) fn end_turn(&mut self) -> bool {
         let Some(input_budget) = &self.input_budget else { return false };
         let mut state = input_budget.lock();
@@ -234,7 +238,7 @@ impl InputClaim {
         state.waiting_count > 0 || state.held_len > input_budget.len_max() / 2
     }
 
-    /// Stops counting this connection, because it must not wait for others.
+    /// Exempts this connection from the budget, so that it never waits for other connections.
     pub(crate) fn exempt(&mut self) {
         self.end_turn();
         self.shrink_to(0);
@@ -255,8 +259,8 @@ impl AheadClaim {
 
     /// Raises the claim by `more` bytes, without waiting.
     pub(crate) fn grow_by(&mut self, more: usize, is_stuck: bool) -> AheadGrant {
-        // A client that reaches its own limit may be disconnected, so other pools' usage must not
-        // lower that limit.
+        // Compute the connection's own limit without regard to what other memory pools use, because
+        // a client that reaches this limit may be disconnected.
         let own_limit_of = |all: &InputBudget| all.counters.buffer_cap.apply(all.len_max) / 2;
         let limit = self.input_budget.as_deref().map_or(0, own_limit_of);
         let Some(input_budget) = self.input_budget.as_ref().filter(|_| self.len + more <= limit)

@@ -1,8 +1,8 @@
 //! The network layer: accepts connections, passes their lines to a service, and sends the replies
 //! in order.
 //!
-//! This crate does not interpret lines. A program supplies a [`Service`], which makes a [`Session`] for each
-//! connection. Each connection has a thread that runs one loop:
+//! This crate does not interpret lines. A program supplies a [`Service`], which makes a [`Session`]
+//! for each connection. Each connection has a thread that runs one loop:
 //!
 //! ```text
 //!            ┌──────────── one recv ────────────┐
@@ -35,13 +35,15 @@
 //! | unsent bytes when a [`Pusher`] adds a message | 32 MiB | the connection closes |
 //! | bytes queued in a sender | 64 MiB | the connection closes |
 //!
-//! A [`Tenant`] gets only a quota within each of the two limits on all connections' replies.
+//! A [`Tenant`], which is a set of connections, may use only a quota of the two shared limits on
+//! replies.
 //!
-//! [`HttpServer`] is such a service for monitors and browsers, and [`MetricsText`] formats the
-//! metrics that monitors read.
+//! [`HttpServer`] is a service for monitors and browsers, and [`MetricsText`] formats the metrics
+//! that monitors read.
 //!
 //! The design follows from measurements, in which system calls and wake-ups across processors made
-//! up the whole cost of a request. There is no event loop, and [`dial()`] does not retry.
+//! up the whole cost of a request. There is no event loop. [`dial()`] does not retry: that is left
+//! to its caller.
 
 mod accept;
 mod config;

@@ -7,26 +7,31 @@
 //! ```
 //!
 //! A *place* is one entry of this queue: ready replies, a reservation for a later reply, or a
-//! callback. Normally only the connection's own thread adds places. While the outbox is *idle* (the
-//! queue is empty and no thread is writing), no other thread can touch the outbox, so the
-//! connection's thread writes straight to the socket, at the cost of one atomic load. Otherwise
-//! replies are queued and *one* thread at a time writes: the thread that found the front ready.
-//! That thread takes all ready places, releases the lock, sends without blocking, and checks the
-//! queue again. If the socket is full, a new *flush thread* continues under the write time-out, so
-//! no other thread ever waits for a slow reader. Each connection has at most one flush thread.
+//! callback. Normally only the connection's own thread adds places.
 //!
-//! A [`Pusher`] lets other threads add places too. A connection that has one always queues its replies.
+//! The outbox is *idle* while the queue is empty and no thread is writing. No other thread can
+//! touch an idle outbox, so the connection's thread writes straight to the socket, at the cost of
+//! one atomic load.
 //!
-//! If a ticket is dropped without a reply (after a panic, for example), the connection ends, because a later reply
-//! must never take its place. Replies that are completed after that are discarded.
+//! Otherwise replies are queued and *one* thread at a time writes: the thread that found the front
+//! ready. That thread takes all ready places, releases the lock, sends without blocking, and checks
+//! the queue again. If the socket is full, a new *flush thread* continues under the write time-out,
+//! so no other thread ever waits for a slow reader. Each connection has at most one flush thread.
+//!
+//! A [`Pusher`] lets other threads add places too, for messages (*pushes*) that are not replies. A
+//! connection that has a pusher always queues its replies.
+//!
+//! If a ticket is dropped without a reply (after a panic, for example), the connection ends,
+//! because a later reply must never take the missing reply's place. Replies that are completed
+//! after that are discarded.
 //!
 //! The outbox itself has no limit. The connection's thread stops reading (`wait_for_room`) while too many bytes or
 //! tickets are outstanding. The module `reply_budget` limits the memory of all connections together.
 //!
 //! A thread that sends to a *client* waits for the socket in steps (module `pause`), and decides
 //! after each step whether to keep the connection. While the connection's thread waits for a
-//! client, that thread reads further requests ahead (module `read_ahead`). A send to any other peer
-//! blocks in the kernel, under the write time-out.
+//! client, it reads the client's further requests ahead (module `read_ahead`). A send to any other
+//! peer blocks in the kernel, under the write time-out.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -51,11 +56,12 @@ use crate::send::{self, send_all, send_ready};
 use crate::socket_options::allow_pauses;
 use crate::tenant_quotas::{Tenant, TenantBacklog};
 
-/// How long the connection's thread lets the flush thread write to a socket that is writable again,
-/// before checking whether the client is still paused.
+/// When the socket is writable again, the connection's thread gives the flush thread this long to
+/// write. Then it checks whether the client is still paused.
 const FLUSH_TIME: Duration = Duration::from_millis(1);
 
-/// Unsent bytes above which a push ends the connection. It is Redis's limit for subscribers.
+/// A push ends the connection if more than this many bytes are unsent. This equals Redis's limit
+/// for subscribers.
 const PUSHED_LEN_MAX: usize = 32 << 20;
 
 /// How long a client may stop reading while other connections wait for the memory of its replies.
@@ -78,7 +84,8 @@ pub(crate) struct Outbox {
     state: Mutex<State>,
     /// This connection's usage of the shared memory limits.
     account: ReplyAccount,
-    /// Wakes the connection's thread when less is outstanding; see `waiter_count`.
+    /// Wakes the connection's thread when fewer bytes or tickets are outstanding; see
+    /// `waiter_count`.
     less: Condvar,
 }
 
@@ -119,7 +126,8 @@ impl fmt::Debug for Call {
     }
 }
 
-/// One or more replies. Dropping them frees their claim, whether or not they were sent.
+/// One or more replies that are ready to be sent. Dropping them frees their memory claim, whether
+/// or not they were sent.
 #[derive(Debug)]
 enum Ready {
     Own {
@@ -165,8 +173,9 @@ impl Pusher {
         outbox.fail(&why.report(&outbox.socket));
     }
 
-    /// Queues a reply to the client's own request, in order with the messages. Never ends the
-    /// connection: its thread must [wait for the reader](crate::Replies::wait_for_room) instead.
+    /// Queues a reply to the client's own request, in order with the messages. Unlike a message, a
+    /// reply never ends the connection of a slow client. The connection's thread must [wait for the
+    /// reader](crate::Replies::wait_for_room) instead.
     pub fn queue_reply(&self, bytes: Vec<u8>) {
         let mut state = self.0.lock();
         if !self.0.is_dead() {
@@ -237,7 +246,8 @@ impl Outbox {
         Arc::clone(&self.counters)
     }
 
-    /// Returns whether everything was sent. Only the connection's thread may rely on this, because only it adds places.
+    /// Returns whether everything was sent. Only the connection's thread may rely on the answer,
+    /// because no other thread adds places.
     pub(crate) fn is_idle(&self) -> bool {
         self.is_idle.load(Ordering::Acquire)
     }
@@ -249,7 +259,7 @@ impl Outbox {
         }
         self.is_client.store(is_client, Ordering::Relaxed);
         if is_client && self.keeps_paused_clients {
-            // If the socket has failed, the next read reports it.
+            // Ignore errors: if the socket has failed, the next read reports it.
             allow_pauses(self.socket.tcp()).unwrap_or_default();
         }
     }
@@ -303,7 +313,7 @@ impl Outbox {
         }
     }
 
-    /// Sends all `pieces`. Whenever a client's socket is full, it calls `wait` with the time since
+    /// Sends all `pieces`. Whenever a client's socket is full, calls `wait` with the time since
     /// which the client has read nothing.
     fn send(
         &self,
@@ -432,7 +442,7 @@ impl Outbox {
 
     /// Wakes the connection's thread from a read, as if the peer had ended its side.
     pub(crate) fn shut_input(&self) {
-        // The socket may be closed already.
+        // Ignore errors: the socket may be closed already.
         self.socket.shutdown(Shutdown::Read).unwrap_or_default();
     }
 
@@ -444,7 +454,7 @@ impl Outbox {
         state.places.clear();
         state.awaited_count = 0;
         state.ready_len = 0;
-        // The socket may be closed already.
+        // Ignore errors: the socket may be closed already.
         self.socket.shutdown(Shutdown::Both).unwrap_or_default();
         self.settle(&mut state);
     }
@@ -571,8 +581,8 @@ impl Outbox {
         self.wake(state);
     }
 
-    /// Counts the connection's replies against `tenant` from now on, and returns the tenant's
-    /// backlog.
+    /// Counts the connection's replies against `tenant` from now on. Returns the tenant's backlog:
+    /// its counter of unsent bytes.
     pub(crate) fn set_tenant(&self, tenant: Option<Tenant>) -> Option<Arc<TenantBacklog>> {
         self.account.set_tenant(tenant)
     }

@@ -22,7 +22,7 @@ const WAIT_MIN: Duration = Duration::from_millis(20);
 /// Longest wait for a reader. Thousands of clients may pause, so their threads must wake rarely.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// The time since a reader last took [`TAKEN_LEN_MIN`] bytes.
+/// The current pause of a client: the time since it last read [`TAKEN_LEN_MIN`] bytes.
 #[derive(Debug)]
 pub(crate) struct Pause {
     pub(crate) since: Instant,
@@ -34,7 +34,8 @@ pub(crate) struct Pause {
 pub(crate) enum TooSlow {
     /// The client has paused for longer than the write time-out.
     WriteTimeout,
-    /// The client waits for the server to read, while the server waits for the client to read.
+    /// The client's pipeline is too long to buffer: the client waits for the server to read, while
+    /// the server waits for the client to read.
     PipelineTooLong { limit: usize },
     /// The client reads its messages more slowly than they are published.
     TooManyPushes { limit: usize },

@@ -1,9 +1,9 @@
 //! Detects promptly that a peer has stopped sending, while its connection's thread waits for
 //! something else.
 //!
-//! One thread serves the whole process, and starts with the first watch. If it cannot start, or on
-//! systems other than Linux, no callback is called. So a caller must also check periodically
-//! itself.
+//! One thread serves the whole process, and starts with the first watch. If that thread cannot
+//! start, or on systems other than Linux, no callback is called. So a caller must also check
+//! periodically itself.
 
 use std::collections::BTreeMap;
 use std::net::TcpStream;

@@ -18,8 +18,8 @@ struct Messages {
     len: usize,
 }
 
-/// A message in one connection's outbox. If it is counted in a backlog, dropping it removes it from
-/// there.
+/// A message in one connection's outbox. If the message is counted in a backlog, dropping this
+/// value removes it from the count.
 #[derive(Debug)]
 pub(crate) struct Push {
     pub(crate) message: Arc<[u8]>,

@@ -1,9 +1,9 @@
 //! Reads a client's requests while its replies wait, because some clients write a whole pipeline before they read.
 //!
 //! If both sides only waited to write, they would deadlock. So while the connection's thread waits
-//! for a client that has paused, it buffers what that client sends. The requests are executed
-//! later, in order. It buffers requests and not replies because their size is known: a request of
-//! twenty bytes can have a reply of megabytes.
+//! for a client that has *paused* (stopped reading), it buffers what that client sends. The
+//! requests are executed later, in order. The thread buffers requests and not replies because their
+//! size is known: a request of twenty bytes can have a reply of megabytes.
 //!
 //! ```text
 //!   socket ──▶ [ chunk ][ chunk ][ chunk ] ──▶ input buffer ──▶ session ──▶ replies ──▶ socket
@@ -38,8 +38,8 @@ use crate::pause::{TooSlow, next_wait, wait_for};
 /// writes rarely pauses this long.
 pub(crate) const READ_AHEAD_AFTER: Duration = Duration::from_millis(100);
 
-/// The pause after which a client counts as stuck waiting for the server, and may claim the last of
-/// the memory.
+/// The pause after which a client counts as stuck waiting for the server, and may claim the second
+/// half of the input budget.
 const STUCK_AFTER: Duration = Duration::from_secs(1);
 
 /// How often a connection that waits for memory asks again.
@@ -130,8 +130,8 @@ impl ReadAhead {
         if found.contains(PollFlags::IN) {
             grant = self.receive(socket, paused >= STUCK_AFTER)?;
         } else {
-            // The client has sent everything, so stop asking for memory: no other connection should
-            // wait or be disconnected for it.
+            // The client has sent everything, so stop asking for memory. No other connection should
+            // wait, or be disconnected, on this client's behalf.
             self.end_wait();
         }
         if self.grown_at.map_or(paused, |at| paused.min(at.elapsed())) >= timeout {
@@ -160,7 +160,8 @@ impl ReadAhead {
 
     /// Receives from a readable socket until it is empty or there is no memory.
     fn receive(&mut self, socket: &Socket, is_stuck: bool) -> io::Result<AheadGrant> {
-        // The end of the stream needs no memory. A later read finds it again.
+        // A readable socket without bytes is at the end of its stream. That needs no memory, and a
+        // later read finds the end again.
         self.has_ended = ioctl_fionread(socket.tcp())? == 0;
         while !self.has_ended {
             let has_room = self.chunks.back().is_some_and(|last| last.len() < last.capacity());

@@ -1,9 +1,10 @@
-//! The connections of a listener, and the limits that they share.
+//! Tracks the connections of a listener, and the limits that they share.
 //!
-//! A connection on a reserved place is *on probation* until it has shown that it is privileged.
-//! When all places are taken, the connection that has been on probation longest is refused, to free
-//! a place for the next. Connections on probation do not count as open, so they never keep another
-//! connection from a free place.
+//! Each connection takes a *place*. Beyond the connection limit there are *reserved* places for
+//! privileged peers, such as other servers. A connection on a reserved place is *on probation*
+//! until it has shown that it is privileged. When all places are taken, the connection that has
+//! been on probation longest is refused, to free a place for the next. Connections on probation do
+//! not count as open, so they never keep another connection from a free place.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::{Shutdown, SocketAddr};
@@ -24,13 +25,14 @@ use crate::threads;
 /// The minimum time between two warnings of the same kind, because refused clients keep retrying.
 const WARNING_EVERY: Duration = Duration::from_secs(10);
 
-/// The most connections that have lost their places but are not yet refused by their threads. Each
-/// still holds a descriptor, so at this limit no further connection loses its place until one has
-/// ended.
+/// The most connections that have lost their places but whose threads have not refused them yet.
+/// Each still holds a descriptor. So at this limit, no further connection loses its place until one
+/// of them has ended.
 const ENDING_COUNT_MAX: usize = 64;
 
 /// The most connections on probation that get their own threads while memory limits the
-/// connections. They let other servers' links connect mostly without using up the reserved threads.
+/// connections. These threads let most connections from other servers succeed without using a
+/// reserved thread.
 const PROBATION_THREAD_COUNT_MAX: usize = 2;
 
 /// What the accept loop, the connections and the server share.
@@ -55,7 +57,8 @@ struct Connections {
     sockets: HashMap<u64, Registered>,
     /// Numbers of the connections on probation, oldest first.
     on_probation: BTreeSet<u64>,
-    /// See [`ENDING_COUNT_MAX`].
+    /// The number of connections that have lost their places and have not ended yet; see
+    /// [`ENDING_COUNT_MAX`].
     ending_count: usize,
     next_number: u64,
     /// Whether only privileged connections are admitted.
@@ -206,7 +209,7 @@ impl Shared {
         let mut count = 0;
         for Registered { socket, ending } in self.lock().sockets.values() {
             if is_chosen(ending) {
-                // The socket may be closed already.
+                // Ignore errors: the socket may be closed already.
                 socket.shutdown(side).unwrap_or_default();
                 count += 1;
             }
@@ -254,7 +257,8 @@ impl Connections {
         else {
             return false;
         };
-        // The socket may be closed already. The connection's thread stops waiting, refuses it and ends.
+        // Wake the connection's thread, which then sends the refusal and ends. Ignore errors: the
+        // socket may be closed already.
         socket.shutdown(Shutdown::Read).unwrap_or_default();
         self.ending_count += 1;
         true

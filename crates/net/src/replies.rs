@@ -58,7 +58,7 @@ pub struct Replies {
     line_len_max: usize,
     /// How many bytes the unfinished request may have beyond `line_len_max`.
     extra_len: usize,
-    /// See [`Self::claim_for_parsing`].
+    /// The memory that parsing the unfinished request will need; see [`Self::claim_for_parsing`].
     pub(crate) parsed_len: usize,
     idle_timeout: Option<Duration>,
     /// Whether the peer has yet to log in.
@@ -175,8 +175,8 @@ impl Replies {
         self.parsed_len = len;
     }
 
-    /// Lets another connection's large request be read, because this connection is about to wait,
-    /// possibly forever.
+    /// Gives up this connection's turn for input memory, so that another connection's large request
+    /// can be read. Call this before waiting, possibly forever.
     pub fn end_input_turn(&mut self) {
         self.input_claim.end_turn();
     }
@@ -284,7 +284,7 @@ impl Replies {
         self.is_exempt = true;
     }
 
-    /// Sets the tenant whose share of the reply memory this connection uses from now on.
+    /// Sets the tenant whose quota of the reply memory this connection uses from now on.
     #[inline]
     pub fn set_tenant(&mut self, tenant: Option<Tenant>) {
         if tenant != self.tenant {
@@ -293,8 +293,9 @@ impl Replies {
         }
     }
 
-    /// Returns how many bytes the replies of the next round may have without a claim. This quota
-    /// lasts until the replies so far are sent, or the connection waits for a claim.
+    /// Returns this connection's quota: how many bytes the replies to its next requests may have
+    /// without a claim. The quota lasts until the replies so far are sent, or the connection waits
+    /// for a claim.
     #[inline]
     pub fn quota_len(&mut self) -> usize {
         self.quota.take()
@@ -374,7 +375,8 @@ impl Replies {
         }
     }
 
-    /// Reserves the next place for a reply that any thread can complete later.
+    /// Reserves the next place in the order of replies, for a reply that any thread can complete
+    /// later.
     ///
     /// Waits first if the connection exceeds its limits. So every earlier ticket must have been
     /// handed to another thread, which can complete it without this thread.
@@ -398,7 +400,8 @@ impl Replies {
         self.outbox.wait_completed();
     }
 
-    /// Returns whether the peer is gone or did not read, so that the rest of a batch need not be answered.
+    /// Returns whether the connection has ended, because the peer is gone or did not read. The rest
+    /// of a batch then need not be answered.
     #[must_use]
     pub fn is_dead(&self) -> bool {
         self.outbox.is_dead()
@@ -508,7 +511,8 @@ impl Replies {
 }
 
 impl Drop for Replies {
-    /// Closes the sender, also after a panic, so that other threads learn that the connection has ended.
+    /// Closes the sender, even after a panic, so that other threads learn that the connection has
+    /// ended.
     fn drop(&mut self) {
         self.end_sender();
     }

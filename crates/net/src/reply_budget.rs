@@ -8,12 +8,12 @@
 //!   claim is for one reply, and is released when the reply has been sent or dropped.
 //! * **Unsent replies** are ready replies to slow readers. While their total exceeds the limit, a
 //!   connection is read again only when it has at most [`ORDINARY_LEN`] unsent bytes. The replies
-//!   are still sent, but a client that has more and has read nothing for the write time-out is
-//!   disconnected.
+//!   are still sent. But a client with more unsent bytes than that is disconnected if it has read
+//!   nothing for the write time-out.
 //!
 //! Smaller replies use a per-connection quota (module `reply_quota`), which counts against the
-//! second limit. Each tenant has a share of both limits (module `tenant_quotas`), and its own queue
-//! (module `reply_queue`).
+//! second limit. A *tenant* is the set of connections of one application. Each tenant has a *tenant
+//! quota* within both limits (module `tenant_quotas`), and its own queue (module `reply_queue`).
 //!
 //! ```text
 //!   claim ──▶ fits, and nobody waits ──▶ granted ──▶ reply sent, or connection closed: given back
@@ -25,13 +25,15 @@
 //! connection waits. This bounds the wait of the first connection in the queue. A reply that is
 //! larger than the whole limit is granted when there is no other claim. Small replies never wait.
 //!
-//! **A tenant that waits for its own share delays no other tenant**, and only its own slow readers
-//! are disconnected for it. The earliest queue head that waits for memory may be overtaken, but
-//! only by claims that leave enough for it once the older claims are released. This is
-//! *backfilling*, as in batch job schedulers. So small claims pass, and a large one is not starved.
+//! **A tenant that waits because of its own tenant quota delays no other tenant**, and only its own
+//! slow readers are disconnected for it. Among the tenants' queues, the head that has waited
+//! longest for memory may be overtaken. But an overtaking claim must leave enough memory for that
+//! head once the older claims are released. This is *backfilling*, as in batch job schedulers. So
+//! small claims pass, and a large claim is not starved.
 //!
-//! A reader's time counts only while the server waits for it to read, because a claim is granted
-//! before its command runs, and the command may wait long for a disk or for other servers.
+//! A reader's time counts only while the server waits for it to read. A claim is granted before its
+//! command runs, and the command may wait long for a disk or for other servers, which is not the
+//! reader's fault.
 
 use std::collections::BTreeMap;
 use std::net::Shutdown;
@@ -230,7 +232,8 @@ impl ReplyClaims {
             earlier.filter(|head| self.lack(*head, len_max) != Some(Lack::TenantQuota));
         let Some(first) = within_share.min_by_key(|head| head.turn) else { return true };
         if self.lack(first, len_max).is_none() {
-            // The earlier demand has been woken, and is about to take its claim.
+            // Let the earlier demand go first. It fits, has been woken, and is about to take its
+            // claim.
             return false;
         }
         // Overtake the earlier demand only if both fit once the older claims are released.
@@ -272,8 +275,8 @@ impl ReplyClaims {
 }
 
 impl ReplyClaim {
-    /// Raises the claim to `len` bytes, if they fit beside the other claims and into the tenant's
-    /// share. This bypasses the queues, because the work done for the reply would otherwise be
+    /// Raises the claim to `len` bytes, if they fit beside the other claims and into the tenant
+    /// quota. This bypasses the queues, because the work done for the reply would otherwise be
     /// lost.
     pub(crate) fn try_raise(&self, len: usize) -> bool {
         let claims = &mut *self.reply_budget.lock();
@@ -337,7 +340,7 @@ impl ReplyAccount {
         let mut claims = self.reply_budget.lock();
         let next_turn = claims.number();
         claims.queues.leave(tenant, joined.turn, next_turn);
-        // There may be enough memory for the next waiter, too.
+        // Wake the next waiter, for which there may be enough memory too.
         self.reply_budget.update_counters(&claims);
         claim
     }
@@ -361,7 +364,7 @@ impl ReplyAccount {
             for socket in slow {
                 count(&self.reply_budget.counters.too_slow);
                 TooSlow::OthersWait.log(&socket);
-                // The socket may be closed already.
+                // Ignore errors: the socket may be closed already.
                 socket.shutdown(Shutdown::Both).unwrap_or_default();
             }
             if is_gone(&self.reader.socket) {
@@ -412,8 +415,8 @@ impl ReplyAccount {
     }
 
     /// Returns how many unsent bytes this connection may have before it is read again. That is
-    /// `len_max`, or less while all connections together have too many, or the tenant has used up
-    /// its share.
+    /// `len_max`, or less while all connections together have too many unsent bytes, or the tenant
+    /// has used up its quota.
     pub(crate) fn ready_len_max(&self, len_max: usize) -> usize {
         let all_len_max = self.reply_budget.unsent_len_max();
         let is_over_limit =
@@ -463,7 +466,7 @@ impl Drop for ReplyClaim {
 
 /// Returns whether the connection has failed. A peer that only stopped sending may still read.
 fn is_gone(socket: &Socket) -> bool {
-    // If this cannot be determined, the next write will show it.
+    // If the poll fails, assume that the connection works. The next write will show a failure.
     wait_for(socket, PollFlags::empty(), Duration::ZERO)
         .is_ok_and(|found| found.contains(PollFlags::ERR))
 }

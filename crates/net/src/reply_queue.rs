@@ -1,4 +1,5 @@
-//! The connections that wait for a claim (module `reply_budget`), in one queue for each tenant.
+//! The connections that wait for memory for a large reply (a *claim*, see module `reply_budget`),
+//! in one queue for each tenant.
 //!
 //! Only the *head* of a queue can get its claim. A connection gets a *turn* number when it becomes
 //! a head, so tenants take turns however many connections each has.

@@ -1,10 +1,11 @@
 //! Limits the memory of ordinary replies, whose sizes are not known before their requests run.
 //!
-//! A connection takes a *quota* before it executes requests, and releases it when their replies are
-//! sent. The replies of one round may fill the quota, and anything more needs a claim (module
-//! `reply_budget`). No connection waits for a quota: when little memory is free, quotas get
-//! smaller, down to [`SMALL_REPLY_LEN`], which was counted when the connection was admitted. For a
-//! tenant's connection, only the rest of the tenant's share counts as free.
+//! A connection takes a *quota* before it executes a round of requests, and releases it when their
+//! replies are sent. The round's replies may fill the quota, and anything more needs a claim
+//! (module `reply_budget`). No connection waits for a quota: when little memory is free, quotas get
+//! smaller. The smallest quota is [`SMALL_REPLY_LEN`], which was counted when the connection was
+//! admitted. For a tenant's connection, only what the tenant may still use (module `tenant_quotas`)
+//! counts as free.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -32,7 +33,7 @@ pub(crate) struct ReplyQuota {
     /// The bytes that are counted for this connection. Zero if it has no quota, or the smallest
     /// one.
     taken_len: usize,
-    /// The tenant's backlog, in which the quota also counts.
+    /// The counter of the tenant's reply memory, in which the quota also counts.
     backlog: Option<Arc<TenantBacklog>>,
 }
 
@@ -41,7 +42,7 @@ impl ReplyQuota {
         Self { counters, len_max, taken_len: 0, backlog: None }
     }
 
-    /// Releases the quota. Later quotas come from the share of this backlog's tenant.
+    /// Releases the quota. Later quotas count against the tenant that owns `backlog`.
     pub(crate) fn set_backlog(&mut self, backlog: Option<Arc<TenantBacklog>>) {
         self.give_back();
         self.backlog = backlog;
@@ -98,7 +99,7 @@ mod tests {
     #[test]
     fn quotas_shrink_so_that_their_sum_keeps_within_the_limit_r78() {
         let counters = Arc::<Counters>::default();
-        // Other tests of this process take quotas from the same pool.
+        // Use a large limit, because other tests of this process take quotas from the same pool.
         let len_max = 256 << 20;
         let new = || ReplyQuota::new(Arc::clone(&counters), len_max);
         let mut quotas: Vec<_> = std::iter::repeat_with(new).take(1000).collect();

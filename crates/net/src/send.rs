@@ -2,8 +2,8 @@
 //!
 //! Several pieces are sent in one `sendmsg`, so a large value need not be copied next to its key.
 //! The kernel enforces the write time-out (`SO_SNDTIMEO`, set once), so waiting needs no further
-//! system call. A reader that takes less than [`TAKEN_LEN_MIN`] within one time-out is too slow. A
-//! large reply may take several time-outs.
+//! system call. A reader that takes less than [`TAKEN_LEN_MIN`] bytes within one time-out is too
+//! slow. Sending a large reply may take several times the time-out.
 
 use std::io::{self, IoSlice};
 

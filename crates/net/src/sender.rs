@@ -1,9 +1,9 @@
 //! Lets any thread send lines on a connection at any time, as servers do among themselves.
 //!
-//! Replies follow the order of their requests, but a [`Sender`] has no requests. All threads append
-//! to *one* buffer under a short lock, so lines are sent in the order of the calls. One thread at a
-//! time writes: it takes the whole buffer, releases the lock, sends the buffer in one non-blocking
-//! system call, and checks for more.
+//! Replies are ordered by their requests, but the lines of a [`Sender`] answer no request. All
+//! threads append to *one* buffer under a short lock, so lines are sent in the order of the calls.
+//! One thread at a time writes: it takes the whole buffer, releases the lock, sends the buffer in
+//! one non-blocking system call, and checks for more.
 //!
 //! ```text
 //!   queue ──┐                                            socket takes all
@@ -81,7 +81,7 @@ impl Sender {
 
     /// Queues the complete lines that `write` appends, without sending them yet.
     ///
-    /// Returns `false` if the connection has ended, or if more than `Config::queue_len_max` bytes are queued, which
+    /// Returns `false` if the connection has ended. Queuing more than `Config::queue_len_max` bytes
     /// ends it. `write` runs under the sender's lock, so it must neither block nor use this sender.
     pub fn queue(&self, write: impl FnOnce(&mut Vec<u8>)) -> bool {
         let mut state = self.line.lock();
@@ -224,7 +224,7 @@ impl Line {
     fn kill(&self, state: &mut State) {
         state.is_dead = true;
         state.buffer = Vec::new();
-        // The socket may be closed already.
+        // Ignore errors: the socket may be closed already.
         self.socket.shutdown(Shutdown::Both).unwrap_or_default();
         self.changed.notify_all();
     }

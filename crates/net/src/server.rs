@@ -3,8 +3,9 @@
 //! To stop, the server (1) accepts no more connections; (2) shuts the read side of every connection, so that its
 //! thread answers what has arrived and ends; (3) waits for a limited time; (4) closes the remaining connections.
 //!
-//! A server in a cluster first *drains* its clients. Their requests need the other servers, so
-//! privileged connections stay open meanwhile, and new ones are accepted.
+//! A server in a cluster first *drains* its clients: it answers their outstanding requests and
+//! closes their connections. Those requests need the other servers. So the other servers'
+//! connections, which are *privileged*, stay open meanwhile, and new ones are accepted.
 
 use std::net::{Shutdown, SocketAddr};
 use std::sync::Arc;
@@ -66,7 +67,8 @@ impl Server {
     #[must_use = "who was cut off may be worth a line in the log"]
     pub fn stop(self, drain: Duration) -> usize {
         self.shared.is_stopping.store(true, Ordering::Relaxed);
-        // On Linux this wakes a thread in `poll`. If it fails, the loop has already ended.
+        // On Linux the shutdown wakes the accept loop from `poll`. If the shutdown fails, the loop
+        // has already ended.
         rustix::net::shutdown(&*self.listener, rustix::net::Shutdown::Both).unwrap_or_default();
         self.accept.thread().unpark();
         if self.accept.join().is_err() {
@@ -94,7 +96,8 @@ impl Listener {
         if config.reserved_count > 0 {
             threads::refill();
         }
-        // The accept loop waits with `poll`, so that it also iterates when no client connects.
+        // Make the socket non-blocking. The accept loop waits with `poll`, so that it keeps
+        // iterating when no client connects.
         socket
             .set_nonblocking(true)
             .map_err(|cause| Error::Unavailable { address: address.to_string(), cause })?;

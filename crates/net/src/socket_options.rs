@@ -10,10 +10,10 @@
 //!                               4 s        6 s        8 s        10 s
 //! ```
 //!
-//! The user time-out also ends the connection of a live peer that reads nothing, so it is disabled
-//! for a client that may pause. Three unanswered probes end that client's connection at the same
-//! time as above. If the client disappears while data is in flight, the kernel's quarter of an hour
-//! applies.
+//! The user time-out also ends the connection of a live peer that reads nothing. So it is disabled
+//! for a client that is allowed to stop reading. Three unanswered probes then end that client's
+//! connection, also after 10 s. If the client disappears while data is in flight, the kernel's
+//! quarter of an hour applies.
 
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
@@ -43,7 +43,8 @@ pub(crate) fn set_socket_options(
     socket: &TcpStream,
     config: &Config,
 ) -> std::io::Result<SocketAddr> {
-    // On some systems a connection inherits this setting from the listener.
+    // Make the socket blocking: on some systems a connection inherits the listener's non-blocking
+    // mode.
     #[cfg(not(target_os = "linux"))]
     socket.set_nonblocking(false)?;
     socket.set_nodelay(true)?;
@@ -97,7 +98,8 @@ mod tests {
             assert_eq!(set.tcp_user_timeout().unwrap(), Some(give_up), "{write_timeout_s}");
             let (after, every) =
                 (set.tcp_keepalive_time().unwrap(), set.tcp_keepalive_interval().unwrap());
-            // The kernel decides when a probe is due, so the third must be due before the time-out.
+            // The kernel checks the time-out only when a probe is due. So the third probe must be
+            // due before the time-out.
             assert!(after + every * 2 < give_up, "{write_timeout_s}");
         }
     }

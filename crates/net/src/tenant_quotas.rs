@@ -1,17 +1,18 @@
 //! Divides the memory of replies among *tenants*, which are the server's applications (R123).
 //!
-//! A tenant's *share* is three quarters of the memory that the others leave free. Connections
-//! without a tenant count together, and have no share.
+//! A *tenant quota* is three quarters of the memory that all other connections leave free.
+//! Connections without a tenant count together, and have no such quota.
 //!
-//! A tenant that holds no claim may get one of any size, as soon as that fits. Otherwise its
-//! largest value could not be read. A claim beyond three quarters of the whole limit counts as only
-//! three quarters, so the others keep their quarter.
+//! A *claim* reserves memory for one large reply. A tenant that holds no claim may get a claim of
+//! any size, as soon as it fits. Otherwise the tenant's largest value could not be read. A claim
+//! beyond three quarters of the whole limit counts as only three quarters, so the other connections
+//! keep their quarter.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// Identifies a tenant: a set of connections whose replies use one share of the memory.
+/// Identifies a tenant: a set of connections whose replies share one quota of the memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Tenant(pub u8);
 
@@ -20,7 +21,7 @@ pub struct Tenant(pub u8);
 pub(crate) enum Lack {
     /// The claim does not fit beside all other claims.
     Memory,
-    /// The tenant's other claims leave too little of its share.
+    /// The tenant's other claims leave too little of its quota.
     TenantQuota,
 }
 
@@ -71,7 +72,8 @@ impl Holdings {
     }
 }
 
-/// The bytes of one tenant's quotas and unsent replies.
+/// The reply memory that one tenant's connections use: their per-connection quotas and their unsent
+/// replies.
 #[derive(Debug, Default)]
 pub(crate) struct TenantBacklog(AtomicUsize);
 
@@ -82,7 +84,7 @@ impl TenantBacklog {
         self.0.fetch_add(new_len.wrapping_sub(old_len), Relaxed);
     }
 
-    /// Returns what is left of the tenant's share while all connections hold `all_len` bytes.
+    /// Returns what is left of the tenant quota while all connections hold `all_len` bytes.
     #[inline]
     pub(crate) fn free_len(&self, len_max: usize, all_len: usize) -> usize {
         let own_len = self.0.load(Relaxed);
@@ -100,8 +102,8 @@ mod tests {
     #[test]
     fn a_tenant_gets_its_share_or_one_reply_of_any_size_and_clients_without_an_application_the_rest_r123()
      {
-        // The claims of the shop, of mail and of clients without an application, under a limit of
-        // 1,600.
+        // Each row: the claims of `SHOP`, of `MAIL` and of clients without an application; the
+        // tenant that asks; the most that it gets under a limit of 1,600; and why it gets no more.
         for (lens, tenant, len_max, lack) in [
             ([100, 0, 0], SHOP, 1100, Lack::TenantQuota),
             ([1200, 100, 0], MAIL, 200, Lack::TenantQuota),

@@ -85,7 +85,7 @@ struct State {
     wanted_count: usize,
     /// The number of threads that are waiting for work, or are about to.
     idle_count: usize,
-    /// The queued work. There is never more of it than waiting threads.
+    /// The queued work items. There are never more of them than waiting threads.
     works: VecDeque<Work>,
 }
 
@@ -160,7 +160,7 @@ mod tests {
 
     use super::*;
 
-    /// More than any address space holds.
+    /// A stack size that no address space can hold, so that starting the thread fails.
     const TOO_LONG: usize = 1 << 50;
 
     #[test]
@@ -188,7 +188,7 @@ mod tests {
             let (go_on, waits) = channel::<()>();
             let busy: Work = Box::new(move |_| waits.recv().unwrap_or_default());
             let mut busy = Some(busy);
-            // The thread may still be busy with the previous round.
+            // Retry, because the thread may still be busy with the previous round.
             while let Some(work) = busy.take() {
                 busy = POOL.run(work).err();
                 thread::yield_now();

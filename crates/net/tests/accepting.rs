@@ -39,8 +39,8 @@ fn start(slow: &Arc<Slow>) -> (Server, Arc<Counters>) {
     (listener.start(Arc::clone(slow)).unwrap(), counters)
 }
 
-/// Waits for `count` more iterations. Returns whether they came within a time that would suffice
-/// for hundreds.
+/// Waits for `count` more iterations of the accept loop. Returns whether they came within
+/// `receive_timeout`.
 fn goes_round(counters: &Counters, count: u64, receive_timeout: Duration) -> bool {
     let (begun_at, from) = (Instant::now(), counters.accept_turns().unwrap());
     while counters.accept_turns().unwrap() < from + count {

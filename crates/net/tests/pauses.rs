@@ -20,7 +20,8 @@ const WRITE_TIMEOUT: Duration = Duration::from_millis(200);
 /// space in the outbox, and for a memory claim.
 const WAYS: [&str; 3] = ["big LEN\n", "soon LEN\n", "soon LEN\nlarge 1\n"];
 
-/// Returns settings that keep paused clients. Each may have a mebibyte read ahead.
+/// Returns settings that do not disconnect a client that stops reading. Up to a mebibyte of each
+/// client's requests may be read ahead.
 fn patient() -> Config {
     Config {
         write_timeout: WRITE_TIMEOUT,
@@ -31,7 +32,7 @@ fn patient() -> Config {
     }
 }
 
-/// Returns a client that has asked for more than its socket holds.
+/// Returns a client that has asked for a larger reply than its socket holds, and does not read it.
 fn stuck(fixture: &Fixture, way: &str) -> Client {
     let before = fixture.counters.read().unsent_reply_len;
     let mut client = fixture.connect();
@@ -134,7 +135,8 @@ fn pipelines_that_do_not_fit_together_take_turns() {
 fn a_paused_client_that_has_sent_all_waits_for_no_memory_and_holds_up_no_other_pipeline() {
     let fixture = start(Config { write_timeout: crate::PATIENCE * 10, ..patient() });
     let mut clients = [(); 3].map(|()| stuck(&fixture, WAYS[0]));
-    // The second and the third need the other half, and the third fills it to the last byte.
+    // The first client fills half of the input budget. The second and the third need the other
+    // half, and the third fills it to the last byte.
     let mut held_len = 0;
     for (client, count) in clients.iter_mut().zip([1024, 512, 512]) {
         client.send(&echoes(count));
@@ -176,7 +178,8 @@ fn a_paused_client_is_closed_when_others_wait_for_the_memory_of_its_requests() {
     let mut paused = stuck(&fixture, WAYS[0]);
     paused.send(&echoes(600));
     fixture.wait_until("it is read", |counters| counters.read().input_held_len > 1 << 19);
-    // The first large line is always granted. The second fits only without the paused client.
+    // The first large line always gets its memory. The second line fits only once the paused client
+    // is disconnected.
     let [mut first, mut second] = [(); 2].map(|()| fixture.connect());
     first.send(&format!("echo {}", "x".repeat(MIB - 100)));
     fixture.wait_until("it is read", |counters| counters.read().input_held_len > 1 << 20);

@@ -11,7 +11,7 @@ use net::{Config, Listener, Next, Peer, Refusal, Replies, Sender, Server, Servic
 
 use crate::{Client, PATIENCE};
 
-/// What a session tells its test.
+/// An event that a session reports to its test.
 #[derive(Debug)]
 enum Told {
     Opened(Sender),
@@ -84,7 +84,7 @@ impl Session for Conversation {
 
 impl Drop for Conversation {
     fn drop(&mut self) {
-        // The test may be over.
+        // Ignore errors: the test may be over.
         self.told.send(Told::Ended).unwrap_or_default();
     }
 }

@@ -120,7 +120,7 @@ fn a_connection_that_failed_leaves_the_line_before_its_turn() {
     wait_until("it is under way", &counters, |counts| counts.reply_len > 0);
     let waiting = ask(&server);
     wait_until("one waits", &counters, |counts| counts.reply_waiting == 1);
-    // So that closing it resets the connection.
+    // A linger time of zero makes closing the socket reset the connection.
     SockRef::from(&waiting).set_linger(Some(Duration::ZERO)).unwrap();
     drop(waiting);
     wait_until("it is gone", &counters, |counts| counts.open == 1);

@@ -20,9 +20,10 @@ use net::{
 /// A time-out far above what any step takes.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// Answers `echo WORDS`, `later` (a ticket that the test completes), `wait` (for the tickets),
-/// `big LEN`, `large LEN` (which claims memory), `panic`, `close`, `soon LEN` (a ticket that is
-/// completed at once), and `client`, `server` and `stranger`, which set the kind of peer.
+/// A test service with these commands: `echo WORDS`; `later`, which takes a ticket that the test
+/// completes; `soon LEN`, which takes a ticket and completes it at once; `wait`, which waits for
+/// the tickets; `big LEN`; `large LEN`, which claims memory; `panic`; and `close`. The commands
+/// `client`, `server` and `stranger` (unauthenticated) set the kind of peer.
 #[derive(Default)]
 struct Verbs {
     tickets: Mutex<Vec<Ticket>>,
@@ -286,7 +287,8 @@ fn a_request_that_drips_is_refused_when_its_time_is_over() {
     assert!(begun_at.elapsed() >= Duration::from_millis(150));
 }
 
-/// Lines of up to a mebibyte, of which all connections together may hold 64 KiB beyond 16 KiB each.
+/// Returns settings with scarce input memory. Lines may have up to a mebibyte. Beyond the 16 KiB
+/// that each connection has, all connections together may hold only 64 KiB.
 fn scarce() -> Config {
     Config { line_len_max: 1024 * 1024, input_budget_len: 64 * 1024, ..Config::default() }
 }

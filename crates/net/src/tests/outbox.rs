@@ -109,7 +109,7 @@ fn a_reader_that_takes_nothing_is_cut_off() {
     assert_eq!(counters.too_slow.load(Relaxed), 1);
     late.complete(b"thrown away".to_vec());
     let mut rest = Vec::new();
-    // Either the end of the stream or a reset.
+    // The read ends with either the end of the stream or a reset.
     reader.read_to_end(&mut rest).map(|_| ()).unwrap_or_default();
     assert!(rest.len() < 32 * 1024 * 1024);
 }
@@ -140,7 +140,7 @@ fn waiting_for_room_ends_at_the_bound_and_not_before() {
     while outbox.lock().waiter_count == 0 {
         thread::yield_now();
     }
-    // The later ticket counts as much as the first.
+    // Completing the second ticket frees a place just as completing the first would.
     let [first, second] = tickets;
     second.complete(Vec::new());
     waiter.join().unwrap();
