@@ -2,21 +2,22 @@
 //!
 //! The backoff is exponential: each pause is 1.5 times the one before, from [`PAUSE_MIN`] to
 //! [`PAUSE_MAX`]. So an operation is retried soon after it has become possible. In the first
-//! second, during which a crashed server is replaced, no pause exceeds [`EAGER_PAUSE_MAX`]. The
-//! actual pause is drawn at random from the upper half, so that clients which were refused together
-//! do not return together. "Full jitter" would let some of them return at once, and so overload a
-//! server that is starting.
+//! second, during which a crashed server is replaced, no pause exceeds [`EAGER_PAUSE_MAX`].
+//!
+//! The actual pause is drawn at random between half and all of that length, so that clients which
+//! were refused together do not retry together. "Full jitter", which draws from zero, would let
+//! some clients retry at once, and so overload a server that is starting.
 
 use std::time::Duration;
 
 /// The first pause. It is shorter than the time that a slot's writes wait in a hand-over.
 pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(2);
 
-/// How long a client retries eagerly, on the assumption that a failover is in progress.
+/// How long a client retries at short intervals, on the assumption that a failover is in progress.
 pub(crate) const EAGER_FOR: Duration = Duration::from_secs(1);
 
-/// The longest pause during `EAGER_FOR`. After a failover, a client may wait this long twice: for
-/// the map, and for its next attempt.
+/// The longest pause during `EAGER_FOR`. After a failover, a client may wait this long twice:
+/// before it requests the cluster's map, and before its next attempt.
 pub(crate) const EAGER_PAUSE_MAX: Duration = Duration::from_millis(15);
 
 /// The longest pause. It is short compared with the time limit of an operation.

@@ -66,7 +66,8 @@ impl Client {
         Ok(self.state.router.address(self.state.home))
     }
 
-    /// Closes all connections. Returns the address of the [`server`](Self::server) that it was connected to.
+    /// Closes all connections. Returns the address of the [`server`](Self::server) that the client
+    /// was connected to.
     pub fn disconnect(&mut self) -> Option<&str> {
         let was_connected = self.server().is_some();
         self.state.forget();

@@ -14,8 +14,9 @@ pub const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 /// try.
 pub const CONNECT_TIMEOUT_DEFAULT: Duration = Duration::from_secs(1);
 
-/// The default time limit of one attempt while no byte moves on its connection. It is longer than an occasional stall of a
-/// disk. The attempt ends sooner if another server has taken over, or if a read can go to another copy.
+/// The default time limit of one attempt while no byte is sent or received on its connection. It is
+/// longer than an occasional stall of a disk. The attempt ends sooner if another server has taken
+/// over, or if a read can go to another copy.
 pub const ATTEMPT_TIMEOUT_DEFAULT: Duration = Duration::from_secs(2);
 
 /// Settings of a [`Client`](crate::Client).
@@ -39,7 +40,8 @@ pub struct Config {
     pub timeout: Duration,
     /// The time limit of one attempt to connect to one address. The rest of `timeout` limits it too.
     pub connect_timeout: Duration,
-    /// The time limit of one attempt while no byte moves on its connection, if the request can be sent again.
+    /// The time limit of one attempt while no byte is sent or received on its connection. It
+    /// applies only if the request can be sent again.
     pub attempt_timeout: Duration,
     /// Whether reads go to all copies of a key in turn. If not, they go to its primary.
     pub spreads_reads: bool,

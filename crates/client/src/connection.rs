@@ -16,7 +16,8 @@
 //! complete lines. So a request whose LF was never given to the socket has certainly not been
 //! executed. For any other request, the outcome is unknown once the connection is lost.
 //!
-//! **The server's dialect** is known from its first line. A greeting is not a reply, and is skipped.
+//! **The server's dialect**, which is its variant of the line protocol, is known from its first
+//! line. A greeting is not a reply, and is skipped.
 //!
 //! Limits: a reply line may have [`Config::reply_len_max`] bytes. The input buffer grows to little
 //! more than one such line, and shrinks when it is empty. After any fault the connection cannot be used again, because replies
@@ -41,7 +42,8 @@ const _: () = assert!(READ_LEN >= tls::RECEIVED_LEN_MAX, "`poll` would miss decr
 /// The capacity that empty input and output buffers keep. A larger buffer is freed when it is empty.
 const KEEP_LEN_MAX: usize = 1024 * 1024;
 
-/// How much later than the deadline the socket's own time-out may be. A smaller difference is not worth a system call.
+/// The socket's time-out is not updated while it exceeds the remaining time by at most this much.
+/// Such a small difference is not worth a system call.
 const TIMEOUT_SLACK: Duration = Duration::from_millis(10);
 
 /// Why a connection is unusable.
@@ -147,9 +149,10 @@ impl Connection {
     /// Returns whether the server has closed this idle connection, or has sent something
     /// unrequested other than its greeting. Call this only if no reply is outstanding.
     ///
-    /// A request that is sent on such a connection would have an unknown outcome.
+    /// The check matters because a request that is sent on a stale connection would have an unknown
+    /// outcome.
     pub(crate) fn is_stale(&mut self) -> bool {
-        // Looking for a line skips a greeting.
+        // `find_line` skips a greeting, so a greeting alone does not make the connection stale.
         self.fill_without_waiting().is_err()
             || !matches!(self.find_line(), Ok(None))
             || self.input_start != self.input_end
@@ -203,7 +206,8 @@ impl Connection {
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
                 Err(error) => {
-                    // Data that has arrived may explain the error.
+                    // Keep the error for later. The server may already have sent a reply that
+                    // explains it.
                     self.output_fault = Some(error);
                     break;
                 }
@@ -222,7 +226,8 @@ impl Connection {
         let both = PollFlags::IN | PollFlags::OUT;
         let mut ready = [PollFd::new(self.stream.tcp(), both)];
         match poll(&mut ready, Some(&timeout)) {
-            // The deadline is checked before the next wait.
+            // A time-out or an interruption is no error here: the deadline is checked before the
+            // next wait.
             Ok(_) | Err(Errno::INTR) => {}
             Err(errno) => return Err(Fault::Io(errno.into())),
         }
@@ -275,7 +280,8 @@ impl Connection {
         if let (Some(len), None) = (found, self.dialect) {
             let unused = self.input.get(self.input_start..self.input_end).unwrap_or_default();
             let line = unused.get(..len).unwrap_or_default();
-            // This reply is the same in all dialects.
+            // The reply to a login is the same in all dialects, so it does not identify the
+            // dialect.
             let is_login = line.starts_with(AUTH_SUCCESS.as_bytes());
             self.dialect = (!is_login).then(|| Dialect::of_line(line));
             if Dialect::is_greeting(line) {
@@ -318,7 +324,8 @@ impl Connection {
                 Ok(())
             }
             Err(error) => match error.kind() {
-                // The deadline is checked before the next wait.
+                // A time-out or an interruption is no error here: the deadline is checked before
+                // the next wait.
                 io::ErrorKind::WouldBlock
                 | io::ErrorKind::TimedOut
                 | io::ErrorKind::Interrupted => Ok(()),

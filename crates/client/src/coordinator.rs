@@ -1,8 +1,8 @@
 //! A client of a cluster's coordinator, the ECS, for operators.
 //!
-//! A request is one line of text, and so is the answer. The client interprets only the two kinds of
-//! redirect, which come from a node that is not the leader and has executed nothing. It never
-//! retries a request that may have been executed.
+//! A request is one line of text, and so is the answer. The client interprets only *redirects*: the
+//! two replies by which a node says that it is not the leader and has executed nothing. The client
+//! never retries a request that may have been executed.
 //!
 //! While the client knows only one node, it sends the request there. Once it knows several, or was
 //! redirected, it searches for the leader in rounds. A round asks each node once:
@@ -85,7 +85,7 @@ impl Coordinator {
     }
 
     /// Sends `line` and returns the line that the ECS answers. Line ends in `line` are sent as
-    /// spaces. If only the leader answers such a request, this waits for one until the time-out.
+    /// spaces. If the request needs the leader, this waits for a leader until the time-out.
     ///
     /// # Errors
     ///
@@ -164,9 +164,9 @@ impl Coordinator {
         }
     }
 
-    /// Returns a connection on which the node has just answered a `ping`. The kernel accepts
-    /// connections for a paused node too, and a request that was sent there could not be retried at
-    /// another node.
+    /// Returns a connection on which the node has just answered a `ping`. Connecting alone proves
+    /// too little: the kernel accepts connections even for a paused node, and a request that was
+    /// sent there could not be retried at another node.
     fn probe(&mut self, deadline: &Deadline) -> Result<Connection, Error> {
         let mut connection = self.connect(deadline)?;
         connection.queue(|out| out.extend(b"ping\n"));
@@ -183,7 +183,7 @@ impl Coordinator {
         search: &mut Search,
     ) -> Result<Option<String>, Error> {
         connection.queue(|out| {
-            // A line end would turn one request into two.
+            // Replace line ends with spaces, because a line end would turn one request into two.
             out.extend(line.bytes().map(|byte| if b"\r\n".contains(&byte) { b' ' } else { byte }));
             out.push(b'\n');
         });
@@ -217,7 +217,8 @@ impl Coordinator {
         self.nodes.truncate(NODE_COUNT_MAX);
     }
 
-    /// Notes that the node did not get the request. Returns the error if it ends the search.
+    /// Records that the current node did not get the request, and moves it to the end of the list.
+    /// Returns the error if it ends the search.
     fn note_failure(&mut self, error: Error, search: &mut Search) -> Result<(), Error> {
         log::debug!("{error}");
         let is_telling = match &error {

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use crate::Interrupt;
 
-/// The longest single wait of an operation that can be interrupted, because an interrupt need not
-/// come with a signal.
+/// The longest single wait of an operation that can be interrupted. The operation must check the
+/// interrupt flag regularly, because not every interrupt comes with a signal that ends the wait.
 const PIECE_MAX: Duration = Duration::from_secs(1);
 
 /// The time by which an operation must have ended.

@@ -37,8 +37,8 @@ pub fn has_learnt_name(server: &str, why: &io::Error, config: &Config) -> bool {
 }
 
 /// Learns host names after a failed TLS handshake, and returns whether another handshake may
-/// succeed. `keyrange` lists only IP addresses, and certificates may contain only names. So this
-/// asks a server whose certificate was already verified for the names of the others.
+/// succeed. `keyrange` lists only IP addresses, but a certificate may contain only names. So this
+/// function gets the servers' names from a server whose certificate was already verified.
 fn learn_name(server: &str, why: &io::Error, config: &Config, deadline: &Deadline) -> bool {
     let Some(hosts) = config.tls.as_ref().map(tls::Connector::hosts) else { return false };
     if why.kind() != io::ErrorKind::InvalidData || server.parse::<SocketAddr>().is_err() {
@@ -71,7 +71,7 @@ fn ask_names(
 fn open_once(server: &str, config: &Config, deadline: &Deadline) -> Result<Connection, Error> {
     let unreachable = |source| Error::Unreachable { server: server.to_owned(), source };
     let socket = Socket::from(connect(server, config, deadline).map_err(unreachable)?);
-    // The kernel accepts the connection, but from here on the server itself must answer, so the
+    // The kernel accepts a connection by itself, but from here on the server must answer. So the
     // time-out of a request applies.
     let deadline = deadline.within(config.attempt_timeout);
     if let Some(tls) = &config.tls {
@@ -81,7 +81,7 @@ fn open_once(server: &str, config: &Config, deadline: &Deadline) -> Result<Conne
     let mut connection = Connection::new(socket, config.reply_len_max);
     match (config.login(), &config.tls) {
         (Some(credentials), _) => connection.queue(|out| credentials.encode_into(out)),
-        // Only an answer shows that the server accepts our certificate.
+        // Send a ping, because only an answer shows that the server accepts our certificate.
         (None, Some(_)) => connection.queue(|out| Request::Ping.encode_into(out)),
         (None, None) => return Ok(connection),
     };

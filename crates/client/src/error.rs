@@ -153,7 +153,8 @@ impl Error {
 
     /// Returns whether the connection on which this error occurred is unusable.
     ///
-    /// A server that complains may be about to close the connection. A write that is sent then would have an unknown outcome.
+    /// A complaint counts as a lost connection, because the server may be about to close it. A
+    /// write that is sent then would have an unknown outcome.
     pub(crate) fn is_connection_lost(&self) -> bool {
         !matches!(
             self,
@@ -167,10 +168,11 @@ impl Error {
         )
     }
 
-    /// Returns the error for another request on the same connection.
+    /// Returns the error to report for the other requests that waited on the same connection.
     pub(crate) fn for_other_request(&self) -> Self {
         match self {
-            // The invalid answer belonged to another request. For this one, the connection ended.
+            // The invalid answer belonged to one request only. For the others, the connection
+            // simply ended.
             Self::Nonsense { server, .. } | Self::ReplyTooLong { server, .. } => {
                 Self::Broken { server: server.clone(), source: None }
             }

@@ -1,7 +1,7 @@
 //! A connection to one server, with the requests that wait for their answers, in order.
 //!
-//! A link is *quiet* while a request waits and no byte is sent or received. This file only detects that. [`run`](crate::run)
-//! decides what to do about it.
+//! A link is *quiet* while a request waits and no byte is sent or received. This file only detects
+//! quiet links. [`run`](crate::run) decides what to do about them.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -11,13 +11,14 @@ use protocol::Dialect;
 use crate::connection::{Connection, Fault};
 use crate::op::OpId;
 
-/// How long a link may be quiet before the client asks another server whether this one is still in
-/// the map. This is many times as long as a sync, and a fraction of the second that it takes to
-/// replace a crashed server.
+/// How long a link may be quiet before the client asks another server whether the quiet server is
+/// still in the cluster's map. This is many times as long as a sync, and a fraction of the second
+/// that it takes to replace a crashed server.
 pub(crate) const QUIET_MIN: Duration = Duration::from_millis(200);
 
 /// The bounds on the interval between two map requests for a quiet link. The interval is a quarter
-/// of the quiet time, so a new map is noticed at most a quarter late.
+/// of the time for which the link has been quiet. So noticing a new map adds at most a quarter to
+/// that time.
 const AGAIN_MIN: Duration = Duration::from_millis(100);
 const AGAIN_MAX: Duration = Duration::from_millis(800);
 
@@ -30,9 +31,10 @@ pub(crate) enum RequestKind {
         /// Whether the request has an id, by which the server can recognise a retry.
         has_id: bool,
     },
-    /// `keyrange_read`.
+    /// A request for the cluster's map: `keyrange_read`.
     Map,
-    /// `ecs`. The answer shows the dialect, and whether servers accept request ids.
+    /// The request `ecs`. Its answer shows the server's dialect, and whether servers accept request
+    /// ids.
     Ecs,
 }
 

@@ -1,7 +1,9 @@
-//! The client's map: the servers that answer reads for each arc, and the one that accepts writes.
+//! The client's map of the cluster. For each *arc* (a range of tokens on the ring), it lists the
+//! servers that answer reads, and the one that accepts writes.
 //!
-//! It is built from the answer to `keyrange_read`, which has one range for each arc and server, the primary of each arc first.
-//! Servers are numbers here, which [`Router`](crate::router::Router) assigns.
+//! The map is built from the answer to `keyrange_read`, which has one range for each arc and
+//! server, the primary of each arc first. Here servers are identified by numbers, which
+//! [`Router`](crate::router::Router) assigns.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! Transactions and snapshots. Each is one request to the home server, which asks the others.
+//! Transactions and snapshots. Each is one request to the *home* server, the server that the client
+//! uses for requests that are not about one key. That server asks the others.
 //!
 //! In a cluster, a transaction has a request id. If its outcome is unknown, it is sent again,
 //! possibly to another server. Only a success or a failed condition then settles the outcome,

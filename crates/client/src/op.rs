@@ -10,7 +10,7 @@ use crate::deadline::Deadline;
 use crate::router::{Need, Route};
 use crate::{Error, PutOptions, Stored, Versioned};
 
-/// The id of an operation. It is unique within a run.
+/// The id of an operation. It is unique within one `Run`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct OpId(pub(crate) u64);
 
@@ -41,8 +41,7 @@ pub(crate) struct Op<'a> {
     /// The number in the operation's request id. Each attempt gets a new one, until an attempt may
     /// have been executed.
     pub(crate) number: u64,
-    /// Whether the operation may run, because all earlier operations of its slot that block it are
-    /// done.
+    /// Whether the operation may run, because no earlier operation of its slot blocks it any more.
     pub(crate) is_admitted: bool,
     /// Whether an attempt may have been executed.
     pub(crate) is_doubtful: bool,
@@ -116,11 +115,12 @@ impl<'a> Op<'a> {
         }
     }
 
-    /// Returns the operation's outcome after an attempt.
+    /// Returns the operation's outcome after an attempt, taking earlier attempts into account.
     ///
     /// An earlier attempt may still be waiting in a slow server's socket, and be executed later. A
-    /// successful write prevents that, because the server recognises its number. A refusal does
-    /// not, and neither does a delete that found nothing, because servers do not remember these.
+    /// successful write prevents that, because the server remembers its request id. Servers do not
+    /// remember a refusal, or a delete that found nothing. So after those the outcome stays
+    /// unknown.
     pub(crate) fn settle(&self, server: &str, attempt: Attempt<OpValue>) -> Attempt<OpValue> {
         match attempt {
             Ok(OpValue::Deleted(false)) if self.is_doubtful => {

@@ -9,28 +9,30 @@
 //!              └──────────────── pause ◀─────────────────────────────┴─ write lock (a read: another member at once)
 //! ```
 //!
-//! * **If a server is not responsible**, the other members are asked. While data moves, slots
-//!   change their primaries one by one, and the next primary is among the members. The router
+//! * **If a server is not responsible**, the other members of the slot are asked. While data moves,
+//!   slots change their primaries one by one, and the next primary is among the members. The router
 //!   remembers which member accepted a write of a slot until a new map arrives. It requests that
 //!   map in the background, at most every [`STALE_PAUSE`], because maps are long and clients are
 //!   many. If no member accepts a write, the router tries the *newcomer* before it requests the
-//!   map. That is the server to which slots are probably moving: the one last added to the map, or
-//!   one that accepted a write of a slot listed for another.
+//!   map. The newcomer is the server to which slots are probably moving: the one last added to the
+//!   map, or one that accepted a write although the map does not list it for that slot.
 //! * **Requests for the map** are rate-limited. After a new map, at least [`MAP_QUERY_PAUSE_MIN`]
 //!   passes before the next request. Each unchanged answer doubles the pause, up to
 //!   [`EAGER_PAUSE_MAX`] in the first second and [`MAP_QUERY_PAUSE_MAX`] later. The pause is never
 //!   shorter than [`MAP_QUERY_COST_FACTOR`] times the time that the last answer took. All
 //!   operations that need a newer map wait for the same answer.
 //! * **The map is requested** first from the server that just answered "not responsible", because
-//!   it knows which server is. Then it is requested from the servers of the map in turn, and then
-//!   from all others. So the client depends on no single server, nor on the coordinator.
+//!   that server knows who is responsible. Then it is requested from the servers of the map in
+//!   turn, and then from all other known servers. So the client depends on no single server, nor on
+//!   the coordinator.
 //! * **A server that was lost twice**, or cannot be reached, is avoided for [`SUSPECT_MIN`]. The time doubles with each further
 //!   failure, up to [`SUSPECT_MAX`]. Meanwhile reads go elsewhere, and for writes the client checks whether another server has
 //!   taken over.
 //! * **A map with one server** describes the server that returned it. The client keeps using the address at which it found that
 //!   server, whatever address the map has.
 //!
-//! The caller passes the time. Pauses are drawn at random from their upper half, as in `backoff`.
+//! The caller passes the current time. Each pause is drawn at random between half and all of its
+//! length, as in `backoff`.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -51,14 +53,16 @@ pub(crate) const MAP_QUERY_PAUSE_MAX: Duration = Duration::from_millis(160);
 /// took. This keeps servers from spending most of their time sending maps.
 pub(crate) const MAP_QUERY_COST_FACTOR: u32 = 4;
 
-/// The shortest time between two requests for a map that is only out of date. Requests still succeed, with a detour. While data
-/// moves the map changes many times a second, and no client needs every version.
+/// The shortest time between two requests for the map while the map is merely out of date.
+/// Operations still succeed then, with a detour. While data moves, the map changes many times a
+/// second, and no client needs every version.
 pub(crate) const STALE_PAUSE: Duration = Duration::from_millis(500);
 
 /// How long a server is avoided at first.
 pub(crate) const SUSPECT_MIN: Duration = Duration::from_millis(20);
 
-/// The longest time for which a server is avoided. Trying one that is gone costs a time-out.
+/// The longest time for which a server is avoided. Avoiding it matters, because trying a server
+/// that is gone costs a time-out.
 pub(crate) const SUSPECT_MAX: Duration = Duration::from_secs(1);
 
 /// If more servers than this are known, those that are no longer in the map are forgotten.
@@ -131,7 +135,7 @@ pub(crate) struct Router {
     given_count: usize,
     spreads_reads: bool,
     map: Option<Map>,
-    /// Servers that accepted writes of slots listed for others.
+    /// For slots whose primary has changed since the map: the server that accepted a write.
     moved: BTreeMap<SlotId, usize>,
     /// The server that slots probably move to.
     newcomer: Option<usize>,
@@ -148,7 +152,7 @@ pub(crate) struct Router {
     likely_map_source: Option<usize>,
     /// The server to request the map from next.
     next_map_source: usize,
-    /// Distributes reads over the members.
+    /// The round-robin counter that distributes reads over the members.
     turn: usize,
 }
 
@@ -274,7 +278,7 @@ impl Router {
                 }
                 Some(now + route.backoff.next_pause())
             }
-            // The replicas still answer reads.
+            // A read can go to another member at once, because the replicas still answer reads.
             Setback::WriteLock if route.need == Need::Read => None,
             Setback::WriteLock => {
                 route.tried.clear();
@@ -451,7 +455,8 @@ impl KnownServer {
     }
 }
 
-/// Returns a pause from the upper half of `pause`, so that clients with the same problem do not return together.
+/// Returns a random time between half and all of `pause`, so that clients with the same problem do
+/// not retry together.
 fn jittered(pause: Duration) -> Duration {
     pause.mul_f64(0.5 + 0.5 * fastrand::f64())
 }

@@ -9,7 +9,7 @@ use super::*;
 
 const MS: Duration = Duration::from_millis(1);
 
-/// The lower half of the ring, and the upper.
+/// A token in the lower half of the ring, and one in the upper half.
 const LOWER: Token = Token(7);
 const UPPER: Token = Token(u128::MAX - 7);
 
@@ -77,8 +77,8 @@ fn writes_go_to_the_primary_and_reads_in_turn() {
 
 #[test]
 fn what_each_answer_leads_to() {
-    // After a write on the primary or a read on a replica fails: the immediate next step, or `None`
-    // for a pause.
+    // Each row: an operation that fails at a server (0 is the primary), the reason, and the
+    // immediate next step, or `None` for a pause.
     for (need, server, setback, expected) in [
         (Need::Write, 0, Setback::NotResponsible, Some(Step::Ask(1))),
         (Need::Write, 0, Setback::Lost, Some(Step::QueryMap)),

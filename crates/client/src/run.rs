@@ -41,8 +41,8 @@ use crate::{Error, ServerState};
 use ops::Ops;
 
 /// With less time left than this, no further attempt is made. Such an attempt would probably fail,
-/// leave a write's outcome unknown, and hide why the earlier attempts failed. A server lets a write
-/// wait for 150 ms during a hand-over.
+/// leave a write's outcome unknown, and hide why the earlier attempts failed. The limit exceeds the
+/// 150 ms for which a server lets a write wait during a hand-over.
 const ATTEMPT_MIN: Duration = Duration::from_millis(200);
 
 /// The most requests under way on one connection. With this many, the time of a round trip hardly matters.
@@ -52,7 +52,7 @@ const LINK_COUNT_MAX: usize = 4096;
 /// limit.
 const LINK_LEN_MAX: usize = 1024 * 1024;
 
-/// The longest wait for sockets, in case something was missed.
+/// The longest wait for sockets. It bounds the delay in case an event was missed.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The order of the operations of one slot: either one write runs, or any number of reads.
@@ -79,7 +79,8 @@ struct Refusals {
 #[derive(Debug)]
 pub(crate) struct Run<'c, 'a> {
     state: &'c mut ClientState,
-    /// Operations whose results have not been returned. Queues may keep their ids for longer.
+    /// Operations whose results have not been returned. The queues below may still hold the ids of
+    /// returned operations.
     ops: Ops<'a>,
     /// The slots with unfinished operations.
     slots: BTreeMap<SlotId, SlotQueue>,
@@ -119,7 +120,7 @@ impl<'c, 'a> Run<'c, 'a> {
         self.ops.len()
     }
 
-    /// Adds an operation. Its request is sent in the next turn at the latest.
+    /// Adds an operation. Its request is sent in the next iteration at the latest.
     pub(crate) fn submit(&mut self, op: Op<'a>) {
         let (slot, is_read) = (op.route.token.slot(), op.is_read());
         let id = self.ops.push(op);
@@ -183,7 +184,8 @@ impl<'c, 'a> Run<'c, 'a> {
         while let Some(id) = self.ready.pop_front() {
             let Some(op) = self.ops.open_mut(id) else { continue };
             if op.deadline.remaining().is_none() {
-                // If a write were sent now, its outcome would probably be unknown.
+                // The deadline has passed, so do not send. The outcome of a write that is sent now
+                // would probably be unknown.
                 self.expire_operation(id);
                 continue;
             }
@@ -229,7 +231,8 @@ impl<'c, 'a> Run<'c, 'a> {
             return true;
         }
         let client = has_id.then_some(self.state.client);
-        // Numbers must rise in the order of arrival, because a server remembers the last one of each client and slot.
+        // Assign the request number only now, when sending. Numbers must rise in the order of
+        // arrival, because a server remembers only the last number of each client and slot.
         if let Some(op) = self.ops.open_mut(id).filter(|op| has_id && !op.is_doubtful) {
             op.number = self.state.take_number();
         }
@@ -313,7 +316,8 @@ impl<'c, 'a> Run<'c, 'a> {
         last.or(map_error).unwrap_or(Error::Late { server, limit })
     }
 
-    /// Closes the connection to a server. Its waiting requests are sent elsewhere or fail. Only the first one gets `error` itself.
+    /// Closes the connection to a server. Its waiting requests are sent elsewhere or fail. The
+    /// first request gets `error` itself, and the others get `Error::for_other_request`.
     fn lose(&mut self, server: usize, error: Error) {
         log::debug!("leaving {}: {error}", self.state.router.address(server));
         let now = Instant::now();
@@ -342,7 +346,8 @@ fn setback(error: &Error, had_id: bool) -> Option<Setback> {
         Error::Unreachable { .. } | Error::Broken { .. } => Some(Setback::Lost),
         // Only the attempt has timed out. Operations without time left were ended earlier.
         Error::Late { .. } => Some(Setback::Lost),
-        // The server that takes over can tell the outcome of a request with an id.
+        // A request with an id can be retried, because the server that takes over knows its
+        // outcome.
         Error::Doubt { .. } if had_id => Some(Setback::Stopped),
         _ => None,
     }

@@ -37,7 +37,8 @@ impl Run<'_, '_> {
         self.map_error = Some(error);
     }
 
-    /// Ends the operations that wait for a map if no known server returns one.
+    /// Fails the operations that wait for a map, once every known server has refused to return one
+    /// for `REFUSAL_MAX`.
     fn give_up_map_query(&mut self, now: Instant) {
         let is_long = self.refusals.since.is_some_and(|since| since + REFUSAL_MAX <= now);
         if is_long && self.refusals.servers.len() >= self.state.router.server_count() {
@@ -72,11 +73,11 @@ impl Run<'_, '_> {
         let map_source = self.state.router.map_source(avoided, now)?;
         let is_only = self.state.router.server_count() <= 1;
         let config = &self.state.config;
-        // A handshake and a login each take another round trip.
+        // Allow time for each round trip: a TLS handshake and a login each add one.
         let trip_count =
             1 + u32::from(config.tls.is_some()) + u32::from(config.credentials.is_some());
         let timeout = if is_only { config.attempt_timeout } else { MAP_QUERY_TIMEOUT * trip_count };
-        // The first operation reaches its deadline first.
+        // Wait no longer than the first operation may, since it reaches its deadline first.
         let left = self.ops.first().and_then(|op| op.deadline.remaining());
         let deadline = self.state.deadline(left.map_or(timeout, |left| timeout.min(left)));
         let began_at = Instant::now();
@@ -98,7 +99,8 @@ impl Run<'_, '_> {
                 log::debug!("{error}");
                 let cost = began_at.elapsed();
                 self.state.router.note_unreachable(map_source, cost, now + cost);
-                // The server that the caller named first has the most useful error.
+                // Keep the first error: it comes from the server that the caller named first, and
+                // is the most useful.
                 self.map_error.get_or_insert(error);
                 Err(Instant::now())
             }
@@ -144,8 +146,9 @@ impl Run<'_, '_> {
         }
     }
 
-    /// Handles a server's answer to `ecs`, which shows whether it belongs to a cluster. A peer that
-    /// does not know the request, such as the coordinator itself, leaves that open.
+    /// Handles a server's answer to `ecs`, which shows whether the server belongs to a cluster and
+    /// so accepts request ids. A peer that does not know `ecs`, such as the coordinator itself,
+    /// leaves that question open.
     pub(super) fn handle_ecs_reply(&mut self, server: usize, reply: &Reply<'_>) {
         match reply {
             Reply::Error { what } if !is_unknown_request(what) => {
@@ -181,7 +184,8 @@ impl Run<'_, '_> {
     }
 }
 
-/// Returns whether a complaint means that the server does not know the request. It may know others.
+/// Returns whether a complaint means only that the server does not know this request, so that other
+/// requests may still work.
 fn is_unknown_request(what: &str) -> bool {
     what.starts_with("unknown request") || what.starts_with(NOT_IN_DIALECT)
 }

@@ -28,7 +28,7 @@ impl Run<'_, '_> {
         }
         let timeout = Timespec::try_from(timeout).ok();
         if poll(&mut fds, timeout.as_ref()).is_err() {
-            // The wait was interrupted. The next turn checks again.
+            // The wait was interrupted. The next iteration checks again.
             return;
         }
         let has_input =
@@ -117,7 +117,8 @@ impl Run<'_, '_> {
             (RequestKind::Op { op, has_id }, Some(Reply::Error { what }))
                 if has_id && is_refusal_of_ids(line.dialect, &what) =>
             {
-                // With another dialect the next attempt has no id anyway.
+                // The server has refused the request id, so retry without one. In a dialect without
+                // ids the next attempt has none anyway. Otherwise stop sending ids.
                 if line.dialect.has_escapes() {
                     self.state.takes_ids = Some(false);
                 }
@@ -160,7 +161,8 @@ impl Run<'_, '_> {
                 None
             }
             Err(failure) => {
-                // If no request waits, a server that complains may be about to close the connection.
+                // A server that complains may be about to close the connection. So drop the
+                // connection, unless other requests are waiting on it.
                 let is_complaint = matches!(failure.error, Error::Complaint { .. });
                 let is_lost = failure.error.is_connection_lost()
                     && (!is_complaint || state.link(server).is_idle());
