@@ -1,9 +1,9 @@
 //! Scans all entries of a cluster, one primary after the other.
 //!
 //! Slots may change their primary during a scan, and a server skips the entries of other primaries.
-//! So a slot counts as read only if the server was its primary from the beginning to the end. The
-//! scan checks that with the server after each page, and reads the other slots from their new
-//! primaries:
+//! So a slot counts as read only if the server was its primary for the whole time in which that
+//! server was scanned. After each page, the scan asks the server which slots it still has. It reads
+//! the other slots from their new primaries:
 //!
 //! ```text
 //! slots not read ─▶ primary of the first ─▶ page, page, … ─▶ slots of which it was primary all the time are read
@@ -96,7 +96,8 @@ impl Client {
     /// Moves the cursor past entries that cannot be read. Returns the slots that are left out, or `None` if the scan cannot
     /// continue.
     fn skip_unreadable(&mut self, cursor: &mut Cursor, error: &Error) -> Option<BTreeSet<SlotId>> {
-        // A request that a server does not understand fails for every slot.
+        // Give up after an interrupt or a complaint: a request that a server does not understand
+        // fails for every slot.
         if matches!(error, Error::Interrupted { .. } | Error::Complaint { .. }) {
             return None;
         }
@@ -123,7 +124,8 @@ impl Client {
             cursor.read.extend(&rest);
             return Some(rest);
         }
-        // The server scans all slots of which it is primary, so it may be stuck in a slot that the scan does not need from it.
+        // Report the slot as left out only if the scan needs it from this server. The server scans
+        // all slots of which it is primary, so it may be stuck in one that the scan does not need.
         let out: BTreeSet<SlotId> = rest.take(&at).into_iter().collect();
         cursor.read.extend(&out);
         let next = rest.first().map(|slot| format!("{}-0-", slot.index()));
@@ -189,14 +191,15 @@ impl Client {
         let own = self.state.own_slots(&address, deadline)?;
         let held: BTreeSet<SlotId> = left.intersection(&own).copied().collect();
         match held.is_empty() {
-            // The two servers do not have the same map yet.
+            // The chosen server and the server that returned the map do not agree on the map yet,
+            // so retry.
             true => Err(Error::NotNow { server: address, state: ServerState::NotResponsible }),
             false => Ok(Part { address, is_alone: false, cursor: None, held, is_stuck: false }),
         }
     }
 
-    /// Stops reading the current server if the others report that it has lost its slots, because it
-    /// may be gone.
+    /// Asks the other servers whether the current server still has its slots, because it may be
+    /// gone. Stops reading it if it has lost them all.
     fn leave_lost_server(&mut self, cursor: &mut Cursor) {
         let Some(part) = cursor.part.as_mut().filter(|part| !part.is_alone) else { return };
         if let Ok(ranges) = self.keyrange() {

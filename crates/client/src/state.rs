@@ -11,9 +11,10 @@ use crate::link::{Link, RequestKind};
 use crate::router::Router;
 use crate::{Config, Error, Interrupt};
 
-/// A client with more writes than this sends no `forget`, which costs a record in each slot. The
-/// servers' state for one client is small and expires. Only many short-lived clients would fill
-/// their memory.
+/// When a client ends, it sends `forget`, so that the servers drop its request ids. A client with
+/// more writes than this does not, because that costs a record in each slot. The servers' state for
+/// one client is small and expires by itself. Only many short-lived clients would fill their
+/// memory.
 pub(crate) const FORGET_COUNT_MAX: u64 = 32;
 
 #[derive(Debug, Default)]
@@ -24,8 +25,8 @@ pub(crate) struct ClientState {
     links: Vec<Link>,
     /// The server for requests that any server can answer.
     pub(crate) home: usize,
-    /// The server that last listed the other servers. A transaction can go to those if this server
-    /// fails.
+    /// The server that last listed the other servers. A transaction can go to the listed servers if
+    /// this one fails.
     pub(crate) listed_by: Option<usize>,
     /// The client's part of its request ids: a random number, which no other client is likely to have.
     pub(crate) client: u64,

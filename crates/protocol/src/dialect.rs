@@ -1,4 +1,4 @@
-//! The three dialects of the protocol.
+//! The three dialects (variants) of the line protocol.
 //!
 //! | | [`Native`](Dialect::Native) | [`Toronto`](Dialect::Toronto) | [`Tum`](Dialect::Tum) |
 //! |---|---|---|---|

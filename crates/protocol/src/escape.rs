@@ -60,7 +60,7 @@ pub fn unescape(text: &[u8], place: Place, len_max: usize) -> Result<Cow<'_, [u8
 }
 
 fn unescape_copy(text: &[u8], place: Place, len_max: usize) -> Result<Vec<u8>, Refusal> {
-    // A short text is not measured first: its own length is about right.
+    // Do not measure a short text first: its own length is a close enough capacity.
     let is_short = text.len() <= UNMEASURED_LEN_MAX.min(len_max);
     let len = if is_short { text.len() } else { unescaped_len(text, place)? };
     if len > len_max {

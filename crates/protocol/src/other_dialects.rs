@@ -23,7 +23,7 @@ const NULL: &[u8] = b"null";
 pub struct Unsayable {
     /// The dialect.
     pub dialect: Dialect,
-    /// What the dialect cannot do, as in "to scan".
+    /// What the dialect cannot do, worded to follow "has no way to".
     pub what: &'static str,
 }
 
@@ -54,8 +54,8 @@ impl Request<'_> {
             Self::With(_) => Some("write with a condition, a time to live or an id (`with`)"),
             Self::Read { .. } => Some("tell a value's version (`read`)"),
             Self::Forget { .. } => Some("forget ids (`forget`)"),
-            // These dialects lack `ecs`, but every server answers it, and the answer shows the
-            // dialect.
+            // Allow `ecs`: these dialects lack it, but every server answers it, and the answer
+            // shows the dialect.
             Self::Ecs => None,
             Self::Keyrange | Self::KeyrangeRead | Self::Info | Self::Ping | Self::Quit => None,
         };
@@ -104,7 +104,7 @@ impl<'a> Reply<'a> {
     /// Parses `line`, a line of `dialect` without its end, as the reply to a request for `key`. For
     /// `backup`, pass the path as `key`; for a request without a key, pass an empty one.
     ///
-    /// Fields that only `toronto` shows are empty, as in [`parse`](Self::parse).
+    /// Fields that only `toronto` sends are left empty, as in [`parse`](Self::parse).
     ///
     /// # Errors
     ///

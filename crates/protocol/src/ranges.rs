@@ -1,7 +1,8 @@
 //! The list in the answer to `keyrange`: `<from>,<to>,<ip:port>;` for each arc and server.
 //!
-//! Both ends belong to the arc and have 32 lower-case hexadecimal digits. The list has no spaces,
-//! so it is one token. Replies hold it as text, so that a server formats it only once per map.
+//! An *arc* is a range of tokens on the ring. Both ends belong to the arc and have 32 lower-case
+//! hexadecimal digits. The list has no spaces, so it is one word of the line. Replies hold it as
+//! text, so that a server formats it only once per map.
 
 use std::fmt;
 use std::net::SocketAddr;

@@ -128,7 +128,8 @@ fn a_client_that_wrote_much_leaves_forgetting_to_age() {
         assert!(client.mput(&entries).iter().all(Outcome::is_done));
         drop(client);
         ring.wait_for("forget ");
-        // Another client's request is handled after everything that the first client sent.
+        // Send a request from another client, which is handled after everything that the first
+        // client sent.
         assert!(client_of(&ring).get(entries[0].0.as_bytes()).unwrap().is_some());
         assert_eq!(ring.count(None, "forget "), forgets, "after {count} writes");
     }
@@ -290,7 +291,8 @@ fn a_pipeline_over_a_ring_survives_a_move_and_keeps_its_order() {
 
 #[test]
 fn numbers_of_requests_rise_in_the_order_in_which_a_server_meets_them_r24() {
-    // A server may remember one request for more keys than the client assumes to be in one slot.
+    // Numbers must rise across all slots, because a server may remember one request for more keys
+    // than the client assumes to be in one slot.
     let ring = Ring::start(2);
     let mut client = client_of(&ring);
     ring.set(|state| state.modes[1] = Mode::Stopped(50));
@@ -349,7 +351,7 @@ fn a_scan_goes_on_where_a_server_that_stands_still_was_replaced() {
     let (mut client, keys) = filled(&ring);
     ring.set(|state| {
         state.modes[0] = Mode::Hangs;
-        // The other servers learn of it after a while.
+        // The other servers learn of the replacement after a while.
         state.next_map = Some((3, [vec![2, 1], vec![1, 2]]));
     });
     assert_eq!(scanned(&mut client), keys);

@@ -58,7 +58,7 @@ fn both_sides_may_have_more_to_say_than_their_buffers_hold() {
     let reply = long.clone();
     let mut client = client_of(move |peer| serve(peer, &reply));
     let mut pipeline = client.pipeline().unwrap();
-    // Sixteen times as much as a window's limit, each way.
+    // Each direction carries sixteen times the window's limit.
     let (mut done, mut submitted) = (0, 0);
     while done < 256 {
         while submitted < 256 && pipeline.has_room() {

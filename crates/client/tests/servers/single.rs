@@ -66,7 +66,7 @@ fn a_reply_may_drip_in() {
 fn a_reply_that_drips_for_ever_ends_with_the_deadline() {
     let drip: Script = Box::new(|mut peer: Peer| {
         peer.line();
-        // Ends with an error once the client has closed the connection.
+        // The loop ends with an error once the client has closed the connection.
         while std::io::Write::write_all(peer.reader.get_mut(), b"g").is_ok() {}
     });
     let mut client = client_with(SHORT, vec![drip]);
@@ -236,7 +236,7 @@ fn interruptible(interrupt: &Interrupt) -> (Client, std::sync::mpsc::Receiver<()
     let silent: Script = Box::new(move |mut peer: Peer| {
         peer.line();
         sender.send(()).unwrap();
-        // Ends with the connection.
+        // This read blocks until the connection ends.
         drop(std::io::Read::read(&mut peer.reader, &mut [0; 1]));
     });
     let interrupt = Some(interrupt.clone());

@@ -49,14 +49,14 @@ pub enum Reply<'a> {
     PutSuccess {
         /// The key.
         key: Cow<'a, [u8]>,
-        /// The value. Only `toronto` shows it; it is parsed as empty.
+        /// The value. Only `toronto` sends it, and parsing leaves it empty.
         value: Cow<'a, [u8]>,
     },
     /// `put_update <key>`: the value was replaced.
     PutUpdate {
         /// The key.
         key: Cow<'a, [u8]>,
-        /// The new value. Only `toronto` shows it; it is parsed as empty.
+        /// The new value. Only `toronto` sends it, and parsing leaves it empty.
         value: Cow<'a, [u8]>,
     },
     /// `put_error <key> <reason>`: nothing was done.
@@ -96,7 +96,7 @@ pub enum Reply<'a> {
     DeleteSuccess {
         /// The key.
         key: Cow<'a, [u8]>,
-        /// The old value. Only `toronto` shows it; it is parsed as empty.
+        /// The old value. Only `toronto` sends it, and parsing leaves it empty.
         value: Cow<'a, [u8]>,
     },
     /// `delete_error <key> not found`.
@@ -130,7 +130,7 @@ pub enum Reply<'a> {
     },
     /// `server_not_responsible`: ask for `keyrange`, and then ask another server.
     NotResponsible {
-        /// The list of ranges. Only `toronto` shows it; it is parsed as empty.
+        /// The list of ranges. Only `toronto` sends it, and parsing leaves it empty.
         ranges: Cow<'a, str>,
     },
     /// `server_write_lock`: the key's slot is being handed over; nothing was done.

@@ -18,7 +18,7 @@ pub(crate) const RING: &str =
 /// A time-out that no test waits for: far beyond what anything takes on a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A time-out that a test does wait for, and within which a busy machine still answers a request.
+/// A time-out that tests let expire. It is long enough for a busy machine to answer a request.
 pub(crate) const SHORT: Duration = Duration::from_secs(1);
 
 /// One accepted connection, seen from the server.
