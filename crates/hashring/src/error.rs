@@ -12,7 +12,7 @@ pub enum Error {
         /// The given number.
         found: u16,
     },
-    /// A token lies beyond the last slot.
+    /// A token (the last slot of an arc) lies beyond the ring's last slot.
     TokenBeyond {
         /// The token.
         slot: SlotId,

@@ -1,7 +1,11 @@
 //! Placement: which slots a joining server takes, and which servers get the slots of a leaving one.
 //!
-//! Tokens are chosen by load, not computed from addresses. Each function takes a ring and the bytes stored in each
-//! slot, and returns another ring. There is no clock, no randomness and no state, so equal input gives equal output.
+//! Arcs are chosen by load, not computed from the servers' addresses. A slot's *load* is its stored
+//! bytes. A server's *share* is the load of the slots that it owns, and the *fair* share is the
+//! mean. Shares are *level* if they are about equal.
+//!
+//! Each function takes a ring and the load of each slot, and returns another ring. There is no
+//! clock, no randomness and no state, so equal input gives equal output.
 //!
 //! ```text
 //!            slots move          so that                               by
@@ -18,9 +22,9 @@
 //! Each function is a greedy local search. A *run* is a sequence of neighbouring slots with one
 //! owner, and a *move* gives a piece of a run to another server. The search compares moves by the
 //! score that the *whole* ring would have afterwards, and makes the best move until none improves
-//! the ring. `score.rs` defines the score from four terms: shares, copies held, arcs, and the
-//! evenness of arcs. A move is evaluated locally (`change.rs`), so a join among 1,000 servers takes
-//! 2 ms.
+//! the ring. `score.rs` defines the score from four terms: each server's share, the load that it
+//! *holds* (as owner or replica), its number of arcs, and the evenness of arcs. Evaluating a move
+//! inspects only the nearby runs (`change.rs`), so a join among 1,000 servers takes 2 ms.
 //!
 //! # Zones
 //!
@@ -37,18 +41,20 @@
 //! | a joiner has at most `tokens` arcs and 1.05 of its fair share, or one slot | each piece is checked |
 //! | the busiest server has at most 1.10 of the mean, with even loads and at least 64 slots a server | see below |
 //!
-//! The last invariant holds although a join or leave changes only a few servers. A step for one of
-//! *n* servers shifts the mean by one part in *n*, and all other servers drift by that much: up
-//! after a join, down after a leave. A joiner takes eight pieces of an eighth of a share from the
-//! servers that drifted highest. A leaver has about as many arcs, and they go to the servers that
-//! drifted lowest. So each server is corrected by an eighth about every *n* / 8 steps, during which
-//! it drifts by as much. Shares therefore stay within 1 ± 1/16 for any order of joins and leaves.
+//! The last invariant holds although a join or leave changes only a few servers. When one of *n*
+//! servers joins or leaves, the mean shifts by one part in *n*. Relative to the mean, all other
+//! shares therefore drift by that much: up after a join, down after a leave. A joiner takes eight
+//! pieces, each an eighth of a share, from the servers that drifted highest. A leaver has about
+//! eight arcs too, and they go to the servers that drifted lowest. So each server is corrected by
+//! an eighth of a share about every *n* / 8 steps, and in those steps it drifts by an eighth.
+//! Shares therefore stay within 1 ± 1/16 of the mean for any order of joins and leaves.
 //!
-//! Two things could prevent this. Arcs could become so small that a joiner's eight are not enough,
-//! which is why uneven arcs have a cost. Or servers could reach their limit of arcs and take no
-//! piece. But a leaver's arc can always be divided between its two neighbours, which needs no new
-//! arc, and every arc above `tokens` has a cost. This is an argument, not a proof; the histories in
-//! `tests/placement` are the evidence.
+//! Two things could break this argument. First, arcs could become so small that eight of them do
+//! not make up a joiner's share. That is why the score penalizes uneven arcs. Second, servers could
+//! reach their limit of arcs and be unable to take a piece. But a leaver's arc can always be
+//! divided between its two neighbours, which needs no new arc, and the score penalizes every arc
+//! above `tokens`. This is an argument, not a proof; the random histories in `tests/placement` are
+//! the evidence.
 //!
 //! # Measured
 //!
@@ -62,9 +68,9 @@
 //! | 8 tokens each, placed | **1.04** |
 //!
 //! In random histories of 200 joins and leaves with up to 100 servers, the worst values were 1.08
-//! for the busiest share, 1.26 for the server that holds most as owner or replica, and 15 arcs.
-//! After the median step they were 1.04 and 1.11. A join takes 2 ms among 1,000 servers, and some
-//! 10 ms where few servers have hundreds of slots each.
+//! for the largest share, 1.26 for the largest load held as owner or replica, and 15 arcs on one
+//! server. The medians of the first two over all steps were 1.04 and 1.11. A join takes 2 ms among
+//! 1,000 servers, and some 10 ms where few servers have hundreds of slots each.
 //!
 //! # Limits
 //!
@@ -210,9 +216,9 @@ pub struct FixedSlot {
     pub members: Vec<ServerId>,
 }
 
-/// Like [`rebalance()`], but the `fixed` slots keep their members, and their load counts for all of
-/// those members. So other slots move away from them. The servers of a zone are not levelled
-/// afterwards, because that would undo the effect.
+/// Like [`rebalance()`], but the `fixed` slots keep their members. A fixed slot's load counts for
+/// all of its members, so other slots move away from those servers. The servers of a zone are not
+/// levelled afterwards, because that would undo the effect.
 ///
 /// # Panics
 ///
@@ -240,9 +246,9 @@ pub fn rebalance_around(
     draft.ring(ring).with_zones(ring.zones().cloned())
 }
 
-/// Moves `slot` to other members: returns a ring in which `slot` and the slots after it are owned
-/// by `count` of `servers`, which therefore hold `slot`. Earlier servers are preferred, and servers
-/// with too many arcs are skipped.
+/// Moves `slot` to other members. A slot's members are its owner and the owners of the following
+/// slots. So this gives `slot` and the slots after it to `count` of `servers`, one slot each. It
+/// prefers the earlier entries of `servers`, and skips servers with too many arcs.
 #[must_use]
 pub fn relocate(
     ring: &Ring,

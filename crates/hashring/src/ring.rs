@@ -13,10 +13,10 @@
 //! a server leaves, its successor becomes the owner, and already has the data. A ring with zones
 //! skips servers whose zone has enough copies (`spread.rs`).
 //!
-//! Neighbouring arcs of one owner are merged, and a ring of one server has its only token at the last slot. So two
-//! rings are equal exactly if each slot has the same owner in both, and their zones are equal.
-//! The ring does not know a slot's *actual* members:
-//! they are in the map, and the coordinator makes them follow the ring.
+//! Neighbouring arcs of one owner are merged, and a ring of one server has its only token at the
+//! last slot. So two rings are equal exactly if each slot has the same owner in both, and their
+//! zones are equal. The ring does not know a slot's *actual* members. Those are in the map, and the
+//! coordinator changes them to match the ideal members.
 //!
 //! Source: Karger et al., *Consistent Hashing and Random Trees*, STOC 1997; for successors as replicas, DeCandia
 //! et al., *Dynamo*, SOSP 2007, sections 4.2 and 4.3. Tokens are not hashes of addresses: see [`crate::placement`].
@@ -40,7 +40,7 @@ pub struct Ring {
     zoning: Option<Box<Zoning>>,
 }
 
-/// The zones of a ring's servers, and the rule that follows from them.
+/// The zones of a ring's servers, and the rule that spreads copies over them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Zoning {
     zones: Zones,
@@ -253,8 +253,8 @@ fn without_repeats(
     slot_count: u16,
     mut tokens: Vec<(SlotId, ServerId)>,
 ) -> Vec<(SlotId, ServerId)> {
-    // Go backwards, because the last token of a run stays. The ring's last token is compared with
-    // its first, whose arc follows it.
+    // Iterate backwards, because the last token of each run is the one to keep. The ring is a
+    // circle, so its last token is compared with its first.
     let mut after = tokens.first().map(|(_, owner)| *owner);
     tokens.reverse();
     let only = tokens.iter().all(|(_, owner)| Some(*owner) == after);

@@ -1,8 +1,8 @@
 //! The rule that spreads a slot's copies over zones.
 //!
-//! Copies are dealt to the zones in rounds, and a zone drops out when it has no further server. The
-//! number of complete rounds is each zone's *quota*. The *spare* copies of the last round go to the
-//! zones that come first on the ring.
+//! Copies are dealt to the zones in rounds, one copy per zone and round. A zone drops out when each
+//! of its servers has a copy. The number of complete rounds is each zone's *quota*. The copies of
+//! the last, incomplete round are *spare* copies, and go to the zones that come first on the ring.
 //!
 //! ```text
 //! servers in the zones   quota   spare    clockwise         hold the three copies
@@ -14,13 +14,14 @@
 
 use std::collections::BTreeMap;
 
-/// The number of a server among those of a ring, from 0.
+/// A server's index among the servers of a ring, from 0.
 pub(crate) type ServerIndex = usize;
 
 /// The steps of the bisection in `fair_parts`. Each halves the error.
 const BISECTION_COUNT: usize = 40;
 
-/// The zones of numbered servers, and how many copies each zone gets.
+/// The rule that chooses which servers hold a slot: the zone of each server, and how many copies
+/// each zone gets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Spread {
     /// The number of each server's zone.
@@ -97,8 +98,8 @@ impl Spread {
         Holders { spread: self, deal, spare_count: deal.spare_count, chosen }
     }
 
-    /// Returns the fraction of all slots that each server should hold: the same for all, as far as
-    /// the quotas of their zones allow.
+    /// Returns the fraction of all slots that each server should hold. It is the same for all
+    /// servers, as far as the quotas of their zones allow.
     pub(crate) fn fair_parts(&self) -> Vec<f64> {
         let Deal { copy_count, quota, spare_count } = self.deal;
         let most = quota + usize::from(spare_count > 0);
@@ -120,7 +121,7 @@ impl Spread {
 pub(crate) struct Holders<'a> {
     spread: &'a Spread,
     deal: Deal,
-    /// Spare copies that no zone has yet.
+    /// The number of spare copies that have not been given to a zone yet.
     spare_count: usize,
     chosen: Vec<ServerIndex>,
 }
@@ -138,8 +139,8 @@ impl Holders<'_> {
         &self.chosen
     }
 
-    /// Chooses `server` if its zone still needs a copy. Returns whether all copies have a holder,
-    /// which does not depend on the order of the offers.
+    /// Chooses `server` if its zone still needs a copy. Returns whether all copies now have a
+    /// holder. That result does not depend on the order in which the servers were offered.
     pub(crate) fn offer(&mut self, server: ServerIndex) -> bool {
         if !self.chosen.contains(&server) {
             let zone = self.spread.zone(server);

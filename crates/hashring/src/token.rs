@@ -44,7 +44,7 @@ impl SlotId {
     /// The slot with the smallest positions.
     pub const FIRST: Self = Self(0);
 
-    /// Returns the slot with the number `index`, or `None` from [`SLOT_COUNT`] on.
+    /// Returns the slot with the number `index`, or `None` if `index` is [`SLOT_COUNT`] or more.
     #[must_use]
     pub fn new(index: u16) -> Option<Self> {
         (index < SLOT_COUNT).then_some(Self(index))

@@ -15,14 +15,15 @@ pub struct Zones {
 }
 
 impl Zones {
-    /// Returns whether the zones affect placement. They do not with one copy, with one zone, or
-    /// with one server in each.
+    /// Returns whether the zones affect placement. They do not if there is only one copy, only one
+    /// zone, or only one server in each zone.
     #[must_use]
     pub fn has_effect(&self) -> bool {
         self.spread().has_effect()
     }
 
-    /// Returns the fraction of all slots that each server holds on a level ring, from 0 to 1.
+    /// Returns the fraction of all slots, from 0 to 1, that each server holds when the ring is
+    /// evenly balanced.
     #[must_use]
     pub fn fair_parts(&self) -> BTreeMap<ServerId, f64> {
         self.names.keys().copied().zip(self.spread().fair_parts()).collect()

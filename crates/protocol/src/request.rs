@@ -12,9 +12,9 @@
 //! | `read <key>`, `forget <client>`, `ecs` | the request of that name |
 //!
 //! Exactly one space separates tokens. The dialects without escapes have only the commands up to
-//! `backup` in this table, and no `scan`. In those dialects, `get`, `delete` and `backup` take the
-//! rest of the line, and bytes that a reply could not show (a CR in a key or at a value's end) are
-//! refused.
+//! `backup` in this table, and no `scan`. In those dialects, the argument of `get`, `delete` and
+//! `backup` is the rest of the line. They also refuse bytes that a reply could not carry: a CR in a
+//! key or at a value's end.
 
 use std::borrow::Cow;
 
@@ -72,7 +72,7 @@ pub enum Request<'a> {
     },
     /// Forget the request ids of a client.
     Forget {
-        /// The client, as in the ids of its requests.
+        /// The client's id, which is the first part of its request ids.
         client: u64,
     },
     /// Return the address of the cluster's coordinator, the ECS.

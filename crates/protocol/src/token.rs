@@ -1,4 +1,5 @@
-//! Tokens: the words of a line, separated by one space.
+//! Splits and builds lines. In this crate, a *token* is a word of a line, not a ring position. One
+//! space separates tokens.
 
 use memchr::memchr;
 

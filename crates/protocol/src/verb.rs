@@ -17,7 +17,7 @@ pub enum Verb {
     KeyrangeRead,
     /// Return the server's statistics.
     Info,
-    /// Return some of the entries, from a cursor on.
+    /// Return some of the entries, starting at a cursor.
     Scan,
     /// Copy the data into a folder on the server's machine.
     Backup,

@@ -1,9 +1,10 @@
 //! Checks the sample sessions in the manual's pages on the line protocol against what this crate
 //! reads and writes.
 //!
-//! In a block of the document, each line is a request or a reply. A native reply must encode to
-//! exactly the documented line. An invalid request must be followed by exactly its refusal. What a
-//! server decides (which value, which outcome) is not checked here.
+//! In a code block of those pages, each line is a request or a reply. A native reply must encode to
+//! exactly the documented line. An invalid request must be followed by exactly the error line that
+//! this crate writes for it. Values and outcomes depend on the server, so they are not checked
+//! here.
 
 use protocol::{Dialect, Error, Limits, MultiKeyReply, Reply, Request};
 
@@ -14,7 +15,7 @@ const DOCUMENT: &str = concat!(
     include_str!("../../../docs/reference/line-dialects.md"),
 );
 
-/// Returns the lines of the document's sessions, each block with the dialect it is in.
+/// Returns the lines of each sample session in the pages, with the session's dialect.
 fn sessions() -> Vec<(Dialect, Vec<String>)> {
     let mut dialect = Dialect::Native;
     let mut sessions = Vec::new();

@@ -1,4 +1,5 @@
-//! Tests of the framer: line ends, limits, and that chunking makes no difference.
+//! Tests the framer, which splits received bytes into lines: line ends, limits, and that the lines
+//! do not depend on how the bytes are split into chunks.
 
 use proptest::prelude::*;
 use protocol::{Error, Framer};

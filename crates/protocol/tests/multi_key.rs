@@ -1,4 +1,4 @@
-//! `txn` and `snapshot`, and their replies.
+//! Tests the multi-key requests `txn` and `snapshot`, and their replies.
 
 use protocol::{
     CLAUSE_COUNT_MAX, Change, Dialect, Expected, Limits, MultiKeyError, MultiKeyReply, Request,

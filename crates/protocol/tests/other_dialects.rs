@@ -1,10 +1,10 @@
-//! In the dialects without escapes, a client's request is either understood as intended or not
-//! sent. Replies are understood as intended too.
+//! Tests the dialects without escapes. A client must either send a request that the server parses
+//! as intended, or refuse to send it. The client must also parse replies as intended.
 
 use proptest::prelude::*;
 use protocol::{Dialect, Limits, Reply, Request, Unsayable};
 
-/// Any bytes, with many of those that matter to the format.
+/// Generates arbitrary bytes, with a bias towards those that are special in the format.
 fn bytes(len_min: usize, len_max: usize) -> impl Strategy<Value = Vec<u8>> {
     let special = prop::sample::select(&b"\\\n\r\0 nrs"[..]);
     let letter = prop::sample::select(&b"abcnul"[..]);
@@ -14,7 +14,7 @@ fn bytes(len_min: usize, len_max: usize) -> impl Strategy<Value = Vec<u8>> {
     )
 }
 
-/// A value, now and then one that deletes in `toronto`.
+/// Generates a value. Sometimes it is `null`, which deletes the key in `toronto`.
 fn value() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![8 => bytes(0, 12), 1 => Just(b"null".to_vec())]
 }
@@ -84,7 +84,8 @@ proptest! {
                 let line = line.strip_suffix(b"\r\n").unwrap_or(&line);
                 let found = Reply::parse_in(dialect, line, &key());
                 match &found {
-                    // The value holds a line end, and the server says so.
+                    // The dialect cannot carry a value with a line end, so the server answers with
+                    // an error.
                     Ok(Reply::GetError { reason, .. }) if reason.contains("line end") => {}
                     _ => prop_assert_eq!(found, Ok(reply), "{}", dialect),
                 }

@@ -1,5 +1,4 @@
-//! Checks every reply in the three dialects byte for byte, and parses it back in the dialect that
-//! clients read.
+//! Checks every reply in the three dialects byte for byte, and parses each native reply back.
 
 use std::mem::discriminant;
 
@@ -194,7 +193,7 @@ fn a_value_that_a_dialect_cannot_show_gives_a_clear_error_and_never_a_broken_lin
         let get = Reply::GetSuccess { key: key(), value: value.into() };
         assert_eq!(text(&get, Dialect::Tum), format!("get_error k {why}\r\n"));
         assert_eq!(text(&get, Dialect::Toronto), format!("GET_ERROR k {why}\r\n"));
-        // The write still succeeded: only the echo is missing.
+        // A write is still reported as a success. Only the echo of its value is left out.
         let put = Reply::PutUpdate { key: key(), value: value.into() };
         assert_eq!(text(&put, Dialect::Toronto), "PUT_UPDATE k\r\n");
         let delete = Reply::DeleteSuccess { key: key(), value: value.into() };

@@ -28,7 +28,8 @@ fn with<'a>(key: &'a str, value: Option<&'a [u8]>) -> With<'a> {
     With { key: key.as_bytes().into(), value: value.map(Into::into), ..With::default() }
 }
 
-/// Returns what a server answers to `line`.
+/// Returns the error line with which a server refuses `line`, or an empty string if `line` is
+/// valid.
 fn refusal(line: &[u8], dialect: Dialect) -> String {
     let mut out = Vec::new();
     if let Err(error) = parse(line, dialect) {

@@ -1,11 +1,12 @@
-//! Property tests: encoding and parsing round-trip byte for byte, and no input can do harm.
+//! Property tests: encoding and parsing round-trip byte for byte, and any invalid input gives a
+//! one-line error of bounded length.
 
 use std::borrow::Cow;
 
 use proptest::prelude::*;
 use protocol::{Condition, Dialect, Error, Framer, Limits, Reply, Request, With};
 
-/// Any bytes, with many of those that matter to the format.
+/// Generates arbitrary bytes, with a bias towards those that are special in the format.
 fn bytes(len_min: usize, len_max: usize) -> impl Strategy<Value = Vec<u8>> {
     let special = prop::sample::select(&b"\\\\\n\r\0 snrx09afAF-"[..]);
     prop::collection::vec(prop_oneof![special, any::<u8>()], len_min..=len_max)
@@ -34,7 +35,7 @@ fn pieces(bytes: &[u8]) -> Vec<&[u8]> {
     bytes.split(|&byte| byte == b'\n').collect()
 }
 
-/// Returns some options of a put, or those of a delete.
+/// Generates the options of a write: a request id, a condition and a time to live, each optional.
 fn options() -> impl Strategy<Value = With<'static>> {
     let condition = prop_oneof![Just(Condition::Absent), any::<u64>().prop_map(Condition::Version)];
     let id = prop::option::of(any::<(u64, u64)>());

@@ -1,6 +1,6 @@
 //! What the keydir needs to know about a record: its location, its key and its request.
 //!
-//! What a record holds. This is known from an append, from a hint file, or from the record itself.
+//! This information comes from an append, from a hint file, or from the record itself.
 
 use crate::format::codec::{to_u32, to_usize};
 use crate::format::file_id::FileId;

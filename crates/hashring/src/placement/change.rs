@@ -1,8 +1,10 @@
 //! Computes what a move would change, without making it.
 //!
-//! A move changes the shares of two servers and the arcs at the span's two ends. It also changes
-//! which servers *hold* copies of the span's slots and of the runs before it. The effect reaches
-//! back to the first run whose holders all lie before the span:
+//! A move gives a *span* (some neighbouring slots of one owner) to another server. That changes the
+//! shares of two servers and the arcs at the span's two ends. It also changes the *holders* of
+//! slots, the servers that have a copy. A slot's holders are its owner and the next distinct
+//! servers clockwise, so the move affects the span's slots and the runs before it. The effect
+//! reaches back to the first run whose holders all lie before the span:
 //!
 //! ```text
 //!     unaffected |      affected       | span | this decides who holds the affected slots
@@ -10,9 +12,9 @@
 //!       B, C, A     A, D, +  D, A, +               three distinct servers: no effect further left
 //! ```
 //!
-//! So the cost is a few dozen steps, whatever the size of the ring. With few servers the search may
-//! go once around the ring. The same code handles this, because pieces are counted clockwise from
-//! the span, modulo their number.
+//! So evaluating a move takes a few dozen steps, whatever the size of the ring. With few servers,
+//! the walk over the affected runs may go once around the ring. The same code handles this, because
+//! pieces are counted clockwise from the span, modulo their number.
 
 use std::iter::once;
 
@@ -56,8 +58,9 @@ impl Change {
         }
     }
 
-    /// Counts the copies that move with a single backward walk, because the next server of a small
-    /// zone may be far away. A piece's holders are among its owner and the holders of the next
+    /// Counts the copies that move, with a single backward walk. A forward walk from each piece
+    /// could be long, because the next server of a small zone may be far away. Walking backwards
+    /// works because a piece's holders are always chosen from its owner and the holders of the next
     /// piece.
     fn count_backwards(&mut self, around: &Around<'_>, to: ServerIndex) {
         let mut holders = around.draft.spread().holders();
@@ -105,7 +108,8 @@ impl Draft {
     }
 }
 
-/// The pieces of the ring, clockwise from a span. The span is piece 0 and divides its run.
+/// The ring as a list of pieces, clockwise from a span. Piece 0 is the span. The others are the
+/// remaining parts of the span's run, and all other runs.
 struct Around<'a> {
     draft: &'a Draft,
     span: Span,
@@ -144,7 +148,7 @@ impl<'a> Around<'a> {
         (span.owner, self.draft.load_of(span))
     }
 
-    /// Returns the run `ahead` runs clockwise of the span's run.
+    /// Returns the run that lies `ahead` places clockwise of the span's run.
     fn run(&self, ahead: usize) -> Span {
         let runs = self.draft.runs();
         runs.get((self.run + ahead) % runs.len()).copied().unwrap_or(self.span)

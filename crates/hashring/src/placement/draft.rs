@@ -89,7 +89,7 @@ pub(super) struct Draft {
 
 impl Draft {
     /// Returns a draft for `servers` in which each slot keeps its owner in `ring`. If that owner is
-    /// not among `servers`, `heir` chooses another.
+    /// not among `servers`, `heir` chooses the new owner.
     pub(super) fn new(
         ring: &Ring,
         servers: Vec<ServerId>,
@@ -128,9 +128,10 @@ impl Draft {
         draft
     }
 
-    /// Fixes a slot: charges its load to all its members in equal parts, and freezes the slots from
-    /// there to the first slot of its last member, so that it keeps its members. The slot must have
-    /// no other load.
+    /// Pins a slot to its current members. Its load is charged to the members in equal parts. The
+    /// members are determined by the owners of the following slots, so all slots from this one to
+    /// the first slot of its last member are frozen. The draft must have been created without this
+    /// slot's load.
     pub(super) fn fix(&mut self, fixed: &FixedSlot) {
         let first = usize::from(fixed.slot.index());
         let load = i64::try_from(fixed.load.min(SLOT_LOAD_MAX)).unwrap_or_default();
@@ -331,7 +332,7 @@ mod tests {
             let mut draft = draft(owners, zone_count);
             for _ in 0..400 {
                 let run = draft.runs()[draw(draft.runs().len())];
-                // Never move the whole ring: it includes somebody's last slot.
+                // Never move the whole ring, because that would take a server's last slot.
                 let count = draw(run.count.min(owners.len() - 1)) + 1;
                 let first = draft.wrap(run.first + draw(run.count - count + 1));
                 draft.give(Span { first, count, owner: run.owner }, draw(draft.holdings.len()));

@@ -1,15 +1,17 @@
-//! Gives the servers of each zone equal shares, both of what they own and of what they hold.
+//! Levels the servers of each zone, both in the load that they own and in the load that they hold
+//! (as owner or replica).
 //!
-//! With zones, a server is a replica of all arcs since the previous server of its zone. These
-//! stretches differ widely in size, and a join or a leave in one zone shifts them in others. So
-//! each placement step ends with this search:
+//! With zones, a server is a replica of all arcs between the previous server of its zone and
+//! itself. These stretches differ widely in size, and a join or a leave in one zone shifts the
+//! stretches in other zones. So each placement step ends with this search:
 //!
-//! 1. Find the server that deviates most: from the mean share, or from the mean that its zone's
-//!    servers hold.
+//! 1. Find the server that deviates most from a mean: from the mean share, or from the mean load
+//!    that the servers of its zone hold.
 //! 2. Pair it with the server that deviates most the other way.
-//! 3. Try pieces of the runs that the two hold. A piece goes to a neighbour or to the emptier of
-//!    the two. If no piece helps, a *wide* search tries more servers as takers.
-//! 4. Make the move that lowers the squared deviations most for the bytes that it copies.
+//! 3. Try to move pieces of the runs that the two servers hold. A piece goes to a neighbour or to
+//!    the emptier of the two. If no such move helps, a *wide* search tries more servers as
+//!    recipients.
+//! 4. Make the move that lowers the squared deviations most, relative to the bytes that it copies.
 //!
 //! This ends when all deviations are within [`BAND`], or no move of whole slots helps.
 
@@ -29,11 +31,11 @@ const GAIN_MIN: f64 = 2e-5;
 const MOVE_PRICE: f64 = 0.03;
 /// The price of one more arc, in mean shares.
 const ARC_PRICE: f64 = 0.05;
-/// The most searches for a move, because the caller's other decisions wait meanwhile.
+/// The most searches for a move. It is limited because the caller's other decisions wait meanwhile.
 const SEARCH_COUNT_MAX: usize = 512;
 /// The most wide searches. Each takes as long as several others.
 const WIDE_COUNT_MAX: usize = 32;
-/// The number of servers that a wide search tries as takers.
+/// The number of servers that a wide search tries as recipients.
 const TAKER_COUNT: usize = 8;
 
 /// The load that is compared between servers: what they own, or what they hold.
@@ -57,7 +59,8 @@ pub(super) fn equalize(draft: &mut Draft, tokens: usize) {
             if !std::mem::take(&mut has_moved) {
                 return;
             }
-            // Later moves may have made the stuck servers improvable, so try them again.
+            // A server is *stuck* if no move was found for it. Later moves may have changed that,
+            // so try the stuck servers again.
             stuck.clear();
             continue;
         };
@@ -117,8 +120,8 @@ impl<'a> Search<'a> {
         self.deviation_after(server, measure, Holding::default())
     }
 
-    /// Returns the server and measure with the largest deviation that exceeds both the band and a
-    /// mean slot, and is not `stuck`.
+    /// Returns the server and measure with the largest deviation, leaving out those in `stuck`.
+    /// Only deviations that exceed both `BAND` and the mean load of a slot count.
     fn worst(&self, stuck: &BTreeSet<(ServerIndex, Measure)>) -> Option<(ServerIndex, Measure)> {
         let slot = self.draft.total() as f64 / self.draft.slot_count() as f64;
         let size = |(server, measure)| self.deviation(server, measure).abs();
@@ -168,9 +171,9 @@ impl<'a> Search<'a> {
         best
     }
 
-    /// Tries giving single slots and whole runs to more takers. That changes the order of the
-    /// servers on the ring, which helps if `server` would still hold any piece that it gives away,
-    /// or is at its limit of arcs.
+    /// Tries giving single slots and whole runs to more recipients. That changes the order of the
+    /// servers on the ring. It helps if `server` is at its limit of arcs, or would remain a replica
+    /// of any piece that it gives away.
     fn best_wide_move(&self, server: ServerIndex) -> Best {
         let draft = self.draft;
         let mut takers: Vec<ServerIndex> = draft.servers().collect();
@@ -212,7 +215,8 @@ impl<'a> Search<'a> {
             arc_count += delta.arcs;
         }
         price += ARC_PRICE * arc_count.max(0) as f64;
-        // The score forbids taking a server's last slot, and too many arcs.
+        // Ask the score only whether the move is allowed: it must not take a server's last slot or
+        // give a server too many arcs.
         if gain > GAIN_MIN && self.score.gain_of(self.draft, &change).is_some() {
             best.offer(gain / price, span, to);
         }

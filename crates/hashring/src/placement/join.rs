@@ -5,11 +5,13 @@
 //! after    | A A A A|J J | B B B B | C C|J J|C C | A A |      slots move to J only
 //! ```
 //!
-//! 1. **Take.** J takes the best piece from the servers with most to spare, and repeats this while the ring improves.
-//!    Pieces are heads, tails, middles or whole runs, each of about J's missing load divided by its remaining arcs.
+//! 1. **Take.** The joiner J takes the best piece from the servers with most to spare, and repeats
+//!    this while the ring improves. Pieces are heads, tails, middles or whole runs. Each has about
+//!    the load that J still lacks, divided by the number of arcs that J may still take.
 //! 2. **Trim.** J's arcs grow and shrink at their ends. What J gives back returns to its former owner.
-//! 3. **Retry.** If some server still has too much, J gives one arc back and takes again, because the greedy choice
-//!    may have used up J's arcs before it reached the fullest server.
+//! 3. **Retry.** If some server still has too much, J gives one arc back and takes again. This is
+//!    needed because the greedy choice may have reached J's limit of arcs before it took anything
+//!    from the fullest server.
 //!
 //! Each step must improve the [`Score`] of the whole ring. J never gets more than [`fair_max`], except for a single
 //! larger slot, nor more than `tokens` arcs. No server loses its last slot.
@@ -23,13 +25,14 @@ use crate::spread::ServerIndex;
 /// The number of servers considered for each piece: more than the arcs to take, so that there is a
 /// choice.
 const DONOR_COUNT: usize = 12;
-/// The most steps of trimming. By then each end has moved several times.
+/// The most steps of trimming. That is enough for each end of an arc to move several times.
 const TRIM_COUNT: usize = 50;
 /// The most arcs that may be given back to take others.
 const RETRY_COUNT: usize = 4;
 /// A retry must gain at least this much.
 const RETRY_GAIN_MIN: f64 = 1e-3;
-/// The cost of copying a mean share between servers other than the joiner.
+/// The penalty for a move that makes servers other than the joiner copy data, per mean share
+/// copied.
 const SIDE_COST: f64 = 2.0;
 
 /// Gives the server `joiner`, which has no slots yet, its share.
@@ -38,7 +41,8 @@ pub(super) fn join(draft: &mut Draft, joiner: ServerIndex, tokens: usize) {
     let givers = (0..draft.slot_count()).map(|slot| draft.owner(slot)).collect();
     let join = Join { joiner, score, givers };
     if draft.spread().has_effect() {
-        // `equalize` corrects the rest, in far fewer steps.
+        // Take only the first pieces. `equalize` runs afterwards and corrects the rest in far fewer
+        // steps.
         join.take(draft, tokens.max(1));
         return;
     }
@@ -68,7 +72,7 @@ impl Join {
     /// Takes up to `count` pieces and returns the gain.
     fn take(&self, draft: &mut Draft, count: usize) -> f64 {
         let mut sum = 0.0;
-        // Each piece has at least one slot.
+        // Each piece has at least one slot, so the number of slots bounds the loop.
         for _ in 0..count.min(draft.slot_count()) {
             let Some((gain, span)) = self.best_piece(draft) else { break };
             if gain <= GAIN_MIN && draft.holding(self.joiner).own > 0 {

@@ -21,8 +21,8 @@ use crate::spread::ServerIndex;
 
 /// The number of least loaded servers that are considered for one piece.
 const TAKER_COUNT: usize = 8;
-/// The most moves in one arc before the next arc's turn, so that one arc does not use up all
-/// underloaded servers.
+/// The most moves in one arc before the next arc's turn, so that the pieces of one arc do not fill
+/// all underloaded servers.
 const MOVE_COUNT: usize = 4;
 /// The most passes over all arcs.
 const PASS_COUNT: usize = 6;

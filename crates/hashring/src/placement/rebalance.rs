@@ -7,12 +7,14 @@
 //!       taker  >>>>>|                       |<<<<<  donor
 //! ```
 //!
-//! The band is *dead* because a ring inside it stays unchanged while loads vary a little. Load
-//! outside the band is *stray*. Each move gives a piece of one server to another and reduces the
-//! stray load. The best move removes the most stray load with the fewest unnecessary bytes, and the
-//! [`Score`] breaks ties. The search ends when there is no stray load, or when no move of whole
-//! slots reduces it. Shares need not be in bytes: the cost of a move is separate ([`Costs`]), and
-//! both are relative to their own mean.
+//! A ring whose shares are all inside the *dead band* stays unchanged, so that small variations of
+//! the loads move nothing. The part of a share that lies outside the band is *stray* load. Each
+//! move gives a piece of one server to another and reduces the stray load. The best move removes
+//! the most stray load with the fewest unnecessary bytes, and the [`Score`] breaks ties. The search
+//! ends when there is no stray load, or when no move of whole slots reduces it.
+//!
+//! Shares need not be in bytes. The cost of a move is measured separately ([`Costs`]), and shares
+//! and costs are each relative to their own mean.
 //!
 //! No slot moves only to improve the distribution of replicas or the number of arcs.
 
@@ -25,7 +27,7 @@ use crate::spread::ServerIndex;
 const DEAD_BAND_PART: i64 = 20;
 /// The number of donors, and of takers, that are considered for one move.
 const SIDE_COUNT: usize = 4;
-/// Weight of a gain in score against moving one fair share unnecessarily.
+/// The weight of a gain in score, relative to the cost of moving one fair share.
 const SCORE_COST: f64 = 0.05;
 
 /// The cost of moving slots, in bytes even if shares are in operations.
@@ -92,8 +94,8 @@ fn best_move(
     if is_all_in {
         return None;
     }
-    // Try the fullest and the emptiest servers. If no move is possible between them, because one slot may exceed a
-    // share, try the next ones.
+    // Try the fullest and the emptiest servers first. There may be no useful move between them,
+    // because a single slot can exceed a share. In that case try the next ones.
     let donors: Vec<&[ServerIndex]> = servers.rchunks(SIDE_COUNT).collect();
     let takers: Vec<&[ServerIndex]> = servers.chunks(SIDE_COUNT).collect();
     donors
@@ -141,7 +143,8 @@ fn offer(
         return;
     }
     if let Some(gain) = score.gain(draft, span, to) {
-        // Counted twice, because a moved byte can bring both servers closer to the band.
+        // `settled`, the stray load that the move removes, is counted twice, because a moved byte
+        // can bring both servers closer to the band.
         let value = (2 * settled) as f64 / fair as f64 - price(span);
         best.offer(value + SCORE_COST * gain, span, to);
     }

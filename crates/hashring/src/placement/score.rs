@@ -11,10 +11,11 @@
 //!
 //! Two moves are never allowed: one that takes a server's last slot, and one that gives a server more than `2 × tokens` arcs.
 //!
-//! The squares pull every ring towards the mean. The steep parts outweigh everything else as soon
+//! The squares pull every share towards the mean. The steep parts outweigh everything else as soon
 //! as one server has too much, so they limit the maximum and not only the average. The cost of long
-//! runs also levels what servers hold: a server is a replica of the runs before its own, so if all
-//! runs are equally long, and all servers have about as many, all hold the same.
+//! runs also levels what servers hold. A server is a replica of the runs before its own. So if all
+//! runs are equally long, and all servers have about the same number of runs, all servers hold the
+//! same load.
 //!
 //! Sums of `f64` use only additions and multiplications, in a fixed order, so every machine gets the same result.
 
@@ -38,7 +39,8 @@ const HELD_SOFT_MAX: f64 = 1.15;
 const HELD_STEEP: f64 = 10.0;
 /// Factor for the squared number of arcs above `tokens`.
 const ARC_COST: f64 = 0.02;
-/// The cost of a run as long as a whole mean share. One of `tokens` even runs costs 1/64 of this.
+/// The cost of a run as long as a whole mean share. If the share is split into the default of 8
+/// even runs, each costs 1/64 of this.
 const RUN_COST: f64 = 3.0;
 /// A move must gain at least this much.
 pub(super) const GAIN_MIN: f64 = 1e-6;

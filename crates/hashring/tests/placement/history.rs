@@ -34,8 +34,8 @@ impl Draw {
     }
 }
 
-/// Returns one of `seeds`, a different one in each run, because running all of them would take a
-/// minute. `RINGCASK_SEED` repeats one.
+/// Picks one of `seeds` at random for this run, because running all of them would take a minute.
+/// Set `RINGCASK_SEED` to repeat a seed.
 pub(crate) fn one_of(seeds: Range<u64>) -> Range<u64> {
     let asked = std::env::var("RINGCASK_SEED").ok().and_then(|seed| seed.parse().ok());
     let drawn = seeds.start + RandomState::new().hash_one(0) % (seeds.end - seeds.start);
@@ -43,7 +43,7 @@ pub(crate) fn one_of(seeds: Range<u64>) -> Range<u64> {
     seed..seed + 1
 }
 
-/// A ring and its past.
+/// A ring that a test changes by random joins and leaves.
 pub(crate) struct History {
     pub(crate) draw: Draw,
     pub(crate) loads: Vec<u64>,

@@ -115,8 +115,8 @@ fn skewed_loads_are_as_level_as_whole_slots_allow() {
             history.step(server_count + 1);
             let (heaviest, note) = (heaviest(&history), format!("seed {seed}, step {step}"));
             let busiest = Measured::new(&history.ring, &history.loads).busiest();
-            // A leaver's heaviest slot may go to a server that already has nearly a full share, and
-            // cannot pass anything on.
+            // Allow for one heaviest slot more. A leaver's heaviest slot may go to a server that
+            // already has nearly a full share, and a leave moves none of that server's own slots.
             assert!(busiest <= BUSIEST_MAX + heaviest, "{note}: {busiest:.3}, {heaviest:.3}");
             let after = placement::rebalance(&history.ring, &history.loads, history.settings);
             let busiest = Measured::new(&after, &history.loads).busiest();
@@ -224,7 +224,8 @@ fn random_tokens_are_what_the_design_says_they_are_and_placed_ones_are_better() 
 #[test]
 fn a_join_among_a_thousand_servers_takes_milliseconds() {
     let mut history = History::new(9, uniform(4096));
-    // Four slots each: a thousand joins one by one would test nothing more.
+    // Build the ring directly, with about four slots per server. A thousand joins one by one would
+    // test nothing more.
     let servers: Vec<_> = (0..1000).map(|_| history.draw.server()).collect();
     let owner = |slot: SlotId| servers[usize::from(slot.index()) * 7 % 1000];
     history.ring =
@@ -250,7 +251,7 @@ fn a_fourth_server_takes_copies_from_each_of_three() {
         for seed in 0..seed_count {
             let mut history = History::new(seed, uniform(slot_count));
             history.grow(3);
-            // The servers have joined an empty ring, which has then filled and been levelled.
+            // The servers have joined an empty ring. Now fill it with data and level it.
             let mut draw_load = || (0..6).map(|_| history.draw.below(40_000) as u64).sum();
             history.loads = (0..slot_count).map(|_| draw_load()).collect();
             history.ring = placement::rebalance(&history.ring, &history.loads, history.settings);

@@ -10,9 +10,9 @@ use crate::{Error, Fault};
 impl<'a> Reply<'a> {
     /// Parses `line`, a line of the native dialect without its end.
     ///
-    /// Fields that the native dialect does not show (the value that was put, the ranges of
-    /// `server_not_responsible`) are empty. Lengths are not checked: the line's length is already
-    /// limited, and unescaping makes nothing longer.
+    /// Fields that the native dialect does not send (the value that was put, the ranges of
+    /// `server_not_responsible`) are left empty. Lengths are not checked: the line's length is
+    /// already limited, and unescaping makes nothing longer.
     ///
     /// # Errors
     ///
