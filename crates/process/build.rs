@@ -13,11 +13,12 @@ fn main() {
 }
 
 fn of_checkout() -> Option<String> {
-    // Unpacked sources may lie inside another project's repository.
+    // Check that the repository is this project's: unpacked sources may lie inside another
+    // project's repository.
     git(&["rev-parse", "--show-prefix"]).filter(|prefix| prefix == "crates/process/")?;
     for name in ["HEAD", "logs/HEAD"] {
         let path = git(&["rev-parse", "--git-path", name])?;
-        // Cargo treats a missing file as always changed.
+        // Watch the file only if it exists, because Cargo treats a missing file as always changed.
         if Path::new(&path).exists() {
             println!("cargo::rerun-if-changed={path}");
         }

@@ -4,11 +4,12 @@
 //! A journal is two files in a folder: a snapshot, which is replaced as a whole, and `log`, which
 //! is appended to and synced. When the log is long, a new snapshot is written and then the log is
 //! emptied. After a crash between these steps, the log has lines that the snapshot already
-//! includes, so the journal's user must be able to skip them.
+//! includes, so the caller must be able to skip them.
 //!
 //! **Torn tail.** A crash during an append leaves a last line without its end, or zeros where the
-//! file grew before its bytes were written. That append never returned, so its bytes are removed
-//! with a warning. Other damage is an error that names the file and the line.
+//! file grew before its bytes were written. That append never returned, so nothing relies on it,
+//! and its bytes are removed with a warning. Other damage is an error that names the file and the
+//! line.
 //!
 //! | module | |
 //! |---|---|

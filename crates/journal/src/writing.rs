@@ -8,7 +8,7 @@ use crate::LOG;
 use crate::error::{Error, failed};
 use crate::lines::write_line;
 
-/// A wrapper that runs the given sync call, so that the journal's user can time it.
+/// A wrapper that runs the given sync call, so that the caller can time it.
 pub type SyncHook = fn(&dyn Fn() -> io::Result<()>) -> io::Result<()>;
 
 /// The settings of a journal.
@@ -65,7 +65,7 @@ pub struct Journal<F = File> {
     file: F,
     /// The length of the complete, durable lines in bytes.
     len: u64,
-    /// The length above which a snapshot is due.
+    /// The log's length above which the next snapshot is due.
     due_len: u64,
     /// Whether a failed append may have left bytes after `len`.
     has_tail: bool,
@@ -86,9 +86,10 @@ impl Journal {
         Ok(Self::with_file(dir, file, len, options))
     }
 
-    /// Makes sure that the lines that were read are durable, by writing `snapshot`, or on a full
-    /// disk by rewriting the log in place. After a failed sync in an earlier run, some lines may be
-    /// only in the page cache, and another sync would wrongly report success.
+    /// Makes sure that the lines that were read at start-up are durable. A sync alone is not
+    /// enough: after a failed sync in an earlier run, some lines may be only in the page cache, and
+    /// another sync would wrongly report success. So this writes the lines again, as `snapshot`, or
+    /// on a full disk by rewriting the log in place.
     ///
     /// # Errors
     /// [`Error::Io`].
@@ -189,7 +190,7 @@ pub fn replace_file(dir: &Path, name: &str, bytes: &[u8], sync: SyncHook) -> Res
         sync(&|| file.sync_all())
     });
     if let Err(cause) = written {
-        // The unfinished file takes space that the log may need.
+        // Remove the unfinished file, because it takes space that the log may need.
         fs::remove_file(&new).unwrap_or_default();
         return Err(failed(&new, "write")(cause));
     }

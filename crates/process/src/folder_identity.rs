@@ -21,8 +21,8 @@ pub const FILE_NAME: &str = "identity";
 pub enum Origin {
     /// The file was written in this folder.
     Original,
-    /// The file was written in this folder, but lacks its creation time. Static programs before
-    /// version 0.1.7 wrote none.
+    /// The file was written in this folder, but lacks its creation time. Statically linked builds
+    /// before version 0.1.7 wrote none.
     Undated,
     /// The folder was copied, or moved from another file system.
     Copied,
@@ -68,7 +68,8 @@ fn line_of(file: &File, birth_time: Option<Duration>) -> io::Result<String> {
     Ok(format!("{} {}\n", file.metadata()?.ino(), birth_time.unwrap_or_default().as_nanos()))
 }
 
-/// Asks the kernel when a file was created. With musl, the standard library cannot.
+/// Asks the kernel when a file was created, because with musl the standard library cannot report
+/// that.
 fn birth_time(file: &File) -> Option<Duration> {
     let facts = statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::BTIME).ok()?;
     if facts.stx_mask & StatxFlags::BTIME.bits() == 0 {

@@ -1,6 +1,5 @@
-//! What the programs have in common as processes: their start, the sizes and times in their flags,
-//! the identity of their folders, their memory limit, their log, the signals that end them, and
-//! their man pages.
+//! Code that Ringcask's programs share as processes: start-up, the sizes and times in their flags,
+//! detection of copied folders, the memory limit, the log, signal handling, and man pages.
 //!
 //! | signal | effect |
 //! |---|---|
@@ -22,7 +21,8 @@ mod start;
 pub mod units;
 mod variables;
 
-// Only this crate's features are needed: see `Cargo.toml`.
+// This dependency is never called. It is listed only to switch on its Cargo features: see
+// `Cargo.toml`.
 use serde_core as _;
 
 pub use log_file::{LogFile, start_log};

@@ -22,7 +22,8 @@ use signal_hook::iterator;
 
 use crate::log_file::LogFile;
 
-/// The time that the process gets after the second signal to leave its files consistent.
+/// The time that the process gets after the second signal to bring its files into a consistent
+/// state. Then it exits.
 pub const LAST_MOMENT: Duration = Duration::from_secs(1);
 
 /// Exit code of a process that was ended by a further signal.
@@ -74,7 +75,7 @@ impl Signals {
         }
         let signals = iterator::Signals::new([SIGTERM, SIGINT, SIGHUP])?;
         let (sender, requests) = unbounded();
-        // Check for a terminal now, because that is impossible after it is closed.
+        // Check for a terminal now, because that cannot be detected once the terminal is closed.
         let of_hang_up = HangUp { log_file, has_terminal: io::stderr().is_terminal() };
         let of_thread = Arc::clone(&state);
         let wait = move || forward_signals(signals, &of_hang_up, &of_thread, &sender);

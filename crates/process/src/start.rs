@@ -22,11 +22,11 @@ use crate::variables;
 const WRONG_USAGE: u8 = 2;
 
 /// As a program's first argument, this flag makes it check the other flags and exit. `--help` omits
-/// it, because it is for `kvclient deploy`.
+/// it, because it is meant for use by `kvclient deploy`.
 pub const CHECK_FLAGS: &str = "--check-flags";
 
-/// The message with which a check of flags refuses `--help` and `--version`, which the parser
-/// accepts.
+/// The error when `--check-flags` finds `--help` or `--version`. The parser accepts both, but a
+/// program started with them would never serve.
 pub const NEVER_SERVES: &str = "with --help or --version it would print that and exit";
 
 /// The most bytes that are read from a secret's file, in case the path names a large file or a
@@ -71,7 +71,7 @@ pub fn main<A: CommandFactory, E: Display>(
     }
     keep_new_files_private();
     let name = program.get_name();
-    // If nothing can be printed, the exit code still shows the outcome.
+    // Ignore a failure to print: the exit code still shows the outcome.
     let say = |text: &dyn Display| writeln!(io::stderr(), "{name}: {text}").unwrap_or_default();
     let prefix = format!("RINGCASK_{}_", name.trim_start_matches("kv").to_ascii_uppercase());
     let expanded = variables::expand(&program, &prefix, std::env::vars_os(), argv);

@@ -42,7 +42,8 @@ pub(crate) fn expand(
             continue;
         };
         let mut flag = OsString::from(format!("--{long}"));
-        // Skip a flag that the command line has too, or a list flag would get both values.
+        // Skip a flag that the command line has too. Otherwise a flag that takes a list would get
+        // both values.
         let is_given = |word: &OsString| word.to_string_lossy().split('=').next() == flag.to_str();
         if value.is_empty() || expanded.argv.iter().any(is_given) {
             continue;

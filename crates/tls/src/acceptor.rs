@@ -15,8 +15,8 @@ use crate::reloadable::{Loaded, Reloadable};
 use crate::socket::Socket;
 use crate::terms::Terms;
 
-/// How long a client may be silent before it counts as a client without TLS, where those are
-/// allowed. It may be waiting for a greeting.
+/// If TLS is optional, a client that sends nothing for this long is treated as a client without
+/// TLS. Such a client may be waiting for the server's greeting.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 
 /// Encrypts accepted connections. Clones share their certificates.
@@ -31,7 +31,8 @@ pub struct Acceptor {
 /// How a client began its connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Accepted {
-    /// The client uses TLS, or does not where that is allowed.
+    /// The connection can be used: the handshake is done, or the client uses no TLS and TLS is
+    /// optional.
     Ready,
     /// The client sent nothing, as health checks do.
     Silent,
@@ -83,7 +84,7 @@ impl Acceptor {
     /// Does the handshake within `timeout`, if the client begins one. Leaves the socket without a read time-out.
     ///
     /// # Errors
-    /// If the handshake fails. The client was told why.
+    /// If the handshake fails. The reason has then been sent to the client.
     pub fn accept(&self, socket: &Socket, timeout: Duration) -> io::Result<Accepted> {
         let now = Instant::now();
         let wait = if self.is_optional { timeout.min(SILENCE_MAX) } else { timeout };

@@ -59,7 +59,7 @@ impl Connector {
         self.name.as_ref().map(|name| name.to_str().into_owned())
     }
 
-    /// Returns the names that are expected of servers that are addressed by IP.
+    /// Returns the host names to expect in the certificates of servers that are addressed by IP.
     #[must_use]
     pub fn hosts(&self) -> &Hosts {
         &self.hosts

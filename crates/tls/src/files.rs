@@ -50,11 +50,12 @@ impl Identity {
 }
 
 /// Returns the crypto provider. It is chosen explicitly, because a program that uses the client
-/// library may link others too.
+/// library may link other providers too.
 pub(crate) fn provider() -> Arc<CryptoProvider> {
     let provider = rustls::crypto::aws_lc_rs::default_provider();
-    // The first random number of a process takes as long as dozens of handshakes, so it is drawn before any deadline runs. If that
-    // fails, handshakes report it.
+    // Draw a random byte now, before any handshake's deadline runs: the first random number of a
+    // process takes as long as dozens of handshakes. A failure is ignored here, because handshakes
+    // report it.
     provider.secure_random.fill(&mut [0]).unwrap_or_default();
     Arc::new(provider)
 }

@@ -13,7 +13,7 @@ use crate::socket::Socket;
 /// The first byte of a TLS handshake. No request in a text protocol begins with it.
 pub(crate) const HANDSHAKE_BYTE: u8 = 22;
 
-/// The first byte of a TLS alert, with which a peer refuses.
+/// The first byte of a TLS alert, with which a peer refuses a handshake.
 pub(crate) const ALERT_BYTE: u8 = 21;
 
 /// Waits for the peer's first bytes and returns some, without consuming them. The result is empty
@@ -37,7 +37,7 @@ pub(crate) fn complete(
             return Err(io::Error::other("it closed the connection in the TLS handshake"));
         }
         let processed = connection.process_new_packets();
-        // After a failure, this tells the peer the reason.
+        // Flush even if processing failed, because that sends the reason to the peer.
         let flushed = flush(tcp, &mut connection);
         processed.map_err(failure)?;
         flushed?;
@@ -55,7 +55,7 @@ pub(crate) fn flush(mut tcp: &TcpStream, connection: &mut Connection) -> io::Res
     tcp.write_all(&bytes)
 }
 
-/// Calls `read`, which may wait until the deadline.
+/// Calls `read` with a socket time-out that ends at `until`, and repeats it if it was interrupted.
 fn read_until(
     tcp: &TcpStream,
     until: Instant,

@@ -9,11 +9,11 @@
 //! Each of the three has a lock. The cipher's lock is never held during a system call, so a thread
 //! that waits in one direction does not block the other.
 //!
-//! *A full socket.* Encrypted bytes cannot be taken back, so those that the socket did not accept
-//! must be sent later. Until they are, the last encrypted byte is reported as not sent, and the
-//! caller retries with it as after any partial write. This also keeps a promise that clients rely
-//! on: the peer cannot have read a byte that is reported as not sent, because its TLS record is
-//! incomplete.
+//! *A full socket.* Encryption cannot be undone, so encrypted bytes that the socket did not accept
+//! stay in `outgoing` and must be sent later. To make the caller come back for them, `send` reports
+//! the last plaintext byte that it encrypted as not sent. The caller retries with that byte, as
+//! after any partial write. Clients also rely on the peer never having read a byte that is reported
+//! as not sent. That holds, because the byte's TLS record is still incomplete.
 
 use std::io::{self, BufRead as _, ErrorKind, IoSlice, Write as _};
 use std::net::TcpStream;
@@ -29,14 +29,14 @@ use crate::terms::{self, Terms};
 /// The most plaintext bytes in a TLS record.
 const RECORD_LEN_MAX: usize = 16 * 1024;
 
-/// Encrypted bytes that one system call reads.
+/// The number of encrypted bytes that one system call reads.
 const READ_LEN: usize = 2 * RECORD_LEN_MAX;
 
 /// The most bytes that one read decrypts. With a buffer of this size, no decrypted bytes stay
 /// behind where `poll` would not see them.
 pub const RECEIVED_LEN_MAX: usize = READ_LEN + RECORD_LEN_MAX;
 
-/// Bytes that are encrypted for one system call.
+/// The most bytes that are encrypted for one system call.
 const WRITE_LEN: usize = 4 * RECORD_LEN_MAX;
 
 /// An encrypted connection.
@@ -97,8 +97,9 @@ impl Session {
         }
         let bytes = incoming.restart();
         bytes.reserve_exact(READ_LEN);
-        // Many clients close without `close_notify`. That cannot truncate anything unnoticed,
-        // because every request and reply is self-delimiting.
+        // Treat a close without `close_notify` as a normal end, because many clients close that
+        // way. It cannot truncate anything unnoticed, because every request and reply is
+        // self-delimiting.
         if recv(tcp, spare_capacity(bytes), flags)?.1 == 0 {
             return Ok(0);
         }
@@ -148,8 +149,8 @@ impl Session {
             len += if is_held_back { 1 } else { self.encrypt(pieces, len, &mut outgoing)? };
             match outgoing.send(tcp, flags) {
                 Ok(true) => {}
-                // The peer may have read a part, so report that part now, and any error at the next
-                // call.
+                // The peer may have read some of the bytes, so report all but the last as sent. Any
+                // error is reported by the next call.
                 Ok(false) | Err(_) if len > 1 => return Ok(len - 1),
                 Ok(false) => return Err(ErrorKind::WouldBlock.into()),
                 Err(error) => return Err(error),

@@ -18,8 +18,8 @@ pub(crate) const IS_AUTHORITY: &str = "is marked as a certificate authority's (C
 
 const DAY_S: u64 = 24 * 60 * 60;
 
-/// The validity period of a certificate together with its intermediate certificates, and whether it
-/// is a CA's. Times are seconds since 1970.
+/// The period in which a certificate and all its intermediate certificates are valid, and whether
+/// it is a CA's certificate. Times are seconds since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Terms {
     begins_at_s: u64,
@@ -28,7 +28,8 @@ pub struct Terms {
 }
 
 impl Terms {
-    /// Warnings begin this long before a certificate expires. Automatic renewals come earlier.
+    /// Warnings begin this long before a certificate expires. Automatic renewals happen earlier
+    /// than that.
     const WARNING_S: u64 = 14 * DAY_S;
 
     pub(crate) fn of(chain: &[CertificateDer<'_>]) -> Self {

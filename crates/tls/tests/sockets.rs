@@ -17,7 +17,7 @@ fn identity() -> (TempDir, Identity) {
     let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     let dir = tempdir().unwrap();
     let (certificate, key) = (dir.path().join("cert"), dir.path().join("key"));
-    // As an editor on Windows saves it.
+    // Add a byte-order mark and CR LF line ends, as an editor on Windows does.
     fs::write(&certificate, format!("\u{feff}{}", made.cert.pem().replace('\n', "\r\n"))).unwrap();
     fs::write(&key, made.signing_key.serialize_pem()).unwrap();
     (dir, Identity { certificate, key })

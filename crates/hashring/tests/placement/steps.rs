@@ -1,4 +1,4 @@
-//! What one join, leave or rebalance may and may not do.
+//! Tests the invariants of a single join, leave or rebalance.
 
 use hashring::placement::{self, Settings};
 use hashring::{Arc, Ring, ServerId, SlotId, Token};
@@ -8,7 +8,7 @@ use crate::history::{Change, History, Measured, moved, one_of, uniform, zipf};
 /// Pairs of a slot count and a server count.
 const SIZES: [(usize, usize); 7] = [(1, 3), (2, 3), (8, 4), (8, 12), (16, 7), (64, 9), (4096, 30)];
 
-/// Checks what holds for every ring.
+/// Checks the invariants that hold for every ring.
 fn check_whole(ring: &Ring, note: &str) {
     let servers = ring.servers();
     for slot in ring.slots() {

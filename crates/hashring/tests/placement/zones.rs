@@ -1,4 +1,5 @@
-//! Rings with zones: where the copies lie, and what the servers of each zone get.
+//! Tests rings with zones: where the copies are placed, and how evenly the servers of each zone are
+//! loaded.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,7 @@ use crate::history::{Draw, SLOT_LOAD_MIN};
 
 const SETTINGS: Settings = Settings { tokens: 8 };
 
-/// Copies of each slot, and the servers of each zone.
+/// Layouts to test: the number of copies per slot, and the number of servers in each zone.
 const LAYOUTS: [(usize, &[usize]); 8] = [
     (3, &[2, 2, 2]),
     (3, &[3, 3, 3]),
@@ -96,7 +97,7 @@ fn joins_in_any_order_leaves_and_levelling_keep_copies_spread_and_each_zone_leve
         let mut steps = servers(&mut draw, sizes);
         let mut loads = vec![0; 4096];
         if seed > 0 {
-            // Ids are random, so this mixes the zones.
+            // Ids are random, so sorting by id shuffles the zones.
             steps.sort();
             loads = uneven_loads(&mut draw);
         }

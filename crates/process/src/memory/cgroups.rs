@@ -1,14 +1,15 @@
 //! Finds the memory limit of the process's control group (cgroup), in version 1 or 2.
 //!
 //! `/proc/self/cgroup` names the group, and `/proc/self/mountinfo` says where its hierarchy is
-//! mounted. In a container the mount shows only a part of the hierarchy. The limits of all visible
-//! parents apply too. Version 1 also reports the lowest limit of the hidden parents, such as that
-//! of a task with several containers.
+//! mounted. The limits of the group's parents apply too, but in a container the mount shows only a
+//! part of the hierarchy. So the limits of all visible parents are read. Version 1 also reports the
+//! lowest limit of the hidden parents, such as that of a task with several containers.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The files with limits. Above `memory.high` the kernel slows a process down until it is useless.
+/// The files that hold limits. `memory.high` counts as a limit, because above it the kernel slows a
+/// process down until it is useless.
 const LIMIT_FILES: [&str; 3] = ["memory.limit_in_bytes", "memory.max", "memory.high"];
 
 /// Returns the lowest limit of this process's groups, in bytes.

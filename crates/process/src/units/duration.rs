@@ -12,8 +12,8 @@ pub const YEAR: Duration = Duration::from_secs(31_557_600);
 /// clock.
 const DURATION_MAX: Duration = YEAR.saturating_mul(500);
 
-/// The longest text with units. `humantime` panics at a sum of exactly 2⁶⁴ seconds, which takes a
-/// longer text to write.
+/// The longest text with units that is accepted. The limit avoids a panic: `humantime` panics at a
+/// sum of exactly 2⁶⁴ seconds, and such a sum needs a longer text.
 const TEXT_LEN_MAX: usize = 24;
 
 /// What a number without a unit means to a flag.
@@ -88,7 +88,8 @@ fn from_seconds(seconds: f64) -> Result<Duration, DurationError> {
 }
 
 fn parse_with_units(text: &str, bare: Bare) -> Result<Duration, DurationError> {
-    // If `M` were read as minutes, `--keep 6M` would delete the history of a user who means months.
+    // Refuse `M`. If it were read as minutes, `--keep 6M` would delete the history of a user who
+    // means months.
     if text.split(|it: char| !it.is_alphabetic()).any(|unit| unit == "M") {
         return Err(DurationError::Ambiguous);
     }

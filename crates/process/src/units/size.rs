@@ -29,7 +29,8 @@ pub fn parse_size(text: &str) -> Result<u64, SizeError> {
 /// # Errors
 /// The text is not a valid size, or the size is outside the range.
 pub fn parse_size_within(text: &str, range: RangeInclusive<u64>) -> Result<u64, SizeError> {
-    // A fraction of a byte means a forgotten unit. Rounded to 0, it would turn a limit off.
+    // Refuse a fraction of a byte, because it means that the unit was forgotten. Rounded to 0, it
+    // would turn a limit off.
     if text.trim_end_matches(['b', 'B', ' ']).parse::<f64>().is_ok_and(|bytes| bytes.fract() > 0.0)
     {
         return Err(SizeError::Malformed);
