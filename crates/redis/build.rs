@@ -1,5 +1,5 @@
-//! Builds Lua 5.1 from the unchanged sources of `lua-src`, with headers that change its hashes, its
-//! stack, its collector and its conversions of numbers, and add a write barrier.
+//! Builds Lua 5.1 from the unchanged sources of `lua-src`. Our own headers are compiled in: they
+//! add a write barrier, and change Lua's hashes, stack, garbage collector and number conversions.
 
 use std::error::Error;
 use std::process::Command;
@@ -32,8 +32,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         ours.link_lib_modifier("+whole-archive").try_compile("packed_call")?;
         return Ok(());
     }
-    // `lua-src` takes flags only from the environment, which safe code can set only for a child.
-    // Flags are split at spaces, so the headers are named without their folder.
+    // `lua-src` takes compiler flags only from the environment, which safe code can set only for a
+    // child process. So this script runs itself again. Flags are split at spaces, so the headers
+    // are named without their folder.
     let folder = env::var("OUT_DIR")?;
     for file in FILES {
         println!("cargo::rerun-if-changed={file}");

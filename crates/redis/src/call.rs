@@ -56,7 +56,8 @@ pub struct CallContext {
     /// A string of up to this many bytes stays one record when it gets a new expiry. Tests lower
     /// it.
     pub renewed_len_max: u16,
-    /// A removal of at least this many whole pages leaves their deletion to the sweep (R64).
+    /// If a command removes at least this many whole pages, the background sweep deletes them
+    /// instead of the command (R64).
     pub cut_count_min: u16,
     /// The shared databases that have their own channels (R104).
     pub own_channels: OwnChannels,
@@ -164,16 +165,16 @@ impl CallContext {
         len > self.plain_len_max.into()
     }
 
-    /// Returns the string with its new expiry, if `change` should move the string into a single
-    /// page (R91).
+    /// Returns the string with its new expiry, if `change` only renews the expiry and the string
+    /// should therefore move into a single page (R91).
     #[inline]
     pub(crate) fn moved_by<'c>(
         &self,
         change: &Change,
         current: Option<PresentValue<'c>>,
     ) -> Option<PresentValue<'c>> {
-        // A string's first expiry, as after `SET`, is often its last, and a page would cost a
-        // sweep.
+        // Move only a string that already has an expiry. A first expiry, as after `SET`, is often
+        // the last, and a page would have to be deleted by a background sweep.
         let value = current.filter(|current| current.expires_at_ms.is_some())?.value;
         let is_long =
             value.len() > self.renewed_len_max.into() && value.len() <= single_page::LEN_MAX;
@@ -183,7 +184,8 @@ impl CallContext {
         Some(PresentValue { value, expires_at_ms: change.as_expiry_of(value)? })
     }
 
-    /// Returns the space of subscriptions of this kind that the command's messages reach.
+    /// Returns the channel space (the kind of subscription, and the databases) that the command's
+    /// messages reach.
     #[inline]
     pub(crate) fn channel_space(&self, kind: Kind) -> ChannelSpace {
         let databases = match self.numbering.home() {
@@ -389,8 +391,8 @@ impl<'a> Call<'a> {
         self.source().len() + self.args_from(2).iter().map(|arg| arg.len()).sum::<usize>()
     }
 
-    /// Returns the bytes that the call does not share with others. All calls of a script share its
-    /// source (R107).
+    /// Returns the length of the arguments, without the source of the call's script, which all
+    /// calls of that script share (R107).
     #[inline]
     pub(crate) fn unshared_len(&self) -> usize {
         self.args_from(1).iter().map(|arg| arg.len()).sum()
@@ -450,7 +452,8 @@ impl<'a> Call<'a> {
         }
         match self.args.iter().all(|arg| arg.len() <= value_len_max.max(key_len_max)) {
             true => Ok(()),
-            // A payload holds a whole collection. Its elements are checked when they are read.
+            // A `RESTORE` payload holds a whole collection, so it may exceed the limit. Its
+            // elements are checked when they are read.
             false if self.command.is(Flag::Unpacks) => Ok(()),
             false => Err(too_long("value", value_len_max)),
         }
@@ -460,7 +463,8 @@ impl<'a> Call<'a> {
     pub(crate) fn wrong_subcommand(&self) -> Failure {
         let row_name = self.command.name.to_ascii_uppercase();
         let (name, row_sub) = row_name.split_once('|').unwrap_or((&row_name, ""));
-        // A forwarded request begins with the row's name and its marks, not with the client's word.
+        // In a forwarded request, argument 0 holds the row's name and the flags that were appended
+        // to it, not the word that the client sent. So take the subcommand from the row.
         let is_forwarded = self.arg(0).contains(&b'|');
         let sub = if is_forwarded { row_sub.into() } else { String::from_utf8_lossy(self.arg(0)) };
         format!("ERR unknown subcommand or wrong number of arguments for '{sub}'. Try {name} HELP.")
@@ -490,8 +494,8 @@ impl<'a> Call<'a> {
         Cow::Owned(Call { command: self.command, args, cx, script: self.script.clone() })
     }
 
-    /// Runs a single-key command on the head of a collection or of a paged string, or on an
-    /// outline.
+    /// Runs a single-key command on a record that is not a plain value: the head of a collection or
+    /// of a paged string, or an outline (a long string's length and expiry, without its bytes).
     fn run_on_head(
         &self,
         run: RunOne,
@@ -500,7 +504,8 @@ impl<'a> Call<'a> {
     ) -> Outcome<Change> {
         let outlined_len = record_names::outlined_len(head.value);
         if self.command.is(Flag::AnyType) {
-            // A command that did not ask for an outline would mistake it for a collection.
+            // Pass an empty value instead of an outline, unless the command asked for an outline.
+            // Other commands would mistake it for a collection.
             let is_hidden = outlined_len.is_some() && !self.command.is(Flag::NoValue);
             let value = if is_hidden { &[] } else { head.value };
             return run(self, Some(PresentValue { value, ..head }), out);
@@ -508,7 +513,8 @@ impl<'a> Call<'a> {
         match outlined_len.or_else(|| Some(PagedString::parse(head.value)?.layout.len)) {
             Some(len) if self.command.is(Flag::NoValue) => self.run_on_len(len, out),
             Some(_) => Ok(Change::NeedsPages),
-            // Argument errors take precedence over `WRONGTYPE`.
+            // Run the command without a value first, because argument errors take precedence over
+            // `WRONGTYPE`.
             None => run(self, None, out).and(Err(Failure::WRONG_TYPE)),
         }
     }

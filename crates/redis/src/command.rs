@@ -62,7 +62,7 @@ pub enum Merge {
     Sum,
 }
 
-/// Returns what a call stores, if it does nothing else and replies `OK`.
+/// Returns the value and expiry that a call stores, if the call does nothing else and replies `OK`.
 pub(crate) type AsPut = fn(&Call<'_>) -> Option<PutArgs>;
 
 /// The arguments of a call that only stores a value.
@@ -90,8 +90,9 @@ pub enum Wait {
 /// Returns how long a call waits if it finds nothing, or the error in its arguments.
 pub(crate) type Blocks = fn(&Call<'_>) -> Outcome<Option<Wait>>;
 
-/// Resolves the arguments of a blocking call that refer to the current state, before the first try.
-/// The `u64` is the time of the call's arrival, in milliseconds since 1970-01-01 UTC.
+/// Resolves the arguments of a blocking call that refer to the current state, such as `$` in
+/// `XREAD`, before the first try. The `u64` is the time of the call's arrival, in milliseconds
+/// since 1970-01-01 UTC.
 pub(crate) type Pins = fn(&mut Call<'_>, u64, &mut dyn Connection) -> Outcome<()>;
 
 /// Executes, inside a request, a command that queries all servers.
@@ -118,11 +119,11 @@ pub struct Command {
     pub(crate) on_parts: Option<OnParts>,
     pub(crate) origin: Origin,
     pub(crate) summary: &'static str,
-    /// Returns the permissions needed for the key at an index, where they differ from what
-    /// `readonly` implies.
+    /// Returns the permissions needed for the key at an index. Set only for commands whose needs
+    /// differ from what the `readonly` flag implies.
     pub(crate) key_use: Option<fn(&Call<'_>, usize) -> KeyUse>,
-    /// Estimates the length of the new value, where the length of the arguments does not indicate
-    /// it.
+    /// Estimates the length of the new value. Set only for commands whose arguments may be much
+    /// shorter than that value.
     pub(crate) grows_to: Option<fn(&Call<'_>) -> usize>,
     pub(crate) as_put: Option<AsPut>,
     pub(crate) repeated: Option<Repeated>,

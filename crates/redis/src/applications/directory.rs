@@ -71,11 +71,12 @@ impl State {
     }
 }
 
-/// The applications and the channels in one revision of the settings.
+/// The applications, and the setting for pub/sub channels, as of one revision of the settings.
 #[derive(Debug, Default)]
 pub(crate) struct Known {
     by_name: BTreeMap<String, Arc<LocalApplication>>,
-    /// Maps each stored database to its application's stored database 0, and to the application.
+    /// Maps each stored database to its owner: the stored number of the owner's database 0, and the
+    /// application itself.
     by_database: BTreeMap<u8, (u8, Arc<LocalApplication>)>,
     own_channels: OwnChannels,
 }
@@ -108,8 +109,8 @@ impl Known {
             })
     }
 
-    /// Returns the applications in new settings. An application whose identity is unchanged keeps
-    /// its local state.
+    /// Returns the applications of the new `settings`. An application whose identity is unchanged
+    /// keeps its local state.
     fn renewed(&self, settings: &Settings, own_channels: OwnChannels, shared: &Shared) -> Self {
         let mut new = Self { own_channels, ..Self::default() };
         for (name, entry) in &settings.applications {
@@ -190,7 +191,8 @@ impl Directory {
         self.lock().logins.highest_revision()
     }
 
-    /// Returns whether a connection that the fence has revoked is still open (R177).
+    /// Returns whether the server is *behind the fence* (R177): it has not confirmed a change of
+    /// the settings in time, and a connection that the change revoked is still open.
     pub(super) fn is_behind_fence(&self) -> bool {
         let state = self.lock();
         state.logins.is_behind_fence() || state.visitors.is_behind_fence()
@@ -216,7 +218,8 @@ impl Directory {
         self.lock().visitors.leave(visitor);
     }
 
-    /// Returns whether any of these databases belongs to an entry that is newer than `revision`.
+    /// Returns whether any of these databases belongs to an application whose entry in the settings
+    /// is newer than `revision`.
     pub(crate) fn has_newer_owner(&self, databases: Databases, revision: u64) -> bool {
         let state = self.lock();
         databases.iter().any(|database| state.logins.has_newer_owner(database, revision))
@@ -252,7 +255,7 @@ impl Directory {
         drop(self.read.wait_timeout_while(self.lock(), limit, is_closed));
     }
 
-    /// Returns the grant for the password with this digest.
+    /// Returns the grant (the right to enter an application) for the password with this digest.
     pub(super) fn grant_for(&self, digest: &str) -> Option<Grant> {
         self.lock().logins.grant_for(digest)
     }

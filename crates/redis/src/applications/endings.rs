@@ -40,8 +40,8 @@ pub(super) struct Endings {
 struct Batch {
     clients: Vec<i64>,
     line_connections: Vec<u64>,
-    /// When the connections were first told to finish by answering the requests that they have
-    /// received.
+    /// When the connections were first told to answer the requests that they have received, and
+    /// then close.
     told_at: Option<Instant>,
     /// How long after `told_at` the connections are closed, even with replies unsent.
     timeout: Duration,
@@ -112,8 +112,10 @@ impl Shared {
             self.blocked.lock().ending.retain(|id| !batch.clients.contains(id));
             return false;
         }
-        // Do not wait for workers while the server is behind the fence: they cannot record their
-        // jobs, and all other clients are blocked until these connections close (R177).
+        // Tell the connections to finish once no worker still has a popped job to record. Do not
+        // wait for workers while the server is behind the fence (see `Directory::is_behind_fence`):
+        // they cannot record their jobs, and all other clients are blocked until these connections
+        // close (R177).
         if batch.told_at.is_some()
             || self.applications.is_behind_fence()
             || !left.iter().any(|client| self.has_open_pop(client, now))

@@ -5,8 +5,9 @@
 //! A first login replays the connection's last `SELECT`.
 //!
 //! The user name may be absent, `default`, or the application's name. A wrong password counts in
-//! `logins_refused`, and is logged at most every 10 s. The check needs no slow password hash, so a
-//! failure does not count against the client's address in the hashing queue.
+//! `logins_refused`, and is logged at most every 10 s. An application's password is verified
+//! without a slow hash, so a failure does not count against the client's address in the queue for
+//! password hashing.
 //!
 //! A password in the format of an application's password is never checked against the users file.
 //! After such a login fails, or after `RESET` in an application, commands get `NOAUTH` until the
@@ -156,7 +157,8 @@ impl Session {
     fn enter_or_wait(&mut self, grant: Grant) -> Outcome<()> {
         let selection = self.selection;
         let Err(failure) = self.enter_application(grant.clone()) else { return Ok(()) };
-        // The application may have reopened meanwhile. The first command checks that.
+        // The application exists and the password is still valid, so treat the application as
+        // closed. If it has reopened meanwhile, the connection's first command notices.
         let directory = &self.shared.applications;
         let digest = grant.digest.filter(|digest| directory.grant_for(digest).is_some());
         match directory.by_name(&grant.name).zip(digest) {
@@ -304,9 +306,9 @@ impl Session {
         self.cx.own_channels = self.shared.applications.own_channels();
         let Some(Membership { admitted, digest, .. }) = &mut self.membership else { return };
         let Some(newer) = self.shared.applications.find(&admitted.application.name) else { return };
-        // If the entry's id changed, or the connection lost a database or its password, the
-        // connection is being closed. It keeps its permissions and its old revision, for which
-        // primaries refuse its requests.
+        // Adopt the newer entry, unless its id changed or the connection lost a database or its
+        // password. In those cases the connection is being closed: it keeps its permissions and its
+        // old revision, so primaries refuse its requests.
         let is_kept = newer.entry.id == admitted.entry.id
             && newer.entry.databases.starts_with(&admitted.entry.databases)
             && digest.iter().all(|own| newer.entry.digests().any(|it| it == own));

@@ -2,7 +2,7 @@
 //!
 //! The crate `applications` makes the decisions, and this folder executes them. A connection that
 //! logs in with an application's password gets that application's database numbering, scripts and
-//! functions. Its commands can reach no others.
+//! functions. Its commands cannot reach those of any other application.
 //!
 //! | file | what it does |
 //! |---|---|

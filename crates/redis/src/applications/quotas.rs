@@ -1,7 +1,7 @@
 //! Enforces an application's quotas of this server's connections, disk and key memory (R123).
 //!
-//! The crate `applications` defines the formula. `script/cache.rs` applies it to loaded scripts,
-//! and `memory_limits.rs` to the memory of connections.
+//! The crate `applications` defines the formula for a quota. `script/cache.rs` applies the formula
+//! to loaded scripts, and `memory_limits.rs` to the memory of connections.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -65,7 +65,8 @@ impl Session {
     /// up.
     pub(super) fn take_place(&self, application: &Arc<LocalApplication>) -> Option<Place> {
         let port = self.registration.info.endpoints.local.port();
-        // The port's count of open connections already includes this one.
+        // The port's count of open connections already includes this connection, so add it back to
+        // the free count.
         let free_count = self.shared.connection_room(Some(port)).free_count.saturating_add(1);
         let quota_with = |held_count| Quota::of_connections(held_count, free_count as u64);
         let one_more = |held_count| quota_with(held_count).admits(1).then_some(held_count + 1);
@@ -113,7 +114,8 @@ impl LocalApplication {
 impl Shared {
     /// Returns an application's usage and quotas on this server.
     pub fn quotas_of(&self, application: &LocalApplication) -> Quotas {
-        // Eviction rounds may stop when only one application is left, so `usage.keys` may be stale.
+        // A single application has no key quotas. Eviction rounds may then stop, so `usage.keys`
+        // may be stale and is ignored.
         let keys =
             if self.applications.count() > 1 { *lock(&application.usage.keys) } else { None };
         Quotas {

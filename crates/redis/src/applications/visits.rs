@@ -1,4 +1,5 @@
-//! Keeps clients of both protocols away from the data of a closed site (R213).
+//! Keeps clients of both protocols away from the data of a closed site (R213). A *site* is a
+//! cluster at one location, which an operator closes to send its clients to another site.
 //!
 //! Access depends on the kind of request and not on the user, because a client program may log in
 //! as an administrator. Monitors, the recorder and the operator who reopens the site need only
@@ -43,7 +44,7 @@ const ANSWERED_WHILE_CLOSED: [&str; 18] = [
 ];
 
 /// A connection's permission to use the data. The server does not confirm that the site is closed
-/// until this value is dropped.
+/// until this value is dropped. The connection that holds it is a *visitor*.
 #[derive(Debug)]
 pub struct Visit {
     shared: Arc<Shared>,

@@ -20,7 +20,7 @@ use crate::host::Connection;
 /// How long a command waits for its application to open. Most clients wait 5 s or more for a reply.
 const OPENING_WAIT_MAX: Duration = Duration::from_secs(4);
 
-/// A login to an application that was closed.
+/// The state of a connection that has logged in to a closed application, and waits for it to open.
 #[derive(Debug)]
 pub(crate) struct AwaitedOpening {
     application: Arc<LocalApplication>,
@@ -58,7 +58,8 @@ impl Session {
         Ok(())
     }
 
-    /// Waits for the application to open and enters it, before a command that needs a login.
+    /// Waits for the application to open, and enters it. Called before a command that needs a
+    /// login.
     ///
     /// An error closes the connection. Otherwise the rest of a pipeline could run without its
     /// `MULTI` or `SELECT`.
@@ -88,8 +89,8 @@ impl Session {
             let name = &application.name;
             return Err(format!("LOADING the application {name} is closed; try again").into());
         }
-        // A change of placement may have given the application new pinned or spread databases
-        // meanwhile.
+        // The application's placement may have changed during the wait, and with it the
+        // application's pinned or spread databases. Pick those changes up.
         self.follow_placements(connection.servers().pinned());
         self.follow_directory();
         Ok(())

@@ -74,8 +74,8 @@ impl Change {
         (edit.bytes.is_empty() && edit.len == value.len()).then_some(edit.expires_at_ms)
     }
 
-    /// Converts a change to a whole string into a change to the head of a paged string. An edit may
-    /// change only the expiry.
+    /// Converts a change to a whole string into a change to the head (the record under the key's
+    /// own name) of a string that is stored in pages. An edit may change only the expiry.
     pub(crate) fn for_head(self, head: Option<PresentValue<'_>>) -> Self {
         let (Self::Edit(edit), Some(head)) = (&self, head) else { return self };
         assert!(edit.bytes.is_empty(), "a command that edits bytes has a function for parts");

@@ -17,7 +17,7 @@ pub(crate) fn shortest(number: f64) -> String {
     let exponent: isize = exponent.parse().unwrap_or_default();
     let digit_count = digits.bytes().filter(u8::is_ascii_digit).count().cast_signed();
     let zero_count = exponent + 1 - digit_count;
-    // If `zero_count` is negative, it counts decimal places.
+    // Use plain notation if it needs few zeros. A negative `zero_count` counts decimal places.
     let is_plain = (-6..=7).contains(&zero_count) || zero_count < 0 && exponent.abs() < 4;
     if is_plain { number.to_string() } else { format!("{digits}e{exponent:+}") }
 }

@@ -7,8 +7,8 @@ pub use collections::{Failure, Outcome, WRONG_TYPE};
 /// The reply to a retried request that was already executed, but whose result is no longer known.
 pub const RESULT_GONE: &str = "ERR the command was carried out, but its result is no longer known";
 
-/// The prefix of errors that mean that the command was not executed, but the client must not repeat
-/// its pipeline.
+/// The prefix of errors for a command that was not executed, and whose pipeline the client must
+/// nevertheless not repeat.
 pub const NOT_EXECUTED: &str = "ERR the command was not executed";
 
 /// The reply to a request over several slots that cannot run as a transaction.

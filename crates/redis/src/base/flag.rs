@@ -54,7 +54,7 @@ pub(crate) enum Flag {
     KeysWithValues,
     /// Available only in a cluster.
     Cluster,
-    /// Argument 3 is a payload, each byte of which may be an element.
+    /// Argument 3 is a serialized value, which may unpack to as many elements as it has bytes.
     Unpacks,
     /// Changes part of a string or of a document.
     Edits,
@@ -70,7 +70,8 @@ pub(crate) enum Flag {
     ShowsTime,
     /// Clears the slot whose position is in argument 2.
     Clears,
-    /// The single-key handler also accepts the head of a collection.
+    /// The single-key handler accepts a key of any type: it may be given the head record of a
+    /// collection instead of a string.
     AnyType,
     /// May use keys that are not among its arguments.
     AnyKeys,

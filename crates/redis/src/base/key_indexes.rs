@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
-/// Iterates over every `step`th position of a range, and then over a second range. A request's keys
-/// are listed several times, and the standard iterator adapters would take longer to set up than to
-/// run.
+/// Iterates over every `step`th position of a range, and then over a second range. The iterator is
+/// written by hand because a request's keys are listed several times, and the standard adapters
+/// would take longer to set up than to run.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyIndexes {
     range: Range<usize>,

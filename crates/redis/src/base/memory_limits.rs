@@ -6,7 +6,7 @@
 //! | queued commands, watched keys, subscriptions, blocked commands and names of connections | one budget for all connections, within which each application has a quota (R123) |
 //! | a flush, and reading or changing the functions | a [`MemoryTurn`] |
 //!
-//! In addition, all three are limited to the memory that the rest of the server leaves free
+//! In addition, all three kinds are limited to the memory that the rest of the server leaves free
 //! ([`SPARE`]).
 //!
 //! Requests never wait for memory of the first two kinds, because a client may hold it forever. A
@@ -38,8 +38,8 @@ const NO_CLIENT_MEMORY: &str = "OOM transactions, watched keys and subscriptions
 const OVER_QUOTA: &str = "OOM this application's transactions, watched keys, subscriptions and \
                         cursors hold its share of the memory that --buffer-bytes and --max-memory allow";
 
-/// Claims up to this size are not counted, so ordinary transactions succeed however much memory
-/// other clients hold.
+/// This many bytes of each `Claim` are not counted against the budget, so ordinary transactions
+/// succeed however much memory other clients hold.
 const UNCOUNTED_LEN_MAX: usize = 16 << 10;
 
 /// The memory limit of one request. It is process-wide, like the pool of Lua states.
@@ -170,7 +170,8 @@ impl ClientBudget {
 #[derive(Debug, Default)]
 pub(crate) struct Claim {
     len: usize,
-    /// `None` until the claim is first counted.
+    /// The budget that the claim counts against; `None` until the claim first exceeds
+    /// `UNCOUNTED_LEN_MAX`.
     budget: Option<Arc<ClientBudget>>,
 }
 

@@ -1,8 +1,8 @@
 //! Holds back a write that would remove what a blocked client waits for, so that the client is
 //! served first (R90).
 //!
-//! A blocked client's *condition* is sent to its key's primary, which passes it to each run that
-//! writes the key:
+//! A blocked client's *condition* says what the client waits for. The condition is sent to the
+//! key's primary, which passes it to every request that writes the key:
 //!
 //! | condition | is met by | a write must wait if it leaves |
 //! |---|---|---|
@@ -15,8 +15,9 @@
 //! two syncs of its own. The line protocol's writes and the clearing of a slot are not held either
 //! (R50).
 //!
-//! A blocked client's own tries are never held, and a held write keeps no lock. Otherwise two
-//! waiters could deadlock in a way that wound-wait does not resolve (R44).
+//! A blocked client's own attempts are never held, and a held write keeps no lock. Otherwise two
+//! blocked clients could deadlock in a way that wound-wait, the transactions' deadlock prevention,
+//! does not resolve (R44).
 
 use collections::Written;
 use collections::collection::{Database, Head, Kind};
@@ -74,7 +75,8 @@ pub(crate) fn leaves_for_waiters(
 ) -> Outcome<bool> {
     let Some((database, key)) = record_names::key_in(name) else { return Ok(false) };
     let conditions = records.stored.awaited(name);
-    // Two blocked clients must not wait for each other.
+    // A command that may itself block is never held, because two blocked clients must not wait for
+    // each other.
     if conditions.is_empty()
         || request.may_block()
         || mutant!("a write that passes a blocked client")

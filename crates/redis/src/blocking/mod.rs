@@ -1,6 +1,6 @@
-//! Blocking commands (R57). `wait` retries a client's command until the wait ends, and `tries`
-//! builds the request for each try. `holds` delays writes that would take a blocked client's
-//! element.
+//! Implements blocking commands such as `BLPOP` (R57). `wait` retries a client's command until the
+//! wait ends, and `tries` builds the request for each attempt. `holds` delays writes that would
+//! take a blocked client's element.
 //!
 //! **Owns** the control flow of one client's wait.
 //!

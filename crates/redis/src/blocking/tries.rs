@@ -1,13 +1,14 @@
-//! Turns each try of a blocking command into ordinary, non-blocking requests.
+//! Turns each try of a blocking command into ordinary, non-blocking requests. A client tries once
+//! when its command arrives, and again after each *hint* that a key may have received a value.
 //!
 //! Each pop names a single key, because keys of several slots would need a transaction. A command
-//! with several keys first looks for the first key that exists, using reads that any copy can
-//! answer. A pop after a wait also counts the remaining elements, so that the same number of
-//! clients can be woken together.
+//! with several keys first *probes* them to find the first key that exists, using reads that any
+//! copy can answer. A pop after a wait also counts the remaining elements, so that the same number
+//! of clients can be woken together.
 //!
 //! After a client finds the first key that exists, it reads the keys before that key again. A woken
-//! client includes those of its earlier keys for which it is first in the queue. Otherwise it could
-//! pop from the second of two keys that one transaction fills (R57).
+//! client also reads each earlier key for which it is first in the queue. Without these reads, a
+//! client could pop from the second of two keys that one transaction fills (R57).
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -25,10 +26,11 @@ use crate::run_state::request::{EXEC, Multi, MultiStep, Request};
 use crate::waiters::queues::{Leaving, Wanted};
 
 /// Maximum number of keys that a server probes in one round. An unavailable key would fail all
-/// later rounds.
+/// later rounds of the same request, so longer lists are split.
 const PROBED_COUNT_MAX: usize = 128;
 
-/// How long a try waits for a long transaction. Other commands wait equally long.
+/// How long a try waits for a key that a long transaction keeps locked. Other commands wait equally
+/// long.
 const OCCUPIED_MAX: Duration = Duration::from_secs(60);
 
 impl Call<'_> {
@@ -125,7 +127,7 @@ impl Session {
         })
     }
 
-    /// Tries the keys whose positions are in `due`.
+    /// Tries the command again, on the awaited keys whose positions are in `due`.
     pub(super) fn try_again(
         &self,
         call: &Call<'_>,
@@ -182,8 +184,8 @@ impl Session {
     }
 }
 
-/// Removes the count from the replies to a pop and a count, and returns it. An error for the whole
-/// `MULTI` is left unchanged.
+/// Takes the combined reply to a `MULTI` of a pop and a count. Leaves only the pop's reply in
+/// `replies`, and returns the count. An error for the whole `MULTI` is left unchanged.
 fn take_count(replies: &mut Vec<u8>) -> Option<usize> {
     const HEAD: &[u8] = b"*2\r\n";
     let both = replies.strip_prefix(HEAD)?.strip_suffix(b"\r\n")?;
@@ -195,8 +197,8 @@ fn take_count(replies: &mut Vec<u8>) -> Option<usize> {
     count?.try_into().ok()
 }
 
-/// Pops from the first of these keys that has an element. A key that gets a value later triggers a
-/// hint.
+/// Pops from the first of the probed keys that has an element. Absent keys are skipped: a key that
+/// gets a value later triggers a hint.
 fn pop_first<'k>(
     Probed { mut present, mut absent }: Probed<'k>,
     call: &Call<'_>,
@@ -205,7 +207,7 @@ fn pop_first<'k>(
     pop: impl Fn(Awaited<'k>, &mut dyn Connection) -> Tried,
 ) -> Tried {
     // The probes are unordered, so a transaction may have committed between two of them. Re-read
-    // the keys before the first key with a value, until none of them has a value.
+    // the absent keys that precede the first present key, until all of them are still absent.
     while let Some(first) = present.first()
         && !mutant!("a pop from a later key without a second look")
     {
@@ -262,7 +264,8 @@ fn probe<'k>(
             }
         }
         if was_refused {
-            // Restart the timeout, so that the next requests get their full time.
+            // An empty wait restarts the timeout of the connection's requests, so that the next
+            // requests get their full time.
             connection.wait(&mut || {});
             // Stop at the client's timeout: each further round could take equally long to be
             // refused.
@@ -275,7 +278,8 @@ fn probe<'k>(
 }
 
 /// Probes the keys of a woken client, starting with the last key, which has probably received a
-/// value. If so, the others count as absent, because [`pop_first`] reads them again in any case.
+/// value. If it has, the other keys count as absent without a probe, because [`pop_first`] reads
+/// them again in any case.
 fn probe_after_hint<'k>(
     mut keys: Vec<Awaited<'k>>,
     call: &Call<'_>,
@@ -303,18 +307,19 @@ fn try_once<'r>(request: impl Fn() -> Request<'r>, connection: &mut dyn Connecti
     let ends_at = connection.now() + OCCUPIED_MAX;
     loop {
         let reply = connection.execute(vec![request()], Retries::Brief).pop().unwrap_or_default();
-        // A primary refuses the try of a disconnected client, which must hand its turn to the next
-        // client.
+        // A primary refuses the try of a disconnected client with this error. Report the client as
+        // gone, so that its turn passes to the next client.
         if is_error(&reply, AFTER_FAILURE) && connection.has_client_ended() {
             return Tried::Gone;
         }
         if !reply.strip_prefix(b"-").is_some_and(is_transient) {
             return Tried::of(reply, Leaving::Served);
         }
-        // The request was not executed, and the client is willing to wait. Its other keys may be
-        // served.
+        // The error is transient: the request was not executed, and the client is willing to wait,
+        // so the client does not see the error. Its other keys may still be served.
         connection.wait(&mut || {});
-        // A group also refuses the try of a disconnected client (R67).
+        // Check for a disconnect again, because a group of requests that share a commit also
+        // refuses the try of a disconnected client (R67).
         if connection.has_client_ended() {
             return Tried::Gone;
         }

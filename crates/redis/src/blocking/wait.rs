@@ -1,5 +1,6 @@
-//! Blocking commands. A client waits at its own server, on its connection's thread, and tries its
-//! command as an ordinary request whenever [`Waiters`](crate::waiters::queues::Waiters) says so (R57).
+//! Runs the wait of a blocking command. A client waits at its own server, on its connection's
+//! thread. It tries its command as an ordinary request whenever
+//! [`Waiters`](crate::waiters::queues::Waiters) tells it to (R57).
 //!
 //! ```text
 //! join the queues ─▶ is the client there? ─▶ try ─ something ─▶ leave the queues, reply
@@ -24,12 +25,13 @@ use crate::shared::Shared;
 use crate::waiters::clients::{Alarm, BlockedClients};
 use crate::waiters::queues::{End, Leaving, WaitStep};
 
-/// Memory that one awaited key uses in the queues, the reports and its primary's list of waits,
-/// excluding the copies of its name.
+/// Bytes of memory that one awaited key uses in the queues, in the reports to its primary, and in
+/// that primary's list of waits. The copies of the key's name are not included.
 const AWAITED_KEY_LEN: usize = 768;
 const NAME_COPY_COUNT: usize = 6;
 
-/// The length of input that each connection's base allowance already covers.
+/// Input up to this length is covered by each connection's base allowance of memory, so a blocked
+/// client is not charged for it.
 const ORDINARY_INPUT_LEN: usize = 16 << 10;
 
 impl Shared {
@@ -82,13 +84,14 @@ impl<'b> QueuePlace<'b> {
         Self { blocked, client, alarm, leaving: Leaving::Unserved }
     }
 
-    /// Resolves the arguments that refer to the current state, waiting for their slots if
-    /// necessary. If the client's wait ends first, returns the reason.
+    /// Resolves the arguments that refer to the current state, such as `$` in `XREAD`, waiting for
+    /// their slots if necessary. If the client's wait ends first, returns the reason.
     fn pin(&self, call: &mut Call<'_>, connection: &mut dyn Connection) -> Outcome<Option<End>> {
         let pins = call.command.pins.filter(|_| !mutant!("a stream's end taken anew by each try"));
         let Some(pins) = pins else { return Ok(None) };
         let arrived_at_ms = call.cx.now_ms;
-        // Each try already pauses. Sleeping between two tries would only miss new entries.
+        // Retry without sleeping: each try already pauses, and a sleep between two tries would only
+        // miss new entries.
         while let Err(failure) = pins(call, arrived_at_ms, connection) {
             if !is_transient(failure.0.as_bytes()) {
                 return Err(failure);
@@ -138,12 +141,14 @@ impl Session {
         if self.shared.blocked.lock().must_end(self.registration.info.id) {
             return self.end_wait(End::Closed, out);
         }
-        // A client may block forever, so nothing else may wait for this memory.
+        // Claim the wait's memory from the connections' budget, or fail. A client may block
+        // forever, so nothing else may wait for this memory.
         let mut claim = Claim::default();
         let keys_len = call.awaited_keys().map(|key| AWAITED_KEY_LEN + NAME_COPY_COUNT * key.len());
         let input_len = self.input_len.saturating_sub(ORDINARY_INPUT_LEN);
         claim.grow(keys_len.sum::<usize>() + input_len, &self.client_budget())?;
-        // A client that does not read its earlier replies must not hold up a queue.
+        // Send the earlier replies before joining the queues, so that a client that does not read
+        // them cannot hold up a queue.
         self.cx.now_ms = connection.wait(&mut || {});
         let mut call = Call { cx: self.cx, ..call.clone() };
         let now = connection.now();
@@ -195,8 +200,8 @@ impl Session {
                 Tried::Gone => break End::Closed,
                 Tried::Nothing | Tried::Refused => {}
             }
-            // Report the wait only after a failed try, so a worker that always finds a job sends no
-            // report.
+            // Report the wait to the keys' primaries only after a failed try, so a worker that
+            // always finds a job sends no report.
             reported.get_or_insert_with(|| connection.report_waits(call.waits(), self.on_end()));
             let step = place.step(connection.now());
             let limit = if let WaitStep::Sleep(limit) = step { limit } else { Duration::ZERO };

@@ -36,14 +36,16 @@ pub(crate) fn try_change(
     mut change: impl FnMut(&mut Settings, &dyn Servers) -> Outcome<()>,
 ) -> Outcome<Settings> {
     let call_cx = cx.session.cx;
-    // If the settings were lost, continue from the highest known revision. Otherwise a partitioned
-    // server would seem to have confirmed later changes (R177).
+    // The new revision must be above the highest that this server has seen, even if the stored
+    // settings were lost. Otherwise a partitioned server would seem to have confirmed later changes
+    // (R177).
     let revision_min = cx.session.shared.applications.highest_revision();
     let (old, new) = system_keys::until_written(|| {
         let stored = system_keys::read(cx.connection, call_cx, EVICTION_KEY)?;
         let old = parse(stored.as_deref())?;
         let mut new = Settings { revision: old.revision.max(revision_min), ..old.clone() };
-        // A change to the shared databases' rules must not affect any application (R156).
+        // First give each application its own copy of the rules, because a change to the shared
+        // databases' rules must not affect any application (R156).
         new.give_own_rules();
         change(&mut new, cx.servers())?;
         let revision = std::mem::replace(&mut new.revision, old.revision);
@@ -51,7 +53,8 @@ pub(crate) fn try_change(
             return Ok(Some((old, new)));
         }
         new.revision = revision + 1;
-        // All servers read the settings again within the lease.
+        // A change that protects more keys, or that changes the channels, must wait for one
+        // `LEASE`. Within that time all servers read the settings again.
         new.is_lease_open |=
             new.protects_more_than(&old, call_cx.now_ms) || new.own_channels != old.own_channels;
         let pair = [EVICTION_KEY, &new.to_stored()];
@@ -62,7 +65,8 @@ pub(crate) fn try_change(
         cx.servers().caches().reread_settings();
     }
     let stats = &cx.session.shared.cache;
-    // A repeated request waits too, if the previous change has not finished waiting out the lease.
+    // Wait out the lease. A repeated request that changed nothing waits too, if the previous change
+    // has not finished its wait.
     cx.connection.wait(&mut || {
         if new.is_lease_open {
             thread::sleep(LEASE);
@@ -74,7 +78,8 @@ pub(crate) fn try_change(
     if new.is_lease_open {
         let stored = new.to_stored();
         let pair = [EVICTION_KEY, &Settings { is_lease_open: false, ..new.clone() }.to_stored()];
-        // A failure is harmless: the next change merely waits again.
+        // Record that the lease has passed. A failure is harmless: the next change merely waits
+        // again.
         drop(system_keys::write_if(cx.connection, call_cx, Some(&stored), &[pair]));
     }
     Ok(new)

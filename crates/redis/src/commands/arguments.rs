@@ -38,8 +38,8 @@ impl Call<'_> {
         format!("ERR wrong number of arguments for '{}' command", self.command.name).into()
     }
 
-    /// Returns the positions of the keys that argument `index` counts. The range is empty if too
-    /// few arguments follow.
+    /// Returns the positions of the keys that follow argument `index`, which gives their number.
+    /// The range is empty if too few arguments follow.
     pub(super) fn counted_keys(&self, index: usize) -> Range<usize> {
         let end = self.at_least(index, 0, "").map(|count| (index + 1).saturating_add(count));
         index + 1..end.ok().filter(|end| *end <= self.args.len()).unwrap_or(index + 1)
@@ -58,7 +58,8 @@ impl Call<'_> {
     }
 }
 
-/// Returns the positions from `start` to `stop` among `len` elements. Negative ones count from the end.
+/// Returns the positions from `start` to `stop`, inclusive, among `len` elements. Negative indexes
+/// count from the end.
 pub(super) fn positions(start: i64, stop: i64, len: usize) -> Range<usize> {
     let absolute = |at: i64| if at < 0 { at + count(len) } else { at };
     let clamped = |at: i64| usize::try_from(at).unwrap_or(0).min(len);
@@ -70,7 +71,8 @@ pub(super) fn positions(start: i64, stop: i64, len: usize) -> Range<usize> {
 pub(super) struct MultiPop {
     /// The positions of the keys.
     pub(super) keys: Range<usize>,
-    /// Whether elements are popped from the front, which is the first of the two named ends.
+    /// Whether the call names the first of the two `ends` (`LEFT` or `MIN`), and so pops from the
+    /// front.
     pub(super) is_front: bool,
     pub(super) count: usize,
 }

@@ -108,7 +108,8 @@ fn delex(
     Ok(delete_if(comparison.holds(Some(value), given)?, out))
 }
 
-/// A conditional delete reveals something about the value, so it also needs read permission.
+/// Returns the permissions that `DELEX` needs. A conditional delete reveals something about the
+/// value, so it also needs read permission.
 fn delex_key_use(call: &Call<'_>, _: usize) -> KeyUse {
     if call.args.len() > 2 { KeyUse::Both } else { KeyUse::Write }
 }

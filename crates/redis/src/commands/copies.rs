@@ -67,8 +67,8 @@ impl Transfer<'_> {
     }
 }
 
-/// Returns whether a value may have pages. A document has a head too, but is one record like a
-/// string.
+/// Returns whether a value may have pages. A JSON document begins with the same head as a
+/// collection, but is one record, like a string.
 fn may_have_pages(value: &[u8]) -> bool {
     is_head(value) && record_names::document::text_in(value).is_none()
 }

@@ -22,8 +22,8 @@ pub(super) static COMMANDS: &[Command] = &[
     command("restore", -4, &[Write, DenyOom], (1, 1, 1), Keys(restore), Group::Generic.since("2.6.0"), "Stores a value that DUMP has returned").with(Flag::Unpacks).only_writes().confirms_its_change().events(|it| it.arrived("restore")),
 ];
 
-/// How far a packed node may exceed the maximum value length, since it holds other elements besides
-/// the longest value.
+/// How far a packed node of a payload (several elements in one byte string) may exceed the maximum
+/// value length. The node holds other elements besides the longest value.
 const NODE_EXTRA_LEN: u64 = 1 << 20;
 
 /// A script's time limit is checked after this many elements.

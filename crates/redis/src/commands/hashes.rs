@@ -1,4 +1,5 @@
-//! Commands for hashes. Those that work the same way for sets are implemented in `members`.
+//! Commands for hashes. The commands that work the same way for hashes and sets are implemented in
+//! `members`.
 
 use collections::collection::Database;
 use collections::collection::Kind::Hash;

@@ -1,4 +1,5 @@
-//! `PFADD`, `PFCOUNT` and `PFMERGE`. Unlike Redis's, `PFCOUNT` does not store its result.
+//! `PFADD`, `PFCOUNT` and `PFMERGE`, the commands for HyperLogLogs. Unlike in Redis, `PFCOUNT` does
+//! not store its result.
 
 use collections::hyperloglog::{HyperLogLog, REGISTER_COUNT, estimate};
 use collections::{Keys as _, PresentValue};

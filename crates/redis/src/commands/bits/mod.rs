@@ -130,7 +130,7 @@ fn bitpos<'c>(
 
 /// Returns the position of the first bit in `bits` that equals `wanted`.
 fn find_bit(value: &[u8], bits: Range<usize>, wanted: bool) -> Option<usize> {
-    // A string that could not be read has no bytes.
+    // Clamp the range to `value`, which is empty if the string could not be read.
     let bits = bits.start..bits.end.min(value.len() * 8);
     let (before, bytes, _) = split(value, bits.clone());
     let unwanted = [if wanted { 0 } else { u8::MAX }; size_of::<u64>()];

@@ -1,8 +1,8 @@
 //! Reads and stores the documents of one command, and counts its work.
 //!
-//! [`Documents`] meters everything that the command parses, selects and writes. The command's steps
-//! count against the run's allowance, so long work moves off the server's lock (R87). Memory is
-//! reserved as its use grows (R78).
+//! [`Documents`] meters everything that the command parses, selects and writes, in units of work
+//! called *steps*. The steps count against the work that the request may do under the server's
+//! lock, so long work moves off that lock (R87). Memory is reserved as its use grows (R78).
 
 use collections::{Keys as _, PresentValue};
 use json::{Cost, Detail, Layout, Meter, Path, TextWriter, Value};
@@ -19,8 +19,8 @@ use crate::script::check_time;
 /// The error of most commands for a key without a value.
 pub(super) const NO_KEY: &str = "ERR could not perform this operation on a key that doesn't exist";
 
-/// Converts steps to bytes of pages, the unit of allowances: a step takes about as long as this
-/// many bytes.
+/// Converts steps to bytes of pages, the unit in which a request's work is limited: a step takes
+/// about as long as processing this many bytes.
 const STEP_WORK_LEN: usize = 8;
 
 /// Steps are reported in advance, this many at a time.
@@ -75,7 +75,7 @@ impl<'d, 'k> Documents<'d, 'k> {
         Ok(Path::parse(path_text(self.call, index), self)?)
     }
 
-    /// Passes a key's unexpired value, of any type, to `look`, and returns the result.
+    /// Calls `look` with a key's unexpired value, of any type, and returns the result.
     pub(super) fn look<T>(
         &mut self,
         key: &[u8],
@@ -188,7 +188,8 @@ impl<'d, 'k> Documents<'d, 'k> {
 impl Meter for Documents<'_, '_> {
     fn spend(&mut self, cost: Cost) -> Result<(), json::Error> {
         self.spent.spend(cost)?;
-        // If the report fails, the whole request or script ends with an error of its own.
+        // If the report fails, the whole request or script ends with an error of its own, so the
+        // JSON code only needs to stop.
         self.report().or(Err(json::Error::Stopped))
     }
 }
@@ -214,7 +215,7 @@ pub(super) fn wrong_arg_count(call: &Call<'_>) -> Failure {
     format!("ERR wrong number of arguments for '{}' command", call.command.name).into()
 }
 
-/// Returns the error for an option that Ringcask or Redis does not have.
+/// Returns the error for an unknown or unsupported option.
 pub(super) fn unknown_option(option: &[u8]) -> Failure {
     let option = String::from_utf8_lossy(option);
     format!("ERR syntax error: the option '{option:.40}' is not supported here").into()

@@ -1,7 +1,7 @@
 //! The commands that change numbers, booleans, strings and arrays in place.
 //!
-//! Each command changes all matches of its type, even with a legacy path. With a legacy path, the
-//! reply is the last result.
+//! Each command changes all matches that have the JSON type it works on. With a legacy path (one
+//! without `$`) it does so too, but replies with only the last result.
 
 use json::{Cost, Detail, Layout, Meter, Operator, Value};
 use resp::{Protocol, Writer};
@@ -100,7 +100,7 @@ pub(super) fn combine(
         *number = operator.apply(number, &operand)?;
         Ok(Some(number.clone()))
     })?;
-    // RESP3 always gets a list, and RESP2 always JSON text.
+    // A RESP3 client always gets an array, and a RESP2 client always gets JSON text.
     if out.protocol() == Protocol::Resp3 {
         edited.reply_all(out, write_number);
     } else if edited.legacy_index.is_some() {
@@ -138,7 +138,8 @@ pub(super) fn strappend(
 ) -> Outcome<()> {
     check_arg_count(call, 4)?;
     let documents = &mut Documents::new(call, keyspace);
-    // Without a path, the path's index points to the missing argument 3, which stands for the root.
+    // If the call gives no path, `path_index` names the missing argument 3, because a missing path
+    // stands for the root.
     let (path_index, value_index) = if call.args.len() == 4 { (2, 3) } else { (3, 2) };
     let given = Value::parse(call.arg(value_index), documents)?;
     let suffix = given.as_str().ok_or_else(|| wrong_type("string", &given))?;

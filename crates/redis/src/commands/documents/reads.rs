@@ -38,7 +38,8 @@ pub(super) fn get(
     let all_paths: Vec<_> = paths.iter().map(|(_, path)| path).collect();
     let root = Value::parse_for(document.text(), &all_paths, Detail::Text, documents)?;
 
-    // If any path uses `$`, all paths reply with arrays.
+    // A *legacy* path has no `$`, and replies with one value. If any path uses `$`, all paths reply
+    // with arrays.
     let is_legacy = paths.iter().all(|(_, path)| path.is_legacy());
     let mut found = Vec::with_capacity(paths.len());
     for (index, path) in &paths {
@@ -212,7 +213,7 @@ impl Description {
 
     const OBJECT: Self = Self { without_match: Missing::Null, ..Self::of("object") };
 
-    /// Replies with what `write` writes for each match of the wanted type.
+    /// Writes the reply, calling `write` for each match of the wanted type.
     fn reply(
         self,
         call: &Call<'_>,

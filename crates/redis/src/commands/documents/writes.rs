@@ -12,12 +12,14 @@ use crate::base::failure::{Failure, Outcome};
 use crate::call::Call;
 use crate::run_state::keyspace::Keyspace;
 
-/// `JSON.MSET` edits one parsed document until the metered memory reaches this multiple of the
-/// document's own. It then serializes the document and frees the rest, which keeps the work linear.
+/// `JSON.MSET` keeps editing one parsed document until the metered memory reaches this multiple of
+/// the document's own size. It then serializes the document and frees the parsed form, which keeps
+/// the work linear.
 const EDITS_MEMORY_FACTOR: usize = 2;
 
-/// If `JSON.MSET` has up to this many singular paths for one document, it applies them one by one.
-/// Each write then scans and copies the text, which in total is faster than parsing the text once.
+/// If `JSON.MSET` has up to this many singular paths (paths with at most one match) for one
+/// document, it applies them one by one. Each write then scans and copies the text, which in total
+/// is faster than parsing the text once.
 const SEPARATE_COUNT_MAX: usize = 8;
 
 /// How a write treats existing and missing values.
@@ -113,8 +115,8 @@ impl<'a> Write<'a> {
         Ok(added.contains(&true))
     }
 
-    /// Checks that the value stays within the nesting limit at these depths. The text's own check
-    /// may come only after many edits.
+    /// Checks that the value stays within the nesting limit if it is inserted at these depths.
+    /// Serializing the document checks that too, but possibly only after many edits.
     fn check_depth(&self, depths: impl Iterator<Item = usize>) -> Result<(), json::Error> {
         let is_too_deep = depths.max().is_some_and(|it| it + self.value.depth() > DEPTH_MAX);
         if is_too_deep { Err(json::Error::TooDeep) } else { Ok(()) }

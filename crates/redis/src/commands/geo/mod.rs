@@ -1,4 +1,4 @@
-//! Geo commands. As in Redis, they work on sorted sets whose scores encode places.
+//! Geo commands. As in Redis, they work on sorted sets whose scores encode places on the earth.
 //!
 //! | file | what it does |
 //! |---|---|
