@@ -42,7 +42,8 @@ pub(super) static UNLINK: Command = command("unlink", -2, &[Write, Fast], (1, -1
 #[rustfmt::skip]
 pub(crate) static EXISTS: Command = command("exists", -2, &[ReadOnly, Fast], (1, -1, 1), One(exists), Group::Generic.since("1.0.0"), "Counts the given keys that have a value").with_all(&[Flag::Blind, Flag::NoTouch]);
 
-/// `TOUCH` of one key. It reads the value or its outline, which counts as a use (R94).
+/// `TOUCH` of one key. It reads the value, or only the length and expiry of a long string, because
+/// a read counts as a use of the key (R94).
 #[rustfmt::skip]
 pub(super) static TOUCH: Command = command("touch", -2, &[ReadOnly, Fast], (1, -1, 1), One(exists), Group::Generic.since("3.2.1"), "Counts the given keys that have a value, and uses them").with(Flag::NoValue);
 
@@ -130,11 +131,13 @@ fn refcount(
 
 const SWITCHING: &str = "Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.";
 
-/// How little a key is used, across all its copies (R94).
+/// A measure of how little a key is used, across all its copies (R94).
 struct Coldness {
-    /// Whether the eviction policy of the key's database counts uses.
+    /// Whether the eviction policy of the key's database counts uses (LFU) instead of measuring
+    /// idle time.
     is_counted: bool,
-    /// `None` for a key that the request has just created.
+    /// The idle time in seconds or, under LFU, 255 minus the use counter. `None` for a key that the
+    /// request has just created.
     stored: Option<u32>,
 }
 

@@ -23,7 +23,8 @@ const CELL_COUNT_MAX: usize = 1 << 22;
 
 /// Returns the positions in both values of each byte of the subsequence, the last one first.
 fn common(a: &[u8], b: &[u8]) -> Vec<(usize, usize)> {
-    // Records for each pair of prefixes whether backtracking shortens the prefix of `a`.
+    // Fills the dynamic-programming table row by row. For each pair of prefixes, `shortens_a`
+    // records whether backtracking drops a byte of `a` rather than of `b`.
     let (mut shortens_a, mut lens) = (Vec::with_capacity(a.len() * b.len()), vec![0_u16; b.len()]);
     for x in a {
         let (mut diagonal, mut left) = (0, 0);

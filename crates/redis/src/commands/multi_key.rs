@@ -1,4 +1,4 @@
-//! Multi-key commands.
+//! The commands that take several keys: `DEL`, `EXISTS`, `MGET`, `MSET` and their relatives.
 
 use std::ops::Range;
 
@@ -70,7 +70,8 @@ fn msetnx(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) ->
     Ok(())
 }
 
-/// `TOUCH` reads the values or their outlines, which counts as a use (R94).
+/// `TOUCH`. Reads each value, or only the length and expiry of a long string, because a read counts
+/// as a use of the key (R94).
 fn touch(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     for key in call.args_from(1) {
         keyspace.read_outline(&call.cx.name(key), &mut |_| ())?;

@@ -1,4 +1,4 @@
-//! Commands for sets. Those that other types have too are implemented in `members`.
+//! Commands for sets. The commands that sets share with other types are implemented in `members`.
 
 use collections::collection::Database;
 use collections::collection::Kind::Set;

@@ -26,7 +26,8 @@ pub(super) static COMMANDS: &[Command] = &[
     command("sort_ro", -2, &[ReadOnly, MovableKeys], (1, 1, 1), Collections(sort), Group::Generic.since("7.0.0"), "Sorts the elements of a list, a set or a sorted set").with(Flag::AnyKeys),
 ];
 
-/// The overhead that each lookup counts towards the byte limit, besides its key and its value.
+/// The bytes that each lookup counts towards the limit of `Lookup::len`, in addition to its key and
+/// its value.
 const LOOKUP_LEN: usize = 64;
 
 #[derive(Default)]
@@ -84,8 +85,8 @@ struct Lookup<'l, 'k> {
     call: &'l Call<'l>,
     db: &'l Database<'k>,
     source: &'l Collection<'l>,
-    /// The bytes looked up so far. They need their own limit, because elements times patterns can
-    /// far exceed the number of arguments or records.
+    /// The bytes looked up so far. Lookups need their own limit, because there is one for each
+    /// element and pattern, which can far exceed the number of arguments or records.
     len: Cell<usize>,
 }
 
@@ -110,7 +111,8 @@ impl Lookup<'_, '_> {
         let (after, field) = rest.split_at(arrow.unwrap_or(rest.len()));
         let key = [before, element, after].concat();
         match field.get(2..) {
-            // A reserved key would name a page, or a key of another database.
+            // Treat an invalid key as missing. A reserved key would name a page, or a key of
+            // another database.
             _ if self.call.cx.check_key_len(&key).is_err() => Ok(None),
             None => self.db.string(&key),
             Some(field) => match self.db.open(&key, Kind::Hash) {

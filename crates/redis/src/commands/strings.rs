@@ -38,7 +38,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("substr", 4, &[ReadOnly], (1, 1, 1), One(on_record), Group::String.since("1.0.0"), "Returns a part of a value").on_parts(getrange),
 ];
 
-/// `GET`, for each key of `MGET`.
+/// The `GET` that is executed for each key when `MGET` is split by key.
 #[rustfmt::skip]
 pub(super) static GET: Command = command("get", 2, &[ReadOnly, Fast], (1, 1, 1), One(get), Group::String.since("1.0.0"), "Returns the value of a key");
 

@@ -15,7 +15,8 @@ pub(crate) struct Activity {
     arrived_at_ms: AtomicU64,
     /// The position of the command's row in the table, counted from 1.
     command_number: AtomicUsize,
-    /// The number of commands queued in an open transaction, plus one.
+    /// The number of commands queued in an open transaction, plus one, so that 0 means no
+    /// transaction.
     queue_number: AtomicUsize,
 }
 

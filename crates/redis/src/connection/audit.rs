@@ -38,7 +38,8 @@ impl Session {
         self.login.log(act);
     }
 
-    /// Logs a change of the settings. `what` must contain no text that a client can choose freely.
+    /// Logs a change of the settings. `what` is logged without quoting, so it must contain no text
+    /// that a client can choose freely.
     pub(crate) fn log_change(&self, what: std::fmt::Arguments<'_>) {
         self.login.log(Act::new(format_args!("{what},")));
     }

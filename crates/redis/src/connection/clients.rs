@@ -25,7 +25,7 @@ pub struct Endpoints {
     /// Closes the connection, from any thread.
     pub close: Arc<dyn Fn() + Send + Sync>,
     /// Tells the connection to answer the requests that it has received, and then close. An idle
-    /// connection needs a second call.
+    /// connection closes only after this is called a second time.
     pub end: Arc<dyn Fn() + Send + Sync>,
 }
 

@@ -47,8 +47,9 @@ pub(crate) struct Monitoring {
     client: i64,
 }
 
-/// Checks that a user may see all commands. Any argument of a script can be a key or a value of
-/// any database, so lines cannot be filtered. An application sees all commands of its own clients.
+/// Checks that a user may see all commands. Lines cannot be filtered by permission, because any
+/// argument of a script can be a key or a value of any database. An application may always see all
+/// commands of its own clients.
 pub(crate) fn check_user(login: &Login) -> Outcome<()> {
     if login.numbering().home().is_some() && !login.is_pending() {
         return Ok(());
@@ -61,7 +62,8 @@ pub(crate) fn check_user(login: &Login) -> Outcome<()> {
     Err("NOPERM MONITOR needs the permission to read all keys of all databases".into())
 }
 
-/// Returns a monitor's reach; `None` if the monitor may not see clients with this numbering.
+/// Returns the monitor's `Reach` (the connections that it may see), if that includes clients with
+/// the database numbering `client`; otherwise `None`.
 fn reach_over(monitor: &Login, client: Numbering) -> Option<Reach> {
     match monitor.numbering().home() {
         Some(home) if client.home() == Some(home) => Some(Reach::Application(home)),
@@ -146,7 +148,8 @@ fn line_of(client: &ClientInfo, database: u8, call: &Call<'_>) -> Vec<u8> {
     let time = format!("{}.{:06}", now.as_secs(), now.subsec_micros());
     let mut line = format!("+{time} [{database} {}]", client.endpoints.remote).into_bytes();
     let group = call.command.name.split_once('|').map(|(group, _)| group.as_bytes());
-    // In a malformed `AUTH` or `HELLO`, any argument may be the password.
+    // Redact all arguments, because in a malformed `AUTH` or `HELLO` any argument may be the
+    // password.
     let is_secret = call.command.is(Flag::NoAuth);
     let args = call.args_from(1).iter().map(|arg| if is_secret { b"(redacted)" } else { &**arg });
     push_words(group.into_iter().chain([call.arg(0)]).chain(args), &mut line);

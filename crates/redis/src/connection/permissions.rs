@@ -19,7 +19,7 @@ pub(crate) const WRONG_PASSWORD: &str =
     "WRONGPASS invalid username-password pair or user is disabled.";
 
 /// The flags of the commands that reach beyond one user's keys. An application may run such a
-/// command only if it is marked as confined, so a newly added command cannot leak data (R122).
+/// command only if it has `Flag::Confined`, so a newly added command cannot leak data (R122).
 const PRIVILEGED: &[Flag] = &[Flag::Admin, Flag::NeedsAdmin, Flag::NeedsFullWrite];
 
 /// Checks that a connection may run a command. The errors are the same as in Redis.
@@ -56,8 +56,9 @@ fn not_allowed(command: &Command) -> Failure {
     format!("NOPERM this user has no permissions to run the '{}' command", command.name).into()
 }
 
-/// Checks that a command is not denied, and stays in the user's databases. A connection starts in
-/// database 0 even if the user may not access it, so commands without keys work there.
+/// Checks that a command is not denied to the user, and uses only the user's databases. A
+/// connection starts in database 0 even if the user may not access it, so commands without keys are
+/// allowed in any database.
 #[inline]
 pub(crate) fn check_restrictions(login: &Login, call: &Call<'_>) -> Outcome<()> {
     if !login.is_restricted() {

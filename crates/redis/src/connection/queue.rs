@@ -32,7 +32,7 @@ pub(crate) struct Queue {
     /// The commands since `MULTI`.
     pub(crate) calls: Option<Vec<Call<'static>>>,
     pub(crate) calls_claim: Claim,
-    /// Whether a command since `MULTI` was rejected.
+    /// Whether a command since `MULTI` was rejected, so that `EXEC` must abort.
     pub(crate) has_error: bool,
     /// The database that the last queued `SELECT` chooses.
     pub(crate) database: Option<u8>,
@@ -40,8 +40,8 @@ pub(crate) struct Queue {
     /// read.
     pub(crate) watched: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
     pub(crate) watched_claim: Claim,
-    /// Whether a `WATCH` was refused because of its keys, its user or its memory, or was
-    /// invalidated later.
+    /// Whether the next `EXEC` must fail because of a `WATCH`: the `WATCH` was refused because of
+    /// its keys, its user or its memory, or was invalidated later.
     pub(crate) has_refused_watch: bool,
 }
 
@@ -90,7 +90,8 @@ impl Queue {
         self.has_refused_watch = false;
     }
 
-    /// Records a command that is well-formed, but not allowed.
+    /// Records a command that is well-formed, but not allowed. A refused `WATCH` makes the next
+    /// `EXEC` fail.
     pub(crate) fn note_refusal(&mut self, command: &Command) {
         self.has_refused_watch |= command.is(Flag::Watches);
     }
@@ -119,7 +120,7 @@ impl Queue {
             // without an application.
             self.database = call.database(1).ok().or(self.database);
         }
-        // After an error, `EXEC` executes nothing.
+        // After an error `EXEC` executes nothing, so the command need not be kept.
         if !self.has_error {
             self.calls_claim.grow(len, budget).map_err(|Failure(text)| text)?;
             calls.push(call.to_owned());

@@ -16,7 +16,8 @@ use crate::script::{kill_all_long_runs, kill_long_runs_of};
 pub(crate) enum Reach {
     /// All connections, for an operator.
     All,
-    /// The connections of the application with this stored database 0.
+    /// The connections of one application, which is identified by the stored number of its
+    /// database 0.
     Application(u8),
     /// For a user with `db=`: the user's own connections, and those without an application that
     /// have selected one of the user's databases.

@@ -6,7 +6,7 @@
 //! the command again. So no command waits while holding memory. Running it again is safe, because
 //! only commands that change nothing have long replies.
 //!
-//! After `EXEC` a command cannot be repeated, so its reply is `OOM`.
+//! `EXEC` cannot be repeated, so a command that lacks memory inside a transaction replies `OOM`.
 
 use crate::base::failure::Outcome;
 use crate::base::flag::Flag;
@@ -18,8 +18,8 @@ use crate::host::Connection;
 /// Replies up to this total length need no claim: every connection is allowed that much memory.
 const UNCLAIMED_LEN_MAX: usize = 32 << 10;
 
-/// Maximum length of the reply to a command that changes something. A reply this short is never
-/// replaced by an error.
+/// A reply up to this long is never replaced by an `OOM` error. The reply to a command that changes
+/// something is never longer.
 const SHORT_REPLY_LEN: usize = 512;
 
 /// A command that ran out of memory waits for this multiple of what it lacked, so that it seldom

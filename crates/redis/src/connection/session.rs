@@ -45,7 +45,8 @@ pub struct Session {
     pub(crate) registration: Registration,
     /// The connection's application; `None` for a connection without one.
     pub(crate) membership: Option<Membership>,
-    /// Set from a login to a closed application until the first command.
+    /// The login that waits for a closed application to open. Set from that login until the first
+    /// command.
     pub(crate) awaited_opening: Option<AwaitedOpening>,
     pub(crate) selection: Selection,
     /// The version of the server's applications and channel settings that `cx` reflects.
@@ -58,14 +59,15 @@ pub struct Session {
     pub(crate) executing: Vec<Claim>,
     /// The memory of the names that the client has given itself and its library.
     pub(crate) names_claim: Claim,
-    /// The memory that the current command failed to reserve.
+    /// The bytes that the current command failed to reserve. The connection waits for that memory,
+    /// and retries the command.
     pub(super) lacking_len: Option<usize>,
-    /// `None` until the client first subscribes.
+    /// The connection's subscriptions; `None` until the client first subscribes.
     pub(crate) subscriptions: Option<Box<Subscriptions>>,
     pub(crate) monitoring: Option<Monitoring>,
-    /// `None` unless the client tracks keys for its cache.
+    /// The state of client-side caching; `None` unless the client tracks keys for its cache.
     pub(crate) tracking: Option<Box<Tracking>>,
-    /// The catalog of functions that the commands from the current socket read use.
+    /// The catalog of function libraries, checked once for all commands of the current socket read.
     pub(crate) checked_catalog: Option<CheckedCatalog>,
     /// Caches the last command without subcommands, because the next command is often the same.
     pub(crate) last_command: Option<&'static Command>,
@@ -224,7 +226,8 @@ impl Session {
         let writer = &mut Writer::new(out, self.cx.protocol);
         let answered = match call.command.run {
             Run::Plain(run) if call.command.is(Flag::ShowsTime) => {
-                // Scripts earlier in the pipeline must get earlier times.
+                // Finish the pipeline's earlier requests first, so that their scripts get earlier
+                // times than this command.
                 connection.settle();
                 run(&call.at(connection.take_time()), writer)
             }
@@ -282,8 +285,8 @@ impl Session {
     }
 
     /// Adopts the new set of pinned databases after `change_count` changes of placement. The
-    /// watches stay valid if every change is accounted for by a database that the connection cannot
-    /// select.
+    /// watches stay valid only if each change is known to concern a database that the connection
+    /// cannot select.
     pub fn follow_changed_placements(&mut self, pinned: record_names::Pinned, change_count: u32) {
         let changed = self.cx.pinned.0 ^ pinned.0;
         if changed.count_ones() == change_count && changed & self.cx.numbering.mask() == 0 {

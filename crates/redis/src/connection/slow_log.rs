@@ -229,7 +229,8 @@ mod tests {
         let push = |database, home| log.push(SlowEntry { database, home, ..SlowEntry::default() });
         push(3, None);
         push(17, Some(16));
-        // An application with many databases has no more room than one with a single database.
+        // The entries of an application's 16 databases together get no more space than those of a
+        // single database.
         (0..1000).for_each(|number| push(20 + u8::try_from(number % 16).unwrap(), Some(20)));
         let ids: Vec<_> = log.lock().kept.iter().map(|entry| entry.id).collect();
         assert_eq!(ids, (876..1002).rev().chain([1, 0]).collect::<Vec<_>>());

@@ -34,7 +34,8 @@ pub(crate) struct Stats {
     /// `CONFIG RESETSTAT` does not reset these counts, because they are exported as metrics.
     pub(crate) databases: DatabaseCounts,
     database_errors: DatabaseErrors,
-    /// Whether each command of the table is a handshake. Computed on first use.
+    /// Whether each command of the table is a *handshake*: a command with which client libraries
+    /// set up or check a connection. Computed on first use.
     handshakes: OnceLock<Vec<bool>>,
     /// The totals at the last `CONFIG RESETSTAT`. The counters themselves are not reset, because
     /// the metrics share them and must not decrease.
@@ -153,8 +154,8 @@ pub struct Meter {
     since: Instant,
     /// When the meter next tries to take a sample for the server's rates.
     sample_at: Instant,
-    /// The commands counted since `since`. The last entry is kept after a charge, to cache its
-    /// position in the table.
+    /// The commands counted since the time `since`. `charge` keeps the last entry, to cache that
+    /// command's position in the table.
     noted: Vec<Noted>,
 }
 
@@ -210,7 +211,9 @@ impl Meter {
         let kind = ErrorKind::of(command.map(|command| command.name), text);
         stats.database_errors.add(Instant::now(), database, kind);
         if kind.is_probe() {
-            // `charge` counts the handshakes that have a row.
+            // An error that client libraries expect counts as a handshake, not as an error. Count
+            // only unknown commands here, because `charge` counts those that have a row in the
+            // table.
             if command.is_none() {
                 stats.databases.add(database, Counted::Handshakes, 1);
             }
@@ -252,8 +255,9 @@ impl Meter {
         }
     }
 
-    /// Divides the time since the last charge among the commands that were counted meanwhile. If
-    /// that time is long, `slowest` goes into the slow log.
+    /// Divides the time since the previous call among the commands that were counted meanwhile, and
+    /// adds them to the server's statistics. If that time is long, `slowest` goes into the slow
+    /// log.
     pub fn charge(&mut self, slowest: Option<&Call<'_>>) {
         if self.noted.iter().all(|noted| noted.counts == [0; 4]) {
             return;

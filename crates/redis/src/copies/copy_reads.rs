@@ -64,7 +64,7 @@ impl<'s> SlotRecords<'s> {
 }
 
 impl Records for SlotRecords<'_> {
-    /// All records come from one slot of the store, whatever this returns.
+    /// Returns a placeholder. All records are read from `self.slot`, whatever this returns.
     fn slot_of(&self, _: &[u8]) -> hashring::SlotId {
         hashring::SlotId::FIRST
     }

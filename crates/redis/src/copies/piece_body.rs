@@ -1,4 +1,5 @@
-//! Encodes a piece of a key as the body of a frame in a backup file.
+//! Encodes a piece of a key as the body of a frame in a backup file. A large key is split into
+//! several pieces, and each *row* of a piece is one element.
 //!
 //! Servers encode the keys that fit into one piece, so that the client only adds a checksum to
 //! each. A body is a sequence of MessagePack values:
@@ -45,7 +46,8 @@ impl PieceBody {
 
     /// Adds a row.
     pub fn add_row(&mut self, words: &[impl AsRef<[u8]>]) {
-        // A row with more words would exceed the limit of a body, and is refused by that check.
+        // Saturating is safe: a row with more words would exceed the size limit of a body, and be
+        // refused for that.
         let word_count = u32::try_from(words.len()).unwrap_or(u32::MAX);
         let Ok(_) = encode::write_array_len(&mut self.0, word_count);
         for word in words {

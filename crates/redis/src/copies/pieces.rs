@@ -125,7 +125,8 @@ pub fn write_commands(
     if is_first && !mutant!("a resumed restore adds to its key") {
         add(&[b"DEL", key]);
     }
-    // No other command makes an empty stream and leaves its last id at 0-0.
+    // Create the stream with a temporary group: no other command makes an empty stream and leaves
+    // its last id at 0-0.
     if is_first && part.type_name() == "stream" {
         add(&[b"XGROUP", b"CREATE", key, b"-", b"0", b"MKSTREAM"]);
         add(&[b"XGROUP", b"DESTROY", key, b"-"]);

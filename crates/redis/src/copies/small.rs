@@ -1,5 +1,5 @@
-//! Encodes a collection that is stored entirely in its head. A backup sends the elements along with
-//! the key, and needs no command to read them.
+//! Encodes a collection that is stored entirely in its head record, without pages. A backup sends
+//! the elements along with the key, and needs no command to read them.
 
 use collections::collection::Kind;
 use collections::scores;

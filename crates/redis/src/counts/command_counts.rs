@@ -47,7 +47,8 @@ impl CommandCounts {
         }
     }
 
-    /// Resets a database's counts to zero, and adds them to the row for former databases.
+    /// Resets a database's counts to zero, and adds them to the row that sums all databases which
+    /// applications have given up.
     pub(crate) fn forget(&self, database: u8) {
         let Some(row) = self.rows.get(database) else { return };
         for (position, counters) in counters_of(row).iter().enumerate() {

@@ -5,11 +5,11 @@
 //! sample of all counts if one is due. The recent counts are the increase since the oldest sample
 //! of the last seconds.
 //!
-//! A command is attributed to its connection's database. So an adopted database also counts the
-//! commands of its clients without an application. Database 0 also counts the commands of
-//! connections that have not logged in, failed logins, and `LOADING` for a closed application. The
-//! line protocol is not counted. A command's time includes its waits, so an application that
-//! another one slows down shows slow commands too.
+//! A command is attributed to its connection's database. So a shared database that an application
+//! has adopted also counts the commands of clients without an application. Database 0 also counts
+//! the commands of connections that have not logged in, failed logins, and `LOADING` for a closed
+//! application. The line protocol is not counted. A command's time includes its waits, so an
+//! application that is slowed down by another one shows slow commands too.
 //!
 //! When an application gives a database up, each server clears the database's counts and slow
 //! commands before a new owner logs in. Prometheus gets each server's own counters, because a sum
@@ -37,7 +37,8 @@ pub enum Counted {
     RequestNanos,
     /// The requests with which client libraries set up or check a connection.
     Handshakes,
-    /// The error replies, except those to harmless probes.
+    /// The error replies, except the harmless ones that client libraries get when they probe for
+    /// features.
     Errors,
     /// The entries added to the slow log.
     SlowCommands,
@@ -104,7 +105,8 @@ impl DatabaseCounts {
         }
     }
 
-    /// Adds to a count. The caller must have recently tried to take a [sample](Self::sample).
+    /// Adds to a count without taking a sample. The caller must have called [sample](Self::sample)
+    /// recently.
     #[inline]
     pub(crate) fn add_sampled(&self, database: u8, counted: Counted, count: u64) {
         let counters = self.counters.get(usize::from(database));
@@ -119,7 +121,8 @@ impl DatabaseCounts {
         self.add_sampled(database, counted, count);
     }
 
-    /// Counts a refusal because of a quota, for errors that do not begin with `OOM`.
+    /// Counts a refusal because of a quota. Needed only for errors that do not begin with `OOM`,
+    /// since those are counted automatically.
     pub fn note_refusal(&self, database: u8) {
         self.add(database, Counted::Refusals, 1);
     }

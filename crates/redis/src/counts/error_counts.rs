@@ -43,7 +43,8 @@ impl ErrorCounts {
         *counts.entry(code.unwrap_or(OTHER_CODE).to_owned()).or_default() += 1;
     }
 
-    /// Resets a database's counts to zero, and adds them to the row for former databases.
+    /// Resets a database's counts to zero, and adds them to the row that sums all databases which
+    /// applications have given up.
     pub(crate) fn forget(&self, database: u8) {
         let Some(counts) = self.0.get(database).map(|row| std::mem::take(&mut *lock(row))) else {
             return;

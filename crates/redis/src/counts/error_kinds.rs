@@ -1,8 +1,8 @@
 //! Classifies error replies, using only words that are safe to show to anyone (R165).
 //!
-//! The ECS's web page requires no login. A script can use a key as an error code, and an unknown
-//! command may be a password typed in the wrong place. So each word of a kind comes from a fixed
-//! list, never from a client.
+//! The ECS's web page, which shows these kinds of errors, requires no login. A script can use a key
+//! as an error code, and an unknown command may be a password typed in the wrong place. So each
+//! word of an `ErrorKind` comes from a fixed list, never from a client.
 
 /// The codes of Ringcask's own errors.
 const CODES: [&str; 22] = [
@@ -105,7 +105,8 @@ impl ErrorKind {
             "ERR" | "NOAUTH" | "NOPERM" | "NOPROTO" => {
                 PROBES.contains(&without_subcommand(command))
             }
-            // Each worker creates its consumer group when it connects.
+            // Each worker creates its consumer group when it connects, and expects that the group
+            // already exists.
             "BUSYGROUP" => true,
             _ => false,
         }
@@ -134,7 +135,7 @@ fn lacking_option_in(text: &[u8]) -> Option<&'static str> {
     subject.split(|byte| *byte == b' ').find_map(listed)
 }
 
-/// Returns the listed probe, command or module that an error reports as unknown.
+/// Returns the entry of `PROBES`, `LACKING_COMMANDS` or `MODULES` that an error reports as unknown.
 fn listed_name_in(text: &[u8]) -> Option<&'static str> {
     let name = match text.strip_prefix(b"ERR unknown command '") {
         Some(rest) => rest.split(|byte| *byte == b'\'').next()?,

@@ -74,7 +74,7 @@ thread_local! {
 const MARK: &[u8] = b">2\r\n:";
 const MARK_WITH_COMMANDS: &[u8] = b">3\r\n:";
 
-/// Maximum length of a tally: its mark, and two numbers with their line ends.
+/// Maximum length of an encoded tally: its prefix, and two numbers with their line ends.
 const HEAD_LEN_MAX: usize = 50;
 
 /// The weight of a miss in `lookups`. Most reads are hits, so hits take the low bits, which encode

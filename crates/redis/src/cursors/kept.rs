@@ -1,8 +1,9 @@
-//! Holds the cursors that were opened at this server.
+//! Holds the cursors of `FT.AGGREGATE` that were opened at this server.
 //!
 //! Each page gives its cursor a new id. So a client that lost a reply and resends its command gets
-//! an error, instead of silently skipping a page. Another server whose answer was lost gets the
-//! same page again, because it repeats the nonce of its read.
+//! an error, instead of silently skipping a page. A server that reads on behalf of a client is
+//! treated differently: if its answer was lost, it repeats the nonce of its read, and gets the same
+//! page again.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -14,12 +15,12 @@ use super::rows::write_rows;
 use crate::base::failure::Outcome;
 use crate::base::memory_limits::{Claim, ClientBudget};
 
-/// Maximum number of cursors per database at one server, the same as Redis allows per index. Small
-/// cursors are not counted in any memory budget.
+/// Maximum number of cursors per database at one server, the same as Redis allows per index. The
+/// limit is needed because small cursors are not counted in any memory budget.
 const COUNT_MAX: usize = 128;
 
-/// Maximum memory of a page's rows, unless the page has only one row. A page may travel on the link
-/// that also carries published messages.
+/// Maximum memory of a page's rows, unless the page has only one row. Pages are kept small because
+/// they may travel on the link that also carries published messages.
 pub(super) const PAGE_LEN_MAX: usize = 1 << 20;
 
 /// Ids stay below this, because JavaScript clients store them in doubles.
@@ -34,8 +35,8 @@ pub(crate) struct CursorId(pub(crate) i64);
 pub(crate) struct Owner {
     /// The stored number of the database.
     pub(crate) database: u8,
-    /// A cursor has exactly one index id. A reader that names an alias lists all indexes of the
-    /// database, because the alias may have moved to another index.
+    /// The ids of the indexes. A cursor has exactly one. A reader that names an alias lists all
+    /// indexes of the database, because the alias may have moved to another index.
     pub(crate) index_ids: Vec<u64>,
     /// The user's permissions as text; `None` if the user may read all keys.
     pub(crate) permissions: Option<String>,
@@ -213,7 +214,8 @@ impl Cursors {
             too_long @ Answer::TooLong(_) => return Some(too_long),
         };
         cursor.sent = read.nonce.map(|nonce| (nonce, page.clone()));
-        // A reader on another server deletes the cursor itself once it has received the last page.
+        // Delete a finished cursor, unless the reader is another server. That server may repeat its
+        // read, and deletes the cursor itself once it has received the last page.
         if page.is_last && read.nonce.is_none() {
             cursors.swap_remove(index);
         }

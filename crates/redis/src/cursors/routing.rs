@@ -6,10 +6,10 @@
 //! cursor-delete <database> <index,…> <rights> <id>
 //! ```
 //!
-//! `<permissions>` is `*` for all keys, and otherwise `=` followed by the text of the permissions.
-//! A count of 0 means the cursor's own count. The answer to a read is either empty, or holds a flag
-//! (1 for the last page) and the client's whole reply. If the reply exceeds the claimed length, the
-//! answer holds only the reply's length.
+//! `<rights>` is `*` for all keys, and otherwise `=` followed by the text of the user's
+//! permissions. A count of 0 means the cursor's own count. The answer to a read is either empty, or
+//! holds a flag (1 for the last page) and the client's whole reply. If the reply exceeds
+//! `<length>`, for which the reader has claimed memory, the answer holds only the reply's length.
 
 use std::str::FromStr;
 use std::time::{Duration, Instant};
@@ -30,10 +30,12 @@ const TRY_COUNT_MAX: usize = 20;
 /// The pause between two tries, during which an unresponsive server is probed again.
 const TRY_PAUSE: Duration = Duration::from_millis(200);
 
-/// A page is in memory twice: once as fetched, and once in the reply.
+/// The memory to claim for a page, as a multiple of its length. A page is in memory twice: once as
+/// fetched, and once in the reply.
 const PAGE_FACTOR: usize = 2;
 
-/// Clients match on Redis's exact message, which has no `ERR` prefix.
+/// The error for an unknown cursor. Clients match on Redis's exact message, which has no `ERR`
+/// prefix.
 pub(crate) const NOT_FOUND: &str = "Cursor not found";
 
 fn word(number: impl ToString) -> Arg<'static> {

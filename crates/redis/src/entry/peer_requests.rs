@@ -32,9 +32,10 @@ impl Shared {
         answer
     }
 
-    /// Handles a broadcast from a server behind the fence, whose connections use settings at
-    /// `revision` or later (R177). Its questions get empty answers. Its messages are delivered,
-    /// except to applications that have ended their connections since that revision.
+    /// Handles a broadcast from a server that is *behind the fence*: it has not confirmed a change
+    /// of the settings in time, and its connections may use settings as old as `revision` (R177).
+    /// Its questions get empty answers. Its published messages are delivered, except to
+    /// applications that have ended their connections since that revision.
     pub fn hear_from_behind_fence(
         &self,
         revision: u64,
@@ -61,8 +62,8 @@ impl Shared {
     fn answer(&self, words: &[Arg<'_>], reach: &Reach, out: &mut Writer<'_>) -> Option<()> {
         let (question, args) = ClientsQuestion::split(words)?;
         match question {
-            // Every reach that can be sent is narrower than `Reach::All`, so this recurses only
-            // once.
+            // A wrapped question never has `Reach::All`, so this refuses a second level of
+            // wrapping, and the recursion is bounded.
             ClientsQuestion::Within if *reach != Reach::All => return None,
             ClientsQuestion::Within => {
                 let (reach, words) = args.split_first()?;

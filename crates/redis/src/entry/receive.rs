@@ -242,7 +242,8 @@ impl Session {
 
     fn find(&mut self, args: &[Arg<'_>]) -> Result<&'static Command, Rejection> {
         let name = args.first().map_or(&[][..], |name| name);
-        // The table names subcommands with `|`, but a client must not be able to send such a name.
+        // The table names subcommands with `|`, but a client must not be able to send such a name,
+        // so ignore those rows.
         let found = self.cx.table.find(name).filter(|found| !found.is(Flag::Sub));
         let has_command = self.has_command(name);
         let found = found.filter(|_| has_command);
@@ -265,7 +266,8 @@ impl Session {
             },
             _ if [&b"post"[..], b"host:"].iter().any(|word| name.eq_ignore_ascii_case(word)) => {
                 // This is an HTTP request, perhaps sent by a web page through a browser on a
-                // trusted machine.
+                // trusted machine. Close the connection, so that the request's body is not executed
+                // as commands.
                 log::warn!("closed a connection of Redis's protocol that sent a request of HTTP");
                 (self.is_closing, self.is_http, self.reply_mode) = (true, true, ReplyMode::Off);
                 Vec::new()

@@ -5,8 +5,8 @@ use crate::script::split_shebang;
 
 const NO_WRITES: &[u8] = b"no-writes";
 
-/// Flags that are accepted but have no effect. No copy is stale, a script may use keys of any
-/// slots, and a full server admits or refuses a script by what it actually writes (R65).
+/// Flags that are accepted but have no effect. In Ringcask no copy is stale, a script may use keys
+/// of any slots, and a full server admits or refuses a script by what it actually writes (R65).
 const OTHER_FLAGS: [&[u8]; 4] =
     [b"allow-oom", b"allow-stale", b"no-cluster", b"allow-cross-slot-keys"];
 

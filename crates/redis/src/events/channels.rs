@@ -49,8 +49,8 @@ pub(crate) fn is_for_events(kind: Kind, name: &[u8]) -> bool {
 }
 
 impl Shared {
-    /// Sends events to their subscribers. `has_letter` gives the setting of the clients without an
-    /// application.
+    /// Sends events to their subscribers. `has_letter` tells whether a letter is in the
+    /// `notify-keyspace-events` setting of the clients without an application.
     pub fn notify(
         &self,
         events: &mut dyn Iterator<Item = KeyEvent<'_>>,
@@ -106,7 +106,7 @@ impl Shared {
 
     /// Disconnects the subscribers that can receive events, because some events may be lost. Other
     /// subscribers stay connected, as do those whose own setting enables neither kind of channel.
-    /// `has_letter` gives the setting of the clients without an application.
+    /// `has_letter` tells whether a letter is in the setting of the clients without an application.
     pub fn disconnect_event_subscribers(&self, has_letter: &dyn Fn(u8) -> bool) {
         let applications = self.applications.known();
         let is_owed_events = |login: &Login| {
@@ -122,8 +122,9 @@ impl Shared {
         }
     }
 
-    /// Disconnects only the subscribers that could have received the events lost in a gap: their
-    /// letters include one of the gap's classes, and they listen to its database (R164).
+    /// Disconnects only the subscribers that could have received the events lost in `gap`: those
+    /// that listen to the gap's database, and whose setting includes one of the gap's event classes
+    /// (R164).
     pub fn disconnect_subscribers_of(&self, gap: Gap, has_letter: &dyn Fn(u8) -> bool) {
         let Gap { database, classes } = gap;
         let classes: Vec<_> = letters::classes().filter(|class| classes.has(*class)).collect();
@@ -162,7 +163,8 @@ impl Audience {
     }
 
     fn admit(self, login: &Login, database: u8, key: &[u8]) -> Admission {
-        // An idle subscriber's permissions may lack a database that its application has just got.
+        // Skip the database check for an application: an idle subscriber's permissions may lack a
+        // database that its application has just been given.
         let may_use_database = self.home.is_some() || login.check(Need::Database(database)).is_ok();
         if login.numbering().home() != self.home {
             Admission::Skips
@@ -177,8 +179,8 @@ impl Audience {
 }
 
 /// Returns the audiences that want any of these event classes of a stored database, once for each
-/// kind of channel that they have enabled. The servers announce the union of all wanted classes, so
-/// each audience must be filtered to its own.
+/// kind of channel that they have enabled. Servers announce every class that any audience wants, so
+/// the events must be filtered for each audience.
 fn audiences(
     classes: &[u8],
     database: u8,

@@ -50,7 +50,7 @@ pub(crate) fn parse(value: &[u8]) -> Result<Vec<u8>, &'static str> {
     Ok(known.filter(|letter| value.contains(letter) || has_all && ALL.contains(letter)).collect())
 }
 
-/// Formats the letters for which `has` holds as a value of the setting, in Redis's order.
+/// Formats the letters for which `has` returns `true` as a value of the setting, in Redis's order.
 pub(crate) fn show(has: impl Fn(u8) -> bool) -> String {
     let among = |letters: &[u8]| -> String {
         letters.iter().copied().filter(|letter| has(*letter)).map(char::from).collect()

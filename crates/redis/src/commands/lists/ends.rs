@@ -150,8 +150,8 @@ pub(super) fn rpoplpush_events(events: &mut KeyEvents<'_>) {
     move_events(events, End::Right, End::Left);
 }
 
-/// Emits the events of a move. A list that is rotated gets both events, and Redis announces the
-/// push first.
+/// Emits the keyspace events of a move. If source and target are the same list, that list gets both
+/// events, and the push comes first, as in Redis.
 fn move_events(events: &mut KeyEvents<'_>, from: End, to: End) {
     if events.is_arg(2) {
         events.own(if to == End::Left { "lpush" } else { "rpush" });

@@ -50,9 +50,9 @@ const AGGREGATES: [(&str, Aggregate); 3] = [
 /// Members with their scores.
 type Scored = Vec<(Vec<u8>, f64)>;
 
-/// A union or a difference with up to this many members is sorted. So is a reply with up to this
-/// many integers, because Redis sorts small sets of integers. Larger results may keep the order of
-/// their operands.
+/// A union or a difference with up to this many members is sorted. A reply with up to this many
+/// integers is sorted numerically, because Redis sorts small sets of integers. Larger results may
+/// keep the order of their operands.
 const SORTED_COUNT_MAX: usize = 512;
 
 /// The arguments of a command.
@@ -120,8 +120,8 @@ impl<'d> Query<'d> {
         Ok(())
     }
 
-    /// Puts the smallest operand first. Scores are added in this order, as in Redis, which decides
-    /// how sums are rounded.
+    /// Sorts the operands by size, smallest first. Redis adds scores in this order, and the order
+    /// affects how sums are rounded.
     fn sort_operands(&mut self) {
         self.operands.sort_by_key(|(operand, _)| operand.len());
     }
@@ -153,8 +153,8 @@ impl<'d> Query<'d> {
                 }
             });
         }
-        // The map's iteration order differs from run to run, but a script must see the same order
-        // in every run (R60).
+        // Restore the order of insertion. The map's iteration order differs from run to run, but a
+        // script must see the same order in every run (R60).
         let mut union = vec![(Vec::new(), 0.0); all.len()];
         for (member, (position, score)) in all {
             if let Some(place) = union.get_mut(position) {
@@ -191,8 +191,8 @@ impl<'d> Query<'d> {
 
     fn difference(&self) -> Scored {
         let Some(((first, _), others)) = self.operands.split_first() else { return Vec::new() };
-        // Reading the small operands in full is cheaper than looking each member up in many of
-        // them.
+        // Look each member up in the large operands, but read the small operands in full, which is
+        // cheaper than many lookups.
         let others = others.iter().map(|(other, _)| other);
         let (small, large): (Vec<_>, Vec<_>) = others.partition(|it| it.len() <= first.len() / 2);
         let mut probes: Vec<_> = large.iter().map(|other| other.probe(first)).collect();

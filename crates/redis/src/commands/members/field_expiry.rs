@@ -34,7 +34,7 @@ pub(crate) static COMMANDS: &[Command] = &[
 #[rustfmt::skip]
 pub(crate) static REMOVE_EXPIRED: Command = command("hremoveexpired", 3, &[Write], (1, 1, 1), Collections(remove_expired), Origin::INTERNAL, "").without_event();
 
-/// See [`Request::check_field_deadlines`].
+/// An internal command that reads a hash's field deadlines. See [`Request::check_field_deadlines`].
 #[rustfmt::skip]
 static CHECK: Command = command("hcheckdeadlines", 2, &[ReadOnly], (1, 1, 1), Collections(check), Origin::INTERNAL, "");
 

@@ -137,7 +137,8 @@ pub(super) fn remove(
     db.save(collection)
 }
 
-/// Returns the reply to a call that added or removed members, if the call names only one member.
+/// Returns the reply to a retried call that is known to have added or removed members. The reply is
+/// certain only if the call names one member; otherwise returns `None`.
 pub(super) fn counts_one(call: &Call<'_>) -> Option<&'static [u8]> {
     (call.args.len() == 3).then_some(b":1\r\n")
 }

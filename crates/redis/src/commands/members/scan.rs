@@ -1,9 +1,9 @@
 //! `HSCAN`, `SSCAN` and `ZSCAN`.
 //!
 //! Members are scanned by their *order*, the number that a collection sorts them by, and the cursor
-//! encodes the order of the next member. Members with equal orders are in one reply, so a member
-//! that is present throughout the scan is returned exactly once. A compact collection is returned
-//! whole.
+//! encodes the order of the next member. Members with equal orders are returned in the same reply,
+//! so a member that is present throughout the scan is returned exactly once. A small collection in
+//! the compact encoding is returned whole.
 //!
 //! An order has 48 bits, and so up to 15 decimal digits. A cursor holds only the first 26 bits, so
 //! that Lua's `tostring` keeps all of the cursor's digits (R152):
@@ -12,7 +12,8 @@
 //! | the first 26 bits of the order | a mark of 20 bits |
 //! ```
 //!
-//! Members that share those 26 bits are in one reply. The mark keeps a cursor from being zero.
+//! Members that share those 26 bits are returned in the same reply. The *mark* is a constant that
+//! keeps a cursor from being zero, which would end the scan.
 
 use std::ops::ControlFlow;
 

@@ -29,7 +29,7 @@ impl Store {
 
 #[test]
 fn the_stored_bytes_stay_as_they_are() {
-    // The MD5 of `a` begins with 0cc175b9c0f1.
+    // The expected bytes contain 0cc175b9c0f1, which is the start of the MD5 of `a`.
     let long = "v".repeat(65);
     let cases: [(&str, &[u8]); 5] = [
         ("hset k b 1 a 2", b"\0\x15\0\x07\x01\0\0\0\0\0\0b1\x07\x01\0\0\0\0\0\x01a2\x01\0"),

@@ -1,7 +1,8 @@
-//! Commands for sorted sets. Those that other types have too are implemented in `members`.
+//! Commands for sorted sets. The commands that sorted sets share with other types are implemented
+//! in `members`.
 //!
-//! `updates` implements the commands that add and pop, and `ranges` those that select by rank,
-//! score or name.
+//! `updates` implements the commands that add and pop. `ranges` implements the commands that select
+//! by rank, score or name.
 //!
 //! **Owns** no state.
 //!

@@ -82,9 +82,9 @@ impl Cut {
     }
 }
 
-/// Returns the number of members with lower names. Redis defines the result only if all scores are
-/// equal. In practice Redis also works if names rise with the scores, so a set with differing
-/// scores is searched by bisection.
+/// Returns the number of members whose names sort before `name`. Redis defines the result only if
+/// all scores are equal. In practice Redis also works if names rise with the scores, so a set with
+/// differing scores is searched by bisection.
 fn rank_of_name(set: &Collection<'_>, name: &[u8]) -> usize {
     let (mut low, mut high) = (0, set.len());
     let [first, last] = [0, high.saturating_sub(1)].map(|it| set.scored_at(it).map(|it| it.1));

@@ -109,7 +109,8 @@ pub(super) fn zadd(
     db.save(set)
 }
 
-/// Returns the permission for `ZADD`, which replies with a score if it has the option `INCR`.
+/// Returns the permissions that `ZADD` needs. With the option `INCR` it replies with a score, so it
+/// also needs read permission.
 pub(super) fn zadd_use(call: &Call<'_>, _: usize) -> KeyUse {
     if Options::of(call).is_increment { KeyUse::Both } else { KeyUse::Write }
 }

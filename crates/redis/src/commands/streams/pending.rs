@@ -17,7 +17,7 @@ use crate::run_state::keyspace::too_long;
 /// `XAUTOCLAIM` examines up to this many entries for each entry that it may claim.
 const ATTEMPT_COUNT: usize = 10;
 
-/// Highest `COUNT` of `XAUTOCLAIM` in Redis.
+/// The highest `COUNT` that Redis accepts for `XAUTOCLAIM`.
 const CLAIM_COUNT_MAX: usize = usize::MAX / 32;
 
 fn open<'d>(call: &Call<'_>, db: &'d Database<'_>) -> Outcome<(Stream<'d>, Group)> {

@@ -147,8 +147,9 @@ pub(super) fn pin(
             let last = Request::of(Call::parse(args.into(), call.cx)?);
             let mut last_id =
                 first_id_in(&connection.execute(vec![last], Retries::Brief).concat())?;
-            // After an outage, a writer may add an entry before this query is answered. If the last
-            // id dates from the time of the wait, its entry is new to the client.
+            // After an outage, the query above may be answered long after the command arrived, and
+            // a writer may have added an entry meanwhile. If the last id dates from that wait, its
+            // entry is new to the client, so read from the start of the wait instead.
             let new_from_ms = arrived_at_ms + SKEW_MS_MAX;
             if call.cx.now_ms > new_from_ms {
                 let new_until_ms = connection.wait(&mut || {}) + SKEW_MS_MAX;
@@ -206,8 +207,8 @@ pub(super) fn read(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> 
     streams.into_values().try_for_each(|stream| stream.save(db))
 }
 
-/// Records that a consumer has asked for entries, even if it finds none. A blocked consumer is
-/// recorded about once per wait, although each wait makes many tries.
+/// Records that a consumer has asked for entries, even if it finds none. To save writes, a blocked
+/// consumer is recorded only about once per wait, although each wait makes many tries.
 pub(super) fn note_poll(
     call: &Call<'_>,
     stream: &mut Stream<'_>,

@@ -166,7 +166,8 @@ pub(super) fn xackdel(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) 
         }
         match references.delete(&mut stream, &groups, id) {
             Fate::Kept => Fate::Kept,
-            // A pending entry may have been deleted before.
+            // The entry was pending, so `Unknown` means that it had already been deleted from the
+            // stream.
             Fate::Deleted | Fate::Unknown => Fate::Deleted,
         }
     };

@@ -1,4 +1,5 @@
-//! Tests what the differential test cannot compare: bytes, writes, time and Ringcask's own limits.
+//! Tests what the differential test cannot compare with Redis: stored bytes, numbers of writes,
+//! time, and Ringcask's own limits.
 
 use collections::collection::Database;
 use collections::collection::Kind::Stream;
