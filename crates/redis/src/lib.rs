@@ -10,8 +10,8 @@
 //! file in `commands/` or `server_commands/`. The row declares the command's arity, keys, flags and
 //! permissions. No other code tests a command's name.
 //!
-//! The folders are layered in floors, and a folder never imports one on a higher floor. The folders
-//! of floor 2 import each other, because a row's type names the session and the keyspace that its
+//! The folders form layers called *floors*, and a folder never imports one on a higher floor. The
+//! folders of floor 2 import each other: a row's type names the session and the keyspace that its
 //! handler receives, and both of those hold rows.
 //!
 //! | floor | where | what it does |

@@ -1,7 +1,8 @@
 //! Collects the keyspace events of a request's commands.
 //!
-//! The overlay records which keys a command changes. When the command ends, its row names the
-//! events for each changed key. So a command that changes nothing has no events.
+//! The overlay, which buffers a request's writes, records which keys a command changes. When the
+//! command ends, its row in the command table names the events for each changed key. So a command
+//! that changes nothing has no events.
 
 use super::KeyEvent;
 use super::letters::{self, GENERIC, HASH, NEW};
@@ -9,8 +10,8 @@ use crate::call::Call;
 use crate::command::Run;
 use crate::run_state::run_records::RunRecords;
 
-/// If a request's events take more memory than this, they are dropped and reported as a gap. No
-/// subscriber could accept that many.
+/// If a request's events take more memory than this, they are dropped and reported as lost (a
+/// *gap*). No subscriber could accept that many.
 const LEN_MAX: usize = 64 << 20;
 
 /// The events of a run so far.

@@ -1,4 +1,5 @@
-//! Keyspace notifications, at both ends of the servers' feed (R70).
+//! Keyspace notifications: produces the events that go into the servers' feed of changes, and
+//! delivers the events from that feed to subscribers (R70).
 //!
 //! | file | what it does |
 //! |---|---|

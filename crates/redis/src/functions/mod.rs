@@ -11,11 +11,11 @@
 //! | `catalog` | all libraries, and their stored form |
 //! | `store` | reads and changes the cluster's catalog |
 //!
-//! Each call starts with the variables as the library's top-level code left them. Otherwise the
+//! Each call starts with the Lua variables as the library's top-level code left them. Otherwise the
 //! variables would differ between servers, and between two runs of one call. A library runs once in
-//! each Lua state, and a call's changes are rolled back afterwards. The library is rerun for each
-//! call only if its variables are too large, or if its top level does something that cannot be
-//! rolled back.
+//! each Lua state, and a call's changes to its variables are rolled back afterwards. The library is
+//! rerun for each call only if its variables are too large, or if its top level does something that
+//! cannot be rolled back.
 //!
 //! **Owns** this server's copy of the catalog.
 //!

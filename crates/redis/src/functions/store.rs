@@ -1,4 +1,5 @@
-//! Reads and changes the cluster's catalog, of which this server keeps a copy.
+//! Reads and changes the cluster's catalog of function libraries, of which this server keeps a
+//! copy.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -20,7 +21,7 @@ const LEN_MAX: usize = 8 << 20;
 /// Maximum total size of one application's libraries. There can be dozens of applications.
 const APPLICATION_LEN_MAX: usize = 1 << 20;
 
-/// The origin of the commands about functions.
+/// The documentation group and the Redis version of the `FUNCTION` and `FCALL` commands.
 pub(crate) const ORIGIN: Origin = Group::Scripting.since("7.0.0");
 
 /// The flags of the commands that call a function.
@@ -68,7 +69,7 @@ impl KnownCatalog {
     }
 }
 
-/// The catalog that the calls from one socket read use.
+/// The catalog whose version was checked for the calls from one socket read.
 #[derive(Debug)]
 pub(crate) struct CheckedCatalog {
     /// The time at which those calls arrived.
@@ -99,7 +100,8 @@ impl Session {
         if let Some(known) = present() {
             return Ok(known);
         }
-        // Another connection may load the catalog while this one waits for its turn.
+        // Check again after taking the lock: another connection may have loaded the catalog
+        // meanwhile.
         let _turn = functions.read_turn.take();
         if let Some(known) = present() {
             return Ok(known);
@@ -109,8 +111,8 @@ impl Session {
         Ok(functions.set(catalog.ok_or("ERR the stored functions cannot be read")?))
     }
 
-    /// Attaches its library to an `FCALL`. Calls that arrived together share one check of the
-    /// version.
+    /// Attaches the function's library to an `FCALL`. Calls that arrived together share one check
+    /// of the catalog's version.
     pub(crate) fn attach_library(
         &mut self,
         call: &mut Call<'_>,
@@ -160,7 +162,8 @@ pub(crate) fn change(
         let version = format!("{:032x}", fastrand::u128(..)).into_bytes();
         new.version = Some(version.clone());
         let stored = new.to_stored();
-        // An adopted catalog may be over the limit, and must still be allowed to shrink.
+        // Refuse only growth: a catalog that an application has adopted from the shared databases
+        // may be over the limit, and must still be allowed to shrink.
         if stored.len() > len_max && stored.len() > old.to_stored().len() {
             return Err(format!("ERR all libraries have at most {len_max} bytes together").into());
         }

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-/// The cursor after the last key. Cursors fit into the numbers of all clients.
+/// The cursor after the last key. Cursors stay this small so that every client's number type holds
+/// them exactly.
 pub const CURSOR_END: u64 = 1 << 52;
 
 /// A request for the next page of keys.

@@ -5,7 +5,7 @@ use search::{Part, Scope, Summary};
 use crate::base::failure::Outcome;
 use crate::indexes::Definition;
 
-/// The set of documents that a query applies to.
+/// Identifies the documents that a query applies to.
 #[derive(Clone, Copy, Debug)]
 pub struct IndexQuestion<'a> {
     /// The definition of the index.
@@ -21,10 +21,12 @@ pub trait Indexes {
     /// Tells all reachable servers to reread the index definitions now.
     fn announce(&self);
 
-    /// Returns partial results that together cover each slot exactly once (R176). `args` are the
-    /// arguments after the index's name in `FT.SEARCH`. With [`Scope::Whole`], a primary that lacks
-    /// some slots answers as for `Partial(None)`. The primaries share `len_max` bytes of memory. If
-    /// `len_max` is `None`, each primary may use up to the limit of one request.
+    /// Runs a search, and returns partial results that together cover each slot exactly once
+    /// (R176). `args` are the arguments after the index's name in `FT.SEARCH`. With
+    /// [`Scope::Whole`], a primary that lacks some slots answers as for `Partial(None)`.
+    ///
+    /// The primaries share `len_max` bytes of memory. If `len_max` is `None`, each primary may use
+    /// up to the limit of one request.
     ///
     /// # Errors
     /// A primary is unreachable, has not built the index in time, or refuses the search.

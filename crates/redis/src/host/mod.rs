@@ -62,8 +62,8 @@ pub trait Connection {
     /// Returns the servers of the cluster.
     fn servers(&self) -> &dyn Servers;
 
-    /// Waits until the connection's earlier requests have ended, and the client no longer has too
-    /// many unread replies.
+    /// Waits until the connection's earlier requests have ended, and the client's backlog of unread
+    /// replies is within its limit.
     fn settle(&mut self);
 
     /// Executes requests that have short replies, and returns the replies in the same order.
@@ -80,9 +80,9 @@ pub trait Connection {
         true
     }
 
-    /// Tells the primaries what the client waits for, until the result is dropped (R90). When the
-    /// client disconnects, any thread may call the `on_end` that was passed with the connection's
-    /// first report.
+    /// Tells the primaries which keys the client waits for, until the returned guard is dropped
+    /// (R90). When the client disconnects, any thread may call the `on_end` that was passed with
+    /// the connection's first report.
     fn report_waits(&mut self, keys: Vec<AwaitedKey>, on_end: OnEnd) -> Box<dyn Any>;
 
     /// Returns an outlet to the client. Messages sent through the outlet follow the replies so far.
@@ -223,14 +223,15 @@ pub trait Status {
 
 /// The server operations that changes and reports of applications need.
 pub trait Tenancy {
-    /// Returns whether the format level allows a sibling with fewer databases than its application.
+    /// Returns whether the cluster's format level allows a sibling (the copy that a rewind or a
+    /// change of placement fills) to have fewer databases than its application.
     fn allows_short_siblings(&self) -> bool;
 
     /// Returns whether the format level allows marking a site as closed (R213).
     fn allows_closing_the_site(&self) -> bool;
 
-    /// Returns whether servers fence off a server that has missed a change of the applications
-    /// (R177).
+    /// Returns whether the cluster fences a server that has missed a change of the applications, so
+    /// that the change need not wait for it (R177).
     fn has_fences(&self) -> bool;
 
     /// Asks all servers once, and returns the addresses of the `needed` servers that do not confirm
@@ -255,7 +256,7 @@ pub trait Compactions {
     /// Returns whether a compaction of this server is requested or running.
     fn is_running(&self) -> bool;
 
-    /// Returns whether this server's last compaction has left anything behind.
+    /// Returns whether this server's last compaction failed to erase some deleted data.
     fn has_failed(&self) -> bool;
 }
 
@@ -271,7 +272,7 @@ pub trait Caches {
     /// Returns how little a key is used across all its copies; `None` if the key is missing (R94).
     fn coldness(&self, name: &[u8]) -> Option<u32>;
 
-    /// Returns how many keys have expired in the slots that this server has led.
+    /// Returns how many keys have expired in slots while this server was their primary.
     fn expired_count(&self) -> u64 {
         0
     }

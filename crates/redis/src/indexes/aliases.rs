@@ -8,7 +8,7 @@
 //! [ ALIASES count alias … ] argument …
 //! ```
 //!
-//! `FT.CREATE` accepts no such option, so a version that does not support aliases refuses the
+//! `FT.CREATE` has no option `ALIASES`, so a version that does not support aliases refuses the
 //! definition.
 
 use std::collections::BTreeSet;

@@ -180,14 +180,15 @@ impl KnownIndexes {
         if let Some(known) = known_as(&read(VERSION_KEY)?) {
             return Ok(known);
         }
-        // Read the version again while holding the turn, so that no older catalog replaces a newer
+        // Read the version again while holding the lock, so that no older catalog replaces a newer
         // one.
         let _turn = self.read_turn.take();
         let version = read(VERSION_KEY)?;
         if let Some(known) = known_as(&version) {
             return Ok(known);
         }
-        // A definition that is newer than the version does no harm: the next read reloads it.
+        // The definitions may change after the version was read. That does no harm: the next read
+        // sees a new version, and reloads them.
         let mut definitions = Vec::new();
         for database in databases_in(databases_of(version.as_deref())?) {
             if let Some(stored) = read(&definitions_key(database))? {

@@ -1,7 +1,8 @@
 //! An index definition in the portable form that backups, histories and migrations use (R174).
 //!
 //! The definition is stored among the sources of its owner's function libraries, so it is copied
-//! wherever they are. Its first line distinguishes it from any library:
+//! wherever they are. The *owner* is an application, or the clients without one. The first line
+//! distinguishes a definition from any library:
 //!
 //! ```text
 //! "#!index\n"  an array of RESP: [ the owner's number of the database, name, aliases and arguments … ]

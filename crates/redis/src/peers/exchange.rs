@@ -1,5 +1,5 @@
-//! Broadcasts pub/sub messages and hints for blocked clients to all servers, and asks all servers
-//! about their subscribers.
+//! Broadcasts pub/sub messages to all servers, and asks all servers about their subscribers. Also
+//! broadcasts *hints*, which tell blocked clients that a key may be ready.
 //!
 //! | what a server sends to all others | their answers |
 //! |---|---|
@@ -24,8 +24,8 @@ use crate::shared::Shared;
 
 /// The other servers.
 pub trait Peers: fmt::Debug + Send + Sync {
-    /// Makes every other server [hear](Shared::hear) these words, and returns the answers that
-    /// arrive in time.
+    /// Sends these words to all other servers, where each must [hear](Shared::hear) them. Returns
+    /// the answers that arrive in time.
     fn broadcast(&self, words: &[&[u8]], have_messages: bool) -> Vec<Vec<u8>>;
 
     /// Tells every other server soon that the key with this name is ready. Does not block.
@@ -72,9 +72,9 @@ impl Exchange {
         self.send(&calls.filter_map(Call::as_message).collect::<Vec<_>>())
     }
 
-    /// Unwraps the final reply to a request: acts on its envelope, and returns the reply for the
-    /// client. `await_commit` waits until the request's changes are durable, and returns `false` if
-    /// they are not.
+    /// Unwraps the final reply to a request: sends the messages and hints that its envelope
+    /// carries, and returns the reply for the client. `await_commit` waits until the request's
+    /// changes are durable, and returns `false` if they are not.
     #[inline]
     pub fn open<'r>(
         &self,

@@ -21,10 +21,11 @@ use crate::pubsub::subscriptions::{Kind, Registry};
 /// messages queue behind the answer.
 const LISTED_COUNT_MAX: usize = 10_000;
 
-/// A run that has fetched this many single counts fetches the whole list.
+/// After a run has fetched this many counts one by one, it fetches the list of all subscriptions.
 const SINGLE_COUNT_MAX: usize = 16;
 
-/// Maximum number of counts that a server caches: two for each request of a batch.
+/// Maximum number of counts that a server caches: enough for two counts for each request of a
+/// batch.
 const RECENT_COUNT_MAX: usize = 1024;
 
 /// A channel or a pattern.
@@ -70,7 +71,7 @@ impl ReceiverCounts {
     }
 }
 
-/// The number of subscribers of each name, within a set of databases.
+/// The number of subscribers of each channel and pattern, within a set of databases.
 #[derive(Clone, Debug)]
 pub(crate) struct SubscriptionList {
     databases: Databases,

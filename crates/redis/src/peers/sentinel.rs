@@ -1,5 +1,6 @@
 //! Looks up the masters that Sentinel and cluster clients are sent to, and tells this server's
-//! subscribers when a master changes.
+//! subscribers when a master changes. A *master* is the server that Ringcask names when such a
+//! client asks where to connect.
 //!
 //! All `--sentinel-name`s share one master (R72), and each application has its own (R125).
 //!
@@ -46,7 +47,7 @@ pub(crate) fn hears_of_changes(kind: Kind, name: &[u8]) -> bool {
 /// A server's state as a Sentinel.
 #[derive(Debug, Default)]
 pub struct Sentinel {
-    /// `None` until the server accepts clients.
+    /// This server's addresses and readiness; `None` until the server accepts clients.
     own: Mutex<Option<Own>>,
     choices: Mutex<Choices>,
     server_count: AtomicUsize,
@@ -84,9 +85,9 @@ pub(crate) struct Found {
 
 impl Found {
     /// Returns the server to which a new client of a requested name is sent. If the master of a
-    /// `--sentinel-name` is nearly full, the client is sent to another server. That is not done
-    /// while any client of this server listens for changes: go-redis does, and would close its busy
-    /// connections (R72).
+    /// `--sentinel-name` is nearly full, the client is sent to another server. Clients are not
+    /// diverted while any client of this server listens for changes of the master: go-redis
+    /// listens, and would close its busy connections (R72).
     pub(crate) fn master_of(&self, name: &MasterName) -> Option<&Candidate> {
         let master = self.masters.get(name.key())?;
         if master.has_room || name.home.is_some() || self.has_listeners {
@@ -170,9 +171,9 @@ impl Exchange {
         Found { all, peer_count, masters, has_listeners: self.shared.has_sentinel_listeners() }
     }
 
-    /// Returns the shard for cluster clients. `home` is the stored database 0 of their application.
-    /// Unlike Sentinel clients, they are not diverted from a full master, because all of them must
-    /// agree on one master.
+    /// Returns the shard to show to cluster clients. `home` is the stored database 0 of their
+    /// application. Unlike Sentinel clients, they are not diverted from a full master, because all
+    /// of them must agree on one master.
     pub(crate) fn look_up_shard(&self, home: Option<u8>) -> Option<Shard> {
         let names = self.shared.master_names(home);
         let name = names.iter().find(|name| name.home == home).or(names.first());
@@ -232,7 +233,8 @@ impl Shared {
         for application in self.applications.all() {
             let entry = application.entry();
             let is_shown = asker.is_none_or(|home| home == entry.home());
-            // A server may have been restarted with an application's name as a `--sentinel-name`.
+            // Skip an application whose name is already listed: a server may have been restarted
+            // with that name as a `--sentinel-name`.
             if is_shown && entry.stage == Stage::Ready && !common.contains(&application.name) {
                 names.push(MasterName { text: application.name.clone(), home: Some(entry.home()) });
             }
@@ -254,8 +256,8 @@ impl Shared {
             first.eq_ignore_ascii_case(name.text.as_bytes())
                 || name.text.eq_ignore_ascii_case("master")
         };
-        // If only one application listens, a refusal must not reveal another application's name to
-        // it.
+        // If the message reaches only one application, check only the names that this application
+        // may know. Otherwise a refusal would reveal another application's name.
         let databases = message.space.databases;
         let only_listener = match databases.iter().next() {
             Some(first) if !Databases::PLAIN.has(first) => self.applications.of_database(first),
@@ -313,9 +315,9 @@ impl Shared {
         asked.iter().filter_map(with_master).collect()
     }
 
-    /// Announces a change of master as a Sentinel does, including the old master's failure, which
-    /// is all that some clients listen for. `hears` selects the subscribers by their application's
-    /// stored database 0.
+    /// Announces a change of master as a Sentinel does. The announcement includes the old master's
+    /// failure, because some clients listen only for that. `hears` selects the subscribers by their
+    /// application's stored database 0.
     fn announce_switch(
         &self,
         name: &MasterName,

@@ -1,5 +1,6 @@
-//! Notices are the messages and hints to send once a request is committed. They travel with the
-//! reply to the client's own server, in an *envelope*:
+//! Holds back a request's *notices* until the request is committed. Notices are published messages,
+//! and hints that wake blocked clients. They travel with the reply to the client's own server, in
+//! an *envelope*:
 //!
 //! ```text
 //! >3  $ the reply   * { $ name } …   * { *4 $ space  $ channel  $ payload  : place of its count, or -1 } …
@@ -68,8 +69,8 @@ impl Notices {
         envelope
     }
 
-    /// Strips the envelope from a reply, unless the envelope contains messages. Hints are allowed
-    /// to get lost.
+    /// Strips the envelope from a reply, unless the envelope contains messages. The hints are
+    /// dropped, which is safe because hints may get lost anyway.
     #[must_use]
     pub fn without_hints(reply: &[u8]) -> &[u8] {
         Envelope::open(reply).filter(|it| it.messages.is_empty()).map_or(reply, |it| it.reply)

@@ -137,7 +137,7 @@ impl Subscriber {
         login.is_pending() || login.check(Need::Database(database)).is_ok()
     }
 
-    /// Returns the subscriber's protocol, and what its user's current permissions decide about a
+    /// Returns the subscriber's protocol, and whether its user's current permissions admit a
     /// message.
     fn admission(&self, admit: Admit<'_>) -> (Protocol, Admission) {
         let (protocol, login) = &mut *self.client();
@@ -146,7 +146,7 @@ impl Subscriber {
     }
 }
 
-/// What a subscriber's permissions decide about a message.
+/// Whether a subscriber's permissions let it receive a message.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Admission {
     Hears,
@@ -219,8 +219,8 @@ impl Registry {
         own: OwnChannels,
         is_allowed: impl Fn(Message<'_>) -> bool,
     ) -> Vec<i64> {
-        // Any user may subscribe to Sentinel's channels, but receiving clients' messages on them
-        // needs a permission.
+        // A subscriber without read permission is disconnected, except on Sentinel's channels. Any
+        // user may subscribe to those, so there the client's message is only skipped.
         self.deliver_to(messages, own, is_allowed, |login, channel| match login.may_read(channel) {
             true => Admission::Hears,
             false if is_for_sentinels(channel) && !login.is_pending() => Admission::Skips,
@@ -367,7 +367,7 @@ pub(crate) struct Subscriptions {
     names: ByKind<BTreeSet<Vec<u8>>>,
     /// The memory of the names. The caller of [`add`](Self::add) claims it.
     pub(crate) claim: Claim,
-    /// `None` outside of `EXEC`.
+    /// The changes that are held back during `EXEC`; `None` outside of `EXEC`.
     held: Option<Held>,
 }
 

@@ -1,4 +1,5 @@
-//! Caches the answers that the servers have given to one request's queries.
+//! Caches the answers that the servers have given to one request's queries, such as `SCAN` in a
+//! script. A request may run several times, and its later runs reuse the answers.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -95,7 +96,7 @@ pub(super) struct Answers {
     pub(super) replies: BTreeMap<Wording, Outcome<Vec<u8>>>,
     /// The seed of `RANDOMKEY`, fixed at the first run.
     pub(super) seed: Option<u64>,
-    /// The attempt under whose locks the keys and counts were fetched.
+    /// The attempt of the request's transaction under whose locks the keys and counts were fetched.
     attempt: Option<u64>,
     footprint: AnswerCost,
 }
@@ -116,8 +117,8 @@ impl Answers {
         Ok(())
     }
 
-    /// Blocks the run while `fetch` asks the servers. This applies even to a cached answer, because
-    /// a run that may not block may not list keys either.
+    /// Blocks the run while `fetch` asks the servers. The run must be allowed to block even if the
+    /// answer is cached, because a run that may not block may not list keys either.
     pub(super) fn ask(
         &mut self,
         keyspace: &mut Keyspace<'_>,

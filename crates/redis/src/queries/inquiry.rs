@@ -15,7 +15,7 @@ pub(super) type Describe = fn(&Call<'_>, &Inquiry<'_>, &mut Writer<'_>) -> Outco
 
 /// The servers, and the user who asks them.
 pub(crate) struct Inquiry<'a> {
-    /// `None` if there are no users.
+    /// The user's login; `None` if the server has no users.
     pub(crate) login: Option<&'a Login>,
     pub(crate) servers: &'a dyn Servers,
 }
@@ -39,7 +39,8 @@ impl Inquiry<'_> {
 
     /// Returns the user's permissions as text; `None` if the user may read all keys.
     pub(crate) fn limited_permissions(&self) -> Option<&str> {
-        // Permissions are key prefixes, and only the empty prefix covers the empty key.
+        // Permissions are key prefixes, and only the empty prefix covers the empty key. So a user
+        // who may read the empty key may read all keys.
         self.login.filter(|login| !login.may_read(b""))?.permissions_to_forward()
     }
 

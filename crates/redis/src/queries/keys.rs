@@ -32,8 +32,9 @@ pub(crate) struct ScanOptions<'a> {
 impl<'a> ScanOptions<'a> {
     pub(crate) fn parse(call: &'a Call<'_>) -> Outcome<Self> {
         let cursor = parse_cursor(call.arg(1)).ok_or(Failure::from("ERR invalid cursor"))?;
-        // A cursor without a scan hash restarts at its slot's start. Continuing in the order of the
-        // ring would need cursors that have no short form.
+        // A cursor that carries no scan hash (a position within its slot) restarts at its slot's
+        // start. Continuing in the order of the ring instead would need cursors that have no short
+        // form.
         let cursor = call.cx.scan_order.adopt(to_long(cursor));
         let mut parsed = Self { cursor, count: COUNT_DEFAULT, pattern: None, kind: None };
         let mut options = call.args_from(2).iter();

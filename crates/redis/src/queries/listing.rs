@@ -1,5 +1,5 @@
-//! Caches the keys that a request has fetched for `SCAN`. The keys are cut into parts, and each
-//! step of the scan consists of whole parts.
+//! Caches the keys that a request has fetched for `SCAN`. The range of cursors is cut into *parts*,
+//! and each step of the scan consists of whole parts.
 //!
 //! The cursors are the same as for a `SCAN` outside a request, so a client can pass them from one
 //! request to the next.
@@ -21,8 +21,8 @@ use crate::host::{CURSOR_END, KeySearch};
 use crate::queries::keys::{PAGE_COUNT, keep_type};
 
 /// When a scan passes the end of its listing, the listing grows by this factor. So a scan of a
-/// million keys waits some twenty times, and a scan that stops early has fetched little more than
-/// it used.
+/// million keys waits for the servers about twenty times, and a scan that stops early has fetched
+/// little more than it used.
 const GROWTH: usize = 2;
 
 /// The number of cursor values in one slot.
@@ -92,7 +92,8 @@ fn possible_cuts(keys: &[Placed], start: u64, end: u64, order: ScanOrder) -> Vec
     let mut cuts = Vec::with_capacity(keys.len());
     for slot in keys.chunk_by(|a, b| slot_of(a) == slot_of(b)) {
         let slot_start = slot.first().map_or(0, slot_of);
-        // Only a large slot is divided among pages.
+        // A slot that extends beyond this page must be large, because only large slots are divided
+        // among pages.
         let is_divided = start > slot_start || order.slot_start(end) == slot_start;
         let is_large = is_divided || slot.len() > SLOT_KEY_COUNT_MAX;
         let left_counts = (1..=slot.len()).rev();

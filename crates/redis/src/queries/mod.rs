@@ -1,9 +1,9 @@
 //! `SCAN`, `KEYS`, `RANDOMKEY`, `DBSIZE`, `INFO` and `PUBSUB` inside a request (R88).
 //!
 //! When a run reaches such a command, it asks the servers, and waits for the answer while holding
-//! its locks. Only the run of a single-request batch may wait, so any other run leaves its
-//! execution path. The answers are cached for the request's later runs. A request that may write
-//! first locks the keys that it lists, and lists them again in each attempt (R193).
+//! its locks. Only the run of a single-request batch may wait, so a request on any other execution
+//! path leaves that path. The answers are cached for the request's later runs. A request that may
+//! write first locks the keys that it lists, and lists them again in each attempt (R193).
 //!
 //! | file | what it does |
 //! |---|---|

@@ -49,7 +49,7 @@ struct OwnKeys {
 /// The login and the cached answers of a request that may query the servers.
 #[derive(Clone, Copy)]
 pub(crate) struct Asker<'a> {
-    /// `None` if there are no users.
+    /// The user's login; `None` if the server has no users.
     pub(crate) login: Option<&'a Login>,
     pub(crate) answers: &'a CachedAnswers,
 }
@@ -99,7 +99,8 @@ impl<'a> RunView<'a> {
         self.answers.ask(keyspace, |answers, cx| answers.fetch_key_count(database, cx))?;
         let stored_count = self.answers.key_counts.get(&database).copied();
         let own = self.databases.entry(database).or_default();
-        // Without a lock, the run may have deleted keys that are newer than the count.
+        // Clamp at zero: without a lock, the run may have deleted keys that were created after the
+        // count was taken.
         out.integer((count(stored_count.unwrap_or(0)) + own.added_count).max(0));
         Ok(())
     }
@@ -156,7 +157,8 @@ impl<'a> RunView<'a> {
             while cursor < CURSOR_END {
                 let mut found;
                 (found, cursor) = self.step(&filter, cursor, 1, call, keyspace)?;
-                // The step may be only the beginning of a large slot.
+                // The step may cover only the beginning of a large slot. In that case, prefer a
+                // step from a random position inside the slot.
                 if scan_hash_in(cursor).is_some() {
                     let inside = at_scan_hash(cursor, ScanHash(self.random.u32(..)));
                     let (later, _) = self.step(&filter, inside, 1, call, keyspace)?;
@@ -227,7 +229,8 @@ impl<'a> RunView<'a> {
     /// back.
     pub(crate) fn take_index(&mut self, database: u8, id: u64, schema: &Arc<Schema>) -> OwnIndex {
         let own = self.databases.entry(database).or_default();
-        // Another client may have added fields since the run's last search.
+        // Discard an overlay of an older schema: another client may have added fields since the
+        // run's last search.
         let kept = own.indexes.remove(&id).filter(|index| index.revision == schema.revision);
         kept.unwrap_or_else(|| OwnIndex {
             revision: schema.revision,

@@ -9,8 +9,8 @@ use resp::{Reply, read_reply};
 use crate::base::failure::Outcome;
 use crate::run_state::request::MultiStep;
 
-/// Checks that a request's reply contains no error, if its `first` step is `ABORTONERROR`. The
-/// error message numbers the commands from the step after it.
+/// If the transaction's `first` step is `ABORTONERROR`, checks that its reply contains no error.
+/// The error message numbers the commands after `ABORTONERROR` from 1.
 pub(crate) fn check_replies(first: Option<&MultiStep<'_>>, reply: &[u8]) -> Outcome<()> {
     if !matches!(first, Some(MultiStep::AbortOnError)) {
         return Ok(());

@@ -12,7 +12,7 @@
 //! before the commands are [names](record_names). If a command's database is not 0, the command's
 //! name is followed by `@` and the database's number.
 //!
-//! More marks may follow that number:
+//! That number may be followed by *marks*, which carry the client's context:
 //!
 //! | mark | what follows it |
 //! |---|---|
@@ -28,9 +28,9 @@
 //! user.
 //!
 //! Once a server has forwarded a source of 512 bytes or more, it sends only the SHA-1 from then on.
-//! A primary that lacks the source refuses the request and the rest of its round, so that no later
-//! write overtakes the script (R30). A write that names no key goes to the slot of its database, if
-//! that database is pinned.
+//! A primary that lacks the source refuses the request and the later requests of the same round, so
+//! that no later write overtakes the script (R30). A write that names no key goes to the slot of
+//! its database, if that database is pinned.
 
 use std::borrow::Cow;
 use std::sync::atomic::Ordering::Relaxed;
@@ -92,7 +92,8 @@ fn pinned_in_reach(cx: &CallContext) -> Pinned {
     }
     let named =
         if cx.numbering.home().is_none() { Databases::PLAIN.0 } else { cx.numbering.mask() };
-    // The server's own commands may be for any stored database.
+    // Include the selected database too, because the server's own commands may use any stored
+    // database.
     let own = 1_u64.checked_shl(cx.database.into()).unwrap_or(0);
     Pinned(cx.pinned.0 & (named | own))
 }
@@ -203,7 +204,7 @@ fn read_call<'a>(mut args: Vec<Arg<'a>>, cx: CallContext, shared: &Shared) -> Ou
 
     // Find the command.
     if name == CLEAR.name.as_bytes() && CLEAR.has_right_arity(args.len()) {
-        // Its key is reserved, which the check of keys would refuse.
+        // Skip the check of lengths, which would refuse this command's reserved key.
         return Ok(Call { command: &CLEAR, args, cx, script: None });
     }
     let internal = [&VERSION, &DELETE_EXPIRED, &DELETE_TYPED, &REMOVE_EXPIRED, &PEEK, &EXCHANGE]
@@ -244,8 +245,8 @@ fn read_login(text: &[u8]) -> Outcome<Option<Box<Login>>> {
 }
 
 impl<'a> Request<'a> {
-    /// Returns the request's form: the shape of its reply, followed by the key permissions of its
-    /// scripts.
+    /// Returns the request's `<form>`: the shape of its reply, followed by the key permissions of
+    /// its scripts.
     fn forwarded_form(&self) -> Arg<'static> {
         let form: &[u8] = if self.transaction.is_some() { b"*" } else { b"1" };
         if !self.calls().any(|call| call.command.is(Flag::AnyKeys)) {

@@ -1,13 +1,13 @@
 //! Predicts which keys of a request need only the [outline](record_names::outlined_len) of a long
-//! string.
+//! string: its length and expiry, without its bytes.
 //!
 //! Before a request runs, its server reads the request's keys into the cache, or fetches them from
 //! their primaries. For the predicted keys it skips the bytes of a long string. A run that needs
 //! the bytes after all reads them then, so a wrong prediction only costs time.
 //!
-//! What a script will do with its keys is not known in advance. So each position in the script's
-//! `KEYS` is marked with what the script needed from the last long string at that position. The
-//! initial guess is the outline.
+//! What a script will do with its keys is not known in advance. So each script has a *mark*: one
+//! bit for each position in its `KEYS`, which is set if the script needed the bytes of the last
+//! long string at that position. At first, the outline is assumed to suffice.
 
 use std::hash::BuildHasher as _;
 use std::sync::atomic::AtomicU16;
@@ -21,7 +21,8 @@ use crate::call::Call;
 use crate::run_state::read_cache::ReadCache;
 use crate::run_state::request::Request;
 
-/// Scripts whose sources have the same hash share a mark. Few scripts read long strings.
+/// The size of the table of marks. Scripts whose sources have the same hash share a mark, which
+/// rarely matters, because few scripts read long strings.
 const MARK_COUNT: usize = 1 << 14;
 
 /// The [positions](bit_of) at which a script reads long strings, by the hash of its source.
@@ -72,8 +73,8 @@ impl Request<'_> {
         last_uses.filter(|(_, needs_value)| !needs_value).map(|(key, _)| *key).collect()
     }
 
-    /// Updates the scripts' marks with what a run has needed from the long strings among their
-    /// declared keys.
+    /// Updates each script's mark after a run, according to whether the run needed the bytes of the
+    /// long strings among the script's declared keys.
     pub(super) fn note_long_reads(&self, reads: &ReadCache<'_>) {
         for script in self.calls().filter(|call| call.runs_script()) {
             let mut needed = 0;

@@ -55,8 +55,9 @@ impl Request<'_> {
         if self.has_script() { take_turn_for(self.owner(), limit, seed, run) } else { run() }
     }
 
-    /// Returns the owner whose turns the request's scripts take. It comes from the first call,
-    /// because a forwarded `EXEC` does not carry it.
+    /// Returns the owner (an application, or the clients without one) in whose turn the request's
+    /// scripts run. The owner is taken from the first call, because a forwarded `EXEC` does not
+    /// carry it.
     fn owner(&self) -> Owner {
         Owner::of(self.calls().next().unwrap_or(&self.call).cx.numbering)
     }
@@ -200,7 +201,7 @@ impl Request<'_> {
     /// path. Fails if the request is refused as a whole.
     #[inline]
     fn must_leave(&self, keyspace: &mut Keyspace<'_>, reply: &[u8]) -> Outcome<bool> {
-        // Messages travel with the reply.
+        // Count published messages as part of the reply, because they travel with it.
         let reply_len = reply.len() + keyspace.messages_len();
         let Keyspace { source, guard, changes, now_ms, .. } = keyspace;
         let records = &mut source.records;
@@ -277,8 +278,8 @@ impl Request<'_> {
     }
 
     /// Like `run_apart`, for the only request of a batch. If the request's scripts exceed the
-    /// default time limit while no other script is long, calls `on_long` and lets them continue up
-    /// to `long_limit` (R61).
+    /// default time limit while no other long script is running, calls `on_long` and lets them
+    /// continue up to `long_limit` (R61).
     pub fn run_until_long<T>(
         &self,
         long_limit: Duration,
@@ -313,8 +314,8 @@ fn execute_call<'r>(
         return;
     }
     keyspace.guard.drains.note_call(call);
-    // Other commands may hit the limit on changes halfway through, so they need a savepoint.
-    // Scripts undo their own changes.
+    // Set a savepoint, because a command may hit the limit on changes halfway through. Single-key
+    // commands, deletes and reads need none, and scripts undo their own changes.
     let is_whole = matches!(call.command.run, Run::One(_))
         || call.command.is_any(&[Flag::Deletes, Flag::ReadOnly, Flag::Script]);
     let begin = out.len();

@@ -6,10 +6,10 @@
 //! | `7@900` | a hash whose next field expires at this time | the same, or that time has come |
 //! | `-7` | no value | it has a value, or a record above this lsn |
 //!
-//! A key expires without any change to its record, and a sweep changes the record later. The two
-//! events must not be confused. So `WATCH` first removes whatever has expired but is still stored,
-//! which the primary signals with a `!` at the end of the version. After that, no sweep writes the
-//! key unless something else has expired.
+//! A key expires without any change to its record, and a background sweep deletes the record later.
+//! `EXEC` must not mistake that sweep for a change. So `WATCH` first removes any expired value or
+//! field that is still stored, which the primary signals with a `!` at the end of the version.
+//! After that, no sweep writes the key unless something else has expired.
 //!
 //! Servers ask each other for a version with `version <key>`, and remove an expired value with
 //! `deleteexpired <key>`.
@@ -75,8 +75,8 @@ impl Version {
             return false;
         }
         match version {
-            // The tombstone may have been dropped by now. The number is then an upper bound on the
-            // tombstone's lsn.
+            // The key had no value. Its tombstone may have been dropped by now, so the watched
+            // number is only an upper bound on the tombstone's lsn.
             [b'-', digits @ ..] => !self.is_live && Some(self.number) <= number(digits),
             digits => self.is_live && Some(self.number) == number(digits),
         }
@@ -159,7 +159,8 @@ pub(crate) fn versions_of(keys: &[Arg<'_>], cx: CallContext, execute: Execute<'_
         remove_expired_fields(&hashes, cx, execute);
         replies = execute(requests(&VERSION, &keys, cx));
     }
-    // Anything that is marked now expired during `WATCH`, so its sweep may count as a change.
+    // Strip any remaining `!`. It stands for something that expired during `WATCH`, so its sweep is
+    // allowed to count as a change.
     for reply in &mut replies {
         if let Some(version) = marked_version(reply) {
             let mut unmarked = Vec::new();

@@ -10,8 +10,8 @@ use record_names::Name;
 /// The changes of keys and pages, in the order in which their names first changed.
 pub(crate) type Changes = IndexMap<Name, Written, RandomState>;
 
-/// A thread keeps a table with capacity for up to this many changes, which is 1.3 KiB. A job
-/// queue's script makes about ten.
+/// A thread keeps a table for reuse if its capacity is at most this many changes, which is 1.3 KiB.
+/// A job queue's script makes about ten changes.
 const KEPT_COUNT_MAX: usize = 14;
 
 thread_local! {

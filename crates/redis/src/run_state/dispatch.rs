@@ -16,7 +16,8 @@ use crate::run_state::strings::execute_on_value;
 pub(crate) fn execute(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Vec<u8>) {
     let begin = out.len();
     let done = match call.command.run {
-        // Scripts and transactions can ask for one large value a thousand times.
+        // Check the reply's length before each command, because a script or a transaction can ask
+        // for one large value a thousand times.
         _ if begin > REPLY_LEN_MAX => Err(too_long()),
         Run::One(_) => execute_one(call, keyspace, out),
         Run::Keys(run) => run(call, keyspace, &mut Writer::new(out, call.cx.protocol)),

@@ -7,8 +7,8 @@
 //! | a script | its first write is a drain. Setting a lock before that write does not count |
 //! | a `MULTI` | all its commands and scripts that write are drains |
 //!
-//! A primary also accepts other requests if they do not grow the data. The primary determines that
-//! itself.
+//! A primary also accepts other requests if they do not grow the data. The primary checks that
+//! itself, not this module.
 
 use std::cell::Cell;
 

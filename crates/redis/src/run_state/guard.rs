@@ -63,7 +63,8 @@ impl<'r> Guard<'r> {
 
     /// Returns whether the running script's user may call a command from the script.
     pub(crate) fn is_allowed(&self, given: &Call<'_>) -> bool {
-        // A forwarded script does not say whether its user is an administrator.
+        // Refuse administrative commands to everyone, because a forwarded script does not say
+        // whether its user is an administrator.
         let is_for_scripts =
             !given.command.is_any(&[Flag::NoScript, Flag::Admin, Flag::NeedsAdmin]);
         is_for_scripts && self.login.is_none_or(|it| permissions::check(it, given).is_ok())

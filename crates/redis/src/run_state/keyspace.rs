@@ -76,13 +76,13 @@ pub(crate) struct Keyspace<'a> {
     pub(super) new_ids: HashSet<PagesId, FixedState>,
     /// The bytes of paged strings that the request has read and written.
     strings_len: usize,
-    /// The request's work on documents, measured in bytes of pages that take as long. `None` once
-    /// the run has become long.
+    /// The request's work on JSON documents, measured as the bytes of pages that would take equally
+    /// long. `None` once the run is allowed to be long, and its work is no longer counted.
     work_len: Option<usize>,
     memory: RunMemory,
     notices: Vec<Notice>,
-    /// The events so far, if notifications are on. `now_ms` is the time used to decide whether a
-    /// key is new.
+    /// The keyspace events so far, if notifications are on. `now_ms` is the time used to decide
+    /// whether a key is new.
     pub(crate) event_log: Option<Box<EventLog>>,
     pub(crate) now_ms: u64,
     savepoint: Option<Savepoint>,
@@ -338,8 +338,8 @@ impl<'a> Keyspace<'a> {
             unreachable!("only a present value is edited")
         };
         match open_undo(self.savepoint.as_ref(), &mut self.undos, index) {
-            // Keep a full copy instead, so that the undo information does not grow much larger than
-            // the value.
+            // The recorded edits have outgrown the value. Keep a full copy of the value instead, so
+            // that the undo information does not grow much larger.
             Some(undo) if undo.edits_len > written.0.len() => {
                 undo.replaced = Some(Some(written.clone()));
             }
@@ -442,13 +442,14 @@ impl Keyspace<'_> {
         self.reserve_with(self.len)
     }
 
-    /// Accounts for work that takes as long as `len` bytes of pages. Too much work makes the run
-    /// leave its execution path, or become long (R87).
+    /// Accounts for work that takes as long as reading `len` bytes of pages. After too much work,
+    /// the run leaves its execution path, or continues as a long run (R87).
     pub(crate) fn expect_work(&mut self, len: usize) -> Outcome<()> {
         let Some(work_len) = &mut self.work_len else { return Ok(()) };
         *work_len += len;
         let stored = &mut *self.source.records.stored;
-        // A batch allows any number of pages, so its limit on changes decides when it becomes long.
+        // Use the lower of the two limits: a batch allows any number of pages, so its limit on
+        // changes decides when it becomes long.
         if *work_len > stored.allowance().pages_len.min(stored.allowance().changes_len) {
             if stored.exit(Exit::Size) {
                 // This error only ends the run, whose result is discarded.
@@ -643,8 +644,8 @@ impl Keys for Keyspace<'_> {
         id
     }
 
-    /// Accounts for the bytes of a paged string like pages that are read, including zeros. So the
-    /// run may have to leave its execution path (R53).
+    /// Counts `len` bytes of a paged string, including runs of zeros, as if they were pages that
+    /// are read. Too many bytes make the run leave its execution path (R53).
     fn expect_string(&mut self, len: usize) -> Outcome<()> {
         self.strings_len += len;
         let records = &mut self.source.records;

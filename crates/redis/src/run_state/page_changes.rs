@@ -7,6 +7,9 @@
 //!
 //! Each change of a collection writes its head (R52). So changed pages are garbage unless a changed
 //! head refers to them.
+//!
+//! An *anchor* is the record through which the background sweep finds a collection's pages. A *cut*
+//! records removed pages that the sweep has yet to delete.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,7 @@
 //! A request: a command, a transaction or a script, as a function from records to changes and a reply.
 //!
-//! This file defines a request, and the keys that it names. `requests/run.rs` runs it.
+//! This file defines a request, and finds the keys that it names. `requests/run.rs` runs the
+//! request.
 
 use std::borrow::Cow;
 use std::hash::{BuildHasher as _, Hash as _, Hasher as _};
@@ -129,7 +130,7 @@ impl<'a> Request<'a> {
     }
 
     fn name_keys(&mut self) {
-        // The key of a slot's clearing is already a stored name.
+        // Skip the request that clears a slot: its key is already a stored name.
         if !self.call.command.is(Flag::Clears) {
             let named =
                 self.calls().flat_map(|call| call.named_keys().map(|key| call.cx.name(key)));
@@ -332,7 +333,8 @@ impl<'a> Request<'a> {
             if call.command.is(Flag::Function) {
                 call.arg(1).hash(&mut hasher);
             }
-            // A script that needs a batch in a spread database needs none in a pinned one.
+            // Pinning is part of the shape: a script that needs a batch in a spread database needs
+            // none in a pinned one.
             call.cx.is_pinned().hash(&mut hasher);
         }
         hasher.finish()
@@ -360,8 +362,8 @@ impl<'a> Request<'a> {
         self.call.script.as_ref().map_or(0, |script| script.source.len())
     }
 
-    /// Returns the reply for a request that an earlier try has executed, when all that is known is
-    /// that it made a change.
+    /// Returns the reply for a retried request that an earlier try has executed, when the only
+    /// known fact is that it made a change.
     #[must_use]
     pub fn repeated_reply(&self) -> Option<&'static [u8]> {
         (self.call.command.repeated?)(&self.call)
@@ -383,8 +385,8 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Returns how many successive microseconds a run may show: one for each script and each
-    /// `TIME`.
+    /// Returns how many distinct microsecond timestamps a run may show: one for each script and
+    /// each `TIME`.
     #[must_use]
     pub fn shown_time_count(&self) -> usize {
         if self.transaction.is_none() {
@@ -425,8 +427,8 @@ impl<'a> Request<'a> {
         Some((merge, keys.map(|key| Request::of(Call::of(one, [&**key], self.call.cx)))))
     }
 
-    /// Appends the reply to a request for which `is_read` holds. Returns `false` instead if the
-    /// request needs the pages of a string, and so must be run with `run_on`.
+    /// Appends the reply to a read-only single-key request (see `is_read`). Returns `false` instead
+    /// if the request needs the pages of a string, and so must be run with `run_on`.
     pub fn read(&self, current: Option<PresentValue<'_>>, out: &mut Vec<u8>) -> bool {
         !matches!(self.call.change(current, out), Change::NeedsPages)
     }

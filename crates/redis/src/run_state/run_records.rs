@@ -19,7 +19,8 @@ use crate::host::Servers;
 pub struct RunSettings<'a> {
     /// The time of the run.
     pub time: RunTime,
-    /// The server's clock, if values may expire during the run and no vote will check for that.
+    /// The server's clock, for detecting values that expire during the run. Set only if that can
+    /// happen, and no transaction vote will check for it.
     pub expiry_clock: Option<fn() -> u64>,
     /// Returns the time up to which expired values may be permanently deleted. A tombstone is
     /// final, so a clock that has jumped forward must not cause one (R29).
@@ -28,7 +29,8 @@ pub struct RunSettings<'a> {
     pub event_classes: Classes,
     /// The databases that accept no more data (R93).
     pub refused: Databases,
-    /// The databases whose new pages are marked, so that a history can leave them out (R131).
+    /// The databases whose new pages are marked as cache data, so that a history (a continuous
+    /// backup) can leave them out (R131).
     pub disposable: Databases,
     /// The client's id as text, if its cache needs no invalidations from this run (R95).
     pub noloop_client: &'a [u8],
@@ -70,9 +72,10 @@ pub struct Version {
     pub is_live: bool,
 }
 
-/// The state that a run accumulates.
+/// The state that a run accumulates while it reads and writes records.
 pub(crate) struct RunNotes {
-    /// Whether the run has seen a value that may expire. Otherwise it depends on no deadline.
+    /// Whether the run has seen a value that may expire. If not, its writes need no check against
+    /// expiry.
     may_have_deadline: bool,
     pub(crate) announcer: Announcer,
 }
@@ -202,8 +205,8 @@ impl RunRecords<'_> {
         mut ask: impl FnMut(&dyn Servers),
     ) -> Outcome<()> {
         let servers = self.settings.servers;
-        // A forwarded request is never a batch, so it leaves its execution path before it would
-        // need a server.
+        // `servers` is `None` for a forwarded request. Such a request is never a batch, so it
+        // leaves its execution path before it would need the servers.
         let mut ask = || {
             if let Some(servers) = servers {
                 ask(servers);

@@ -116,8 +116,8 @@ pub(super) fn execute_on_value(
 ) -> Outcome<()> {
     let mut needs_pages = false;
     let mut moved = None;
-    // A value that this request has already written stays one record, as in `MULTI`, `APPEND`,
-    // `EXPIRE`.
+    // Do not move a value into a page if this request has already written it, as in `MULTI`,
+    // `APPEND`, `EXPIRE`. Such a value stays one record.
     let may_move = keyspace.changes.is_empty() || !keyspace.changes.contains_key(name);
     keyspace.look_at(name, &mut |current| {
         let change = call.change(current, out);
@@ -200,8 +200,8 @@ fn edit_pages(
     let mut string = db.open_string(call.key())?;
     let patches = run(call, &string, out)?;
     let Some(first) = patches.first() else { return Ok(()) };
-    // An export or a restore stores the string as one record, which must not be mistaken for a head
-    // (R51).
+    // Refuse a string that would begin like a collection's head: an export or a restore stores it
+    // as one record, where it would be mistaken for a head (R51).
     if first.offset < PREFIX.len() && is_head(&patched(&string, &patches, 0..PREFIX.len())) {
         return Err(Failure::RESERVED_VALUE);
     }

@@ -221,7 +221,8 @@ fn a_script_whose_reply_would_pass_the_limit_is_undone() {
 
 fn reply_of(source: &str) -> String {
     let mut reply = Vec::new();
-    // The most deeply nested scripts run for about as long as the usual time limit.
+    // Raise the time limit, because the most deeply nested scripts run for about as long as the
+    // usual limit.
     crate::script::with_time(Owner::PLAIN, Duration::from_secs(60), || {
         Store::default().on_keyspace(usize::MAX, |overlay| {
             execute(&call_of(["eval", source, "0"]), overlay, &mut reply);

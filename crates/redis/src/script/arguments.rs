@@ -70,7 +70,8 @@ impl<'l> Arguments<'l> {
             Some(Value::Number(number)) => Some(*number),
             Some(Value::Integer(number)) => Some(*number as f64),
             Some(value) => {
-                // Check the time: a script can pass one long string as thousands of arguments.
+                // Check the time before each conversion: a script can pass one long string as
+                // thousands of arguments.
                 limits::check(self.lua)?;
                 self.lua.coerce_number(value.clone())?
             }

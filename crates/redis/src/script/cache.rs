@@ -97,8 +97,8 @@ impl Default for ForwardedSources {
 }
 
 impl ForwardedSources {
-    /// Creates caches whose total limit equals that of the `EVAL` scripts in a space
-    /// [within](ScriptCache::within) `len`.
+    /// Creates one cache per owner. Together they get the limit that `EVAL` scripts have in a space
+    /// created by [within](ScriptCache::within) with `len`.
     pub(crate) fn within(len: usize) -> Self {
         let first = ScriptCache::within(len);
         Self(ByOwner(std::array::from_fn(|_| first.for_application())))
@@ -301,7 +301,8 @@ mod tests {
     fn a_new_script_of_eval_evicts_the_least_recently_used_one_and_no_other() {
         const LEN: usize = EVALUATED_LEN_MAX / 8;
         let scripts = ScriptCache::default();
-        // It begins as the oldest script of `EVAL`.
+        // This script begins as the oldest script of `EVAL`, and is then protected by
+        // `SCRIPT LOAD`.
         scripts.add_evaluated(b"loaded");
         scripts.add(b"loaded").unwrap();
         (0..8).for_each(|number| drop(scripts.add_evaluated(&source(number, LEN))));
@@ -320,7 +321,7 @@ mod tests {
     #[test]
     fn an_application_loads_its_share_and_not_one_byte_more_and_clients_without_an_application_the_rest_r123()
      {
-        // That leaves 16,000 bytes for `SCRIPT LOAD`.
+        // A space of 20,000 bytes leaves 16,000 bytes for `SCRIPT LOAD`.
         let plain = ScriptCache::within(20_000);
         let [first, second] = [(); 2].map(|()| plain.for_application());
         for (cache, len_max) in [(&first, 12_000), (&second, 3000), (&plain, 1000)] {

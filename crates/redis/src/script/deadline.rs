@@ -23,7 +23,8 @@ pub const TIME_MAX: Duration = Allowance::NOT_LONG.script_time;
 /// A script that ends sooner than this is not worth a system call to measure.
 const MEASURED_MIN: Duration = Duration::from_millis(1);
 
-/// How far the coarse clock may lag: one tick of the kernel, and a second in case the tick is late.
+/// How far the coarse clock may lag: one tick of the kernel, plus a second tick in case the first
+/// is late.
 static COARSE_LAG_MAX: LazyLock<Duration> =
     LazyLock::new(|| 2 * duration_of(clock_getres(ClockId::MonotonicCoarse)));
 

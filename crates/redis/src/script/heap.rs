@@ -1,17 +1,18 @@
 //! Accounts for the heaps of running scripts in the server's spare memory, and limits each heap to
 //! what is left (R78).
 //!
-//! `mlua` enforces one fixed limit for each state. So the script's hook and its garbage collections
-//! account for the heap's growth, and then set a new limit. Between two such counts, each script
+//! `mlua` enforces one fixed limit for each Lua state. So the script's hook and its garbage
+//! collections count the heap's growth, and then set a new limit. Between two counts, each script
 //! may take only its fraction of the free memory, so all scripts together never take more than is
 //! free.
 //!
-//! All heaps together get the memory limit of one request. The allocator retains much of a heap
-//! after its script has ended, and the buffers of large requests then come on top of that.
+//! All heaps together are limited to the memory limit of one request. They get no more because the
+//! allocator retains much of a heap after its script has ended, and the buffers of large requests
+//! then come on top of that.
 //!
-//! If a script's fraction was too small, its run is discarded. Its request waits for a claim of the
-//! maximum that a script may have, and runs again. Meanwhile that claim makes other large scripts
-//! and replies wait.
+//! If a script's fraction was too small, its run is discarded. Its request waits for a *claim* (a
+//! reservation) of the most memory that a script may have, and runs again. Meanwhile that claim
+//! makes other large scripts and replies wait.
 
 use std::cell::Cell;
 
@@ -68,9 +69,10 @@ fn lone_len_max() -> usize {
     lone_request_len_max().min(LEN_MAX)
 }
 
-/// Records the claim of the next script's request.
+/// Records how much memory the next script's request has claimed.
 pub(super) fn set_claim(claimed_len: usize) {
-    // The limit may have risen since the claim was made, and a claim counts twice in the spare memory.
+    // Half of the limit counts as a full claim: the limit may have risen since the claim was made,
+    // and a claim counts twice in the spare memory.
     let is_claimed = claimed_len >= lone_len_max() / 2;
     HEAP.set(Heap { is_claimed, was_restricted: false, needs_claim: false, ..HEAP.get() });
 }
@@ -111,7 +113,7 @@ pub(super) fn count(used_len: usize) -> usize {
     } else {
         growth_until_count(all_len, SPARE.left_for(Pool::Scripts), lone_request_len_max())
     };
-    // Garbage is collected only when the heap has doubled.
+    // Always let the heap double, because garbage is collected only when the heap has doubled.
     let least_len = start_len.max(GROWTH_LEN_MIN);
     let growth_len = counted_len.saturating_add(more_len).max(least_len);
     let lone_len_max = lone_len_max();

@@ -14,9 +14,9 @@ use super::limits::{self, CHECK_EVERY_LEN, Held, WORK_LEN_MAX};
 use super::tables::{Items, Key, items_of};
 use crate::base::digits::format_digits;
 
-/// The first values of a table are kept from the walk over its keys, which saves looking them up.
-/// Lua can hold only a few thousand values outside of tables, so this is done only for the outer
-/// levels.
+/// How many values of a table are kept while its keys are listed, which saves looking them up
+/// again. Lua can hold only a few thousand values outside of tables, so values are kept only for
+/// the outer `KEPT_DEPTH_MAX` levels.
 const KEPT_COUNT_MAX: usize = 32;
 const KEPT_DEPTH_MAX: usize = 16;
 

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize};
 
 use super::owner::{ByOwner, Owner};
 
-/// Clients recognize the reply to a killed script by its prefix.
+/// The error of a killed script. Clients recognize it by its prefix.
 pub(crate) const KILLED: &str =
     "ERR Script killed by user with SCRIPT KILL, so nothing of it was done";
 
