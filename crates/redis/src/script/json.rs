@@ -393,7 +393,8 @@ pub(super) fn library(lua: &Lua, settings: &Shared) -> mlua::Result<Table> {
         let args = Arguments::new(lua, args)?;
         let value = args.get(1).filter(|_| args.count() == 1);
         let value = value.ok_or_else(|| args.error(1, "expected 1 argument"))?;
-        // The encoder creates no values except keys, which already exist in Lua.
+        // The length is 0 because the encoder creates no Lua values except keys, which already
+        // exist.
         let encode = || json_encode::encode(lua, value.clone(), *own.lock());
         lua.create_string(limits::making_values(lua, 0, encode)?)
     };

@@ -24,16 +24,16 @@ const NO_LIMIT: usize = 0;
 /// Maximum number of instructions between two checks of the clock, as a power of two.
 const INSTRUCTIONS_LOG_MAX: u32 = 10;
 
-/// The limit on the instructions between two checks of the clock, times the bytes of the heap, as a
-/// power of two. If each instruction traverses the whole heap, they take some tens of milliseconds
-/// together.
+/// Bounds the work between two checks of the clock: the number of instructions times the bytes of
+/// the heap is at most 2 to this power. Even if each instruction traverses the whole heap, the
+/// instructions then take some tens of milliseconds together.
 const WORK_LOG_MAX: u32 = 24;
 
 /// The number of bytes that a library function processes between two checks of the clock.
 pub(super) const WORK_LEN_MAX: usize = 16 * 1024;
 
 /// The number of bytes of JSON, or of a table's keys, between two checks of the clock. Every few of
-/// these bytes are a Lua value, and a check takes longer than many values do.
+/// these bytes make one Lua value, and checking for each value would cost more than converting it.
 pub(super) const CHECK_EVERY_LEN: usize = 1024;
 
 /// An upper bound on the memory of the values that one byte of input produces. One byte of
@@ -83,7 +83,7 @@ fn instruction_count_at(heap_len: usize) -> u32 {
 fn hook_every(lua: &Lua, count: u32) -> mlua::Result<()> {
     lua.set_global_hook(HookTriggers::new().every_nth_instruction(count), move |lua, _| {
         check(lua)?;
-        // Tables grow without starting a collection.
+        // Count the heap here too, because tables grow without starting a garbage collection.
         limit_memory(lua, heap::count(lua.used_memory()))?;
         let wanted = instruction_count(lua);
         if wanted != count {
@@ -93,7 +93,8 @@ fn hook_every(lua: &Lua, count: u32) -> mlua::Result<()> {
     })
 }
 
-/// Runs on a switch to a coroutine, whose hook may date from a time when the heap was smaller.
+/// Resets the hook on a switch to a coroutine, whose own hook may date from a time when the heap
+/// was smaller.
 pub(super) fn switch(lua: &Lua) -> mlua::Result<()> {
     check(lua)?;
     hook_every(lua, instruction_count(lua))
@@ -164,8 +165,8 @@ pub(super) fn reserve(
     len: usize,
     reserve: impl FnOnce(usize) -> Outcome<()>,
 ) -> mlua::Result<()> {
-    // Exclude the base heap. Otherwise every script of a job library would need a claim, and would
-    // wait behind large replies.
+    // Reserve only the heap that the script has added. Otherwise every script of a job library
+    // would need a memory claim, and would wait behind large replies.
     let own_len = lua.used_memory().saturating_sub(BASE_LEN.get());
     if reserve(own_len + len).is_ok() {
         return Ok(());

@@ -54,7 +54,8 @@ impl Encoder<'_> {
         written.map_err(mlua::Error::external)
     }
 
-    /// A table is an array if its keys are the numbers from 1 to their count.
+    /// Writes a table: as an array if its keys are the numbers from 1 to their count, and otherwise
+    /// as a map.
     fn write_items(&mut self, table: &Table, depth: usize) -> mlua::Result<()> {
         let value_count_max = 0;
         let Items { last_index, keys, held: _held, .. } =
@@ -99,7 +100,7 @@ fn pack(lua: &Lua, args: MultiValue) -> mlua::Result<LuaString> {
         return Err(args.error(0, "MessagePack pack needs input."));
     }
     let mut encoder = Encoder { lua, out: Vec::new() };
-    // The encoder creates no values except keys, which already exist in Lua.
+    // The length is 0 because the encoder creates no Lua values except keys, which already exist.
     limits::making_values(lua, 0, || args.all().iter().try_for_each(|arg| encoder.write(arg, 0)))?;
     lua.create_string(encoder.out)
 }

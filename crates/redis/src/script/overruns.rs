@@ -1,9 +1,9 @@
 //! Keeps a burst of endless scripts from holding the state machine's lock for 10 ms each (R123).
 //!
 //! A script first tries an execution path that holds up other requests, and leaves that path when
-//! it runs out of time there (R87). After one of an application's scripts has run out of time, its
-//! other scripts get a tenth of that time for one second. No result depends on this: a script that
-//! leaves runs again as a batch.
+//! it runs out of time there (R87). After such an *overrun*, the application's other scripts get a
+//! tenth of that time for one second. No result depends on this, because a script that leaves its
+//! path runs again as a batch.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -59,7 +59,8 @@ mod tests {
         for owner in [noisy, other, Owner::PLAIN, Owner::PLAIN] {
             assert_eq!(endless(owner), Some(LIMIT));
         }
-        // A busy machine can pause this thread for longer than the reduction lasts.
+        // Try several times: a busy machine can pause this thread for longer than the reduction
+        // lasts.
         assert!((0..10).any(|_| endless(noisy) == Some(LIMIT / REDUCED_PART)));
     }
 }

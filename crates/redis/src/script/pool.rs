@@ -2,8 +2,9 @@
 //!
 //! Any thread that holds the state machine's lock may run a script, and most threads have small
 //! stacks. So a thread borrows a state and switches to the state's stack, which takes a few
-//! nanoseconds. One script runs under the state machine's lock, and three outside it ([`turns`]). A
-//! script that waits for a record keeps its state, and its request has claimed that memory.
+//! nanoseconds. One script runs under the state machine's lock, and three outside it, each of which
+//! needs a *turn* ([`turns`]). A script that waits for a record keeps its state, and its request
+//! has claimed that memory.
 
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -142,16 +143,17 @@ fn use_vm(
     place: &mut Option<Box<Vm>>,
     work: impl FnOnce(&mut Vm) -> Result<(), Stop>,
 ) -> Result<(), Stop> {
-    // `mlua` panics if Rust holds more Lua values than there is space for.
+    // Catch panics, because `mlua` panics if Rust holds more Lua values than there is space for.
     let ran = catch_unwind(AssertUnwindSafe(|| {
         let mut vm = match place.take() {
             Some(vm) => vm,
-            // Do not count this time: on a slow machine it could use up a short script's whole
-            // limit, on every try.
+            // Do not count the time to create a state: on a slow machine it could use up a short
+            // script's whole limit, on every try.
             None => deadline::suspend(|| Vm::new().map(Box::new))?,
         };
         let done = work(&mut vm);
-        // The script may have caught the error that was meant to end it.
+        // Check the deadline again, because the script may have caught the error that was meant to
+        // end it.
         let is_late = deadline::is_over();
         let done = if is_late { Err(Stop::time_over()) } else { done };
         *place = if is_late || limits::is_refused() {

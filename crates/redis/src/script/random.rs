@@ -1,7 +1,8 @@
 //! The random numbers of `math.random`, `SPOP` and similar commands.
 //!
 //! Each thread has a generator. A request that runs several times reseeds it identically before
-//! each run. Otherwise a script that picks a random key would never find that key locked.
+//! each run. Otherwise a script that picks a random key would pick a different key in each run, and
+//! never one that an earlier run has locked.
 
 use std::cell::RefCell;
 

@@ -53,8 +53,8 @@ pub(crate) trait Commands {
 /// Executes or checks a command of the running script, and returns the result.
 type Execute<'e> = dyn FnMut(&Lua, &Words<'_>, Purpose) -> mlua::Result<Value> + 'e;
 
-// This is unset while a command runs, so another script that runs on this thread meanwhile cannot
-// reach it.
+// The running script's callback for commands. It is unset while a command runs, so another script
+// that runs on this thread meanwhile cannot reach it.
 scoped_thread_local!(static mut EXECUTE: for<'e> &'e mut Execute<'e>);
 
 /// Whether a script calls a command, or only checks its permissions.
@@ -236,7 +236,8 @@ pub(super) fn call_function(lua: &Lua, protocol: &ScriptProtocol) -> mlua::Resul
 
 fn in_script(lua: &Lua, words: &Words<'_>, purpose: Purpose) -> mlua::Result<Value> {
     if !EXECUTE.is_set() {
-        // An error's `__tostring` runs after its script has ended.
+        // No script is running. This can happen because an error's `__tostring` runs after its
+        // script has ended.
         return Err(mlua::Error::runtime("the script has ended"));
     }
     EXECUTE.with(|execute| execute(lua, words, purpose))
@@ -257,8 +258,8 @@ fn call(
     commands: &mut impl Commands,
     buffers: &mut CallBuffers,
 ) -> mlua::Result<()> {
-    // A script can pass one long string as thousands of arguments, or one large value for as many
-    // keys.
+    // Check the memory first: a script can pass one long string as thousands of arguments, or one
+    // large value for as many keys.
     limits::check_memory(lua, words.len())?;
     let reply = &mut buffers.reply;
     match words.to_args(std::mem::take(&mut buffers.args)) {

@@ -39,8 +39,8 @@ return function(text, pattern)
     end
 end";
 
-/// The approximate maximum of numbers that [`next_matches`] returns. One call costs as much as
-/// several matches.
+/// The approximate maximum of numbers that one call of [`next_matches`] returns. Matches are
+/// returned in batches because one call costs as much as several matches.
 const BATCH_COUNT_MAX: usize = 256;
 
 /// Calls a function with the items of a table as its arguments.
@@ -210,9 +210,9 @@ fn first_match(lua: &Lua, args: Arguments<'_>) -> mlua::Result<MultiValue> {
     whole.map_or_else(|| Ok(nil()), |whole| captures(lua, &matcher, &whole, 1))
 }
 
-/// Finds a batch of matches for `gmatch`, starting at the offset in argument 3, until the batch
-/// holds more numbers than argument 4. So the batches grow, and a loop that ends early wastes
-/// little.
+/// Finds a batch of matches for `gmatch`, starting at the offset in argument 3. Stops when the
+/// batch holds more numbers than argument 4, which the iterator increases with each call. So the
+/// batches grow, and a loop that ends early wastes little.
 ///
 /// Returns the offset for the next call, how many numbers each match has, and then two values for
 /// each capture: its first and last position, or a position and `false`.
@@ -306,7 +306,7 @@ impl Substitution<'_> {
         while let Some(len) = memchr::memchr(b'%', template) {
             self.matcher.spend(1).map_err(refuse)?;
             self.push(template.split_at(len).0)?;
-            // As in C, a zero byte follows the text.
+            // A `%` at the very end escapes a zero byte, which in C terminates the text.
             match template.get(len + 1).copied().unwrap_or(0) {
                 b'0' => self.keep(whole.clone())?,
                 digit @ b'1'..=b'9' => {
@@ -355,7 +355,7 @@ mod tests {
     use super::super::errors::catch;
     use super::*;
 
-    /// Calls a function of both libraries, and returns both results as texts.
+    /// Calls the same function in Lua's library and in ours, and returns both results as texts.
     const COMPARE: &str = r#"
         local theirs, ours, caught = ...
         local replacements = {

@@ -2,8 +2,8 @@
 //! (R123).
 //!
 //! A script needs a *turn* to run. Without turns each connection could take a CPU, and a script's
-//! full memory. An [owner](Owner) holds at most one turn of each kind, and owners get their turns
-//! in the order in which they asked:
+//! full memory. An [owner](Owner) (an application, or all clients without one) holds at most one
+//! turn of each kind. Owners get their turns in the order in which they asked:
 //!
 //! ```text
 //! the threads of an owner ─▶ one at a time ─▶ the line of all owners ─▶ a turn

@@ -22,8 +22,8 @@ const DEPTH_MAX: usize = 32;
 /// For a string of up to this many bytes, a UTF-8 check is faster than creating an `mlua` handle.
 const SHORT_TEXT_LEN_MAX: usize = 1024;
 
-/// Maximum number of items of an array that is created in one step. Its short strings need no check
-/// of the clock.
+/// Maximum number of items of an array that is created in one step. The short strings of such an
+/// array are converted without checking the clock.
 const SHORT_ARRAY_COUNT_MAX: usize = 128;
 
 /// Returns bytes as a `str`, if they are short and valid UTF-8. That is the only type that `mlua`
@@ -121,7 +121,8 @@ pub(super) fn write_reply(
     writer: &mut Writer<'_>,
 ) -> mlua::Result<()> {
     let mut write_all = || write(lua, value, script_protocol, writer, 0);
-    // The only new values are the names of the tags that a table may have.
+    // The length is 0 because the only new Lua values are the names of the tags that a table may
+    // have.
     if value.is_table() { limits::making_values(lua, 0, write_all) } else { write_all() }
 }
 
@@ -132,7 +133,8 @@ fn write(
     writer: &mut Writer<'_>,
     depth: usize,
 ) -> mlua::Result<()> {
-    // A small table that contains itself, or contains one string many times, makes a huge reply.
+    // Check the limits for each value: a small table that contains itself, or contains one string
+    // many times, makes a huge reply.
     limits::check(lua)?;
     let bytes = value.as_string().map(LuaString::as_bytes);
     let bytes = bytes.as_deref().unwrap_or_default();

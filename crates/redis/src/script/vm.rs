@@ -28,8 +28,8 @@ const SOURCES_LEN_MAX: usize = 1 << 20;
 const IDLE_LEN_MAX: usize = 1 << 20;
 const IDLE_LEN_PER_BYTE: usize = 4;
 
-/// In addition, a state may keep this many bytes of libraries' variables and their copies. With
-/// little memory, the limit is `1 / SAVED_PART` of a request's limit.
+/// In addition, a state may keep this many bytes of libraries' variables and their copies. If
+/// memory is scarce, the limit is instead `1 / SAVED_PART` of a request's limit.
 const SAVED_LEN_MAX: usize = 16 << 20;
 const SAVED_PART: usize = 16;
 
@@ -105,7 +105,7 @@ pub(super) struct Vm {
     /// Rolls back the last call's changes to its library's variables. Returns the total size of all
     /// libraries' variables.
     undo_last_call: Function,
-    /// Completes the prelude's work that an interrupted script has cut short.
+    /// Finishes any work of `prelude.lua` that was cut short when a script was interrupted.
     recover: Function,
     /// The script's settings for `cjson`.
     json_settings: Shared,
@@ -358,16 +358,17 @@ impl Vm {
     pub(super) fn tidied(self: Box<Self>) -> Option<Box<Self>> {
         self.protocol.reset();
         self.json_settings.reset();
-        // The next script may be another user's. Code that this script planted with `rawset` must
-        // not run there.
+        // Clear the shared tables. The next script may be another user's, and code that this script
+        // planted with `rawset` must not run there.
         self.shared.iter().filter(|table| !table.is_empty()).try_for_each(Table::clear).ok()?;
         let len_max = IDLE_LEN_MAX + IDLE_LEN_PER_BYTE * self.sources_len;
-        // Up to half of the heap is garbage that waits for the next collection.
+        // Allow twice the limit, because up to half of the heap is garbage that waits for the next
+        // collection.
         if self.lua.used_memory() <= 2 * len_max {
             return Some(self);
         }
         ["KEYS", "ARGV"].into_iter().try_for_each(|name| self.base.raw_set(name, false)).ok()?;
-        // The script may have used up its memory.
+        // Reset the limits before calling Lua, because the script may have used up its memory.
         limits::start(&self.lua).ok()?;
         let len_max = len_max + self.undo_last_call.call::<usize>(()).ok()?;
         if self.lua.used_memory() <= 2 * len_max {

@@ -17,8 +17,9 @@ pub(crate) struct Homes {
     pub(crate) interest: Interest,
 }
 
-/// Records which clients have asked for a name other than their own. Some clients reconnect at any
-/// announcement, so only these receive the announcements for such names.
+/// Records which clients have asked for a master name other than their own. Some clients reconnect
+/// at any announcement, so the announcements for such a name go only to the clients that have asked
+/// for it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Interest {
     /// The applications whose names a client without an application has asked for.
@@ -66,8 +67,9 @@ mod tests {
 
     const HOME: u8 = 63;
 
-    /// Each word is a server, the oldest first. It may lead the home (`p`), be full (`f`), have no
-    /// room for the application (`c`), or not be ready (`-`).
+    /// Returns one server for each word, the oldest first. A server may be the primary of the
+    /// application's database (`p`), be full (`f`), have no connections left for the application
+    /// (`c`), or not be ready (`-`).
     fn candidates(words: &str) -> Vec<Candidate> {
         let candidate = |(word, id): (&str, u8)| {
             let since = if word.contains('-') { "-".to_owned() } else { id.to_string() };

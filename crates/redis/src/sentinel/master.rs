@@ -2,7 +2,8 @@
 //!
 //! A new *master* is the server that has been ready for the longest, among those that answer (R72).
 //! Each server reports that time itself, so servers that get the same answers name the same master.
-//! A server that starts or recovers is the youngest, and takes no clients from the master.
+//! A server that starts or recovers has been ready for the shortest time, so it takes no clients
+//! from the master.
 //!
 //! A server still counts as ready during an interruption of up to the failure timeout plus 2 s, but
 //! not once it begins to stop.
@@ -73,8 +74,9 @@ pub(crate) fn choose_with_room(candidates: &[Candidate]) -> Option<&Candidate> {
 
 /// Tracks since when this server has been ready.
 ///
-/// When another server fails, this server lacks its leases until the failover. So it stays ready
-/// for `lapse_max` after its last successful check. A server that hangs makes no checks.
+/// When another server fails, this server lacks its leases until the failover, and fails its
+/// readiness checks. So it still counts as ready for `lapse_max` after its last successful check. A
+/// server that hangs makes no checks.
 #[derive(Debug)]
 pub(crate) struct Readiness {
     lapse_max: Duration,

@@ -37,7 +37,8 @@ impl Shard {
 mod tests {
     use super::*;
 
-    /// Each word says since when a server is ready, or is `-`. The first has the highest id.
+    /// Returns one server for each word, which says since when the server is ready, or is `-`. The
+    /// first server has the highest id.
     fn answers(words: &str) -> Vec<Candidate> {
         let server = |(since, id): (&str, u8)| {
             Candidate::parse(&format!("{id} [::1]:1 {since} a:{id} a:{id} room")).unwrap()

@@ -48,7 +48,8 @@ const DELETED_COUNT_MAX: usize = 50_000;
 /// takes about as long.
 const DELETED_ELSEWHERE_COUNT_MAX: usize = 10_000;
 
-/// On a server with little spare memory, a page may take `1 / PAGE_PART` of a request's limit.
+/// On a server with little spare memory, a page of keys may take `1 / PAGE_PART` of a request's
+/// limit.
 const PAGE_PART: usize = 4;
 const PAGE_COUNT_MIN: usize = 16;
 
@@ -58,7 +59,8 @@ const KEY_HEAD_LEN: usize = 32;
 /// The memory that a key of ordinary length takes while its page is fetched.
 const USUAL_KEY_LEN: usize = 128;
 
-/// A key that is kept is in memory twice: in the list, and in the reply.
+/// The memory to reserve for a key, as a multiple of its size. A key that is kept is in memory
+/// twice: in the list, and in the reply.
 const KEPT_FACTOR: usize = 2;
 
 /// Passes the pages of a database's keys to `take`, like [`walk`], and reserves their memory first.
@@ -177,7 +179,8 @@ fn random_key(cx: &mut Inquiry<'_>, of: CallContext) -> Outcome<Option<Vec<u8>>>
         if scan_hash_in(next).is_none() {
             return Ok(Some(key));
         }
-        // The page is only the beginning of a large slot.
+        // The page covers only the beginning of a large slot, so prefer a key from a random
+        // position inside the slot.
         let inside = first_from(at_scan_hash(next, ScanHash(fastrand::u32(..))))?;
         return Ok(Some(inside.map_or(key, |(key, _)| key)));
     }
@@ -258,7 +261,8 @@ fn clear_slots(cleared: CallContext, cx: &mut Context<'_>) -> Vec<Vec<u8>> {
     let slot_count = cx.servers().status().slot_count();
     let positions = (0..SLOT_COUNT).step_by(usize::from(SLOT_COUNT / slot_count));
     let positions: Vec<_> = positions.map(|position| position.to_string()).collect();
-    // The key of a clearing names its database.
+    // The key of a `CLEAR` already names its database, so run the calls in database 0, which adds
+    // no prefix.
     let key = clearing_of(cleared.database);
     let unnamed = CallContext { database: 0, ..cleared };
     let calls = positions.iter().map(|it| Call::of(&CLEAR, [key, it.as_bytes()], unnamed));
@@ -272,15 +276,16 @@ fn delete_keys(cleared: CallContext, cx: &mut Context<'_>, has_deleted: &mut boo
     let mut search = KeySearch { database: cleared.database, cursor: 0, count, needle: b"" };
     while search.cursor < CURSOR_END {
         let page = cx.servers().keys_from(search)?;
-        // The only keys that are skipped date from the database's former placement, and no `DEL`
-        // can name those (R106).
+        // Clear the slots instead if the listing has skipped keys. Such keys date from the
+        // database's former placement, and no `DEL` can name them (R106).
         if page.skipped_count > 0 {
             return check_replies(&clear_slots(cleared, cx), has_deleted);
         }
         search.cursor = if page.next == 0 { CURSOR_END } else { page.next };
         let parts =
             by_slot(&page.keys, cleared, cx.servers()).flat_map(|keys| keys.chunks(KEY_COUNT_MAX));
-        // A stored key may be longer than this server lets clients write.
+        // Lift the limit on key length: a stored key may be longer than this server lets clients
+        // write.
         let unlimited = CallContext { key_len_max: usize::MAX, ..cleared };
         let deletes = parts
             .map(|keys| {
@@ -299,7 +304,7 @@ fn delete_keys(cleared: CallContext, cx: &mut Context<'_>, has_deleted: &mut boo
 pub(super) fn check_replies(replies: &[Vec<u8>], has_deleted: &mut bool) -> Outcome<()> {
     *has_deleted |= replies.iter().any(|reply| !reply.starts_with(b"-"));
     let errors = replies.iter().filter_map(|reply| reply.strip_prefix(b"-"));
-    // A delete whose count was lost in a failover has still been executed.
+    // Ignore `RESULT_GONE`: a delete whose count was lost in a failover has still been executed.
     match errors.map(<[u8]>::trim_ascii).find(|error| *error != RESULT_GONE.as_bytes()) {
         Some(error) => Err(String::from_utf8_lossy(error).into_owned().into()),
         None => Ok(()),

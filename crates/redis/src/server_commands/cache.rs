@@ -29,8 +29,8 @@ pub(crate) static COMMANDS: &[Command] = &[
     command("cache|status", 2, &[Admin, NoScript], (0, 0, 0), Session(status), ORIGIN, "Returns all limits and policies, with the bytes that count for each").with_all(&[Flag::Confined, Flag::Inspects]),
 ];
 
-/// The longest pause. A program that needs more repeats the command, so the pause ends if the
-/// program dies.
+/// The longest pause. A program that needs a longer one repeats the command, so the pause ends if
+/// the program dies.
 const PAUSE_MAX_MS: u64 = 60_000;
 
 /// `CACHE SET database limit policy`.
@@ -88,8 +88,9 @@ fn set_durability(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -
     Ok(())
 }
 
-/// `CACHE PAUSE milliseconds [database …]`. Stores nothing while the databases' policies evict
-/// nothing. The servers then keep the pause in memory, in case a policy is set meanwhile.
+/// `CACHE PAUSE milliseconds [database …]`. If the databases' policies evict nothing, the pause is
+/// not stored in the settings. The servers still keep it in memory, in case a policy is set
+/// meanwhile.
 fn pause(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let time_ms = u64::try_from(call.integer(1)?).ok().filter(|ms| *ms <= PAUSE_MAX_MS);
     let time_ms = time_ms.ok_or_else(|| format!("ERR a pause has 0 to {PAUSE_MAX_MS} ms"))?;
@@ -129,8 +130,9 @@ fn write_number(number: Option<u64>, out: &mut Writer<'_>) {
     }
 }
 
-/// `CACHE STATUS`: whether eviction is paused, the count of evicted keys, and a row for each pool.
-/// A row has the database or -1 for the cluster, the limit, the policy, the bytes and the keys.
+/// `CACHE STATUS`: whether eviction is paused, the count of evicted keys, and a row for each pool
+/// (the databases that share a limit). A row has the database or -1 for the cluster, the limit, the
+/// policy, the bytes and the keys.
 fn status(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let settings = stored::read(cx.connection, call.cx)?;
     let status = cx.session.shared.cache.status();

@@ -199,7 +199,8 @@ pub(crate) fn unblock_here(shared: &Shared, reach: &Reach, args: &[Arg<'_>]) -> 
 /// `CLIENT LIST [TYPE type | ID id …]`.
 fn list(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let args = call.args_from(1);
-    // The list is copied, written, and copied into the reply.
+    // Reserve three times the list's size: the list is copied, written as text, and copied into the
+    // reply.
     let len = 3 * cx.session.shared.clients.list_len();
     check_request(len)?;
     cx.reserve(len)?;

@@ -5,9 +5,9 @@
 //! a single shard (R163): Sentinel's master has all of Redis's 16,384 hash slots, and the other
 //! servers are its replicas. Any server accepts any command, and no reply ever redirects a client.
 //!
-//! Limits: all writes of an application's cluster clients enter at one server. A client that asks
-//! replicas for `PUBSUB` without `READONLY` looks like a non-cluster client, and gets the whole
-//! count from each replica, unless it is GLIDE.
+//! Limits: all writes of an application's cluster clients enter at one server. A cluster client
+//! that asks replicas for `PUBSUB` without `READONLY` looks like a non-cluster client, and gets the
+//! whole count from each replica. Only Valkey's client GLIDE is recognized without `READONLY`.
 
 use std::ops::ControlFlow;
 
@@ -147,8 +147,8 @@ fn nodes(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()
     Ok(())
 }
 
-/// `CLUSTER INFO`. Reports the same fraction of hash slots as failed as is unavailable among
-/// Ringcask's own slots.
+/// `CLUSTER INFO`. If some of Ringcask's own slots are unavailable, reports the same fraction of
+/// Redis's hash slots as failed.
 fn info(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (unavailable_count, slot_count) = cx.status().unavailable_slots();
     let failed_count = (unavailable_count * HASH_SLOT_COUNT).div_ceil(slot_count.max(1));

@@ -20,9 +20,9 @@ pub(super) fn change(cx: &mut Context<'_>, change: impl Fn(&mut BTreeSet<u8>)) -
         for added in settings.relaxed.difference(&old) {
             check_plain(*added, settings)?;
         }
-        // A server that misses a change that only relaxes databases breaks no promise. A call that
-        // changes nothing still waits for all servers, because it may repeat a change that was not
-        // confirmed.
+        // A change that only relaxes databases need not wait for all servers, because a server that
+        // misses it breaks no promise. A call that changes nothing still waits for all servers,
+        // because it may repeat a change that was not confirmed.
         let is_only_relaxing = settings.relaxed.is_superset(&old) && settings.relaxed != old;
         needed = if is_only_relaxing { Needed::Serving } else { Needed::All };
         Ok(())

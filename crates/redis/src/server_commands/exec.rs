@@ -35,8 +35,8 @@ pub(super) struct Execution {
     new_scripts: BTreeMap<Vec<u8>, Arc<KnownScript>>,
     /// Whether the commands so far flush all other scripts.
     has_flushed_scripts: bool,
-    /// The remaining budget for the sources of scripts, in bytes. A short request can name a long
-    /// script.
+    /// The remaining budget for the sources of scripts, in bytes. It is needed because a short
+    /// request can name a long script.
     free_len: usize,
     /// The total length of the replies that are already known.
     answered_len: usize,
@@ -139,9 +139,9 @@ impl Execution {
         Ok(())
     }
 
-    /// Hands the request to the server to execute and answer. If there are deferred commands,
-    /// executes and answers the request here, because the connection's next command depends on
-    /// them.
+    /// Hands the request to the server to execute and answer. If there are deferred commands, this
+    /// function executes and answers the request itself, because the connection's next command
+    /// depends on them.
     pub(super) fn begin(
         self,
         exec: Call<'static>,
@@ -163,7 +163,8 @@ impl Execution {
                 cx.session.answer(call, cx.connection, &mut Vec::new());
             }
         }
-        // The reply to a transaction that was aborted or refused has no placeholders.
+        // Execute each deferred command, and put its reply in place of its placeholder. The reply
+        // to a transaction that was aborted or refused has no placeholders.
         let mut start = 0;
         let listens = error.is_none() && self.deferred.iter().any(Call::changes_subscriptions);
         if listens {

@@ -71,7 +71,7 @@ fn publish(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -
     if call.cx.is_in_script {
         out.integer(keyspace.receiver_count(message)?);
     } else {
-        // A transaction gets the count after its commit.
+        // Write a placeholder: a transaction gets the count after its commit.
         out.raw(NO_COUNT);
     }
     Ok(())
@@ -116,7 +116,8 @@ fn subscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()> {
     let names = call.args_from(1);
     for name in names {
         call.cx.check_channel(name)?;
-        // Each event is checked against the permissions for its key.
+        // A subscription to keyspace events needs only some read permission, because each event is
+        // later checked against the permissions for its key.
         let need = if is_for_events(kind, name) {
             Need::ReadSome
         } else if kind != Shard && is_for_sentinels(name) {

@@ -40,8 +40,8 @@ fn load(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
         }
         return Err(scripts.no_space());
     };
-    // Clients may use the script at another server. A server that lacks it asks the client for the
-    // source.
+    // Send the script to the other servers, because clients may use it there. A server that still
+    // lacks it asks the client for the source.
     cx.servers().spread_script(source, cx.session.application().map(|it| it.name.as_str()));
     out.bulk(sha);
     Ok(())

@@ -1,13 +1,14 @@
 //! Keeps each name's master until that server fails or stops, and makes all servers name the same
-//! master (R72, R125). This is a state machine without I/O: `step` takes the result of a look-up,
-//! and returns announcements.
+//! master (R72, R125). This is a state machine without I/O: `step` takes the result of a *look-up*,
+//! in which a server asks all servers for their state, and returns announcements.
 //!
 //! go-redis asks for the master whenever its pool grows. If the answer has changed, it closes its
 //! connections, even those with commands in flight. So the answer must not move between healthy
 //! servers.
 //!
-//! Nothing is persisted. Each server reports its *choices* in its answer to a look-up. A server
-//! that has restarted thus learns them from the others, at least from the master itself.
+//! Nothing is persisted. Each server reports its *choices*, the master that it names for each name,
+//! in its answer to a look-up. A server that has restarted thus learns the choices from the other
+//! servers, at least from the master itself.
 //!
 //! | a look-up finds | the server then names |
 //! |---|---|
@@ -16,14 +17,15 @@
 //! | no such choice, and a client that needs one | a new master, in the next *generation* |
 //!
 //! A server that cannot reach a majority may be the one that is partitioned. Its new choice has
-//! generation 0, so it takes no clients from the others' master when the partition heals.
+//! generation 0, the lowest rank, so that choice takes no clients from the other servers' master
+//! when the partition heals.
 //!
 //! Once the cluster has had a Sentinel client, each server makes a look-up twice a second.
 //!
-//! Limits: a choice that is made before a failover has ended costs writes one more hop until that
-//! master stops. A choice is forgotten if its server dies within half a second, before another
-//! server has made a look-up. A server that reaches a majority, and loses contact only with the
-//! master, treats the master as failed.
+//! Limits: if a master is chosen before a failover has ended, it may not be the new primary, and
+//! writes then take one more hop until that master stops. A choice is forgotten if its server dies
+//! within half a second, before another server has made a look-up. A server that reaches a
+//! majority, and loses contact only with the master, treats the master as failed.
 //!
 //! **Owns** this server's choices, and the answers to its last look-up.
 //!
@@ -154,7 +156,8 @@ pub(crate) struct Choices {
 impl Choices {
     /// Processes a look-up, and returns the masters that have changed.
     pub(crate) fn step(&mut self, look_up: &LookUp<'_>) -> Vec<Switch> {
-        // Look-ups overlap, and a slow one must not bring back a master that has failed.
+        // Ignore the answers of a look-up that began before the last one. Look-ups overlap, and a
+        // slow one must not bring back a master that has failed.
         if self.begun_at <= Some(look_up.begun_at) {
             self.begun_at = Some(look_up.begun_at);
             self.answers = look_up.answers.to_vec();
@@ -201,8 +204,8 @@ impl Choices {
         let alive = known.clone().filter(|choice| choice.master.find_in(answers).is_some());
         let best = alive.max_by_key(|choice| choice.rank());
 
-        // If this server has never heard from a master, the master's silence is no sign that it has
-        // failed.
+        // Name no master if a higher-ranked choice has a master that this server has never heard
+        // from: that master's silence is no sign that it has failed.
         let is_out_of_reach = |choice: &Choice| {
             answers.iter().all(|server| server.run_id != choice.master.run_id)
                 && own.is_none_or(|own| own.master != choice.master)

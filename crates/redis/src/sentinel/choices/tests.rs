@@ -13,7 +13,7 @@ struct Server {
     is_running: bool,
 }
 
-/// Servers with one application, whose name has the port of server 0, 1, and so on.
+/// A simulated cluster with one application. Each server's port is its index.
 struct Site {
     servers: Vec<Server>,
     primary: usize,

@@ -104,8 +104,8 @@ pub(super) fn change(
         let plain_letters = letters::all().filter(|it| servers.caches().has_event_letter(*it));
         let event_letters: String = plain_letters.map(char::from).collect();
 
-        // A database whose keys cannot be counted may have keys. If so, the error from counting is
-        // the true cause of the failure.
+        // A database whose keys cannot be counted is treated as not empty. The error from counting
+        // is kept, because it is then the true cause of the failure.
         let mut uncounted = None;
         let is_empty = &mut |database| {
             uncounted.is_none()
@@ -193,7 +193,8 @@ fn set(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
     );
     await_servers(settings.revision, Needed::Running, cx)?;
 
-    // By now, no connection can write to the databases that were given up.
+    // Release the databases that were given up: all servers have confirmed the change, so no
+    // connection can write to them any more.
     if options.database_count.is_some() && !reserved.is_empty() {
         settings = change(cx, |it, facts| changes::release_reserved(it, name, &reserved, facts))?;
         let kept_count = describe(name, &settings)?.databases.len();
@@ -305,6 +306,7 @@ pub(crate) fn set_event_letters(letters: &[u8], cx: &mut Context<'_>) -> Outcome
         changes::entry_mut(settings, &application.name)?.event_letters.clone_from(&letters);
         Ok(())
     })?;
-    // Programs set their letters when they start, which must work while a server is down.
+    // Wait only for the servers that are serving: programs change this setting when they start,
+    // which must work while a server is down.
     await_servers(settings.revision, Needed::Serving, cx)
 }

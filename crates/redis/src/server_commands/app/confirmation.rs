@@ -9,8 +9,9 @@ use crate::base::failure::Outcome;
 use crate::cache::stored;
 use crate::connection::session::Context;
 
-/// How long a change waits. A connection that must be closed may be running a script. Few scripts
-/// take longer than this, and the operator then repeats the command.
+/// How long a change waits for the servers to confirm it. A server may first have to close a
+/// connection that is running a script. Few scripts take longer than this, and the operator then
+/// repeats the command.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// The first and the longest pause before the servers are asked again. They are short, because
@@ -22,8 +23,9 @@ const PAUSE_MAX: Duration = Duration::from_millis(50);
 pub(super) const ADVICE: &str =
     "start them, or run `kvclient cluster leave` for each that will never come back";
 
-/// Waits until the needed servers confirm a revision of the settings. The error names those that do
-/// not. All other servers are fenced off until they have read the revision (R177).
+/// Waits until the needed servers confirm a revision of the settings. The error names the servers
+/// that do not. Servers that are not needed are fenced: their clients reach no keys until they have
+/// read the revision (R177).
 pub(crate) fn await_servers(revision: u64, needed: Needed, cx: &mut Context<'_>) -> Outcome<()> {
     let steps = needed.steps(cx.servers().tenancy().has_fences());
     let why = match confirm(revision, &steps, cx) {

@@ -19,13 +19,13 @@ use crate::server_commands::all_keys::delete_or_clear;
 
 const TAKEN_OVER: &str = "ERR another APP REMOVE has taken over";
 
-/// If a database has more keys than this, its slots are cleared instead, so that no tombstones keep
-/// using memory. A clearing leaves a permanent record in each slot, and these records take about as
-/// much memory as this many tombstones.
+/// If a database has more keys than this, its slots are cleared instead of deleting each key, so
+/// that no tombstones keep using memory. A clearing leaves a permanent record in each slot, and
+/// these records take about as much memory as this many tombstones.
 const DELETED_COUNT_MAX: usize = 1000;
 
-/// How long a removal waits for full servers, which may be full of other data. Servers forget a
-/// tombstone within about 10 s.
+/// How long a removal waits for full servers to regain space. The wait is limited because they may
+/// be full of other data. Servers forget a tombstone within about 10 s.
 const SPACE_WAIT_MAX: Duration = Duration::from_secs(15);
 
 /// The pause between two checks for full servers. Servers measure their memory at least this often.
@@ -53,8 +53,8 @@ pub(super) fn remove(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>
                 membership = Some(opened.ok_or(TAKEN_OVER)?);
             }
             RemovalStep::DeleteKeys(database) => {
-                // The numbering ensures that a delete that arrives late does not hit the next
-                // owner's keys.
+                // Send the deletes with a database numbering and a revision, so that a delete that
+                // arrives late is refused instead of hitting the next owner's keys.
                 let call_cx = CallContext {
                     pinned: cx.servers().pinned(),
                     numbering: Numbering::of_application(&[database]).unwrap_or_default(),
@@ -69,7 +69,8 @@ pub(super) fn remove(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>
                 drop(membership.take());
                 let finished = change(cx, |settings, _| removal.finish(settings))?;
                 log_change(name, "is removed", cx);
-                // Adopted databases share their channels again.
+                // Wait for the servers, because the databases that the application had adopted now
+                // share their channels again.
                 await_servers(finished.revision, Needed::Serving, cx)?;
             }
         }

@@ -33,7 +33,8 @@ fn close(cx: &mut Context<'_>) -> Outcome<()> {
     if !cx.servers().tenancy().allows_closing_the_site() {
         return Err(LEVEL_TOO_LOW.into());
     }
-    // Otherwise the closing would wait for the operator's own connection.
+    // Give up this connection's permission to use the data. Otherwise the closing would wait for
+    // the operator's own connection.
     cx.session.visit = None;
     cx.session.log_change(format_args!("the site is being closed"));
     for _ in 0..TRY_COUNT_MAX {

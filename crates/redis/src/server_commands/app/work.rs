@@ -1,4 +1,5 @@
-//! `APP BEGIN`, `CLOSE`, `SWAP`, `END` and `OPEN` (R157 to R162).
+//! `APP BEGIN`, `CLOSE`, `SWAP`, `END` and `OPEN`: the steps of *work* on an application, which is
+//! a swap, a rewind, a change of placement or a restore (R157 to R162).
 //!
 //! A server executes all steps of a [`Closing`] by itself. So clients never wait for a round trip
 //! to the operator's program, and a crash of that program leaves no swap half done.
@@ -19,8 +20,8 @@ pub(super) fn begin(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>)
     let name = name_in(call)?;
     let task: Task = serde_json::from_slice(call.arg(2)).or(Err("ERR the task cannot be read"))?;
 
-    // Every task includes a closing. Check now that it can succeed, so that no keys are copied in
-    // vain.
+    // Every task closes the application at some point. Check now that the servers can confirm a
+    // closing, so that no keys are copied in vain.
     let revision = stored::read(cx.connection, call.cx)?.revision;
     let needed = Closing::needed(cx.servers().tenancy().has_fences());
     confirm_closing(revision, &[Confirmation::Await(needed)], cx)?;
@@ -32,7 +33,7 @@ pub(super) fn begin(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>)
     Ok(())
 }
 
-/// `APP CLOSE name [work's id]`. Replies with the [`Progress`], which is null without an id.
+/// `APP CLOSE name [work-id]`. Replies with the [`Progress`], which is null without an id.
 pub(super) fn close(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let name = name_in(call)?;
     let settings = run(Closing::close(name, id_in(call)?), cx)?;
@@ -41,7 +42,7 @@ pub(super) fn close(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>)
     Ok(())
 }
 
-/// `APP SWAP name work's id`. Replies with the [`Progress`].
+/// `APP SWAP name work-id`. Replies with the [`Progress`].
 pub(super) fn swap(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let name = name_in(call)?;
     let settings = run(Closing::swap(name, id_in(call)?.ok_or(Failure::SYNTAX)?), cx)?;
@@ -50,7 +51,7 @@ pub(super) fn swap(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) 
     Ok(())
 }
 
-/// `APP END name work's id`.
+/// `APP END name work-id`.
 pub(super) fn end(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let name = name_in(call)?;
     let work_id = id_in(call)?.ok_or(Failure::SYNTAX)?;
@@ -82,7 +83,7 @@ fn run(mut closing: Closing, cx: &mut Context<'_>) -> Outcome<Settings> {
     let mut steps = steps.map(|step| take_step(&mut closing, &step, cx));
     let outcome = steps.try_fold(Settings::default(), |_, settings| settings);
     if outcome.is_err() {
-        // If the undo fails too, the status reports the closed application.
+        // Ignore a failure of the undo: the status then reports the closed application.
         drop(change(cx, |settings, facts| closing.apply(ClosingChange::Undo, settings, facts)));
     }
     outcome
@@ -91,7 +92,8 @@ fn run(mut closing: Closing, cx: &mut Context<'_>) -> Outcome<Settings> {
 fn take_step(closing: &mut Closing, step: &ClosingStep, cx: &mut Context<'_>) -> Outcome<Settings> {
     let settings = change(cx, |settings, facts| closing.apply(step.change, settings, facts))?;
     match (step.change, &step.confirmations[..]) {
-        // The swap is done, whether or not the servers confirm it.
+        // The swap is done, whether or not the servers confirm it. So use the error of
+        // `await_servers`, which says that the change is stored.
         (ClosingChange::Exchange, [Confirmation::Await(needed)]) => {
             await_servers(settings.revision, *needed, cx)?;
         }

@@ -23,7 +23,8 @@ use crate::queries::{Inquiry, RunView};
 use crate::run_state::keyspace::Keyspace;
 use crate::script::check_time;
 
-/// A row is in memory twice: in the table, and in the reply.
+/// The memory to reserve for a row, as a multiple of its size. A row is in memory twice: in the
+/// table, and in the reply.
 const ROW_FACTOR: usize = 2;
 
 /// The time limit of a pipeline, which equals that of a search at one primary.
@@ -79,7 +80,8 @@ impl<'a> ParsedAggregation<'a> {
         call: &Call<'_>,
         keyspace: &mut Keyspace<'_>,
     ) -> Outcome<Table> {
-        // A request may run several times, and each run would leave a cursor behind.
+        // Refuse a cursor: a request may run several times, and each run would leave a cursor
+        // behind.
         if self.aggregation.cursor.is_some() {
             return Err("ERR WITHCURSOR is not supported in a transaction or a script".into());
         }

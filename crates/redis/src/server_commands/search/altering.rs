@@ -2,8 +2,9 @@
 //! and `FT.ALIASDEL` (R174).
 //!
 //! A change is retried if its reply is lost. So each command first checks for conflicts, and the
-//! change itself then tolerates finding its own effect. Client libraries compare the errors with
-//! Redis's, which have no `ERR` prefix.
+//! change itself then tolerates finding its own effect.
+//!
+//! The errors have no `ERR` prefix, because client libraries compare them with Redis's.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -86,7 +87,8 @@ fn is_unloaded_soon(definition: &Definition, cx: &mut Context<'_>) -> bool {
     while begun_at.elapsed() < BUILD_WAIT_MAX
         && let Ok(summary) = cx.servers().caches().indexes().summary(question)
     {
-        // A server checks its memory shortly after the build, so check once more.
+        // A server checks its memory shortly after the build, and may unload the index then. So
+        // wait for one more check after the build has finished.
         if summary.is_unloaded || (was_built && summary.unfinished_count == 0) {
             return summary.is_unloaded;
         }

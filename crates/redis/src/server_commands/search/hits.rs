@@ -14,7 +14,8 @@ use crate::indexes::searching::ParsedSearch;
 use crate::queries::{Inquiry, RunView};
 use crate::run_state::keyspace::Keyspace;
 
-/// A hit is in memory twice: in the answer, and in the reply.
+/// The memory to reserve for a hit, as a multiple of its size. A hit is in memory twice: in the
+/// answer, and in the reply.
 const HIT_FACTOR: usize = 2;
 
 fn parse<'c>(call: &'c Call<'_>, cx: &Inquiry<'_>) -> Outcome<ParsedSearch<'c>> {

@@ -59,8 +59,8 @@ fn write_pairs(pairs: &[(String, Value<'_>)], out: &mut Writer<'_>) {
 
 /// `FT.INFO index`.
 pub(super) fn info(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    // Client libraries look for the wording of Redis 8.0, or for that of Valkey and later versions
-    // of Redis.
+    // The error contains both wordings that client libraries look for: that of Redis 8.0, and that
+    // of Valkey and later versions of Redis.
     let definition = find(call, cx)?.ok_or("ERR Unknown index name: index not found")?;
     let permissions = cx.limited_permissions();
     let question = IndexQuestion { definition: &definition, permissions, hidden_keys: &[] };

@@ -89,8 +89,9 @@ fn check_level(novelty: Option<&str>, cx: &Inquiry<'_>) -> Outcome<()> {
     Ok(())
 }
 
-/// Returns the writer for a reply of `FT.SEARCH` or `FT.INFO`. Valkey's client GLIDE speaks RESP3,
-/// but reads these replies only as the arrays that Valkey sends in both protocols.
+/// Returns the writer for a reply of `FT.SEARCH` or `FT.INFO`. It writes RESP2 for Valkey's client
+/// GLIDE, which speaks RESP3, but reads these replies only as the arrays that Valkey sends in both
+/// protocols.
 fn writer_for<'o>(cx: &Context<'_>, out: &'o mut Writer<'_>) -> Writer<'o> {
     let [library_name, _] = &cx.session.registration.info.library;
     let is_glide = library_name.starts_with(b"Glide");
@@ -190,14 +191,16 @@ fn delete_documents(
     cx: &mut Context<'_>,
     has_deleted: &mut bool,
 ) -> Outcome<()> {
-    // A key may get a value of another type between the search and its deletion.
+    // Delete each key only if it has this type, because a key may get a value of another type
+    // between the search and its deletion.
     let type_name = match definition.schema.key_type {
         KeyType::Hash => "hash",
         KeyType::Json => record_names::document::TYPE_NAME,
     };
     let args = ["*", "NOCONTENT", "LIMIT", "0", DELETED_COUNT].map(str::as_bytes);
     let mut search = ParsedSearch::new(Arc::clone(definition), args.into(), call.cx.now_ms)?;
-    // The user may write all keys, but perhaps not read them.
+    // Search without the user's read permissions: the user may write all keys, but perhaps not read
+    // them.
     search.is_unrestricted = true;
     let mut left_count = u64::MAX;
     while left_count > 0 {

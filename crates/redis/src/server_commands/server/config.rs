@@ -1,5 +1,6 @@
-//! `CONFIG GET` and `CONFIG SET`. Keyspace notifications, eviction, the relaxed databases and those
-//! with their own channels can be changed while a server runs, and apply to the whole cluster.
+//! `CONFIG GET` and `CONFIG SET`. Four things can be changed while a server runs: keyspace
+//! notifications, eviction, which databases are relaxed, and which databases have their own
+//! channels. These settings apply to the whole cluster.
 //!
 //! An application sees its own settings, and can change only its notifications (R122).
 
@@ -254,8 +255,8 @@ impl Changes {
             }
         }
 
-        // The clients without an application share their letters, so a user with `db=` may only add
-        // letters.
+        // The clients without an application share one `notify-keyspace-events`, so a user with
+        // `db=` may add letters to it, but not remove any.
         if let (Some(given), None) = (&self.letters, &application)
             && letters::all().any(|letter| has_event_letter(letter, cx) && !given.contains(&letter))
         {

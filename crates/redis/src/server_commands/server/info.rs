@@ -133,7 +133,8 @@ fn audience(call: &Call<'_>, cx: &Inquiry<'_>) -> Audience {
         && cx.login.is_none_or(|it| it.has_all_databases() && it.check(Need::Admin).is_ok());
     Audience {
         counted: if is_administrator { Databases::ALL } else { own },
-        // Only a permission without a prefix covers the empty key.
+        // A user who may read the empty key may read all keys, because only a permission without a
+        // prefix covers that key.
         readable: if cx.may_read(b"") { own } else { Databases::default() },
     }
 }
@@ -180,8 +181,9 @@ fn run_id(facts: &Facts) -> String {
     format!("{:040x}", facts.id ^ u128::from(facts.run_id))
 }
 
-/// Writes `used_memory` and `maxmemory`, whose ratio is what monitoring tools show. With a data
-/// limit they describe the pool of the connection's database, and otherwise this process.
+/// Writes the section `Memory`. Monitoring tools show the ratio of `used_memory` to `maxmemory`. If
+/// the connection's database has a data limit, both fields describe the databases that share that
+/// limit. Otherwise they describe this process.
 fn write_memory(call: &Call<'_>, cx: &Inquiry<'_>, fields: &mut Fields<'_>) {
     let memory = cx.status().memory();
     let status = cx.shared().cache.status();
