@@ -43,7 +43,7 @@ pub struct Shared {
     /// The applications, as this server has last read them.
     pub applications: Directory,
     pub(crate) sentinel: Sentinel,
-    /// `None` if connections have no limit.
+    /// Tells how many more connections each port can accept; `None` if connections have no limit.
     ports: Option<Box<dyn Ports>>,
     pub(crate) key_counts: ReportedCounts,
     pub(crate) clients: Arc<Clients>,

@@ -63,8 +63,10 @@ pub(crate) static PEEK: Command =
 
 /// `exchange <old value> key value …` is a compare-and-set: it sets the keys if the first key still
 /// has the old value. An empty old value means that the key is missing, and an empty new value
-/// deletes its key. It works on a full disk, because the change may be the one that frees the disk.
-/// Only libraries cannot grow on a full disk.
+/// deletes its key.
+///
+/// The command works on a full disk, because the change may be the one that frees the disk. The
+/// only exception is a change that makes function libraries larger.
 pub(crate) static EXCHANGE: Command =
     command("exchange", -4, &[Write], (2, -1, 2), Keys(exchange), Origin::INTERNAL, "");
 

@@ -95,7 +95,8 @@ impl Table {
 
     /// Returns the subcommands of the command with the lowercase `name`.
     pub(crate) fn subcommands(&self, name: &[u8]) -> &[&'static Command] {
-        // The rows are ordered by name, and `}` follows `|`.
+        // The rows are ordered by name, and `}` follows `|` in ASCII. So the subcommands lie
+        // between `name|` and `name}`.
         let position_before = |last: &u8| {
             self.rows
                 .partition_point(|row| row.name.as_bytes().iter().lt(name.iter().chain([last])))

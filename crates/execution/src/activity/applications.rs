@@ -28,8 +28,8 @@ pub(super) fn own_address(context: &ServerContext, node: &Node) -> String {
 
 /// Returns the keys and bytes of each database in the slots that this server leads.
 fn own_amounts(context: &ServerContext, node: &Node) -> Amounts {
-    // Prefer the measurements of eviction: limits count the same amounts, and they need no walk
-    // over the keys.
+    // Prefer the measurements of eviction: they are the amounts that limits count, and they need no
+    // scan of the keys.
     if context.rounds.measured_settings().is_some() {
         return holdings::primary_amounts(context, node);
     }

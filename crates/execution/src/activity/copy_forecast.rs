@@ -1,5 +1,7 @@
-//! Estimates what a change of placement will store on this server (R186). `kvclient` compares the
-//! estimate with the sibling's quotas before it closes the application.
+//! Estimates what a change of placement will store on this server (R186). The change copies an
+//! application's data into a *sibling*, a closed application that is later swapped with the
+//! original. `kvclient` compares the estimate with the sibling's quotas before it closes the
+//! application.
 //!
 //! Limit: the estimate assumes that spread keys are distributed evenly over all slots, which is
 //! untrue of one large collection.

@@ -63,7 +63,8 @@ fn unowned_databases(context: &ServerContext) -> Databases {
 /// Counts the keys of unowned databases, in the slots that this server leads.
 pub(super) fn own_unowned_keys(context: &ServerContext, node: &Node) -> Vec<UnownedDatabase> {
     let unowned = unowned_databases(context);
-    // Counting keys can be slow, and unowned databases are usually empty.
+    // Skip the count if the unowned databases hold no bytes, as is usual, because counting keys can
+    // be slow.
     if (0..).zip(node.own_database_lens()).all(|(database, len)| len == 0 || !unowned.has(database))
     {
         return Vec::new();

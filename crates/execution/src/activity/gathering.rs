@@ -70,7 +70,8 @@ fn gather<T: DeserializeOwned>(
             items.extend(more);
         }
     }
-    // This server may have replaced one that lost its disk, at the same address.
+    // Never list this server's own address as silent. The map may still name an earlier server at
+    // that address, which this one replaced after a disk loss.
     silent.remove(&own_address(context, node));
     Gathered { items, silent_servers: silent.into_iter().collect() }
 }
@@ -109,7 +110,8 @@ pub(crate) fn report(context: &ServerContext, node: &Arc<Node>, report: Report<'
             let mut all =
                 gather(context, node, &[ActivityQuestion::Largest.word(), name.as_bytes()], own);
             all.items.sort_by_key(|it: &LargeCollection| Reverse(it.bytes));
-            // For a moment after a hand-over, both primaries list a collection.
+            // Remove duplicates: for a moment after a hand-over, both the old and the new primary
+            // list a collection.
             let mut seen = BTreeSet::new();
             all.items.retain(|it| seen.insert((it.database, it.key.clone())));
             all.items.truncate(LARGEST_COUNT_MAX);

@@ -12,7 +12,8 @@ use crate::context::server_context::ServerContext;
 /// Maximum reported length of an index's name.
 const SHOWN_LEN_MAX: usize = 100;
 
-/// Maximum number of reported indexes per owner, so that the reply to the ECS stays short.
+/// Maximum number of reported indexes per application or shared database, so that the reply to the
+/// ECS stays short.
 const COUNT_MAX: usize = 256;
 
 fn start_of(bytes: &[u8]) -> String {
@@ -22,8 +23,8 @@ fn start_of(bytes: &[u8]) -> String {
     }
 }
 
-/// Returns the status of the indexes in `databases`. Each pair holds the owner's number for a
-/// database, and the stored number.
+/// Returns the status of the indexes in `databases`. Each pair holds the number by which clients
+/// know a database, and its stored number.
 pub(super) fn own_indexes(
     context: &ServerContext,
     node: &Node,

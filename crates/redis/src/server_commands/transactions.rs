@@ -62,7 +62,8 @@ fn watch(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
     for (key, reply) in keys.iter().zip(replies) {
         let known = cx.session.queue.watched.entry(call.cx.name(key).into_owned()).or_default();
         if let Ok(Some((Reply::Bulk(version), _))) = read_reply(&reply) {
-            // A key that is watched twice must still have the first version.
+            // If a key is watched twice, keep its first version: the key must still have that
+            // version at `EXEC`.
             known.get_or_insert_with(|| version.to_vec());
         } else {
             first_error.get_or_insert_with(|| reply.clone());
@@ -89,11 +90,11 @@ fn exec(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     if has_error {
         return Err("EXECABORT Transaction discarded because of previous errors.".into());
     }
-    // The user's permissions may have changed since the commands were queued.
+    // Check the permissions again, because they may have changed since the commands were queued.
     calls.iter().try_for_each(|queued| permissions::check(&cx.session.login, queued))?;
     let versions = watched.into_iter().map(|(name, version)| Some((name, version?)));
     let (Some(watched), false) = (versions.collect(), has_refused_watch) else {
-        // A key that could not be watched may have changed.
+        // Abort the transaction, because a key that could not be watched may have changed.
         out.null_array();
         return Ok(());
     };

@@ -13,8 +13,9 @@
 //! | `registry` | who tracks which keys and prefixes at this server |
 //! | `tracker` | sends one client's invalidations, after the replies that they invalidate |
 //!
-//! `CLIENT TRACKING ON` is answered once all primaries announce changed keys. If a change has run
-//! under an older setting, its primary adds the missing event, so a new setting disconnects no
+//! `CLIENT TRACKING ON` is answered once all primaries announce changed keys on the *feed*, the
+//! stream of change events between servers. If a write ran before its primary had enabled these
+//! announcements, the primary adds the missing event. So enabling them disconnects no client with a
 //! cache.
 //!
 //! **Owns** the tracked keys and prefixes.

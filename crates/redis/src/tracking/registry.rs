@@ -1,9 +1,9 @@
 //! The registry of the keys and prefixes that this server's clients track.
 //!
-//! A key is tracked until its first invalidation. The feed reports a change some milliseconds after
-//! the writer's reply, so it may report a write that a reader has already seen. The registry
-//! therefore keeps the key's version from before the read, and skips the invalidation while the key
-//! still has that version.
+//! A key is tracked until its first invalidation. The feed (the servers' stream of change events)
+//! reports a change some milliseconds after the writer's reply, so it may report a write that a
+//! reader has already seen. The registry therefore keeps the key's version from before the read,
+//! and skips the invalidation while the key still has that version.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -37,7 +37,8 @@ pub type VersionOf<'a> = &'a dyn Fn(&[u8]) -> Option<u64>;
 #[derive(Debug)]
 pub(crate) struct Registry {
     table: Mutex<Table>,
-    /// Whether the table has any client. If not, writes check nothing else.
+    /// Whether the table has any client. It lets writes skip the table's lock while no client
+    /// tracks keys.
     has_clients: AtomicBool,
     /// Whether the table has had a client since the last call of `take_tracking_use`.
     was_used: AtomicBool,
@@ -80,7 +81,8 @@ impl Due {
         self.0.entry(id).or_insert_with(|| (Arc::clone(tracker), Vec::new())).1.push(invalidation);
     }
 
-    /// Sends the invalidations. Those for the client in `own` are placed after its next reply.
+    /// Sends the invalidations. `own` names the writing client and a buffer: that client's
+    /// invalidations go into the buffer, so that they follow its next reply.
     fn send(self, shared: &Shared, mut own: Option<(i64, &mut Vec<u8>)>) {
         for (id, (tracker, invalidations)) in self.0 {
             for invalidation in invalidations {
@@ -128,9 +130,9 @@ impl Table {
         tracked.version.is_none() || tracked.version != version_of(name)
     }
 
-    /// Invalidates a key that may have changed. Also invalidates the key's name under the other
-    /// placement, because a client may have read it, and found nothing, while its database had that
-    /// placement (R106).
+    /// Invalidates a key that may have changed. Also invalidates the name that the key has under
+    /// the other placement (pinned or spread): a client may have read that name and found nothing,
+    /// before the database's placement changed (R106).
     fn note_change(
         &mut self,
         name: &[u8],
@@ -165,7 +167,8 @@ impl Table {
     /// Tells the clients of `databases` to empty their caches. The tracked keys stay while other
     /// clients need them.
     fn invalidate_all(&mut self, databases: Databases, applications: &Known, due: &mut Due) {
-        // An idle client may not know of a database that its application has just gained.
+        // Add the database 0 of each owning application, because an idle client may not know of a
+        // database that its application has just gained.
         let homes = databases.iter().filter_map(|database| applications.home_of(database));
         let databases = Databases(homes.fold(databases.0, |bits, home| bits | 1 << home));
         let mut spared_count = 0;
@@ -364,7 +367,8 @@ impl Shared {
 
     /// Disconnects the clients that track keys and can select this stored database (R164).
     pub fn disconnect_tracking_clients_of(&self, database: u8) {
-        // An idle client's login may lack a database that its application has just gained.
+        // Also match the owning application's database 0, because an idle client's login may lack a
+        // database that its application has just gained.
         let known = self.applications.known();
         let home = known.of_database(database).map_or(database, |it| it.entry().home());
         self.disconnect_trackers([database, home].into_iter().collect());

@@ -66,8 +66,8 @@ impl Session {
         let len = options.prefixes.iter().map(|prefix| subscription_len(prefix)).sum();
         tracking.claim.replace(tracking.claim.len(), len, &budget)?;
         tracking.tracker.set_client(client);
-        // Register the client first, so that it is disconnected if another server ends the feed
-        // now.
+        // Register the client before the feed of changes is enabled, so that the client is
+        // disconnected if another server ends the feed now.
         tracking.registry.add(id, &tracking.tracker, &options.prefixes);
         self.cx.is_noloop = options.is_noloop;
         tracking.options = options;
@@ -123,7 +123,8 @@ impl Session {
         }
     }
 
-    /// Returns whether [`release_invalidations`](Self::release_invalidations) is due.
+    /// Returns whether invalidations are being held back, so that
+    /// [`release_invalidations`](Self::release_invalidations) must be called.
     #[must_use]
     #[inline]
     pub fn holds_invalidations(&self) -> bool {

@@ -1,8 +1,8 @@
 //! Sends the invalidations of one client.
 //!
-//! A key is tracked from before its read. Its invalidation must follow the read's reply, or the
-//! client would cache the old value forever. So invalidations are *held* while reads are
-//! unanswered.
+//! A key is tracked before it is read, so its invalidation may arrive before the read's reply is
+//! sent. The invalidation must follow that reply, or the client would cache the old value forever.
+//! So invalidations are *held* while reads are unanswered.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -165,7 +165,7 @@ impl Tracker {
     fn send(&self, invalidation: &Invalidation, state: &mut State, shared: &Shared) {
         let Client { protocol, redirect, .. } = state.client;
         let Some(target) = redirect else {
-            // RESP2 has no pushes between replies.
+            // A RESP2 client gets nothing, because RESP2 has no pushes between replies.
             if protocol == Protocol::Resp3 {
                 self.outlet.queue(message(invalidation, protocol).into());
             }

@@ -1,8 +1,8 @@
 //! Decides whether a stopping server must still wait for a worker (R58).
 //!
 //! Celery records a popped job on another connection, and drops the job if that connection is
-//! closed during the request. A worker that blocks again, or disconnects, has dealt with its last
-//! job.
+//! closed during the request. So a stopping server waits briefly after each pop. A worker that
+//! blocks again, or disconnects, has dealt with its last job.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};

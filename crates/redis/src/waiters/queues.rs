@@ -2,8 +2,8 @@
 //! I/O.
 //!
 //! The clients that wait for the same thing under one key name form a queue, the oldest first. A
-//! client gets a *turn* from a hint or a poll, and keeps it until a later try shows that the key
-//! has nothing.
+//! client gets a *turn* to try the key from a *hint* (a notice that the key may have an element) or
+//! from a periodic poll. It keeps the turn until a later try shows that the key has nothing.
 //!
 //! | event | who must try the name |
 //! |---|---|
@@ -119,9 +119,11 @@ impl Queue {
             Leaving::Unserved => return 1,
             Leaving::Popped { index: popped, .. } if popped != index => return 1,
             Leaving::Popped { rest_count: 0, .. } if mutant!("a hint dropped by the last pop") => 0,
-            // A hint during the try may be for a later push.
+            // The pop has emptied the key. Still pass on a hint that arrived during the try,
+            // because it may be for a later push.
             Leaving::Popped { rest_count: 0, .. } => due_count,
-            // Clients that were served during this client's try may have popped after it.
+            // Subtract the clients that were served during this client's try, because they may have
+            // popped after it.
             Leaving::Popped { rest_count, .. } => {
                 rest_count.saturating_sub(self.served_count - served_before).max(1)
             }
@@ -137,8 +139,9 @@ impl Queue {
         let mut woken = Vec::new();
         for (position, entry) in self.entries.iter().take(count).enumerate() {
             let Some(waiter) = clients.get_mut(&entry.client) else { continue };
-            // A try in progress may have come too early. If the clients compete for elements, it is
-            // enough that the first one tries again.
+            // A client whose try is in progress must try again, because that try may have come too
+            // early. But if the clients compete for elements, it is enough that the first client
+            // tries again.
             let may_skip = position > 0 && self.wanted != Wanted::Stream;
             if may_skip && waiter.trying.contains_key(&entry.index) {
                 continue;
@@ -168,7 +171,7 @@ impl Queues {
 
     fn join(&mut self, name: &[u8], wanted: &Wanted, entry: WaiterEntry) {
         if let Some(queue) = self.get(name, wanted) {
-            // A client may name a key twice.
+            // A client may name a key twice, but joins its queue only once.
             if queue.entries.back().is_none_or(|last| last.ticket != entry.ticket) {
                 queue.entries.push_back(entry);
             }
@@ -273,7 +276,8 @@ impl Waiters {
                 waiter.poll_at.min(waiter.ends_at.unwrap_or(waiter.poll_at)) - now,
             );
         }
-        // One transaction may have filled an earlier name too, whose hint is still on its way.
+        // Also try the client's earlier names: one transaction may have filled an earlier name too,
+        // whose hint is still on its way.
         let last_due = waiter.due.last().copied().unwrap_or(0);
         for (index, name) in waiter.names.iter().enumerate().take(last_due) {
             if self.queues.is_first(client, name, &waiter.wanted) {
@@ -335,7 +339,8 @@ mod tests {
 
     const ASLEEP: WaitStep = WaitStep::Sleep(POLL_EVERY);
 
-    /// Returns clients 1, 2 and so on, which wait for the names of one letter each, and the time.
+    /// Returns the waiters and the current time. The clients are numbered from 1, and each letter
+    /// of a client's string is one name that it waits for.
     fn waiting(all: &[(Wanted, &str)]) -> (Waiters, Instant) {
         let (mut waiters, now) = (Waiters::default(), Instant::now());
         for (client, (wanted, names)) in (1..).zip(all) {
@@ -364,7 +369,8 @@ mod tests {
 
     #[test]
     fn a_client_that_leaves_passes_on_what_no_empty_try_has_followed_r57() {
-        // It leaves before its try, with an element, or after a try that has found nothing.
+        // Client 1 leaves before its try, during a try that gets an element, or after a try that
+        // has found nothing.
         for (step_count, woken) in [(0, vec![2]), (1, vec![2]), (2, vec![])] {
             let (mut waiters, now) = waiting(&[(List, "aba"), (List, "a"), (List, "b")]);
             waiters.hint(b"a");

@@ -89,7 +89,8 @@ fn compare(steps: &[Step], classes: Vec<u8>, reference: &mut Reference) -> (Vec<
         let old_write_count = local.costs.write_count;
         let reply = local.say(&args);
         let mut ours = std::mem::take(&mut local.heard.as_mut().unwrap().events);
-        // The test of replies compares errors, some of which follow Redis 7.0.
+        // Skip commands that fail without writing. Another test compares errors, some of which
+        // follow Redis 7.0.
         if reply.kind == b'-' && (args[0] != b"EVAL" || local.costs.write_count == old_write_count)
         {
             assert!(ours.is_empty(), "{reply:?} has {ours:?}");
@@ -102,7 +103,8 @@ fn compare(steps: &[Step], classes: Vec<u8>, reference: &mut Reference) -> (Vec<
         let mut theirs = take_events(&mut subscriber);
         event_count += theirs.values().flatten().count();
         if *mode == Mode::Pops {
-            // The two sides have popped different random members.
+            // The two sides have popped different random members, so make Redis's set equal to
+            // ours.
             let left = local.say(&[b"SMEMBERS", args[1]]);
             let old = redis.say(&[b"SMEMBERS", args[1]]);
             redis.say(&[&[b"SADD", args[1]], &left.texts()[..]].concat());

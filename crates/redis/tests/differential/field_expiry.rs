@@ -35,7 +35,8 @@ impl Local {
     }
 }
 
-/// The model has no deadlines: the test deletes the model's fields when they are due to expire.
+/// Compares a hash with expiring fields against a model without deadlines. The test deletes the
+/// model's fields when they are due to expire.
 #[test]
 fn every_command_sees_an_expired_field_as_deleted_r73() {
     for (seed, field_count) in [(0, 2), (1, 5), (2, 20), (3, 40)] {

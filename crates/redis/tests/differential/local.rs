@@ -250,7 +250,8 @@ impl Records for Local {
         self.allowance.is_some()
     }
 
-    /// Events keep their order only within a slot.
+    /// Puts all keys into one slot while events are collected, because events keep their order only
+    /// within a slot.
     fn slot_of(&self, key: &[u8]) -> SlotId {
         if self.heard.is_some() { SlotId::FIRST } else { record_names::token_of(key).slot() }
     }

@@ -143,8 +143,8 @@ fn each_command_that_needs_keys_has_a_template() {
     let has_template = |name: &str| templates.iter().any(|it| it.has(name));
     let all = reference.remote.say(&[b"COMMAND", b"LIST"]).items;
     let names = all.iter().map(|name| String::from_utf8_lossy(&name.text).replace('|', " "));
-    // A connection resolves a script's hash or a function's name to the script before it creates a
-    // request.
+    // Skip `EVALSHA` and `FCALL`: a connection resolves a script's hash or a function's name to the
+    // script before it creates a request.
     let names = names.filter(|name| !name.starts_with("evalsha") && !name.starts_with("fcall"));
     let missing: Vec<_> = names.filter(|it| local::needs_keys(it) && !has_template(it)).collect();
     assert!(missing.is_empty(), "{missing:?} have no line in templates/*.txt");

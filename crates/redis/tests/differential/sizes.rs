@@ -320,7 +320,8 @@ fn a_refused_script_goes_on_neither_after_a_garbage_collection_nor_in_another_co
     let mut local = Local::new(1024);
     // The script's second change aborts its run.
     local.allowance = Some(Allowance { changes_len: 0, ..Allowance::NOT_LONG });
-    // With this many runs, a garbage collection sometimes ends while the error is being raised.
+    // One case needs many runs, so that a garbage collection sometimes ends while the error is
+    // being raised.
     for (call, run_count) in [
         ("pcall(redis.pcall, 'incr', i)", 5000),
         ("coroutine.resume(coroutine.create(function() redis.call('incr', i) end))", 1),

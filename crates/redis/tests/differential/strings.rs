@@ -154,7 +154,8 @@ fn commands_reply_the_same_for_a_single_page_and_never_change_that_page_r91() {
                 if !has_single_pages {
                     local.cx.renewed_len_max = u16::MAX;
                 }
-                // A tree leaves out the zeros at the end of a chunk, and a single page does not.
+                // End the value with zeros: a tree of chunks omits the zeros at the end of a chunk,
+                // but a single page stores them.
                 local.say(&[b"SET", b"k", &[vec![b'a'; len], vec![0; 3]].concat()]);
                 local.raw("EXPIRE k 200");
                 assert_eq!(local.page_count(), 0, "a first deadline moves nothing");

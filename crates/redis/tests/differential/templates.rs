@@ -81,7 +81,7 @@ fn parse<'t>(words: &mut impl Iterator<Item = &'t str>) -> Choice {
 }
 
 impl Templates {
-    /// Returns the templates for Redis 7.0.
+    /// Returns the main templates, which cover the commands of Redis 7.0.
     pub(crate) fn load() -> Self {
         Self::default().with_folder("templates")
     }
@@ -177,11 +177,12 @@ impl Draw<'_> {
         let index = self.random.usize(template.name.len()..=args.len());
         let junk = self.random.choice(JUNK).unwrap().into();
         match self.random.u8(..30) {
-            // With a corrupted argument, Redis would try to reply with 2^63 elements, or would get
-            // a cursor that it never issued.
+            // Never corrupt these commands: Redis would try to reply with 2^63 elements, or would
+            // get a cursor that it never issued.
             _ if matches!(mode, Mode::Picks | Mode::Scans) => {}
             _ if mode == Mode::Intact => {}
-            // With a corrupted pattern, `SORT` would leave a set in its internal order.
+            // Never corrupt the pattern after `BY`: `SORT` would then leave a set in its internal
+            // order.
             _ if args[index - 1] == b"BY" => {}
             0 => args.truncate(index),
             1..=3 if index < args.len() => args[index] = junk,
