@@ -14,7 +14,7 @@ pub(super) fn primary_slots(map: &Map, id: ServerId) -> SlotSet {
     map.slots_like(|slot| map.slot(slot).primary_id() == Some(id))
 }
 
-/// Returns the digest of each primary's slots.
+/// Returns, for each primary, a digest of the set of slots that it leads.
 pub(super) fn digests(map: &Map) -> BTreeMap<u128, u64> {
     let mut slots_of = BTreeMap::<u128, Vec<u16>>::new();
     for slot in map.slots_like(|_| true).iter() {
@@ -32,8 +32,8 @@ pub(super) fn report(
     map: &Map,
     settings: &Settings,
 ) -> Report {
-    // Read the coldest keys before the totals. Otherwise the totals could still count an evicted
-    // key that the list already lacks.
+    // Read the list of the coldest (least used) keys before the totals. Otherwise the totals could
+    // still count an evicted key that the list already lacks.
     let coldest = Some(context.rounds.coldest());
     let (id, _) = node.identity();
     let slots = primary_slots(map, id);

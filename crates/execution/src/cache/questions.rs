@@ -1,6 +1,7 @@
 //! The requests that a server broadcasts about eviction and client-side caches.
 //!
-//! A number after a field gives the field's size in bytes.
+//! A number after a field gives the field's size in bytes. A key's *coldness* measures how little
+//! the key is used.
 //!
 //! | request | the answer, as one string |
 //! |---|---|
@@ -35,7 +36,8 @@ pub(crate) fn answer(
         CacheQuestion::Report => match context.rounds.measured_settings() {
             Some(settings) => holdings::report(context, node, &node.map(), &settings).to_bytes(),
             None => {
-                // The other server runs rounds, so this server has missed a change of the settings.
+                // The asking server runs rounds but this server does not, so this server has missed
+                // a change of the settings. Reread them now.
                 context.delivery.wake();
                 Vec::new()
             }
@@ -69,7 +71,7 @@ pub(super) fn ask_coldness<'n>(
     let mut bytes = Vec::new();
     for (slot, name) in names {
         bytes.extend(slot.to_be_bytes());
-        // No record's name exceeds `u16::MAX` bytes.
+        // The conversion cannot fail: no record's name exceeds `u16::MAX` bytes.
         bytes.extend(u16::try_from(name.len()).unwrap_or(u16::MAX).to_be_bytes());
         bytes.extend_from_slice(name);
     }

@@ -1,7 +1,9 @@
-//! The thread `evict`, which runs the eviction rounds.
+//! The thread `evict`, which runs the eviction rounds. In each round it collects all servers'
+//! reports, makes a plan, and evicts this server's part.
 //!
 //! The thread runs rounds while any limit or policy is set. It uses the settings that the thread
-//! `settings` has last applied, and evicts only until their lease ends (R93).
+//! `settings` has last applied. Each read of the settings is valid for a short *lease*, and no key
+//! is evicted after the lease ends (R93).
 
 use std::io;
 use std::sync::Arc;
@@ -99,7 +101,8 @@ impl Rounds {
         if self.node.is_ending() {
             return DORMANT_PAUSE;
         }
-        // Behind the fence, other servers refuse the questions of a round (R177).
+        // Skip the round while this server is behind the fence (it has missed a change of the
+        // settings), because other servers then refuse its questions (R177).
         if !can_serve_by(&self.node.map()) || self.node.is_behind_fence() {
             return ROUND_PAUSE;
         }
@@ -112,8 +115,9 @@ impl Rounds {
                 DORMANT_PAUSE
             }
             None => {
-                // Nothing is evicted under settings that may be stale, so writes should not wait
-                // for eviction.
+                // The settings could not be read, and nothing is evicted under settings that may be
+                // stale. So writes must not wait for eviction, but full databases still refuse
+                // them.
                 let refused = self.node.refused_databases();
                 self.node.set_admissions(Admissions { refused, ..Admissions::default() });
                 ROUND_PAUSE
@@ -222,7 +226,8 @@ impl Rounds {
 /// checkpoint names no databases, these are all that the migration's connections can select.
 fn targets_of(checkpoint: &[u8], database: u8, settings: &Settings) -> Databases {
     let checkpoint: serde_json::Value = serde_json::from_slice(checkpoint).unwrap_or_default();
-    // Connections without an application can write into an adopted database too.
+    // Check the checkpoint, not only the database: connections without an application can also
+    // write into a database that an application has adopted.
     let is_of_application =
         checkpoint.get("application").is_some() || !Databases::PLAIN.has(database);
     let numbering = if is_of_application {

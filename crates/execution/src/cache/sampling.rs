@@ -1,4 +1,5 @@
-//! Takes a random sample of the keys that a task may evict, with their usage at all copies (R94).
+//! Takes a random sample of the keys that an eviction task may evict, with their usage at all
+//! copies (R94).
 
 use std::sync::Arc;
 

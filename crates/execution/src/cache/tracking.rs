@@ -1,8 +1,8 @@
 //! Turns off the invalidation feed for client-side caches when no server has had a tracking client
 //! for a while.
 //!
-//! A wrong guess does no harm: a server that learns of the change disconnects its tracking clients,
-//! and their next `CLIENT TRACKING` turns the feed on again (R95).
+//! Turning the feed off by mistake does no harm: a server that learns of the change disconnects its
+//! tracking clients, and their next `CLIENT TRACKING` turns the feed on again (R95).
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

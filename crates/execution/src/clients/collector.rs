@@ -58,7 +58,8 @@ impl<F: FnMut(&[u8], &mut Replies) -> ControlFlow<()>> Client<Job<'_>> for Colle
         if !reply.is_reading() && !matches!(reply, Reply::Refused(_)) {
             let pushes = self.server.invalidate_written(&job.request);
             if !pushes.is_empty() {
-                // The command's reply may be half written, and no push may come between its parts.
+                // Queue the invalidations behind the command's reply: that reply may be half
+                // written, and no push may come between its parts.
                 self.replies.pusher().queue_reply(pushes);
             }
         }

@@ -15,12 +15,13 @@ use crate::servers::handle::ServerHandle;
 #[derive(Debug)]
 pub(super) struct ClientConnection {
     pub(super) server: Arc<ServerHandle>,
-    /// The same handle, for the runs of scripts.
+    /// The same handle as `server`, in the type that the runs of scripts need.
     servers: SharedServers,
     pub(super) pipeline: Pipeline,
     pub(super) meter: Meter,
     pub(super) no_op_writes: NoOpWrites,
-    /// Whether no more input was waiting when a halted pipeline sent its last reply.
+    /// Whether the client had sent nothing more when the last reply of a halted pipeline was sent.
+    /// If so, the next input starts a new pipeline.
     pub(super) was_input_over: bool,
 }
 

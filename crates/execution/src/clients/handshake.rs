@@ -8,8 +8,9 @@
 //! | `PING`, then `APP LIST` or `APP USE` | is a `kvclient` before 0.1.17 | each `APP`, from level 10 on |
 //! | any others | is no `kvclient` | nothing |
 //!
-//! Restores and exports of those older programs list the applications before they move a key.
-//! `APP` alone does not show an old program, because operators send it with `redis-cli` too.
+//! Those older programs list the applications before a restore or an export moves any key, so
+//! refusing `APP` stops them in time. `APP` alone does not identify an old program, because
+//! operators send it with `redis-cli` too.
 
 use cluster::Level;
 use redis::NOT_EXECUTED;

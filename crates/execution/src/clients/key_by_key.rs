@@ -19,8 +19,8 @@ const WRONG_TYPE_CODE: &[u8] = b"-WRONGTYPE ";
 /// The reply to a command, merged from the replies for its keys.
 #[derive(Default)]
 struct Merged {
-    /// The start of an array reply. It is held back, within the quota, so that an error can replace
-    /// it.
+    /// The start of an array reply. It is held back while it fits the connection's memory quota, so
+    /// that an error can replace it.
     held: Vec<u8>,
     /// Whether a part of the array has been sent.
     has_begun: bool,
@@ -88,7 +88,8 @@ pub(super) fn execute_by_key(
     let mut reply = merged.held;
     match merged.failure {
         Some(Failure(text)) if merged.has_begun => {
-            // Clients would take an error inside the array for a value.
+            // Part of the array is already sent, and clients would mistake an error inside it for a
+            // value. So close the connection.
             log::warn!("closed a connection in the middle of a long reply to MGET: {text}");
             let close = replies.closer();
             close();

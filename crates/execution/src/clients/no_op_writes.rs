@@ -1,12 +1,13 @@
 //! Decides which writes of a connection are first tried as reads (R87).
 //!
 //! Many writes change nothing: a `DEL` of missing keys, a `SETNX` of a taken lock, an `LPOP` of an
-//! empty list. Such a write is really a read, so any member with a permit may answer it, without a
-//! message or a lock. Only a run shows whether a write changes nothing, and that run is wasted
-//! otherwise. So each command backs off exponentially while its tries fail.
+//! empty list. Such a write is really a read, so any member of the slot with a read permit may
+//! answer it, without a message or a lock. Only a trial run shows whether a write changes nothing,
+//! and that run is wasted if the write does change something. So each command backs off
+//! exponentially while its tries fail.
 
-/// Number of backoff states, indexed by a command's shape. Few connections send more kinds of
-/// commands.
+/// Number of backoff states. They are indexed by a request's *shape*, a number that identifies its
+/// commands. Few connections send more kinds of commands than this.
 const COMMAND_COUNT: usize = 11;
 
 /// Maximum number of a command's writes that are skipped between two tries.

@@ -1,4 +1,5 @@
-//! Sends the replies of a window in the order of its requests.
+//! Sends the replies of a window (the requests from one read of the socket) in the order of its
+//! requests.
 //!
 //! A standalone server commits a write before syncing it. The write's reply and all later replies
 //! are then *held*, and the thread that completes the sync sends them. The connection's thread does
@@ -48,7 +49,8 @@ pub(super) struct Output<'w> {
     exchange: &'w Exchange,
     meter: &'w mut Meter,
     replies: &'w mut Replies,
-    /// The replies between the requests, such as `QUEUED`.
+    /// The replies that needed no request, such as `QUEUED`. They are sent between the replies to
+    /// requests.
     texts: &'w [u8],
     /// How much of `texts` has been sent.
     sent_text_len: usize,
@@ -59,7 +61,8 @@ pub(super) struct Output<'w> {
     /// Whether memory is claimed for the next reply.
     has_claim: bool,
     executed: Executed,
-    /// The pipeline's halt state, as of the replies so far (R183).
+    /// Whether the pipeline is halted, as of the replies so far. After a failed write, a pipeline's
+    /// later writes are refused (R183).
     halt: Halt,
     /// Whether the client had sent nothing more when the last reply of a halted pipeline left.
     was_input_over: bool,
@@ -154,7 +157,8 @@ impl<'w> Output<'w> {
         if let Halt::Writes(refusal) = self.halt {
             return self.refuse_messages(due, refusal);
         }
-        // Subscribers must not learn of a write that may still be lost (R56).
+        // Wait for the sync before publishing: subscribers must not learn of a write that may still
+        // be lost (R56).
         self.replies.wait_completed();
         if let Some(held) = &self.held {
             self.node.await_sync(held.position);
@@ -187,7 +191,8 @@ impl<'w> Output<'w> {
         }
     }
 
-    /// Lets the client's own messages be pushed after the replies so far, which are all durable.
+    /// Releases the replies so far, which are all durable, so that messages that the client has
+    /// published to itself can be pushed after them.
     fn let_messages_follow(&mut self) {
         let unsynced = self.held.as_ref().map(|held| held.position);
         self.release();
@@ -220,7 +225,8 @@ impl<'w> Output<'w> {
         }
         let keys = jobs.iter().take(count).map(|job| (job.route.slot, job.key()));
         let begun_at = self.node.begin_reads(keys);
-        // Each reply is sent before the next read, unless it is short. So each has the whole quota.
+        // Each read may use the connection's whole memory quota, because each reply is sent before
+        // the next read, unless it is short.
         let quota = RoundQuota { round_len: self.replies.quota_len(), ..RoundQuota::default() };
         let attempt = Attempt { quota, ..Attempt::default() };
         let limits = RecordRead { begun_at, len_max: quota.large_len() - 1 };
@@ -320,13 +326,14 @@ impl Client<Job<'_>> for Output<'_> {
             return;
         }
         self.halt.note(&job.route, &reply);
-        // The reply may be sent at once. Whatever the client sends after it is a new pipeline
-        // (R183).
+        // Check for more input before the reply is sent, which may happen at once. Whatever the
+        // client sends after that reply is a new pipeline (R183).
         self.was_input_over = self.halt != Halt::None && !self.replies.has_more_input();
         let has_written = !reply.is_reading() && !matches!(reply, Reply::Refused(_));
         let reply = final_reply(&job.request, &reply, may_repeat, self.replies);
         let unsynced = self.held.as_ref().map(|held| held.position);
-        // Subscribers must not learn of a write that may still be lost (R56).
+        // If the request has published messages, wait for the sync before sending them: subscribers
+        // must not learn of a write that may still be lost (R56).
         let mut has_messages = false;
         let await_sync = || {
             has_messages = true;
@@ -338,8 +345,8 @@ impl Client<Job<'_>> for Output<'_> {
         let command = Some(job.request.call().command);
         let has_failed = self.meter.note_if_error(job.request.database(), command, &reply);
         self.meter.note(job.request.call(), has_failed);
-        // No quota covers held replies, so this thread waits for the sync once they are no longer
-        // small.
+        // No memory quota covers held replies. So once they are no longer small, this thread waits
+        // for the sync itself and releases them.
         if let Some(held) = &self.held
             && held.bytes.len() + reply.len() >= SMALL_REPLY_LEN
             && self.node.await_sync(held.position)
@@ -358,7 +365,8 @@ impl Client<Job<'_>> for Output<'_> {
             self.let_messages_follow();
         }
         if self.has_claim {
-            // Other clients may be waiting for the memory that this reply has claimed.
+            // Send the reply now, because other clients may be waiting for the memory that it has
+            // claimed.
             self.has_claim = false;
             self.release();
             self.replies.flush_all();

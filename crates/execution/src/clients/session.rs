@@ -38,7 +38,8 @@ const PIPELINE_PART_LEN: usize = 4096;
 /// word.
 const KEPT_TEXT_LEN_MAX: usize = 256;
 
-/// Redis clients treat `LOADING` as a reason to retry.
+/// The error of a server that has no cluster map yet. Redis clients treat `LOADING` as a reason to
+/// retry.
 const NO_MAP: &str =
     "LOADING the server has no map of its cluster yet; `kvclient cluster status` says why";
 
@@ -156,7 +157,7 @@ impl RespSession {
         window.finish();
         session.note_requests_ended();
         if session.holds_invalidations() {
-            // This queues the replies ahead of the invalidations.
+            // Creating a pusher queues the replies so far, so they precede the invalidations.
             drop(replies.pusher());
             session.release_invalidations();
         }
@@ -211,8 +212,8 @@ fn accept<'a>(
 ) {
     let wait_count = window.wait_count;
     let accepted = session.receive(args, window, text);
-    // The command may have been a login. An application's first database identifies its quota
-    // (R123).
+    // The command may have been a login, so update the connection's tenant. An application's first
+    // database identifies its quota (R123).
     window.replies.set_tenant(session.cx.numbering.home().map(Tenant));
     // A command that is answered here may have asked other servers.
     let may_have_waited = matches!(accepted, Accepted::Answered(_));
@@ -239,7 +240,8 @@ fn accept<'a>(
         }
     }
     if may_have_waited || window.wait_count != wait_count {
-        // Time may have passed, and later commands compute expiry from this clock.
+        // Read the clock again: time may have passed, and later commands compute expiry from this
+        // value.
         session.cx.now_ms = now_ms();
     }
 }
@@ -249,7 +251,8 @@ impl net::Session for RespSession {
     fn handle(&mut self, input: &[u8], replies: &mut Replies) -> Next {
         if !self.is_set_up {
             if !await_map(&self.connection.server.node) {
-                // The rest of a pipeline must not run without its `MULTI` or `SELECT`.
+                // Close the connection, because the rest of a pipeline must not run without its
+                // `MULTI` or `SELECT`.
                 replies.buffer().extend(error(NO_MAP));
                 return Next::Close;
             }
@@ -266,7 +269,7 @@ impl net::Session for RespSession {
         let next = self.execute_commands(&mut rest, replies);
         let Self { session, connection, .. } = self;
         if session.is_http() {
-            // A web page may have made a browser connect, and must learn nothing.
+            // Send no replies: a web page may have made a browser connect, and must learn nothing.
             replies.buffer().clear();
         }
         // Checking the socket for more input costs a system call, so skip it after a short read.

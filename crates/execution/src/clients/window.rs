@@ -4,8 +4,9 @@
 //! Leading reads are answered under read permits, straight into the connection's buffer. The first
 //! other request, and everything after it, goes through the node's [`Pipeline`](node::Pipeline).
 //!
-//! A script's source does not count towards the size of a group or of a primary's queues. It does
-//! count for each call inside a `MULTI`, and for each `EVAL` (R147).
+//! A script's source does not count towards the size of a group of requests, or of a primary's
+//! queues. The exceptions are `EVAL` and the calls inside a `MULTI`, where it counts for each call
+//! (R147).
 
 use cluster::execution_paths::ExecutionPath;
 use cluster::execution_paths::batch::MEMBER_COUNT_MAX;
@@ -50,13 +51,14 @@ pub(super) struct Window<'a, 'c> {
     /// Counts the window's operations that may have waited for a disk or another server.
     pub(super) wait_count: usize,
     jobs: Vec<Job<'a>>,
-    /// The bytes of the jobs, counting each script once. The jobs are executed before they could
-    /// make a value large.
+    /// The bytes of the jobs, counting each script once. The jobs are executed when this gets
+    /// large, before together they could make a value large.
     jobs_len: usize,
     /// The replies between the jobs.
     texts: Vec<u8>,
     messages: Vec<Message<'a>>,
-    /// The kind of the last requests. A run of one kind is counted at once, which is cheaper.
+    /// The kind of the most recent requests. Consecutive requests of one kind are added to the
+    /// counters together, which is cheaper.
     last_kind: Kind,
     uncounted_count: u32,
     /// Whether the window has already checked if it must wait for eviction.
@@ -175,7 +177,8 @@ impl<'a, 'c> Window<'a, 'c> {
     }
 
     /// Delays a write to a cache until eviction has freed space (R93). Only the window's first
-    /// write waits, unless the eviction round's credit is used up.
+    /// write waits, unless the bytes that may be written in the current eviction round (its
+    /// *credit*) are used up.
     #[inline(never)]
     fn await_admission(&mut self, request: &Request<'_>) {
         let Some(database) = request.growing_database() else { return };

@@ -8,9 +8,9 @@ use bitcask::KeyCounts;
 use node::Node;
 use record_names::STORED_DATABASE_COUNT;
 
-/// Counting examines all keys that lie near expired ones, and so can be slow. A count that took
-/// over 5 ms is cached for this multiple of its duration, so that counting uses half a percent of
-/// one CPU.
+/// Counting keys can be slow, because it examines all keys that lie near expired ones. A count that
+/// took over 5 ms is cached for this multiple of its duration, so that counting uses half a percent
+/// of one CPU.
 const KEPT_FACTOR: u32 = 200;
 const KEPT_FROM: Duration = Duration::from_millis(5);
 

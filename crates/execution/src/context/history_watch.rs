@@ -1,10 +1,10 @@
-//! Remembers the newest restore point that a recorder has reported, so that a stalled history is
-//! noticed.
+//! Remembers the newest restore point that a recorder has reported, so that a stalled history
+//! (continuous backup) is noticed. A *recorder* is the `kvclient` process that writes the history.
 //!
-//! A dead recorder reports nothing, and a restart of the server must not clear that alarm. So the
-//! times are also stored in the file `LAST_MOMENT`: three numbers of 20 digits, with 0 for none.
-//! The file is overwritten in place, which works on a full disk. It is not synced: after a power
-//! loss the restore point merely seems older.
+//! A dead recorder reports nothing, so the restore point's age grows and raises an alarm. A restart
+//! of the server must not clear that alarm. So the times are also stored in the file `LAST_MOMENT`:
+//! three numbers of 20 digits, with 0 for none. The file is overwritten in place, which works on a
+//! full disk. It is not synced: after a power loss the restore point merely seems older.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -98,8 +98,8 @@ impl HistoryWatch {
     /// Returns the history's fields for `info`; none if no history is recorded.
     pub(crate) fn fields(&self, now_ms: u64) -> Vec<(&'static str, u64)> {
         let Some(Times { first_heard_at_ms, told }) = *lock(&self.times) else { return Vec::new() };
-        // A time in the future comes from a wrong clock, and must not silence the alarm until that
-        // time.
+        // Use the absolute difference: a time in the future comes from a wrong clock, and must not
+        // silence the alarm until that time.
         let age_s = |at_ms: u64| now_ms.abs_diff(at_ms) / 1000;
         let fields = [
             ("history_age_s", Some(age_s(told.restorable_at_ms.unwrap_or(first_heard_at_ms)))),

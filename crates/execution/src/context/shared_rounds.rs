@@ -10,8 +10,8 @@ use eviction::{ColdKeys, Databases};
 
 use super::wakeup::Wakeup;
 
-/// How long the invalidation feed stays on without a tracking client. Applications restart in less
-/// time.
+/// How long the feed of invalidations for client-side caches stays on without a tracking client.
+/// Applications restart in less time.
 const TRACKING_UNUSED_MAX: Duration = Duration::from_secs(300);
 
 /// The shared state of the eviction rounds.

@@ -1,8 +1,8 @@
 //! Remembers across a restart that the site is closed (R214).
 //!
-//! The mark of a closed site is stored in the settings, but a restarted server may serve other
-//! slots before it can read them. So the server keeps the empty file `CLOSED` for as long as its
-//! last read of the settings showed the mark.
+//! The *mark*, the flag that says that the site is closed, is stored in the settings. But a
+//! restarted server may serve other slots before it can read the settings. So the server keeps the
+//! empty file `CLOSED` for as long as its last read of the settings showed the mark.
 
 use std::fs::{self, File};
 use std::io;

@@ -1,8 +1,9 @@
 //! Makes the servers announce the classes of keyspace events that any application wants (R122).
 //!
-//! Each application's entry holds its event letters, but primaries obey one cluster-wide setting
-//! (R70). So every server adds the missing classes to that setting before it confirms the entries
-//! that it has read. A class that no application wants any longer is removed after a long delay.
+//! Each application's entry holds its own `notify-keyspace-events` letters, but primaries obey one
+//! cluster-wide setting (R70). So every server adds the missing classes to that setting before it
+//! confirms the entries that it has read. A class that no application wants any longer is removed
+//! after a long delay.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,5 +1,6 @@
 //! Copies state from other sources into the settings, so that backups and histories include it
-//! (R156): the pins and events of the shared databases, and the eviction rules of old entries.
+//! (R156). That state is: which shared databases are pinned, their keyspace events, and the
+//! eviction rules of applications whose entries predate such rules.
 //!
 //! Only the primary of the settings' slot does this. Two servers with different maps would keep
 //! overwriting each other.
@@ -46,7 +47,8 @@ pub(super) fn complete(
     let new = complete.to_stored();
     let cx = present_context(context.call_context, node);
     let request = Request::exchange_settings(stored.unwrap_or_default(), &new, cx);
-    // The number only selects links and counters, so clients may use the same number.
+    // Any connection number will do: it only selects links and counters, so clients may use the
+    // same number.
     let connection_number = 0;
     run_apart(node, connection_number, &mut [Job::new(node, None, request)]);
 }

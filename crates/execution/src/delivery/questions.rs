@@ -1,4 +1,5 @@
-//! The requests that a server broadcasts about the settings themselves. They pass the fence (R177).
+//! The requests that a server broadcasts about the settings themselves. They are answered even for
+//! a server that is behind the fence, because it has missed a change of the settings (R177).
 //!
 //! A number after a field gives the field's size in bytes.
 //!
@@ -51,8 +52,8 @@ pub(crate) fn wake_all(context: &ServerContext, node: &Arc<Node>) {
     context.delivery.wake();
 }
 
-/// Renews this server's stamp, and returns the revision of the settings that the server confirms.
-/// Returns 0 for none, because no change gets revision 0.
+/// Renews this server's *stamp*, which tells other servers how current its settings are. Returns
+/// the revision of the settings that the server confirms, or 0 for none: no change gets revision 0.
 pub(super) fn confirm(context: &ServerContext, node: &Node) -> u64 {
     let revision = node.confirm_settings(|| context.redis.applications.confirmed_revision());
     // A server that would forget the closing of its site at a restart confirms nothing (R214).
@@ -70,8 +71,8 @@ fn holders_in(map: &Map) -> BTreeSet<ServerId> {
 struct Confirmed {
     server: ServerId,
     revision: u64,
-    /// The holders of slots in the answering server's map. The requester's map may lack a new
-    /// learner (R178).
+    /// The holders of slots (members and learners) in the answering server's map. They are sent
+    /// because the requester's map may lack a new learner (R178).
     holders: BTreeSet<ServerId>,
 }
 

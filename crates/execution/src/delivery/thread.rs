@@ -104,7 +104,8 @@ impl SettingsReader {
             return SHORT_PAUSE;
         }
 
-        // The lease counts from before the read (R93).
+        // Count the lease, during which keys may be evicted under these settings, from before the
+        // read (R93).
         let lease_ms = u64::try_from(LEASE.saturating_sub(LEASE_MARGIN).as_millis()).unwrap_or(0);
         let lease_end_ms = wall_clock::now_ms() + lease_ms;
         let begun_at = self.node.now();
@@ -115,8 +116,8 @@ impl SettingsReader {
 
         self.apply_applications(&settings, begun_at);
         if self.node.is_behind_fence() {
-            // Other servers refuse all other requests until the revoked connections are closed
-            // (R177).
+            // Skip the remaining steps: other servers refuse this server's requests until the
+            // revoked connections are closed (R177).
             return ENDING_PAUSE;
         }
         let has_limit = settings.pools().iter().any(|pool| pool.rule.len_max > 0);
@@ -135,13 +136,14 @@ impl SettingsReader {
 
     /// Applies the settings to the applications, the channels and the durability of writes.
     fn apply_applications(&mut self, settings: &Settings, begun_at: Time) {
-        // Apply the mark of a closed site, the events and the durability first, because the server
-        // then confirms the settings.
+        // Apply the closed state of the site, the events and the durability first, because the
+        // server then confirms the settings.
         self.context.site.follow(settings.site, wall_clock::now_ms());
         self.application_events.follow(settings, &self.node);
         self.node.set_relaxed_databases(settings.relaxed_databases());
         self.node.set_disposable_databases(settings.disposable_databases());
-        // Update the stamp before admitting logins, so that all their requests carry it (R177).
+        // Update the stamp, which tells other servers how current this server's settings are. Do
+        // that before admitting logins, so that all their requests carry it (R177).
         self.node.note_settings_read(SettingsRead {
             begun_at,
             revision: settings.revision,

@@ -1,5 +1,6 @@
 //! Decides whether to execute a forwarded request. Its application must still own its databases
-//! (R126), and its sender must not be behind the fence (R177).
+//! (R126). Its sender must not be *behind the fence*, that is, must not have missed a change of the
+//! settings that revokes access (R177).
 
 use node::Attempt;
 use record_names::{SETTINGS_KEY, SYSTEM_DATABASE};
@@ -24,8 +25,9 @@ impl Admission {
     #[must_use]
     pub fn of(request: &Request<'_>, attempt: Attempt, has_pass: bool, shared: &Shared) -> Self {
         let is_admitted = has_pass || reads_settings(request);
-        // At a closed site the sender catches up only by ending the request's connection. So its
-        // client learns the outcome now or never, and a popped job would be lost (R213).
+        // At a closed site, refuse the request instead of postponing it. The sender can catch up
+        // only by ending the request's connection, so its client learns the outcome now or never,
+        // and a popped job would be lost (R213).
         if request.is_outdated(shared) || (!is_admitted && shared.applications.is_site_closed()) {
             let may_be_executed = attempt.is_retry && attempt.request.is_some();
             return if may_be_executed { Self::Recalled } else { Self::Outdated };

@@ -9,8 +9,9 @@ use crate::activity::gathering;
 use crate::context::server_context::ServerContext;
 use crate::{cache, delivery};
 
-/// Handles a broadcast, and returns the answer. `stamp` is the sender's, and `has_pass` is set
-/// unless the sender is behind the fence.
+/// Handles a broadcast, and returns the answer. `stamp` says how current the sender's settings are.
+/// `has_pass` is set unless the sender is *behind the fence*: it has missed a change of the
+/// settings that revokes access.
 pub(super) fn hear(
     context: &ServerContext,
     node: &Node,
@@ -18,8 +19,9 @@ pub(super) fn hear(
     stamp: Stamp,
     has_pass: bool,
 ) -> Vec<u8> {
-    // If either server is behind the fence, it may have clients of a database's former owner
-    // (R177). Events that are dropped then show as a gap in their sender's next frame (R70).
+    // Check this server too. A server that is behind the fence may have clients of a database's
+    // former owner, so it must not pass messages on to them (R177). Dropped events show as a gap in
+    // their sender's next frame (R70).
     let is_behind = node.stamp().is_behind(stamp);
     let of_clients = if is_behind {
         context.delivery.wake();

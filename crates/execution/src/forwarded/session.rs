@@ -87,17 +87,19 @@ pub struct ForwardedSession {
     reader: RequestReader,
     in_flight: VecDeque<InFlight>,
     spare_batch: Option<Arc<Outcomes>>,
-    /// Whether a request of the round that is arriving was postponed or refused.
+    /// Whether a request of the arriving *round* (the requests of one client that are forwarded
+    /// together) was postponed or refused, so that the round's later requests must not run.
     is_cut: bool,
     /// Whether a request of the round was refused before it reached the node, for example for an
     /// unknown script hash.
     is_round_refused: bool,
-    /// The other server, and its last stamp (R177).
+    /// The other server, and its last *stamp*, which says how current its settings are (R177).
     from: ServerId,
     stamp: Stamp,
-    /// Whether arriving requests are admitted, because their sender is not behind the fence.
+    /// Whether arriving requests are admitted. They are unless their sender is *behind the fence*:
+    /// it has missed a change of the settings that revokes access.
     has_pass: bool,
-    /// The passes of the requests that are not yet submitted to the node.
+    /// The passes (proofs of admission) of the requests that are not yet submitted to the node.
     passes: Vec<Pass>,
 }
 
@@ -112,12 +114,12 @@ impl ForwardedSession {
         replies.frame_by_session();
         replies.limit_idle(None);
         replies.limit_lines(REQUEST_LEN_MAX);
-        // Other servers' clients depend on this link.
+        // Exempt the link from the limits on input, because other servers' clients depend on it.
         replies.exempt_input();
         // The other server waits for this greeting before it sends client data.
         replies.buffer().extend_from_slice(b"+OK\r\n");
-        // The client's own server has checked the lengths, perhaps with other limits. This server's
-        // limits still apply to each command.
+        // Accept arguments up to the format's ceiling: the client's own server has checked the
+        // lengths, perhaps with other limits. This server's limits still apply to each command.
         let arg_len_max = bitcask::Config::VALUE_LEN_CEILING;
         let mut reader = RequestReader::new(Limits { arg_count_max: ARG_COUNT_MAX, arg_len_max });
         reader.allow_payloads(REQUEST_LEN_MAX);
@@ -283,12 +285,13 @@ impl net::Session for ForwardedSession {
         };
         let jobs = || arrivals.iter().filter_map(Incoming::job);
         if jobs().next().is_some_and(|(_, attempt)| !attempt.is_first) {
-            // Only the outcomes of the round's earlier requests show whether these would overtake
-            // (R30).
+            // These requests continue a round. Wait for the outcomes of the round's earlier
+            // requests, because these must not overtake one that was refused (R30).
             self.answer(Until::AllAnswered, replies);
         }
-        // Scripts and collections may wait for the locks of groups (R66). Plain writes wait only
-        // for a sync, which later requests could not share anyway.
+        // Keep reading the link only if that can help. Scripts and commands on collections may wait
+        // long for the locks of groups (R66). Plain writes wait only for a sync, which later
+        // requests could not share anyway.
         let may_wait_for_locks = jobs().any(|(job, _)| job.route.may_run_long);
         let may_read_on = (may_wait_for_locks || !self.in_flight.is_empty())
             && self.in_flight.len() + 1 < IN_FLIGHT_COUNT_MAX

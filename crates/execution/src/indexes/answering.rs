@@ -57,7 +57,8 @@ pub(crate) fn answer(
     let indexes = &context.indexes;
     let known = || indexes.get(head.id).filter(|(it, _)| it.schema.revision >= head.revision);
     if known().is_none() {
-        // A client of this server may have read the definition already.
+        // The definition is unknown here, but a client of this server may have read it already.
+        // Update the indexes from the cached catalog.
         indexes.follow(&context.redis.indexes, &context.store);
         indexes.wake();
     }
@@ -67,7 +68,8 @@ pub(crate) fn answer(
     let Some((definition, state)) = known() else {
         return Some(IndexAnswer::NotNow.to_bytes());
     };
-    // A requester that has missed a change of placement would skip the other slots (R106).
+    // Refuse if the requester wrongly believes that the database is pinned: it has missed a change
+    // of placement, and would skip the other slots (R106).
     let pinned = Pinned::from_iter([definition.database]);
     if head.is_pinned && !node.placements().admits(&pinned.name(definition.database, b"")) {
         return Some(IndexAnswer::NotNow.to_bytes());
@@ -152,8 +154,8 @@ impl Asked<'_> {
         let len_max = len_max.min(self.head.len_max.unwrap_or(usize::MAX));
         let search = Search { request, view, scope, is_late: &timer(SEARCH_MAX), len_max };
         let mut part = index.search(&search, &records.for_search(len_max))?;
-        // Encoding the hits needs the same memory again. `RETURN` can make hits far larger than
-        // their documents.
+        // Allow the hits only half of the limit, because encoding them needs the same memory again.
+        // `RETURN` can make hits far larger than their documents.
         if part.hits.iter().map(Hit::memory_len).sum::<usize>() > len_max / 2 {
             return Err(search::Error::TooLarge);
         }
@@ -169,7 +171,7 @@ impl Asked<'_> {
         let slot_count = slots.count().into();
         let summary = match &self.state {
             IndexState::Live(index) => {
-                // A document that cannot be read is an error only for searches.
+                // Ignore errors: a document that cannot be read is an error only for searches.
                 drop(index.catch_up(view, records, &timer(CATCH_UP_MAX)));
                 index.summary(view)
             }

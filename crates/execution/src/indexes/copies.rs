@@ -1,10 +1,10 @@
-//! Reads the documents of an index from this server's published records, without a permit.
+//! Reads the documents of an index from this server's published records, without a read permit.
 //!
 //! A hash with pages consists of several records, which an atomic batch publishes one by one. So
-//! the read is optimistic: note the head's version, wait for a gap between batches, read, wait for
-//! another gap, and validate the version. A hash that changed meanwhile is read again in the same
-//! way. The last try blocks publishing while it reads. That stops all writes on the server, so the
-//! last try gives up on a large hash.
+//! the read is optimistic: record the head's version, wait for a gap between batches, read, wait
+//! for another gap, and validate the version. A hash that changed meanwhile is read again in the
+//! same way. The last try blocks publishing while it reads. That stops all writes on the server, so
+//! the last try gives up on a large hash.
 
 use std::time::{Duration, Instant};
 

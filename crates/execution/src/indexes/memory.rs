@@ -11,8 +11,9 @@ use std::sync::{Mutex, PoisonError};
 use client_memory::{Pool, SPARE};
 use eviction::{Amount, Holdings, Report, Rules};
 
-/// The percentage of the memory left by the keys that indexes may use. The allocator wastes more on
-/// their small allocations than on keys, and retains the memory of an unloaded index.
+/// The percentage of the memory that the keys leave free which indexes may use. It is below 100
+/// because the allocator wastes more on an index's small allocations than on keys, and retains the
+/// memory of an unloaded index.
 const MEMORY_PERCENT: u64 = 75;
 
 /// A build pauses when less than `1 / RESERVE_PART` of the memory for indexes and caches is free.
@@ -37,7 +38,7 @@ pub(super) struct IndexSize {
 pub(super) struct IndexMemory {
     /// The memory of the keys that cannot be evicted, as of the last report.
     kept_len: AtomicU64,
-    /// Whether an unpaused pool held evictable keys at the last report.
+    /// Whether, at the last report, a cache had evictable keys and its eviction was not paused.
     can_evict: AtomicBool,
     parse_turn: Mutex<()>,
 }

@@ -1,9 +1,10 @@
-//! Records the collections whose pages were published (R175).
+//! Records the collections whose pages were published, so that the indexes can reread their keys
+//! (R175).
 //!
 //! A server that is catching up may receive a hash's pages long before or after the hash's head, so
 //! a page counts as a change of its key. But a page's name reveals neither key nor database. So a
-//! write records only the page's collection, once for all indexes, and another thread later reads
-//! the key from the collection's anchor.
+//! write records only the page's collection, once for all indexes. Another thread later reads the
+//! key from the collection's *anchor*, the record that names the owner of the pages.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
@@ -12,8 +13,8 @@ use bitcask::SlotId;
 use record_names::PagesId;
 use search::Progress;
 
-/// Maximum number of recorded collections: about 16 MiB. A slot whose collection does not fit is
-/// reindexed.
+/// Maximum number of recorded collections: about 16 MiB. If a collection does not fit, its whole
+/// slot is reindexed.
 const COUNT_MAX: usize = 1 << 18;
 
 type Collections = BTreeSet<(SlotId, PagesId)>;

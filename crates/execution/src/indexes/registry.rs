@@ -40,7 +40,8 @@ struct Kept {
 /// The owner of a database's indexes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Owner {
-    /// Whether the owner is a sibling, which serves no clients (R159).
+    /// Whether the owner is a sibling: a closed copy of an application, which serves no clients
+    /// (R159).
     pub(super) is_sibling: bool,
     /// The first stored database of the owning application. `None` for the shared databases.
     pub(super) home: Option<u8>,
@@ -84,7 +85,8 @@ impl Table {
 /// The indexes of a server.
 #[derive(Debug)]
 pub struct LocalIndexes {
-    /// Every write takes this lock, so no index may be dropped while the lock is held.
+    /// The current indexes. Every write takes this lock, so no index may be dropped while the lock
+    /// is held.
     table: RwLock<Table>,
     pages: ChangedPages,
     pub(super) memory: IndexMemory,
@@ -209,7 +211,7 @@ impl LocalIndexes {
         mut read: impl FnMut(SlotId, &[u8]) -> Option<Vec<u8>>,
     ) -> Progress {
         self.pages.take(is_late, |slot, id| {
-            // An anchor that is still missing will be recorded like a page when it arrives.
+            // Skip an anchor that is still missing. When it arrives, it is recorded like a page.
             if let Some(name) = read(slot, &id.anchor()) {
                 self.table().note_key(slot, &name);
             }
