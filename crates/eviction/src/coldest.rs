@@ -1,10 +1,11 @@
-//! Lets primaries compare their coldest keys, so that a primary with only hot keys evicts none
-//! (R94).
+//! Lets primaries compare their coldest keys (those first in line for eviction), so that a primary
+//! with only hot keys evicts none (R94).
 //!
-//! When a pool exceeds its limit, each primary evicts a portion of the excess, and that portion is
-//! at least one key. This is too coarse if the whole excess is a few large values. So each primary
-//! reports its coldest remaining keys to the others. A primary spares a victim as long as colder
-//! keys at other primaries cover the whole excess.
+//! When a pool (the databases that share a limit) exceeds its limit, each primary evicts a portion
+//! of the excess, and that portion is at least one key. This is too coarse if the whole excess is a
+//! few large values. So each primary reports its coldest remaining keys to the others. A primary
+//! spares a key that it has chosen for eviction (a *victim*) as long as colder keys at other
+//! primaries cover the whole excess.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,8 +16,8 @@ use crate::planner::Task;
 use crate::rules::{Databases, Pool};
 use crate::victims::Candidate;
 
-/// The number of keys that are reported for each pool. An excess of more keys is divided well
-/// enough in proportion.
+/// The number of keys that are reported for each pool. If the excess is more keys than this,
+/// dividing it in proportion among the primaries is accurate enough.
 const COUNT_MAX: usize = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

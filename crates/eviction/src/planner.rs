@@ -1,17 +1,19 @@
-//! Decides how much a server evicts, and which writes are refused or must wait.
+//! Decides how much a server evicts, and which writes are refused or must wait. It plans for each
+//! *pool*: a set of databases that share a limit and a policy.
 //!
 //! All primaries see about the same totals, and each evicts a portion of a pool's excess in
-//! proportion to its keys. A server's report may not reflect its latest evictions, but then neither
-//! does the portion that the others leave to that server. So together they never evict more than
-//! the excess.
+//! proportion to its keys. A server's report may not reflect its latest evictions, so the others
+//! may see too large an excess. But they also compute that server's portion from the same report,
+//! and leave that portion to it. So together the servers never evict more than the excess.
 //!
 //! A report counts only if it covers exactly the slots that this server's map assigns to the
 //! sender. So no slot counts twice, and while primaries change, the totals can only be too low.
 //!
-//! Keys with a time to live are counted by their actual sizes. A hash in which only fields expire
-//! is not such a key. Under a volatile policy, writes are refused while the keys without a time to
-//! live alone exceed the limit. Otherwise small locks would be evicted to pay for a large queue,
-//! and one busy counter would disable the limit (R93).
+//! Under a volatile policy, which evicts only keys with a time to live, those keys are counted by
+//! their actual sizes. A hash in which only fields expire is not such a key. Writes are refused
+//! while the keys without a time to live alone exceed the limit. Otherwise small expiring keys such
+//! as locks would be evicted to make room for a large queue, and one busy counter would disable the
+//! limit (R93).
 
 use std::collections::BTreeMap;
 
@@ -21,24 +23,24 @@ use crate::report::{Amount, Amounts, MILLION, Overrun, Report, Tightness, share}
 use crate::rules::{Databases, Pool, Rules};
 use crate::victims::Candidate;
 
-/// Writes are slowed down when a pool's excess is above both its limit divided by this, and
-/// [`LAG_LEN_MIN`].
+/// Writes are slowed down when a pool's excess is above two thresholds: the pool's limit divided by
+/// this, and [`LAG_LEN_MIN`].
 const LAG_PART: u64 = 10;
 
 /// The bytes that the fastest writers store in a few rounds. A smaller excess does not indicate a
 /// backlog.
 const LAG_LEN_MIN: u64 = 64 << 20;
 
-/// Between two rounds, all servers together let caches use the fullest disk's free space divided by
-/// this.
+/// Limits the writes to caches between two rounds. All servers together allow at most the fullest
+/// disk's free space divided by this.
 const CREDIT_PART: u64 = 4;
 
 /// The maximum number of rounds for which a server spares its keys, if the other servers have
 /// colder keys but evict none.
 const WAITED_COUNT_MAX: u32 = 10;
 
-/// How long a refusal stays in force after the totals that caused it, while the new totals are
-/// incomplete.
+/// How long an earlier refusal of writes stays in force while the new totals lack some primary's
+/// report.
 const DOUBT_MAX_MS: u64 = 2000;
 
 /// Which databases' writes are refused or must wait. This applies only to writes that add data.
@@ -67,8 +69,8 @@ pub struct Task {
     pub pool: Pool,
     /// The bytes to free.
     pub len: u64,
-    /// The bytes that all servers together must free to meet the pool's limit. Zero if a disk or a
-    /// memory is short, which leaves no time to compare keys between servers.
+    /// The bytes that all servers together must free to meet the pool's limit. Zero if a server is
+    /// short of disk space or memory, which leaves no time to compare keys between servers.
     pub excess_len: u64,
     /// The data in this server's slots that the policy may evict.
     pub evictable: Amount,
@@ -90,7 +92,7 @@ pub struct Plan {
     pub totals: Amounts,
     /// The number of keys that all servers have evicted since their starts.
     pub evicted_count: u64,
-    /// Whether all primaries have reported, and know these settings.
+    /// Whether all primaries have reported, and know the current revision of the settings.
     pub is_complete: bool,
 }
 
@@ -127,8 +129,8 @@ pub struct Planner {
     own_id: u128,
     /// The coldest keys that this round has not evicted.
     coldest: ColdKeys,
-    /// The number of evictions at all servers. `waited_count` counts the rounds with tasks since
-    /// this number last changed.
+    /// The number of evictions at all servers, as of the last round. It shows whether eviction
+    /// makes progress: `waited_count` counts the rounds with tasks since this number last changed.
     evicted_count: u64,
     waited_count: u32,
     last_certain: CertainRefusal,
@@ -159,8 +161,9 @@ impl Planner {
         others: Vec<Report>,
         primaries: &[u128],
     ) -> Plan {
-        // Keep the last report of a silent primary, because it still has its data. But clear the
-        // shortages in that report, because the others cannot learn when it has space again.
+        // Keep the last report of a silent primary, because that primary still has its data. But
+        // clear the shortages in that report, because the others could not learn when the primary
+        // has space again.
         self.reports.retain(|server, _| primaries.contains(server));
         for old in self.reports.values_mut() {
             old.surplus_ppm = 0;
@@ -206,8 +209,8 @@ impl Planner {
         } else if last.revision == revision && now_ms.abs_diff(last.at_ms) < DOUBT_MAX_MS {
             plan.admissions.refused.0 |= last.refused.0;
         }
-        // While every pool that can evict is paused, no write waits for credit or for memory
-        // either.
+        // While every pool that can evict is paused, no eviction will free space. So no write
+        // waits, not even for `credit_len` or for memory.
         let may_evict = |pool: Pool| pool.rule.policy.evicts() && pool.databases.0 & paused.0 == 0;
         if paused != Databases::default() && !rules.pools.iter().copied().any(may_evict) {
             plan.pause();
@@ -220,8 +223,8 @@ impl Planner {
         plan
     }
 
-    /// Returns the keys of a sample that are evicted now. Spares the keys for which other primaries
-    /// have colder ones.
+    /// Returns the keys of a sample that are evicted now. Spares a key if other primaries have
+    /// enough colder keys.
     pub fn choose(&mut self, task: &Task, sample: &[Candidate], now_ms: u64) -> Vec<Candidate> {
         let mut victims = task.choose(sample, now_ms);
         let policy = task.pool.rule.policy;
@@ -260,8 +263,8 @@ impl Planner {
     fn plan_refusal(&self, pool: Pool, plan: &mut Plan) {
         let excess_len = plan.excess_len(pool);
         let all = plan.totals.evictable(pool);
-        // Eviction cannot free enough space if the keys that it must keep exceed the limit by
-        // themselves.
+        // Refuse writes if the excess is more than all evictable data, because the keys that must
+        // be kept then exceed the limit by themselves.
         if excess_len > all.len && !mutant!("no write refused over the limit") {
             plan.admissions.refused.0 |= pool.databases.0;
         }
@@ -273,7 +276,8 @@ impl Planner {
         let all = plan.totals.evictable(pool);
         let admissions = &mut plan.admissions;
         if all.key_count == 0 {
-            // An empty cache can fill a small memory before the next round sees its keys.
+            // There is nothing to evict. Watch the pool anyway, because an empty cache can fill a
+            // small memory before the next round sees its keys.
             if pool.rule.policy != Policy::Noeviction && own.memory == Tightness::Roomy {
                 admissions.watched.0 |= pool.databases.0;
             }
@@ -308,7 +312,8 @@ fn plan_overrun(overrun: &Overrun, rules: &Rules, own: &Report, plan: &mut Plan)
     if overrun.is_refused {
         plan.admissions.refused.0 |= overrun.databases;
     }
-    // Each of the application's databases may be in a pool of its own.
+    // Go through all pools, because each of the application's databases may be in a pool of its
+    // own.
     for pool in rules.pools.iter().filter_map(|pool| pool.within(Databases(overrun.databases))) {
         let evictable = own.primary.evictable(pool);
         let len = share(evictable.len, overrun.surplus_ppm, MILLION);

@@ -74,7 +74,8 @@ impl Policy {
         })
     }
 
-    /// Returns whichever of two policies may evict fewer keys, or `self` if they are equal in that.
+    /// Returns whichever of two policies may evict fewer keys, or `self` if both may evict the same
+    /// keys.
     #[must_use]
     pub fn safer(self, other: Self) -> Self {
         if other.reach() < self.reach() { other } else { self }

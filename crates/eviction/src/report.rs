@@ -1,7 +1,7 @@
 //! The report on data, disk and memory that a server sends to the others in each round.
 //!
-//! A deleted key frees its space only later, through merges and sweeps. So caches may use only a
-//! part of the *room*, the space that other data leaves on a disk or in memory:
+//! A deleted key does not free its space at once: merges and sweeps reclaim it later. So caches may
+//! use only a part of the *room*, the space that other data leaves on a disk or in memory:
 //!
 //! ```text
 //! ├─ kept data ─┼─ caches: 60 % ──────────┼─ dead ─┤ hurried: 75 %
@@ -47,7 +47,8 @@ pub struct Amount {
     pub expiring_memory_len: u64,
 }
 
-/// The sizes of the expiring keys are sent separately, in [`Report::expiring_lens`].
+/// Leaves the sizes of the expiring keys at zero. They are sent separately, in
+/// [`Report::expiring_lens`].
 impl From<[u64; 4]> for Amount {
     fn from([key_count, expiring_count, len, memory_len]: [u64; 4]) -> Self {
         Self { key_count, expiring_count, len, memory_len, ..Self::default() }
@@ -142,8 +143,9 @@ impl Amounts {
         Self(std::array::from_fn(|index| databases.get(index).copied().unwrap_or_default().into()))
     }
 
-    /// Returns the amounts up to the highest database with data, and always at least one. If any
-    /// server lists none, version 0.1.15 does not refuse writes over a limit.
+    /// Returns the amounts up to the highest database with data. It always returns at least one
+    /// amount, because version 0.1.15 does not refuse writes over a limit if any server's list is
+    /// empty.
     pub(crate) fn listed(&self) -> impl Iterator<Item = &Amount> {
         let last = self.0.iter().rposition(|amount| *amount != Amount::default());
         self.0.iter().take(last.map_or(1, |last| last + 1))
@@ -171,7 +173,8 @@ pub struct Space {
     pub used_len: u64,
 }
 
-/// How short of space a server with caches is. Each variant implies the one before it.
+/// How short of space a server with caches is. Each level of shortage also has the effects of the
+/// level before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Tightness {
     /// The server has enough space.
@@ -325,7 +328,7 @@ impl Report {
     /// Encodes the report for other servers.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
-        // Numbers and names can always be written as JSON.
+        // Encoding cannot fail, because numbers and names can always be written as JSON.
         serde_json::to_vec(self).unwrap_or_default()
     }
 

@@ -77,7 +77,7 @@ pub struct Rules {
     /// The pools. No database is in two pools. A database that is in none has no limit, and keeps
     /// its keys.
     pub pools: Vec<Pool>,
-    /// Nothing is evicted from the pools of these databases.
+    /// The databases for which eviction is paused. Nothing is evicted from their pools.
     pub paused: Databases,
 }
 

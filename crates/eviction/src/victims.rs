@@ -1,9 +1,10 @@
-//! Chooses the keys to evict: the coldest of a random sample, as in Redis (R94).
+//! Chooses the keys to evict (*victims*): the coldest, or least used, keys of a random sample, as
+//! in Redis (R94).
 //!
 //! The primary sends its sample to the other servers, and ranks each key by its most recent use at
 //! any copy. Otherwise a key that is read only at a replica would be evicted first. A round evicts
-//! expired keys first. It evicts at most a fifth of its sample, so that a large excess does not
-//! cost hot keys.
+//! expired keys first. It evicts at most a fifth of its sample, so that hot keys are not evicted
+//! even if the excess is large.
 
 use std::cmp::Reverse;
 
@@ -16,8 +17,8 @@ use crate::report::{Amount, share};
 /// How many keys are sampled for each evicted key. This is Redis's `maxmemory-samples`.
 const SAMPLE_FACTOR: u64 = 5;
 
-/// The minimum size of a sample. A small eviction gets a better choice of keys, because that costs
-/// little.
+/// The minimum size of a sample. A small eviction thereby gets more keys to choose from, at little
+/// cost.
 const SAMPLE_COUNT_MIN: u64 = 128;
 
 /// The maximum memory of a round's sample, estimated from what its keys take in the keydir.
@@ -27,10 +28,12 @@ const SAMPLE_LEN_MAX: u64 = 2 << 20;
 /// few slots.
 const SLOT_SAMPLE_COUNT_MIN: u64 = 16;
 
-/// A large sample comes from about this many slots, because the victims of a slot share one update.
+/// A large sample comes from only about this many slots, because each slot with victims costs one
+/// update.
 const SAMPLED_SLOT_COUNT: u64 = 256;
 
-/// A task's size divided by this may be left to the next regular round.
+/// If a round falls short of its task by no more than the task's size divided by this, the rest
+/// waits for the next regular round.
 const SHORTFALL_PART: u64 = 8;
 
 /// The progress of a sample through the slots.
@@ -52,7 +55,8 @@ pub struct Candidate {
 }
 
 impl Candidate {
-    /// Merges in the key's coldness at another copy. A use at any copy counts.
+    /// Merges in the key's coldness (how little it is used) at another copy. The lower value wins,
+    /// because a use at any copy counts.
     pub fn note_coldness(&mut self, coldness: u32) {
         self.key.coldness = self.key.coldness.min(coldness);
     }
@@ -162,7 +166,8 @@ impl Task {
     }
 
     /// Returns whether these victims free so little that the next round should begin at once. A
-    /// sample is sized by the average key, so half of all samples fall a little short.
+    /// small shortfall does not count: a sample is sized by the average key, so half of all samples
+    /// fall a little short.
     #[must_use]
     pub fn is_behind_after(&self, victims: &[Candidate]) -> bool {
         let freed_len: u64 = victims.iter().map(|victim| victim.key.len).sum();

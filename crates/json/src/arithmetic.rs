@@ -25,7 +25,7 @@ impl Operator {
     /// JSON cannot represent the result, or an integer would be rounded.
     pub fn apply(self, left: &Number, right: &Number) -> Result<Number, Error> {
         let result = match (left.as_i128(), right.as_i128()) {
-            // A negative power is a fraction.
+            // Use exact integers, except for a negative power, whose result is a fraction.
             (Some(left), Some(right)) if self != Self::Power || right >= 0 => {
                 self.on_integers(left, right).and_then(Number::from_i128)
             }

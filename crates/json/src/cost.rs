@@ -5,7 +5,8 @@
 
 use crate::error::Error;
 
-/// The most steps of one piece of work, such as a command. They take a few seconds.
+/// The maximum number of steps in one piece of work, such as a command. That many steps take a few
+/// seconds.
 pub const STEP_COUNT_MAX: usize = 100_000_000;
 
 /// Processing this many bytes of a string takes about as long as one visit to a value.

@@ -1,8 +1,8 @@
 //! Changes the values at some locations of a document.
 //!
 //! A path may match a value and also something inside it. So edits run from the last location to
-//! the first, and no edit moves a value that is still to be edited. Only merges run in the path's
-//! order, because their result depends on that order.
+//! the first, which ensures that no edit moves a value that is still to be edited. Only merges run
+//! in the path's order, because their result depends on that order.
 
 use std::cmp::Reverse;
 

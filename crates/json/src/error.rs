@@ -13,7 +13,7 @@ pub enum Error {
     /// The path cannot be parsed.
     #[error("invalid path at position {offset}: expected {expected}")]
     Path {
-        /// The bytes of the path before the mistake.
+        /// The number of bytes of the path before the mistake.
         offset: usize,
         /// What was expected there.
         expected: &'static str,

@@ -16,9 +16,9 @@
 //! | `arithmetic` | compares and combines numbers without rounding an integer |
 //! | `cost` | counts steps and memory, so that a caller can stop the work |
 //!
-//! The value type and the paths are our own. `serde_json`'s value keeps the order of members only
-//! with a feature that would reorder every map of the workspace. The existing JSONPath libraries
-//! reject Redis's dialect, and cannot be stopped in the middle of a path.
+//! The crate has its own value type and its own paths. `serde_json`'s value keeps the order of
+//! members only with a feature that would reorder every map of the workspace. The existing JSONPath
+//! libraries reject Redis's dialect, and cannot be stopped in the middle of a path.
 //!
 //! A [`Cost`] is the simplest [`Meter`], so `&mut Cost::default()` serves wherever one is needed.
 

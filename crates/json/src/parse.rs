@@ -62,7 +62,8 @@ fn build<'t>(
     mut reader: serde_json::Deserializer<impl serde_json::de::Read<'t>>,
     meter: &mut dyn Meter,
 ) -> Result<Value<'t>, Error> {
-    // `serde_json`'s own depth limit is one level lower than ours.
+    // Turn off `serde_json`'s depth limit, which is one level lower than ours. `Builder` checks the
+    // depth instead.
     reader.disable_recursion_limit();
     let mut builder = Builder { meter, depth: 0, stop: None };
     let built = builder.deserialize(&mut reader).and_then(|value| reader.end().map(|()| value));

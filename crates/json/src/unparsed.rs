@@ -183,12 +183,13 @@ impl Scanner {
     }
 }
 
-/// Returns a word with 1 in each byte where `word` has `wanted`, and 0 in the others.
+/// Returns a word with 1 in each byte where `word` has the byte `wanted`, and 0 in the others.
 #[inline(always)]
 fn marks(word: u64, wanted: u8) -> u64 {
     let low_bits = ONES * 0x7f;
     let differences = word ^ (ONES * u64::from(wanted));
-    // The highest bit of a byte is now set if any of its bits was.
+    // In `nonzero`, the highest bit of each byte is set if any bit of that byte is set in
+    // `differences`.
     let nonzero = ((differences & low_bits) + low_bits) | differences;
     (!nonzero >> 7) & ONES
 }

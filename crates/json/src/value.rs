@@ -166,7 +166,8 @@ impl<'t> Value<'t> {
         })
     }
 
-    /// Returns the steps of a walk over the whole value. No comparison with the value takes more.
+    /// Returns the number of steps that visiting the whole value takes. This is an upper bound for
+    /// any comparison with the value.
     #[must_use]
     pub fn step_count(&self) -> usize {
         let names = self.as_object().into_iter().flat_map(Members::keys);

@@ -29,8 +29,8 @@ pub struct TextWriter<'w> {
     len_max: usize,
     /// The number of open arrays and objects.
     depth: usize,
-    /// The number of open arrays and objects that the caller has opened. They do not count as
-    /// nesting.
+    /// How many of the open arrays and objects the caller has wrapped around the values. They do
+    /// not count towards the depth limit.
     outer_depth: usize,
 }
 
@@ -153,7 +153,8 @@ impl<'w> TextWriter<'w> {
         self.count()
     }
 
-    /// Checks and counts the bytes that were written since the last call.
+    /// Checks the text's length against its limit, and charges the meter for the bytes that were
+    /// written since the last call.
     fn count(&mut self) -> Result<(), Error> {
         if self.out.len() - self.start > self.len_max {
             return Err(Error::TooLong { len_max: self.len_max });

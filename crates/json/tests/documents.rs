@@ -78,7 +78,7 @@ fn nesting_is_limited_when_a_text_is_read_and_when_it_is_written() {
     let wrapped = Value::Array(vec![value(&deepest)]).to_text(&mut Cost::default());
     assert!(matches!(wrapped, Err(Error::TooDeep)));
 
-    // The array around a path's matches is no level of the document.
+    // The array around a path's matches does not count towards the depth limit.
     let mut out = Vec::new();
     let mut cost = Cost::default();
     let mut writer = TextWriter::new(&mut out, Layout::default(), deeper.len(), &mut cost);

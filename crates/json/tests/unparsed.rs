@@ -1,4 +1,4 @@
-//! A document that is parsed only along a path behaves like one that is parsed whole.
+//! Tests that a document that is parsed only along a path behaves like one that is parsed whole.
 #![cfg(test)]
 
 use fastrand::Rng;
@@ -23,7 +23,7 @@ const SEGMENTS: [&str; 14] = [
     "[?(@==$.b||@[?($.a)])]",
 ];
 
-/// Draws a value whose strings contain all characters that the scanner must distinguish.
+/// Returns a random value whose strings contain all characters that the scanner must distinguish.
 fn draw_value(random: &mut Rng, depth: usize) -> Value<'static> {
     let count = random.usize(..5);
     match random.u8(..if depth == 0 { 3 } else { 9 }) {

@@ -21,7 +21,8 @@ fn serve(mut stream: TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let mut input = [0; 16 * 1024];
     while let len @ 1.. = stream.read(&mut input)? {
-        // Each request of `redis-benchmark` has one star, at its beginning.
+        // Count the requests by their stars: each request of `redis-benchmark` has exactly one, at
+        // its beginning.
         let count = input.iter().take(len).filter(|byte| **byte == b'*').count();
         stream.write_all(&b"$3\r\nxxx\r\n".repeat(count))?;
     }

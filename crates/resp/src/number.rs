@@ -28,7 +28,7 @@ pub fn parse_integer(text: &[u8]) -> Option<i64> {
 /// Appends a number as decimal digits.
 #[inline]
 pub fn push_decimal(out: &mut Vec<u8>, number: u64) {
-    // Most counts and many replies have one digit.
+    // Take a shortcut for one digit, which is what most counts and many replies have.
     if let Ok(digit @ ..10) = u8::try_from(number) {
         out.push(b'0' + digit);
     } else {

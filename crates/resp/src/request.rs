@@ -10,14 +10,14 @@ use crate::number::parse_integer;
 /// Longest line that announces a length, and longest inline command. The same as Redis's.
 const LINE_LEN_MAX: usize = 64 * 1024;
 
-/// The fast path reads a length digit by digit while it is below this. Larger numbers need more
-/// checks.
+/// The fast path gives up on a length that continues after it has reached this value, because
+/// larger numbers need more checks.
 const SHORT_NUMBER_MAX: usize = 1_000_000;
 
 /// Between two requests, a reader keeps the capacity for this many arguments.
 const KEPT_COUNT_MAX: usize = 1024;
 
-/// CR LF.
+/// The length of CR LF.
 const LINE_END_LEN: usize = 2;
 
 /// An argument of a request. Only inline commands with quotes need copies.
@@ -89,7 +89,8 @@ pub struct RequestReader {
     left_count: Option<usize>,
     /// The number of bytes of the request that have been processed.
     offset: usize,
-    /// The longest payload of `RESTORE`, if that may be longer than other arguments.
+    /// The length limit of a `RESTORE` payload. It applies only if it is above the limit of other
+    /// arguments.
     payload_len_max: usize,
     /// The length of the unfinished request's `RESTORE` payload, if it is longer than other
     /// arguments may be.
@@ -183,8 +184,8 @@ impl RequestReader {
         Ok(Some(std::mem::take(&mut self.offset)))
     }
 
-    /// The fast path for an array that is complete and valid, as nearly all are. Returns `None` for
-    /// any other.
+    /// The fast path for an array that is complete and valid, as nearly all are. Returns the
+    /// request's length, or `None` for any other array.
     fn read_whole<'a>(&self, input: &'a [u8], args: &mut Vec<Arg<'a>>) -> Option<usize> {
         let (count, mut rest) = read_short_number(input, b'*')?;
         if count > self.limits.arg_count_max {

@@ -195,7 +195,8 @@ fn an_application_over_its_share_at_any_server_is_refused_or_evicted_r123() {
     assert_eq!((lens(&plan), plan.admissions.refused.0), (vec![200], 0b01));
     assert_eq!(plan.tasks[0].pool.databases, Databases(0b10));
 
-    // A server that does not report cannot announce that it has free space again.
+    // The overruns of servers that stop reporting are forgotten, because such a server cannot
+    // announce that it has free space again.
     let plan = planner.step(0, &rules, own, vec![], &[1, 2, 3]);
     assert_eq!((lens(&plan), plan.admissions.refused.0), (vec![], 0));
 }

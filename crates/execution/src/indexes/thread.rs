@@ -1,9 +1,9 @@
 //! The thread `index`: reads the definitions, builds and updates the indexes, and keeps them within
 //! the memory that the keys leave (R175).
 //!
-//! Writes do not wake the thread, because a wake-up would cost a write more than recording its
-//! change does. Searches do not depend on the thread either, except to fetch a definition that this
-//! server has not read yet.
+//! Writes do not wake the thread, because waking it would cost a write more than recording the
+//! write's change does. Searches do not depend on the thread either, except to fetch a definition
+//! that this server has not read yet.
 
 use std::io;
 use std::sync::Arc;
@@ -20,8 +20,8 @@ use crate::context::server_context::ServerContext;
 use crate::request::level::{can_serve_by, present_context};
 use crate::servers::handle::ServerHandle;
 
-/// The pause when all indexes are up to date. A search must catch up on at most this much time of
-/// writes.
+/// The pause when all indexes are up to date. A search therefore has to catch up on at most the
+/// writes of this period.
 const IDLE_PAUSE: Duration = Duration::from_millis(10);
 
 /// The pause that lets a waiting search take an index's lock.
@@ -59,7 +59,8 @@ impl Indexer {
     /// The operating system cannot create the thread.
     pub fn start(context: &Arc<ServerContext>, node: &Arc<Node>) -> io::Result<Self> {
         let (stop, stopped) = bounded(0);
-        // The number only selects links and counters, so clients may use the same number.
+        // Any connection number will do: it only selects links and counters, so clients may use the
+        // same number.
         let connection_number = 0;
         let server = ServerHandle::new(context, node, connection_number);
         let now = Instant::now();

@@ -60,7 +60,8 @@ pub(super) fn announce(
         Some(name) if context.redis.applications.by_name(name).is_some() => {
             act.then(format_args!("of the application {name}"))
         }
-        // The name may be unknown, because a restore adds a missing application.
+        // Quote an unknown name instead of refusing it, because a restore adds a missing
+        // application.
         Some(name) => act.then("of the application").quoting(name.as_bytes()),
     });
     Ok("announce_success".into())

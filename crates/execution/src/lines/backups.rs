@@ -1,4 +1,6 @@
-//! The requests `backup` and `cut`, and the time of the last backup.
+//! Handles the requests `backup` and `cut`, and records the time of the last backup. `backup`
+//! copies one server's data. The steps of `cut` make a cluster-wide backup, whose *cut* is the
+//! point at which each server's files are sealed.
 
 use std::fs;
 use std::os::unix::ffi::OsStrExt as _;
@@ -107,7 +109,8 @@ impl Backup {
         login.check(Need::Admin)?;
         login.check(Need::Command("backup"))?;
         if step == b"pull" || matches!(self, Self::Pulling(_)) {
-            // Only a permission without a prefix covers the empty key.
+            // The user must be allowed to read all keys. Only a permission without a prefix covers
+            // the empty key.
             login.check(Need::Read(b""))?;
             (0..record_names::DATABASE_COUNT).try_for_each(|it| login.check(Need::Database(it)))?;
         }
@@ -203,7 +206,8 @@ fn path_in(json: &[u8]) -> Result<PathBuf, &'static str> {
     serde_json::from_slice(json).or(Err("the path is no JSON string"))
 }
 
-/// Checks that a backup may be made in `folder`, and returns the address for its label.
+/// Checks that a backup may be made in `folder`. Returns this server's address, which is recorded
+/// in the backup.
 fn admit(context: &ServerContext, folder: &Path) -> Result<String, String> {
     if !folder.is_absolute() {
         return Err("the path must be absolute: it is a folder on the server's machine".into());

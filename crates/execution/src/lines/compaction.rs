@@ -6,7 +6,8 @@ use node::Node;
 
 /// Executes a step, and returns the line of its reply.
 pub(super) fn answer(step: &[u8], login: &Login, node: &Node) -> Result<String, String> {
-    // A compaction keeps the disks of all applications busy.
+    // Only an administrator may compact, because a compaction keeps the disks of all applications
+    // busy.
     login.check(Need::Admin).map_err(|denial| denial.to_string())?;
     login.check(Need::Command("bgrewriteaof")).map_err(|denial| denial.to_string())?;
     match step {

@@ -1,5 +1,5 @@
-//! The request `history`, with which a recorder takes restore points and reads records (R128 to
-//! R133).
+//! The request `history`, with which a recorder (the `kvclient` process that writes a continuous
+//! backup) takes restore points and reads records (R128 to R133).
 
 use std::sync::Arc;
 
@@ -35,7 +35,8 @@ pub(super) fn answer(
     logged_acts: &mut LoggedActs,
 ) -> Result<String, String> {
     let request = Request::from_line(line);
-    // A recorder sees all keys, like a pulled backup. Taking a backup's snapshot reveals no key.
+    // A recorder sees all keys, so it needs the permissions of a pulled backup. Taking a backup's
+    // snapshot reveals no key, and needs only those of `prepare`.
     let is_of_backup = matches!(request, Some(Request::Take(Take { recorder: None, .. })));
     let step: &[u8] = if is_of_backup { b"prepare" } else { b"pull" };
     Backup::None.check(step, login).map_err(|denial| denial.to_string())?;
@@ -74,7 +75,8 @@ pub(super) fn answer(
     let reply = node.finish_history(prepared);
     match reply {
         Reply::Done if is_report => context.history.note(node.history_status()),
-        // A recorder that never writes a file never reports, and must be noticed too.
+        // Start monitoring the history now: a recorder that never writes a file never reports, and
+        // must be noticed too.
         Reply::RestorePoint(_) if is_recorders_restore_point => {
             context.history.note(Status::default())
         }

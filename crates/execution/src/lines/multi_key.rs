@@ -53,7 +53,8 @@ fn check(login: &Login, request: &MultiKey<'_>) -> Result<(), Denial> {
     };
     login.check(Need::Command("multi"))?;
     login.check(Need::Command("exec"))?;
-    // Write permission suffices, because a writer can learn a key's version from `with if=` anyway.
+    // Read or write permission suffices for a condition, because a writer can learn a key's version
+    // from `with if=` anyway.
     let may_see = |key| login.check(Need::Write(key)).or_else(|_| login.check(Need::Read(key)));
     conditions.iter().try_for_each(|(key, _)| may_see(key))?;
     changes.iter().try_for_each(|change| {

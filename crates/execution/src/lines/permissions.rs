@@ -125,7 +125,8 @@ fn check(login: &Login, request: &Request<'_>, dialect: Dialect) -> Result<(), D
     login.check(match request {
         Request::Ping | Request::Quit => return Ok(()),
         Request::Get { key } | Request::Read { key } => Need::Read(key),
-        // The reply of this dialect shows the old value.
+        // A delete also needs read permission in this dialect, because its reply shows the old
+        // value.
         Request::Delete { key } if dialect == Dialect::Toronto => {
             login.check(Need::Write(key))?;
             Need::Read(key)

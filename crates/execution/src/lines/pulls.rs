@@ -1,4 +1,5 @@
-//! Sends the data of a held cut to the client that pulls it (R75).
+//! Sends a backup's data to the client that pulls it (R75). The data comes from a *held cut*: the
+//! files that were sealed for the backup, which the server holds open.
 //!
 //! The step `values` returns the next keys. Strings and small collections come with their values,
 //! in the format of a backup file. The client then reads the other collections with `read`, which
@@ -49,7 +50,8 @@ const NICE_INCREMENT: i32 = 10;
 #[derive(Debug)]
 pub(super) struct Pull {
     copy: HeldCopy,
-    /// The pass that holds the keys of the last answer to `values`.
+    /// The pass over the copy (which loads a subset of its keys) that holds the keys of the last
+    /// answer to `values`.
     pass: Option<Pass>,
     cx: CallContext,
     /// Whether the client has selected its databases. A client that skips that step would miss the
@@ -59,7 +61,8 @@ pub(super) struct Pull {
 
 impl Pull {
     pub(super) fn new(copy: HeldCopy) -> Self {
-        // The limits may have been lowered since a key was stored.
+        // Use the format's highest limits, because the server's limits may have been lowered since
+        // a key was stored.
         let mut cx = CallContext::new(protocol::Limits {
             key_len_max: bitcask::Config::KEY_LEN_CEILING,
             value_len_max: bitcask::Config::VALUE_LEN_CEILING,

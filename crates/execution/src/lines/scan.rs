@@ -78,8 +78,8 @@ impl Source<'_> {
         self.node.begin_lists(slot.as_slice()).pop().ok_or(ScanEnd::Stopped)
     }
 
-    /// Returns `record`, or its key's newest record if `record` has expired. A walk reads ahead, so
-    /// it may have missed a write that extended the expiry.
+    /// Returns `record`, or its key's newest record if `record` has expired. The iterator over a
+    /// slot's records reads ahead, so it may have missed a write that extended the expiry.
     fn renewed(&self, record: Record, mark: &ListMark) -> bitcask::Result<Record> {
         let slot = engine_slot(mark.slot);
         let has_expired = record.expires_at_ms.is_some_and(|at_ms| at_ms <= mark.now_ms);
@@ -111,7 +111,7 @@ impl Source<'_> {
         Ok(Record { value, expires_at_ms: None, ..record })
     }
 
-    /// Returns the next record of a walk.
+    /// Returns the next record from `walk`, the iterator over a slot's records.
     fn next_of(
         &self,
         walk: &mut Records,
@@ -128,7 +128,7 @@ impl Source<'_> {
 /// The scan of a connection.
 #[derive(Debug, Default)]
 pub(crate) struct Scanner {
-    /// The paused walk, and the cursor for which it continues.
+    /// The paused iterator over a slot's records, and the cursor at which it continues.
     paused_walk: Option<(Cursor, Records)>,
 }
 
@@ -210,7 +210,8 @@ impl Scanner {
         let (mut given, mut len, mut hidden_len) = (0, 0, 0);
         while given < count && len < ANSWER_LEN_MAX {
             match source.next_of(&mut walk, &mark, replies) {
-                // A cursor must not show a key that its user may not read.
+                // Do not move the cursor to a hidden key: a cursor must not show a key that its
+                // user may not read.
                 Some(Ok(Record { key, value, .. })) if !source.may_show(&key) => {
                     hidden_len += key.len() + value.map_or(0, |value| value.len());
                 }
@@ -242,7 +243,8 @@ impl Scanner {
                     self.paused_walk = Some((at, walk));
                     return Err(format!("{error}; on this connection, go on with {next}").into());
                 }
-                // A walk also ends when its slot is dropped.
+                // The iterator also ends when its slot is dropped. In that case the slot must be
+                // scanned again from its start.
                 None if !source.node.confirm_list(&mark) => {
                     let again = Cursor::beginning(at.slot, epoch).to_string();
                     return if given > 0 {
@@ -261,7 +263,7 @@ impl Scanner {
                         return Ok((Some(at.to_string()), given));
                     }
                     mark = match source.mark(slot) {
-                        // The entries so far are valid.
+                        // Return the entries so far, which are valid.
                         Err(ScanEnd::Stopped) if given > 0 => {
                             return Ok((Some(at.to_string()), given));
                         }

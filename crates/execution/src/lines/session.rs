@@ -63,7 +63,8 @@ const CUT_REQUEST: &[u8] = b"cut ";
 /// The prefix of a recorder's requests.
 const HISTORY_REQUEST: &[u8] = cluster::history::REQUEST_PREFIX.as_bytes();
 
-/// The prefixes of the requests that must state their client's format level.
+/// The prefixes of the requests that must state their client's format level: those that save the
+/// store's data.
 const SAVING_REQUESTS: [&[u8]; 4] = [b"cut pull", b"cut prepare ", b"cut saved", HISTORY_REQUEST];
 
 /// The prefix of a step of `kvclient cluster verify`.
@@ -243,8 +244,8 @@ impl LineSession {
         limits
     }
 
-    /// Forgets the failures of the requests so far, unless the client has already sent more
-    /// requests after them.
+    /// Ends the current pipeline and forgets its failures, unless the client has already sent more
+    /// requests.
     fn end_pipeline_unless_continued(&mut self, read_len: usize, replies: &Replies) {
         let has_failed = self.write_failures.has_any()
             || self.pipeline.as_ref().is_some_and(|pipeline| pipeline.halt() != Halt::None);
@@ -536,8 +537,8 @@ impl LineSession {
         }
     }
 
-    /// Answers a read that needs the primary or pages, after all earlier requests. Refusing the
-    /// read would not help, because simple clients retry at the same replica.
+    /// Answers a read that needs the primary or pages, after all earlier requests. Such a read is
+    /// not refused, because simple clients would only retry at the same replica.
     fn read_by_snapshot(&mut self, kind: Kind, key: &[u8], replies: &mut Replies) {
         replies.wait_completed();
         let new = || Box::new(Pipeline::new(&self.node, self.number));
@@ -807,7 +808,8 @@ impl LineSession {
                 return Next::Continue;
             }
             Ok(Request::Backup { path }) => {
-                // End this connection's cut first, or the backup would wait for it forever.
+                // End this connection's unfinished cluster-wide backup first, or the new backup
+                // would wait for it forever.
                 self.backup = Backup::None;
                 replies.wait_completed();
                 backups::back_up(&self.login, &self.node, &context, &path)

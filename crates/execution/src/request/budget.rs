@@ -7,9 +7,9 @@ use cluster::execution_paths::{Allowance, Budget, ExecutionPath};
 static CHOSEN: OnceLock<Budget> = OnceLock::new();
 
 /// The thresholds of a command that reads one string, replaces it or changes its expiry (R91).
-/// Later writes share the command's series, so it may leave its execution path only if it has a
-/// round to itself. It gets one from 256 KiB on, where it claims memory. The margin covers a string
-/// that grows between that check and the run.
+/// Later writes are submitted together with the command, so it may leave its execution path only if
+/// it has a round to itself. It gets its own round from 256 KiB on, where it claims memory. The
+/// margin above that covers a string that grows between that check and the run.
 pub(crate) static STRING_READ: Budget = Budget {
     read: Allowance { memory_len: Budget::USUAL.read.memory_len, ..Allowance::NOT_LONG },
     short_write: Allowance { pages_len: 2 << 20, ..Allowance::NOT_LONG },

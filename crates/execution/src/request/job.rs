@@ -97,7 +97,8 @@ pub struct Job<'a> {
     pub(crate) is_silent: bool,
     /// The blocked client on whose behalf this job runs.
     pub blocked_client: Option<EndWatch>,
-    /// When the job's writes may be acknowledged. Only the client's own server decides that (R137).
+    /// Whether the job's writes may be acknowledged before they are synced. Only the client's own
+    /// server decides that (R137).
     pub durability: Durability,
 }
 
@@ -129,7 +130,8 @@ struct PagedRead {
     expires_at_ms: Option<u64>,
 }
 
-/// Appends a run's reply without its tally, and adds the tally to the caller's.
+/// Appends a run's reply without its tally (the prefix with its counts of hits and misses), and
+/// adds the tally to the caller's.
 #[inline]
 fn append_reply(mut reply: Vec<u8>, out: &mut Vec<u8>) {
     let (tally, rest) = Tally::split_off(&reply);
@@ -137,7 +139,8 @@ fn append_reply(mut reply: Vec<u8>, out: &mut Vec<u8>) {
     if out.capacity() > 0 {
         return out.extend_from_slice(rest);
     }
-    // This avoids copying a large reply.
+    // `out` has no allocation yet, so take over the reply's buffer instead of copying a large
+    // reply.
     reply.drain(..reply.len() - rest.len());
     *out = reply;
 }
@@ -318,7 +321,7 @@ impl<'a> Job<'a> {
         out: &mut Vec<u8>,
     ) -> Result<Option<PagedRead>, Unanswered> {
         let read = KeyRead { slot: self.route.slot, key: self.key(), begun_at };
-        // The index alone knows whether a key exists.
+        // The keydir alone shows whether a key exists, so no record is read.
         if self.request.is_blind() {
             let has_value = node.contains_by_permit(read).ok_or(Unanswered::NotNow)?;
             self.request.read(has_value.then_some(PresentValue::UNSEEN), out);
@@ -535,7 +538,7 @@ impl BatchRequest for Job<'_> {
     fn fix_time(&mut self, time: BatchTime) {
         self.fixed_time = Some(self.take_time(time.now_us, || time.shown_us));
         self.locked_at = Some(Instant::now());
-        // A batch claims the memory of its reply.
+        // Lift the limit on the reply's length, because a batch claims the memory of its reply.
         *self.reply_len_max.get_mut() = usize::MAX;
     }
 
@@ -662,7 +665,7 @@ impl Compute for Job<'_> {
 #[derive(Debug)]
 struct GroupedJob {
     job: Job<'static>,
-    /// All runs of the request draw the same random numbers (R60).
+    /// The seed with which all runs of the request draw the same random numbers (R60).
     seed: u64,
 }
 

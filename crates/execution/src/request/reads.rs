@@ -42,7 +42,8 @@ pub(crate) fn peek(
     key: &[u8],
 ) -> redis::Outcome<Option<Vec<u8>>> {
     let cx = present_context(context.call_context, node);
-    // The number only selects links and counters, so a client may share it.
+    // Any connection number will do: it only selects links and counters, so clients may use the
+    // same number.
     let connection_number = 0;
     let reads = &mut [Job::new(node, None, Request::peek(database, key, cx))];
     redis::peeked_value(&run_apart(node, connection_number, reads).pop().ok_or(CHANGING)??)
@@ -54,8 +55,8 @@ pub(crate) fn run_apart(
     connection_number: u64,
     reads: &mut [impl AnyPath],
 ) -> Vec<redis::Outcome<Vec<u8>>> {
-    // A new pipeline has its own time limit, so the client's commands continue even if a script
-    // cannot be sent to the other servers.
+    // Use a new pipeline, which has its own time limit. So the client's commands continue even if,
+    // for example, a script cannot be sent to the other servers.
     run_in(Pipeline::new(node, connection_number), reads)
 }
 

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use node::{simulation, wall_clock};
 use redis::RunTime;
 
-/// `TIME` waits for a clock that is set back by up to a minute, but follows a larger correction.
-/// Otherwise a clock that was hours ahead would freeze `TIME` for hours.
+/// If the clock is set back by up to a minute, `TIME` waits for it to catch up. `TIME` follows a
+/// larger correction, because otherwise a clock that was hours ahead would freeze `TIME` for hours.
 const SETBACK_US_MAX: u64 = 60_000_000;
 
 /// The first microsecond that no run has reserved.
@@ -44,8 +44,8 @@ pub(crate) fn pass(shown_us: u64) {
     }
 }
 
-/// Returns a run's first microsecond. `clock` distinguishes a clock correction from a paused
-/// thread.
+/// Returns the first microsecond that a run shows. `clock` reads the time again, which
+/// distinguishes a clock correction from a paused thread.
 fn first_us(unused_us: u64, now_us: u64, clock: impl FnOnce() -> u64) -> u64 {
     if now_us >= unused_us || unused_us.saturating_sub(clock()) > SETBACK_US_MAX {
         now_us

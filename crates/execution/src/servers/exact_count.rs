@@ -19,7 +19,7 @@ use crate::wire::errors::CHANGING;
 pub(crate) fn count(server: &ServerHandle, database: u8) -> redis::Outcome<usize> {
     let node = &server.node;
     let map = node.map();
-    // A slot that never had an epoch was never written (R17).
+    // Skip the slots that never had an epoch: they were never written (R17).
     let mut uncounted = map.slots_like(|slot| map.slot(slot).epoch > Epoch(0));
     let mut sum = 0;
     let mut retrying_since = None;

@@ -1,15 +1,16 @@
-//! Decides whether a connection's relaxed writes have survived the later changes of the map (R145).
-//! This file does no I/O.
+//! Decides whether a connection's relaxed writes, which are acknowledged before they are synced,
+//! have survived the later changes of the map (R145). This file does no I/O.
 //!
 //! Every member of a slot has passed such a write to its kernel, and the next primary adopts every
 //! record that any member holds. So the write is lost only if all these members fail. A member that
 //! still holds slots in the same incarnation has not failed.
 //!
-//! Once any slot has begun a new term, the newest write is in doubt if any server has failed or
-//! left since that write. Older writes are in doubt only if the number of such servers reaches a
-//! slot's number of copies. The slots of the connection's own server do not count, because that
-//! server has not failed. Otherwise one restart would fail the next `WAITAOF` of every connection
-//! in a pool. A doubt lasts until the connection writes again.
+//! Once any slot has begun a new term (a new incarnation of its primary), the newest write is in
+//! doubt if any server has failed or left since that write. Older writes are in doubt only if the
+//! number of such servers reaches a slot's number of copies. The slots of the connection's own
+//! server do not count, because that server has not failed. Without these two exceptions, one
+//! restart would fail the next `WAITAOF` of every connection in a pool. A doubt lasts until the
+//! connection writes again.
 
 use std::collections::BTreeSet;
 

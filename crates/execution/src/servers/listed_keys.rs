@@ -49,8 +49,8 @@ impl ListedKeys {
         if next == cursor {
             return None;
         }
-        // A slot that was handed over during the round may appear in two answers, and both are
-        // correct.
+        // Remove duplicates: a slot that was handed over during the round may appear in two
+        // answers, and both are correct.
         found.sort_by_key(|(slot, _)| *slot);
         found.dedup_by_key(|(slot, _)| *slot);
         let mut keys = Vec::new();

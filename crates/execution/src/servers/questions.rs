@@ -35,7 +35,7 @@ struct RoutedQuestion<'a> {
     words: &'a [Arg<'a>],
 }
 
-/// Returns the words of a question about a database.
+/// Returns the name and the arguments of a question about a database.
 pub(crate) fn about(database: u8, question: PrimaryQuestion, numbers: &[u64]) -> Vec<Arg<'static>> {
     let word_of = |number: u64| Arg::Owned(number.to_string().into_bytes());
     let mut words = vec![question.word().into()];

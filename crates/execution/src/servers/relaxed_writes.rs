@@ -2,9 +2,10 @@
 //! or lost write (R145).
 //!
 //! A relaxed write is answered before its sync, and can be lost only when its slot begins a new
-//! term. So the connection records the terms and the [holders](super::holders) of all slots before
-//! it writes. The writes count as synced when none can have been lost, and each primary has
-//! committed every write that it has answered.
+//! *term* (a new incarnation of its primary). So before it writes, the connection records each
+//! slot's term and [holders](super::holders), the servers that hold the slot. The writes count as
+//! synced when two conditions hold: no write can have been lost, and each primary has committed
+//! every write that it has answered.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -18,15 +19,15 @@ use node::server::ServerView as _;
 use super::holders::Holders;
 
 /// Limits how long a primary waits for its commits before it answers, because the wait blocks its
-/// link. The limit exceeds two of the slowest syncs at which a primary still answers writes early
-/// (R143).
+/// link. A primary stops answering writes before their syncs when its syncs become too slow (R143),
+/// and this limit is more than twice that sync time.
 pub(super) const QUESTION_WAIT_MAX: Duration = Duration::from_millis(250);
 
 /// A connection's writes to relaxed databases since its last `WAITAOF`.
 #[derive(Debug, Default)]
 pub(crate) struct RelaxedWrites {
-    /// The map's version at the newest write, or zero unless the state is `Open`. Atomic, so that
-    /// every write can check it without a lock.
+    /// The map's version at the newest write, by which a write detects a changed map. Zero unless
+    /// the state is `Open`. Atomic, so that every write can check it without a lock.
     map_version: AtomicU64,
     state: Mutex<State>,
 }
@@ -53,7 +54,8 @@ struct OpenWrites {
 
 impl OpenWrites {
     /// Returns whether the servers in `map` still hold all the writes. Only the newest write may
-    /// not have reached the disks yet, so that write tolerates no new term that follows a failure.
+    /// not have reached the disks yet. So if a term has changed since that write, all of its
+    /// holders must still be there. For older writes, surviving holders are enough.
     fn are_kept_in(&self, map: &Map, own: ServerId) -> bool {
         let terms = digest_of_map(map);
         if terms == self.first_terms {
@@ -124,8 +126,8 @@ impl RelaxedWrites {
         matches!(*self.lock(), State::Synced)
     }
 
-    /// Returns `true` if no write can have been lost as of this map. A doubt lasts until the next
-    /// write.
+    /// Returns `true` if no write can have been lost as of this map. Otherwise marks the writes as
+    /// in doubt, which lasts until the next write.
     pub(super) fn check_against(&self, map: &Map, own: ServerId) -> bool {
         let are_kept = match &*self.lock() {
             State::Synced => true,

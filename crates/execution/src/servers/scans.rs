@@ -2,12 +2,12 @@
 //!
 //! This server estimates from its own copies how many slots hold the requested number of keys. It
 //! asks the primaries of those slots in parallel, and joins their answers in ring order. So a page
-//! takes about one round: a single question in a large database, and one question to each primary
-//! in a small one.
+//! takes about one round trip: a single question in a large database, and one question to each
+//! primary in a small database.
 //!
-//! A slot that no answer covers is changing its primary. The next question then asks for one *arc*,
-//! the consecutive slots of one primary, and the router repeats that question until a primary
-//! answers.
+//! If no answer covers a slot, that slot is changing its primary. The next question then asks for
+//! one *arc*, the consecutive slots of one primary, and the router repeats that question until a
+//! primary answers.
 
 use cluster::SlotId;
 use node::Node;
@@ -19,7 +19,8 @@ use super::handle::ServerHandle;
 use super::listed_keys::{ListedKeys, pinned_slot};
 use super::questions::{about, ask, read_binary, read_key_page, read_string};
 
-/// After a round that found too few keys, the estimate of the database's size is divided by this.
+/// After a round that found too few keys, the estimate of the database's size is divided by this,
+/// so that the next round asks for more slots.
 const WIDENING: u64 = 4;
 
 /// All primaries together examine at most this multiple of the requested keys, however wrong the
@@ -57,8 +58,8 @@ fn expected_end(node: &Node, search: KeySearch<'_>, slot: SlotId, key_count: u64
     } else if node.placements().pinned.has(search.database) {
         slot_count
     } else {
-        // Keys are distributed randomly, so a margin of two standard deviations is nearly always
-        // enough.
+        // Aim for somewhat more keys than requested. Keys are distributed randomly, so a margin of
+        // two standard deviations is nearly always enough.
         let count = search.count as u64;
         let count = count.saturating_add(2 * count.isqrt());
         count.saturating_mul(slot_count).div_ceil(key_count.max(1)).clamp(1, slot_count)
@@ -101,7 +102,8 @@ fn ask_for_arc(
     read_key_page(&ask(server, [slot], &words).pop().unwrap_or(Ok(Vec::new()))?)
 }
 
-/// Returns a random key of a pinned database, if its primary finds one quickly.
+/// Returns a random key of a pinned database (one that lives in a single slot), if its primary
+/// finds a key quickly. Returns `None` for any other database.
 pub(crate) fn sample_key(server: &ServerHandle, database: u8) -> redis::Outcome<Option<Vec<u8>>> {
     let node = &server.node;
     if !node.placements().pinned.has(database) {

@@ -19,12 +19,13 @@ pub(super) struct Placement {
     pub(super) slots: SlotSet,
 }
 
-/// What the host does after a round.
+/// What the caller must do after a round.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Next {
     /// Use these answers, which cover each slot exactly once.
     Finish(Vec<Vec<u8>>),
-    /// Ask again at once: a primary has used up its time on building the index.
+    /// Ask again at once: a primary has spent the question's time on building the index, and is not
+    /// done yet.
     Ask,
     /// Ask after a pause, if the index still exists.
     AskLater,
@@ -61,8 +62,9 @@ impl SearchRounds {
         &self.unanswered
     }
 
-    /// Returns the task for the next round. After a first answer the task is partial, so that a
-    /// primary that leads all remaining slots does not mistake them for the whole database.
+    /// Returns the task for the next round. Once an answer has been accepted, the task is partial.
+    /// Otherwise a primary that leads all remaining slots would mistake them for the whole
+    /// database.
     pub(super) fn task(&self) -> IndexTask {
         match &self.task {
             IndexTask::Whole if !self.answers.is_empty() => IndexTask::Partial(None),
@@ -126,7 +128,7 @@ mod tests {
         Placement { is_pinned, slots: SlotSet::of_range(slots) }
     }
 
-    /// Returns an answer whose bytes are its slots.
+    /// Returns an answer for these slots, whose bytes are the slots' numbers.
     fn given(slots: Range<u8>) -> IndexAnswer {
         let set = SlotSet::of_range(slots.start.into()..slots.end.into());
         IndexAnswer::Given(Box::new(set), slots.collect())

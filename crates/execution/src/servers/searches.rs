@@ -1,4 +1,5 @@
-//! Asks the primaries about an index, in the rounds that [`SearchRounds`] decides (R176).
+//! Sends searches and other questions about an index to the primaries, in the rounds that
+//! [`SearchRounds`] decides (R176).
 
 use std::time::Instant;
 
@@ -62,7 +63,7 @@ impl Indexes for ServerHandle {
 fn placement_of(server: &ServerHandle, database: u8) -> Placement {
     let is_pinned = server.node.placements().pinned.has(database);
     let map = server.node.map();
-    // A slot that never had an epoch was never written (R17).
+    // Leave out the slots that never had an epoch, because they were never written (R17).
     let mut slots = map.slots_like(|slot| map.slot(slot).epoch > Epoch(0));
     if is_pinned {
         slots.intersect(&SlotSet::from_iter([map.pinned_slot(database)]));
@@ -70,8 +71,8 @@ fn placement_of(server: &ServerHandle, database: u8) -> Placement {
     Placement { is_pinned, slots }
 }
 
-/// Divides `len` bytes among the primaries of these slots. Returns `None` if the format level
-/// cannot carry such a limit yet (R48).
+/// Returns each primary's part of `len` bytes, divided among the primaries of these slots. Returns
+/// `None` if the cluster's format level does not allow such a limit in a question yet (R48).
 fn share_of(server: &ServerHandle, len: usize, slots: &SlotSet) -> Option<usize> {
     let map = server.node.map();
     let share_len = len / map.primaries_of(slots).len().max(1);
@@ -82,8 +83,8 @@ fn share_of(server: &ServerHandle, len: usize, slots: &SlotSet) -> Option<usize>
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Turns {
     Together,
-    /// Each answer may use a request's full memory limit, so the round fails once the answers so
-    /// far are too large.
+    /// Used when each answer may take a request's full memory limit. The round fails as soon as the
+    /// answers so far are too large together.
     OneByOne,
 }
 

@@ -38,7 +38,8 @@ pub(super) fn await_syncs(server: &ServerHandle, limit: Option<Duration>) -> boo
 }
 
 /// Asks all primaries once, and waits no longer than `limit`. Returns whether each primary has
-/// committed the writes that it had answered, and agrees with this map's terms.
+/// committed the writes that it had answered, and has the same terms (incarnations of primaries)
+/// for its slots as `map`.
 fn have_all_synced(server: &ServerHandle, map: &Map, limit: Option<Duration>) -> bool {
     let mut led = BTreeMap::<ServerId, Vec<(SlotId, Epoch)>>::new();
     for (slot, listed) in map.slots() {

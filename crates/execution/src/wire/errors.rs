@@ -16,7 +16,7 @@ use redis::{NOT_EXECUTED, RESULT_GONE, Request, Tally};
 pub(crate) const UNKNOWN: &str =
     "ERR the command may or may not have been carried out, because servers or the disk failed";
 
-/// The reply to a command on all keys when some primary has not answered.
+/// The reply to a command on the whole keyspace when some primary has not answered.
 pub(crate) const CHANGING: &str = "ERR the servers of some keys are changing";
 
 /// Returns the reply for the client, and counts failures. `may_repeat` says that the client can
@@ -28,7 +28,8 @@ pub(crate) fn final_reply<'r>(
     replies: &Replies,
 ) -> Cow<'r, [u8]> {
     failed_requests::note(reply);
-    // Unread input belongs to the pipeline too, and may still be executed.
+    // Do not invite a retry while there is unread input: it belongs to the pipeline too, and may
+    // still be executed.
     encode(request, reply, may_repeat && !replies.has_more_input())
 }
 

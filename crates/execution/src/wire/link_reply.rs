@@ -4,7 +4,7 @@ use cluster::execution_paths::Exit;
 use cluster::router::{self, Access};
 use cluster::{Refusal, Reply};
 
-/// The prefix of all coded errors.
+/// The prefix of all errors that carry a code for the forwarding server.
 pub(crate) const MARK: &[u8] = b"-!";
 
 /// A primary's reply to the server that forwarded a request.
@@ -12,13 +12,14 @@ pub(crate) const MARK: &[u8] = b"-!";
 pub enum LinkReply<'r> {
     /// A reply in the client's protocol.
     ForClient(&'r [u8]),
-    /// The request had no effect, and is retried only if the key is occupied.
+    /// The request had no effect. It is retried only if the refusal is `Occupied`.
     Refused(Refusal),
     /// The request has been executed before, and its reply is no longer known.
     ResultGone,
     /// The request had no effect for a transient reason, and is retried.
     Again,
-    /// The request must run as a batch. Carries the exit that a run took, if any.
+    /// The request must run as a batch. Carries the reason why a run left its execution path, if
+    /// one did.
     NeedsLocks(Option<Exit>),
     /// The request had no effect, because its values need this many bytes and no memory is reserved
     /// for them.

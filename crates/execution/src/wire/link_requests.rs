@@ -16,7 +16,7 @@ use resp::{Arg, Protocol, Writer, push_decimal};
 /// More than the longest tag that this version writes.
 const TAG_LEN_MAX: usize = 80;
 
-/// The value of a field that receivers ignore.
+/// The value that is sent in the field `<capabilities>`. Receivers ignore that field.
 const CAPABILITIES: u64 = 0b11;
 
 /// The metadata that a server attaches to a forwarded request.
@@ -27,7 +27,7 @@ pub struct Tag {
     /// The attempt. Its `is_update` is left unset, because the receiver derives that from the
     /// command.
     pub attempt: Attempt,
-    /// When the request's writes may be answered.
+    /// Whether the request's writes may be answered before they are synced.
     pub durability: Durability,
 }
 
@@ -36,7 +36,7 @@ const USUAL_REQUEST_LEN: usize = 256;
 
 /// Appends a request for another server.
 pub(crate) fn write_request(tag: Tag, args: &[Arg<'_>], out: &mut Vec<u8>) {
-    // A new buffer would otherwise grow four times.
+    // Reserve the space at once, because a new buffer would otherwise grow four times.
     out.reserve(USUAL_REQUEST_LEN);
     let mut writer = Writer::new(out, Protocol::Resp2);
     writer.array(args.len() + 1);

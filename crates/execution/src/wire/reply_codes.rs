@@ -11,8 +11,9 @@
 //! | claim memory first | `-!LARGE <bytes>` |
 //! | outcome unknown | `-!LOST` |
 //!
-//! Every error of a request begins with a word from this table, so no text from a script can be
-//! mistaken for another row. Any other error concerns the link itself, and goes to the client.
+//! The primary prefixes every error of a request with a word from this table, so an error text from
+//! a script cannot be mistaken for another row. An error without such a word concerns the link
+//! itself, and goes to the client.
 //!
 //! `-!LARGE 0` tells a sender that specified a quota to resend the request in the next round. After
 //! `-!REFUSED`, the sender retries only if the key is occupied (R61), and otherwise builds the
@@ -83,7 +84,8 @@ fn number_after<T: FromStr>(word: &[u8], reply: &[u8]) -> Option<T> {
     str::from_utf8(reply.strip_prefix(word)?).ok()?.trim_end().parse().ok()
 }
 
-/// Returns the code of a refusal or an exit: its byte in the replies to a transaction's steps.
+/// Returns the code of a refusal or an `Exit`. It is the byte that encodes the same case in the
+/// replies to a transaction's steps.
 fn code_of(case: &impl Wire) -> u64 {
     let [code] = case.to_bytes()[..] else { unreachable!("the case has no fields") };
     code.into()
@@ -126,8 +128,8 @@ fn read_error(mut reply: Vec<u8>, access: Access) -> Reply {
         AGAIN => Reply::Refused(Refusal::Stopped),
         LOCKS => Reply::Refused(Refusal::NeedsLocks),
         GONE => for_client(error(RESULT_GONE), access),
-        // `LOST`, or a word or code of a later version. An unknown outcome promises the client
-        // nothing, and the request id makes another try safe (R24).
+        // This is `LOST`, or a word or code of a later version. Treat both as an unknown outcome:
+        // that promises the client nothing, and the request id makes another try safe (R24).
         _ => Reply::Unknown,
     }
 }

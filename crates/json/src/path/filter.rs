@@ -69,7 +69,8 @@ impl<'v> Test<'v, '_> {
         if comparison == Comparison::NotEqual {
             return Ok(!self.compare(left, Comparison::Equal, right)?);
         }
-        // The usual comparison, such as `@.id == 1`, needs no lists.
+        // Compare two single values directly, without building lists. This is the usual case, as in
+        // `@.id == 1`.
         if left.is_singular() && right.is_singular() {
             let pair = self.only_value(left)?.zip(self.only_value(right)?);
             return pair.map_or(Ok(false), |(one, other)| self.holds(one, comparison, other));

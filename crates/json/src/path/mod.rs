@@ -41,7 +41,7 @@ pub const PATH_LEN_MAX: usize = 64 << 10;
 pub const FILTER_DEPTH_MAX: usize = 32;
 
 /// The depth down to which a document is parsed one level at a time. Each such level scans its text
-/// again, so everything deeper is parsed at once.
+/// again, so everything deeper is parsed in one pass.
 const SCANNED_DEPTH_MAX: usize = 8;
 
 /// A parsed path.
@@ -132,8 +132,8 @@ impl Path {
         self.segments.iter().all(Segment::is_singular)
     }
 
-    /// Parses the unparsed values that the path passes through, and its matches to the given
-    /// detail.
+    /// Parses those unparsed values of `root` that the path passes through. The path's matches are
+    /// parsed to the given detail.
     pub(crate) fn parse_along(
         &self,
         root: &mut Value<'_>,

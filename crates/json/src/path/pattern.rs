@@ -20,11 +20,12 @@ const COMPILE_LEN: usize = 256;
 /// is checked.
 const ESCAPE_LEN: usize = 8 << 10;
 
-/// The steps that a class may take if case is ignored, because each of its characters is folded.
+/// The steps that compiling a character class may take if case is ignored, because each of its
+/// characters is case-folded.
 const FOLD_STEP_COUNT: usize = 250_000;
 
-/// This many states cost one step for each byte of text. Most states are not active at the same
-/// time.
+/// A search is charged one step per byte of text for every this many states of the automaton. Most
+/// states are not active at the same time.
 const STATES_PER_STEP: usize = 16;
 
 /// A compiled regular expression.
@@ -34,7 +35,8 @@ pub(super) struct Pattern(PikeVM);
 /// Returns the most that compiling a pattern may cost.
 fn compile_cost(text: &str) -> Cost {
     let count_of = |part: &str| text.matches(part).count();
-    // Only a group of flags can make a pattern ignore case.
+    // Charge for case folding only if the pattern has a `(?`, because only a group of flags can
+    // make it ignore case.
     let folded_count =
         if text.contains("(?") { count_of("[") + count_of("\\p") + count_of("\\P") } else { 0 };
     Cost {
@@ -51,7 +53,8 @@ impl Pattern {
             .nfa_size_limit(Some(AUTOMATON_LEN_MAX))
             .which_captures(WhichCaptures::Implicit);
         let Ok(engine) = PikeVM::builder().thompson(config).build(text) else {
-            // The attempt may have built an automaton up to the limit.
+            // Charge for the failed attempt, which may have built an automaton up to the size
+            // limit.
             meter.spend(Cost::steps(Cost::allocation(AUTOMATON_LEN_MAX).step_count))?;
             return Ok(None);
         };

@@ -72,7 +72,8 @@ impl<'v, 't> Matches<'v, 't> {
                 index = self.visit(index).parent_index;
             }
             child_indexes.reverse();
-            // An edit also sorts the locations, and keeps a result for each.
+            // Charge more than the location's own size, because an edit also sorts the locations,
+            // and keeps a result for each.
             let memory_len = 2 * (VISIT_LEN + size_of_val(&*child_indexes));
             meter.spend(Cost::allocation(memory_len))?;
             locations.push(Location(child_indexes));
