@@ -40,7 +40,7 @@ pub struct Addresses {
     pub(super) has_tls: bool,
     /// The load balancer's address, or else the host and the port of one server.
     pub(super) server: String,
-    /// The Sentinels of all servers that answer.
+    /// The Sentinel addresses of all servers that answer.
     pub(super) sentinels: Vec<String>,
     /// Warnings that the operator should read before clients use the address.
     pub(super) notes: Vec<String>,
@@ -99,7 +99,8 @@ impl Addresses {
             reachable(&own)
         };
 
-        // Redis clients check the certificate against the host in their address.
+        // Redis clients check the certificate against the host in their address, so the certificate
+        // must cover the chosen host.
         let config = admin.client.config();
         if let Some(tls) = &config.tls
             && !has_certificate_for(&host, &used, tls, config)
@@ -142,7 +143,8 @@ fn other_primary(client: &mut Client, application: &Description) -> Option<Clien
     if used_addresses.contains(&address) {
         return None;
     }
-    // A server on the same machine probably has a certificate for the host that already worked.
+    // If the primary is on the connected server's machine, reuse the host name that already worked:
+    // the primary's certificate probably covers it.
     let target = if used_addresses.iter().any(|it| it.ip() == address.ip()) {
         format!("{}:{}", used.rsplit_once(':')?.0, address.port())
     } else {

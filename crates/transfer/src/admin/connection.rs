@@ -4,9 +4,9 @@
 //! An `UNCONFIRMED` error names the servers that have not confirmed a change. The change is stored
 //! anyway.
 //!
-//! * `LIST`, `STATS`, `SLOWLOG name` and `LARGEST name` return JSON, without digests.
-//! * `RESERVE name options` adds an application without a password, or more databases. The caller
-//!   then pins or unpins them.
+//! * `LIST`, `STATS`, `SLOWLOG name` and `LARGEST name` return JSON, without password digests.
+//! * `RESERVE name options` adds an application without a password, or reserves more databases for
+//!   an application. The caller then pins or unpins the databases.
 //! * `SET name options`, `CLOSE name`, `OPEN name`, `REMOVE name`, `DROPOLD name` and
 //!   `DROPNEW name` are as in `kvclient app`.
 //! * `ADDPASSWORD name digest`, `SETPASSWORDS name [digest [digest]]` and `READONLY name [digest]`
@@ -153,8 +153,8 @@ impl<'c> Admin<'c> {
         began_at.elapsed() < self.client.config().timeout && !self.is_interrupted()
     }
 
-    /// Runs `work`, whose requests clients are waiting for. The first Ctrl-C, before or during
-    /// `work`, does not stop the requests. A second Ctrl-C ends the program.
+    /// Runs `work` to its end even if the user presses Ctrl-C once, before or during `work`,
+    /// because clients are waiting for its requests. A second Ctrl-C ends the program.
     pub fn despite_interrupt<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
         let interrupt = self.client.config().interrupt.clone();
         self.client.set_interrupt(None);
@@ -207,8 +207,8 @@ impl<'c> Admin<'c> {
     }
 
     fn open(&mut self) -> io::Result<RedisConnection> {
-        // The ping makes the client find a server that answers, and yields the client's usual
-        // message if it is refused.
+        // Ping first: that makes the client find a server that answers. If the client is refused,
+        // the user gets the client's usual error message.
         self.client.ping().map_err(|error| io::Error::other(terminal::answer::explain(&error)))?;
         let config = self.client.config();
         let config = Config { timeout: config.timeout + CONFIRMATION_MAX, ..config.clone() };

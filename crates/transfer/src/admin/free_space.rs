@@ -1,4 +1,5 @@
-//! Checks whether the servers have enough free space for a sibling's copy (R186).
+//! Checks whether the servers have enough free space for a copy of an application's data (R186).
+//! The copy is built in a *sibling*: a second application, with which the original is then swapped.
 
 use std::time::{Duration, Instant};
 
@@ -10,8 +11,8 @@ use super::connection::Admin;
 use super::report::size;
 use super::worker::Worker;
 
-/// How long to wait for the servers to forecast the copy's size. They need one round for that, and
-/// version 0.1.16 never sends a forecast.
+/// How long to wait for the servers to forecast the copy's size. The forecast takes one round of
+/// measurements. The wait is limited because version 0.1.16 never sends a forecast.
 const FORECAST_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Returns an application's quotas. Each is reported for the server where the application has used

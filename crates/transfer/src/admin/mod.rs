@@ -7,7 +7,7 @@
 //! | `removal` | removes an application |
 //! | `placements` | pins or spreads an application's databases |
 //! | `worker` | executes the steps of a swap, a rewind, a change of placement or a restore |
-//! | `free_space` | checks whether a sibling's copy fits |
+//! | `free_space` | checks whether a copy of an application fits |
 //! | `cache_settings` | reads the settings of the shared databases |
 //! | `report` | a command's result, as text and as JSON |
 //!

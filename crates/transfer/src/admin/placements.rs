@@ -1,4 +1,5 @@
-//! Reserves an application's databases, and asks the ECS to pin or spread them (R106).
+//! Reserves an application's databases, and asks the ECS to set their *placement*: pinned to one
+//! shard, or spread over all shards (R106).
 //!
 //! An in-place change of placement first counts the keys of all affected databases, and changes
 //! database 0 last (R126). Otherwise a refusal would leave only some of the databases changed, and
@@ -36,8 +37,8 @@ pub fn with_first_placement(
     if !is_new || options.kind != Some(Kind::Cache) || has_placement {
         return Ok(options);
     }
-    // Set the placement either way: an earlier attempt with a lower limit may have stored the other
-    // one.
+    // Set the placement even if it is "spread": an earlier attempt with a lower limit may have
+    // stored "pinned".
     let is_pinned = (1..=PINNED_CACHE_LEN_MAX).contains(&len_max) && is_cluster(admin.client)?;
     Ok(Options { is_pinned: Some(is_pinned), ..options })
 }
@@ -85,9 +86,9 @@ pub fn prepare(
     Ok(())
 }
 
-/// Returns whether `options` ask to pin the application, or `None` if they do not say. An unchanged
-/// kind implies no placement, so that a repeated `app apply` keeps a placement that was chosen
-/// explicitly.
+/// Returns whether `options` ask to pin the application, or `None` if they do not say. The kind
+/// (such as queue or cache) implies a placement only if the kind changes, so that a repeated
+/// `app apply` keeps a placement that was chosen explicitly.
 pub fn wanted_placement(present: Option<&Description>, options: &Options) -> Option<bool> {
     let is_new = |kind: &Kind| present.is_none_or(|present| present.kind != *kind);
     options.is_pinned.or(options.kind.filter(is_new).map(Kind::is_pinned))
@@ -115,8 +116,8 @@ pub fn placement_of_copy(
     Ok(None)
 }
 
-/// Gives a sibling's databases the same placements as those of the `model` application. `model` is
-/// `None` if the task changes the placement.
+/// Gives the databases of `sibling`, the application that holds the copy, the same placements as
+/// those of the `model` application. `model` is `None` if the task changes the placement.
 pub(super) fn prepare_sibling(
     admin: &mut Admin<'_>,
     sibling: &Description,

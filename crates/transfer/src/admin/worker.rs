@@ -1,5 +1,8 @@
-//! Executes the [steps](applications::work::steps) of a swap, a rewind, a change of placement or a
-//! restore (R160). The caller stores the keys.
+//! Executes the [steps](applications::work::steps) of a task: a swap, a rewind, a change of
+//! placement or a restore (R160). The caller stores the keys.
+//!
+//! A task's *partner* is the second application that it involves. A rewind and a change of
+//! placement build their copy in a *sibling*, a partner that is created for the task.
 
 use std::time::Instant;
 
@@ -119,8 +122,8 @@ impl Worker {
         placements::prepare_sibling(admin, self.target(), keeps_placements.then_some(application))
     }
 
-    /// After a swap, changes the placement of the databases that an application kept to match its
-    /// new databases (R185).
+    /// After a swap between applications with different numbers of databases, gives the databases
+    /// that were not exchanged the same placement as the application's new ones (R185).
     pub fn align_placements(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
         if !self.is_uneven {
             return Ok(());
@@ -142,11 +145,12 @@ impl Worker {
         remove_leftovers(admin, name)
     }
 
-    /// Ends the task before its swap. The sibling's keys are deleted first: if they fill a server's
-    /// memory, the settings cannot be changed.
+    /// Ends the task before its swap. The sibling's keys are deleted first, because ending the task
+    /// changes the settings, which is refused while a server's memory is full.
     fn end_unfinished(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
         if matches!(self.progress.work.task, Task::Rewind { .. } | Task::Reshape { .. }) {
-            // After a takeover or a swap the sibling has another id, and refuses this flush.
+            // Ignore a failure: if another command has taken the task over, or the swap has
+            // happened, the sibling has another id, and the server refuses this flush.
             drop(self.flush_target(admin));
         }
         let began_at = Instant::now();
@@ -194,7 +198,8 @@ pub fn remove_leftovers(admin: &mut Admin<'_>, name: &str) -> Result<(), Answer>
     all.iter().try_for_each(|sibling| removal::remove_now(admin, sibling))
 }
 
-/// Returns a warning if the data of the application `giver` exceeds the memory limit of `taker`.
+/// Returns a warning if `taker`, which is about to receive the data of the application `giver`, has
+/// a memory limit below the size of that data.
 pub fn excess_for(
     client: &mut Client,
     taker: &Description,
@@ -221,8 +226,9 @@ pub fn has_swapped(present: &Description, task: &Task) -> bool {
     work.any(|work| work.task.is_same(task) && work.milestone == Milestone::Swapped)
 }
 
-/// Checks that an application's data can be swapped for `task`. Returns a warning if clients
-/// without an application may use its databases, because closing does not stop them (R158).
+/// Checks that an application's data can be swapped for `task`. Returns a warning if the
+/// application has adopted shared databases: clients without an application may use those, and
+/// closing the application does not stop them (R158).
 pub fn check_exchangeable(
     client: &mut Client,
     present: &Description,

@@ -54,15 +54,16 @@ fn ending_of(path: &Path) -> String {
         .replace(|it: char| it.is_ascii_digit(), "")
 }
 
-/// Adds a file to the shelf. The file counts as a backup if the `new` backup would replace it, if
-/// its name has the usual extension, or if it starts with a backup's header and has the same
-/// extension as `new`. So a copy such as `job-1.backup.keep` is never deleted.
+/// Adds a file to the shelf. The file counts as a backup in three cases: the `new` backup would
+/// replace it; its name has the usual extension; or it starts with a backup's header and has the
+/// same extension as `new`. So a copy such as `job-1.backup.keep` does not count, and is never
+/// deleted.
 fn add(shelf: &mut Shelf, path: &Path, new: &Path) {
     let Some(metadata) = fs::metadata(path).ok().filter(fs::Metadata::is_file) else { return };
     let file = Listed { name: name_of(path), len: metadata.len() };
     let opened = File::open(path);
-    // An unreadable file, such as one of another user or from a later version, may belong to any
-    // store.
+    // Assume that an unreadable file, such as another user's or one from a later version, may be a
+    // backup of any store.
     let may_be_backup = opened.is_err() || is_backup(path) || (path == new && is_packed(path));
     match opened.and_then(BackupReader::open) {
         Ok(BackupReader { contents, .. }) => {

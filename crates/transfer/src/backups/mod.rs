@@ -9,8 +9,8 @@
 //!
 //! **Owns** a backup's file while it is being written.
 //!
-//! **May call** `sources/` and `formats/`, `histories/` for the time, and `writer/` to count
-//! libraries.
+//! **May call** `sources/` and `formats/`, `histories/` for the current time, and `writer/` to
+//! count libraries.
 
 pub mod checks;
 pub mod local_backups;

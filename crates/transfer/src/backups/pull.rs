@@ -110,8 +110,8 @@ pub struct Pulled {
     len: u64,
 }
 
-/// Runs `attempt`, and retries it up to `RETRY_COUNT` times if `is_passing` classifies its first
-/// error as transient.
+/// Runs `attempt`. If its first error is transient according to `is_transient`, retries it up to
+/// `RETRY_COUNT` times.
 pub fn with_retries<T>(
     client: &mut Client,
     is_passing: impl Fn(&io::Error) -> bool,
@@ -205,7 +205,8 @@ pub fn report(pulled: io::Result<Pulled>, name: &str, confirming: Confirming) ->
             return Status::Refused;
         }
     };
-    // A backup of one application must not silence the alert about an outdated full backup.
+    // Confirm only full backups: a backup of one application must not silence the alert about an
+    // outdated full backup.
     if confirming == Confirming::AtOnce && !copy.contents.is_partial {
         copy.confirm();
     }

@@ -39,7 +39,8 @@ pub struct Sides<'a> {
 struct Target {
     keys: RedisKeys,
     database: u32,
-    /// Whether an unfinished migration has shifted the keys' expiry times.
+    /// Whether an unfinished migration has postponed the keys' expiry times, so that the keys do
+    /// not expire in Ringcask yet.
     has_shifted_deadlines: bool,
 }
 
@@ -102,7 +103,8 @@ impl<'a> Sides<'a> {
                 server.keys.connection().select(database)?;
                 (next, keys) = server.keys.connection().scan(&cursor, b"*")?;
                 bar.inc(keys.len() as u64);
-                // A key may have changed or expired between the two reads, so it is read again.
+                // A key may have changed or expired between the reads of the two sides, so each key
+                // that differs is compared a second time.
                 let target = &mut self.target;
                 let suspects = server.differences(database, target, keys, tolerance)?.into_keys();
                 for (key, how) in
@@ -151,7 +153,8 @@ impl<'a> Sides<'a> {
         let mut lines = [self.unscanned.clone(), self.target.keys.left_out()].concat();
         for server in &mut self.servers {
             lines.extend(server.keys.left_out());
-            // A replica may have lost the link to its primary during the comparison.
+            // If the source is a replica, it may have lost the link to its primary during the
+            // comparison, so read its `INFO` again.
             let info = server.keys.connection().info().ok();
             let infos = [Some(&server.inventory.info), info.as_ref()];
             let missed = infos.into_iter().flatten().find_map(|info| info.missed_writes());

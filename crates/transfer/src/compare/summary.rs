@@ -6,7 +6,7 @@
 //! Redis does not replicate all of a stream's statistics. So the digest omits delivery times and
 //! counts, a consumer group's read count, and consumers without pending entries.
 //!
-//! The digest also omits the count that a HyperLogLog caches. It has 64 bits.
+//! The 64-bit digest also omits the count that a HyperLogLog caches.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
@@ -42,6 +42,7 @@ impl Summary {
     }
 
     /// Changes the expiry times to those that the key will have when its migration is finished.
+    /// Until then, a migration by replication postpones them.
     pub(crate) fn shift_back(&mut self, skew: Skew) {
         for End(at_ms) in self.field_ends.iter_mut().map(|(_, end)| end).chain(&mut self.end) {
             *at_ms = deadlines::shift_back(*at_ms, skew).unwrap_or(*at_ms);

@@ -11,7 +11,8 @@ use super::redis_connection::{RedisConnection, unless_refused};
 /// A reading with a longer round trip is repeated, because the round trip limits its accuracy.
 const ROUND_TRIP_GOAL: Duration = Duration::from_millis(100);
 
-/// The maximum number of readings. A server that is slow three times is far away or busy.
+/// The maximum number of readings. If three readings are slow, the server is far away or busy, and
+/// another reading would not help.
 const READING_COUNT_MAX: usize = 3;
 
 /// A clock, expressed as its offset from this machine's clock.

@@ -13,7 +13,7 @@ use super::scope::Scope;
 /// The prefix of the error for a missing permission.
 const DENIED: &str = "NOPERM";
 
-/// The part of a scope that a user may read.
+/// The part of a scope (the shared databases, or one application) that a user may read.
 #[derive(Clone, Debug)]
 pub struct Readable {
     /// The databases that the user may use.
@@ -71,7 +71,8 @@ pub(crate) fn may_read(
     prefix: &[u8],
 ) -> io::Result<bool> {
     connection.select(database)?;
-    // The server checks permissions when it queues a command, so the command need not run.
+    // The server checks permissions when it queues a command, so queue a read in a transaction and
+    // then discard the transaction.
     connection.add(&[b"MULTI"]);
     connection.add(&[b"TYPE", prefix]);
     connection.add(&[b"DISCARD"]);

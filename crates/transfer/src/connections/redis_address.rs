@@ -124,8 +124,8 @@ impl Redis {
 pub(crate) struct RedisAddress {
     server: String,
     has_tls: bool,
-    /// The host that the user named. Set only if this address is of a node that a Redis Cluster
-    /// announced.
+    /// The host that the user named, which is tried for the TLS handshake if this address's own
+    /// host fails. Set only for a node that a Redis Cluster announced.
     named_host: Option<String>,
     user: String,
     password: Option<Vec<u8>>,
@@ -180,7 +180,8 @@ impl RedisAddress {
             RedisConnection::open(&self.server, timeout, tls, credentials.as_ref())
         };
         let opened = match (open(tls.as_ref()), tls.zip(self.named_host.as_ref())) {
-            // Some providers announce IP addresses, and give all nodes the cluster's certificate.
+            // Retry with the host that the user named: some providers announce IP addresses, but
+            // give all nodes a certificate for the cluster's name.
             (Err(error), Some((tls, host))) if error.kind() == io::ErrorKind::InvalidData => {
                 open(Some(&tls.for_host(host))).or(Err(error))
             }

@@ -113,8 +113,8 @@ impl RedisConnection {
             Err(why) if client::has_learnt_name(server, &why, config) => open()?,
             opened => opened?,
         };
-        // State this program's format level. A store with a higher level refuses the request
-        // (R191).
+        // Send this program's format level, so that a store with a higher level refuses this
+        // program (R191).
         let statement = Level::OWN.statement();
         connection.call(&[b"PING", statement.as_bytes()], |_| Some(())).map_err(|error| match error.kind() {
             io::ErrorKind::InvalidData => io::Error::other(format!(
@@ -243,9 +243,10 @@ impl RedisConnection {
         if selected.is_ok() {
             self.database = database;
         } else if selected.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::Other) {
-            // After a failed `SELECT`, Ringcask leaves some connections without a database until
-            // another succeeds, so reselect the previous one. If that fails too, the server either
-            // has no such rule or does not let us use that database.
+            // Reselect the previous database: after a failed `SELECT`, Ringcask leaves some
+            // connections without a database until another `SELECT` succeeds. A second failure is
+            // ignored. It means that the server has no such rule, or does not let us use that
+            // database.
             drop(self.send_select(self.database));
         }
         selected
@@ -263,9 +264,9 @@ impl RedisConnection {
         })
     }
 
-    /// Returns how many of the databases 0 to 15 are worth a `SELECT`. Selecting a database that an
-    /// application lacks would count as an error of the application, and the server's log would
-    /// tell the operator to add that database.
+    /// Returns how many of the databases 0 to 15 this connection should try to select. Selecting a
+    /// database that an application lacks would count as an error of the application, and the
+    /// server's log would tell the operator to add that database.
     pub(crate) fn database_count(&mut self) -> io::Result<u8> {
         if !self.has_application_password {
             return Ok(self.entered_count.unwrap_or(DATABASE_COUNT));

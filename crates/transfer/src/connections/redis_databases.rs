@@ -51,7 +51,8 @@ impl DatabaseMap {
     }
 
     /// Returns whether the whole source goes into an application. If so, the source's functions may
-    /// replace the application's. Otherwise several programs may share the target's functions.
+    /// replace the application's. Otherwise they may not, because other programs may share the
+    /// target's functions.
     pub fn fills_application(&self) -> bool {
         self.scope.application().is_some() && !self.is_chosen()
     }

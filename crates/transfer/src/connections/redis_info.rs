@@ -95,9 +95,10 @@ impl Info {
         self.field("master_replid2").filter(|id| id.bytes().any(|digit| digit != b'0'))
     }
 
-    /// Returns whether this primary still has the data that it had at the recent reply `before`.
-    /// Its `master_replid` may be new, because the first replica to connect changes it. If it had
-    /// been a replica in between, it would report an earlier history, which it keeps for an hour.
+    /// Returns whether this primary still has the data that it had at the recent reply `before`: it
+    /// is the same process, and has not been a replica in between. A former replica would report a
+    /// `master_replid2`, which it keeps for an hour. `master_replid` is not compared, because it
+    /// also changes when the first replica connects.
     pub(crate) fn has_stayed_primary_since(&self, before: &Self) -> bool {
         let is_same_process = self.field("run_id") == before.field("run_id");
         is_same_process && !self.is_replica() && self.earlier_history().is_none()

@@ -71,8 +71,9 @@ impl Scope {
         self.application().map_or(DATABASE_COUNT, count)
     }
 
-    /// Returns whether this is the sibling in a change of placement, whose application stays closed
-    /// until the copy is complete.
+    /// Returns whether this scope is the sibling that receives the copy in a change of placement.
+    /// The original application's clients then wait, because it stays closed until the copy is
+    /// complete.
     pub(crate) fn keeps_clients_waiting(&self) -> bool {
         let work = self.application().and_then(|application| application.work.as_ref());
         work.is_some_and(|(_, work)| matches!(work.task, Task::Reshape { .. }))

@@ -61,7 +61,8 @@ pub fn adopt_limits(client: &mut Client) -> Result<(), String> {
 }
 
 /// Sets the client's limits from the server's `info`, and returns that `info`. For a user with
-/// `deny=info` it is empty, and the server itself then refuses keys and values that are too long.
+/// `deny=info`, the `info` is empty, so the limits become `CEILINGS`. The server itself then
+/// refuses keys and values that are too long.
 fn ask_limits(client: &mut Client) -> Result<Vec<(String, String)>, Error> {
     let info = match client.info() {
         Err(Error::Complaint { .. }) => Vec::new(),

@@ -21,7 +21,8 @@ pub(super) fn check(redis: &Redis, target: &mut Target, options: &Options) -> Re
     if may_delete(target, options) { Ok(()) } else { check_empty(redis, target) }
 }
 
-/// Stores the first checkpoint. On success the target databases hold no other key.
+/// Stores the first checkpoint, the key in which a migration records its state. On success the
+/// target databases hold no other key.
 pub(super) fn begin(
     redis: &Redis,
     target: &mut Target,
@@ -33,12 +34,12 @@ pub(super) fn begin(
         check_empty(redis, target)?;
         return target.replace(Some(first.clone()));
     }
-    // From here on, no late batch of the earlier copy can add a key.
+    // Take the checkpoint over, so that no late batch of the earlier copy can add a key.
     let may_delete = may_delete(target, options);
     target.take_over(|checkpoint| {
         let has_field_deadlines = checkpoint.has_field_deadlines && !may_delete;
-        // Starting over deletes only keys, so the migration still owns the earlier copy's
-        // libraries.
+        // Keep the list of the earlier copy's libraries: starting over deletes only keys, so the
+        // migration still owns them.
         let libraries = std::mem::take(&mut checkpoint.libraries);
         *checkpoint = Checkpoint { has_field_deadlines, libraries, ..first.clone() };
     })?;

@@ -1,5 +1,5 @@
-//! Checks at the start and end of a migration, by either method, that nothing in the source's
-//! inventory is left behind (R113).
+//! Checks at the start and end of a migration, by replication or by events, that nothing in the
+//! source's inventory is left behind (R113). Anything that would be left behind is a *gap*.
 
 use terminal::exit_status::complain;
 

@@ -65,7 +65,8 @@ pub(super) fn apply(redis: &Redis, target: &mut Target, words: &[Vec<u8>]) -> Re
 }
 
 /// Records the libraries as the migration's own, or fails if one would replace another program's
-/// library. A library that the target already holds with the same code stays with that program.
+/// library. If the target already holds a library with the same code, the migration does not become
+/// its owner.
 fn claim(redis: &Redis, target: &mut Target, sources: &[&[u8]]) -> Result<(), Stop> {
     if sources.is_empty() {
         return Ok(());

@@ -10,10 +10,11 @@ use std::time::{Duration, Instant};
 /// Rate limit for copying one key, in bytes per second.
 const LEN_PER_SECOND: f64 = 1_000_000.0;
 
-/// The shortest rest that is recorded. A shorter one would end before the next round.
+/// The shortest rest that is recorded. A shorter rest would end before the next round of copying.
 const REST_MIN: Duration = Duration::from_millis(20);
 
-/// Minimum rest of a key that could not be copied. Each try may cost a whole round.
+/// The minimum rest of a key that could not be copied, because each failed attempt may waste a
+/// whole round.
 const STUCK_REST_MIN: Duration = Duration::from_secs(1);
 
 /// A key, with its database at the source.
@@ -41,7 +42,7 @@ pub(super) struct Backlog {
     waiting: Round,
     /// When each resting key may be copied again.
     resting: HashMap<SourceKey, Instant>,
-    /// The keys that could not be copied. Each is retried when it is queued again.
+    /// The *stuck* keys: those that could not be copied. Each is retried when it is queued again.
     stuck: HashSet<SourceKey>,
 }
 

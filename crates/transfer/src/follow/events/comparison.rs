@@ -1,4 +1,5 @@
-//! Compares all keys of the source and the target, for the finishing step (R111).
+//! Compares all keys of the source and the target, and repairs the differences, for
+//! `import --finish` (R111).
 
 use std::collections::{BTreeMap, HashMap};
 use std::panic::resume_unwind;
@@ -33,9 +34,9 @@ const ROUND_COUNT: usize = 20_000;
 #[derive(Default)]
 pub(super) struct Mended {
     pub(super) copied_count: usize,
-    /// Canary keys, with their expiry times, that would reveal a change without an event: each
-    /// stream with consumer groups, and the longest-lived key of each database, which a flush or
-    /// `SWAPDB` would remove.
+    /// The *witnesses*, with their expiry times: keys that are compared again at the end, to detect
+    /// a change that emits no event. They are each stream with consumer groups, and the
+    /// longest-lived key of each database, which a flush or `SWAPDB` would remove.
     witnesses: HashMap<SourceKey, End>,
 }
 
@@ -190,7 +191,8 @@ impl Comparison<'_> {
                 let key = SourceKey { database: page.database, name };
                 let is_lasting =
                     mended.witnesses.get(&key).is_some_and(|end| *end > summaries.soon);
-                // The target may lack the key too by now, if it was deleted there as an extra key.
+                // Comparing both sides is not enough: a key that has vanished from the source may
+                // since have been deleted from the target as an extra key.
                 let has_vanished = is_lasting && !summaries.source.contains_key(&key.name);
                 if has_vanished || summaries.differ_for_good(&key.name) {
                     let key = show::key(&key.name);

@@ -1,4 +1,6 @@
-//! Copies whole keys from the source to the target (R111).
+//! Copies whole keys from the source to the target, for a migration by events (R111). A *round* is
+//! a set of keys that are copied together. A large key is built under a temporary *staging key*,
+//! and then renamed.
 
 use std::collections::BTreeSet;
 

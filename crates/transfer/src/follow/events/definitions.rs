@@ -1,9 +1,10 @@
 //! Copies a source's function libraries and search indexes (R111).
 //!
-//! Neither emits events. So they are copied after each scan, and again by the finishing step. Both
-//! copies first delete what the source has dropped. The checkpoint lists the libraries and indexes
-//! that the migration owns, and only those are replaced or deleted. An index that the target
-//! already holds with the same definition stays with the program that created it.
+//! Changes of libraries and indexes emit no events. So they are copied after each scan, and again
+//! by `import --finish`. Both copies first delete what the source has dropped. The checkpoint lists
+//! the libraries and indexes that the migration owns, and only those are replaced or deleted. If
+//! the target already holds an index with the same definition, the migration does not become its
+//! owner.
 
 use std::collections::BTreeSet;
 
@@ -56,7 +57,8 @@ pub(super) struct Dropped {
 }
 
 impl Dropped {
-    /// Finds the dropped libraries and indexes. Skips a kind that the migration leaves out.
+    /// Finds the dropped libraries and indexes. Skips the libraries or the indexes if the migration
+    /// leaves them out.
     pub(super) fn find(origin: &Origin, target: &Target) -> Self {
         let mut dropped = Self::default();
         if origin.without.wants(Kind::Functions) {

@@ -21,14 +21,14 @@ const MEMORY_LEN_MAX: usize = 256 << 20;
 /// Approximate memory use of a key besides its name.
 const KEY_OVERHEAD_LEN: usize = 64;
 
-/// What the threads have received since the follower's last round.
+/// What the threads have received since the follower last took the keys.
 #[derive(Default)]
 struct Inbox {
     keys: HashSet<SourceKey>,
     memory_len: usize,
     /// The running totals of each primary's events, by the primary's index.
     heard: HashMap<usize, Heard>,
-    /// Why events may be missing.
+    /// The error with which a subscription was lost. If it is set, events may be missing.
     loss: Option<io::Error>,
 }
 

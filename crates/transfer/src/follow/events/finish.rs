@@ -6,8 +6,9 @@
 //! writes.
 //!
 //! Redis emits no events for data that it loads, or receives in a full synchronization. All streams
-//! with consumer groups are copied again. A database that the source has not used is left alone. If
-//! a write cannot be ruled out, all keys are compared twice.
+//! with consumer groups are copied again, because their digests are partial. A database that the
+//! source has not used is left alone. If `watch` cannot rule out a write, all keys are compared
+//! twice.
 
 use terminal::exit_status::complain;
 use terminal::show;
@@ -64,7 +65,8 @@ pub(in crate::follow) fn finish(
 /// Runs the whole finishing step, except for deleting the checkpoint. Returns a summary for the
 /// user.
 fn make_equal(redis: &Redis, target: &mut Target, options: &Options) -> Result<String, Fault> {
-    // Run the checks that can refuse the step first, while the follower is still running.
+    // First run the checks that can refuse to finish, so that a refusal leaves the follower
+    // (`import --follow`) running.
     let mut origin = Origin::open(redis, target.clock, &options.without)?;
     trust::check_login(&origin, &state_of(target), options)?;
     let relation = sides::check(redis, &origin, target, Gaps::Refuse)?;
@@ -133,8 +135,8 @@ fn check_real_deadlines(redis: &Redis, origin: &mut Origin) -> Result<(), Fault>
     Ok(())
 }
 
-/// Refuses to delete or overwrite data that a replaced source may simply have lost (R86). Returns
-/// whether keys may be deleted.
+/// Refuses to delete or overwrite keys of the target if the source may have been replaced, and so
+/// may simply have lost them (R86). Returns whether keys may be deleted.
 fn check_trust(
     comparison: &mut Comparison<'_>,
     target: &mut Target,

@@ -55,13 +55,15 @@ pub(super) struct Follower<'a> {
     target: &'a mut Target,
     origin: Origin,
     feed: Feed,
-    /// The running scan. `None` once a scan that started after the feed is complete.
+    /// The running scan. `None` once a scan that began after the subscriptions were opened is
+    /// complete.
     scan: Option<Scan>,
     /// Whether the end of a scan has yet to be announced to the user. The announcement waits until
     /// no key is stuck.
     is_catching_up: bool,
     backlog: Backlog,
-    /// A ledger for each primary that hides its event setting, by the primary's index.
+    /// For each primary that hides its event setting, a ledger that detects writes without events.
+    /// The key is the primary's index.
     ledgers: BTreeMap<usize, Ledger>,
     relation: Relation,
     report: Report,
@@ -94,8 +96,8 @@ impl<'a> Follower<'a> {
         }
     }
 
-    /// Follows the source until it is stopped or fails. `is_vouched_for` (`--trust-source`) covers
-    /// only the source's current state, not a later restart.
+    /// Follows the source until the follower is stopped or fails. `is_vouched_for`
+    /// (`--trust-source`) covers only the source's current state, not a later restart.
     pub(super) fn run(&mut self, is_vouched_for: bool) -> Result<(), Stop> {
         let mut retries = Retries::FOR_REDIS;
         let mut outcome = self.begin(is_vouched_for);
@@ -204,7 +206,8 @@ impl<'a> Follower<'a> {
         copier::copy_round(&mut self.origin, self.target, round)
     }
 
-    /// Records the outcome of a copy: the key rests, or is marked as stuck if the copy failed.
+    /// Records the outcome of a copy in the backlog, which then delays the key's next copy. If the
+    /// copy failed, the key is marked as stuck.
     fn note(&mut self, Copied { key, len, flaw }: Copied) -> Result<(), Stop> {
         let Some(why) = flaw else {
             self.backlog.note_copied(key, len, Instant::now());
@@ -223,8 +226,8 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
-    /// Removes from a round the keys that already exist at the target, which may hold their only
-    /// copy (R86).
+    /// Removes from a round the keys that already exist at the target. It is called when the source
+    /// may have lost data, so that the target may hold the only copy of those keys (R86).
     fn keep_only_new_keys(&mut self, round: &mut Round) -> Result<(), Fault> {
         let key_len_max = self.target.link.config.limits.key_len_max;
         for page in self.origin.pages_of(round.keys().filter(|it| it.name.len() <= key_len_max))? {
@@ -331,8 +334,8 @@ impl<'a> Follower<'a> {
             return self.reconnect();
         }
         self.note_sightings(sightings);
-        // After a planned failover, the old primary may take a while to prove that no write was
-        // lost.
+        // Check again whether the source can be trusted: after a planned failover, the old primary
+        // may take a while to prove that no write was lost.
         if state_of(self.target).is_in_doubt {
             self.meet_source(BTreeSet::new(), false)?;
         }
@@ -344,8 +347,8 @@ impl<'a> Follower<'a> {
         self.ledgers.values().map(Ledger::silence).max().unwrap_or_default()
     }
 
-    /// Updates the ledgers of the primaries that hide their event setting. Each sighting comes with
-    /// its primary's index.
+    /// Updates the ledgers of the primaries that hide their event setting. Each `Sighting`, a
+    /// primary's state at one inspection, comes with the primary's index.
     fn note_sightings(&mut self, sightings: Vec<(usize, Sighting)>) {
         let was_lossy = self.silence() == Silence::Lossy;
         let mut is_switched_on = false;
@@ -380,9 +383,11 @@ impl<'a> Follower<'a> {
         let has_same_primaries = origin.primaries.len() == self.origin.primaries.len()
             && origin.primaries.iter().all(|it| self.origin.primary_at(&it.redis).is_some());
         let is_feed_whole = has_same_primaries && self.feed.loss().is_none();
-        // A slot may have moved from a primary that the scan has yet to reach to one that it has passed.
+        // If the layout has changed, the running scan is unreliable: a slot may have moved from a
+        // primary that the scan has yet to reach to a primary that it has passed.
         let is_scan_whole = self.scan.is_none() || origin.layout() == self.origin.layout();
-        // The last inspection is recent only if no subscription was lost.
+        // `unchanged_ids` needs a recent view of the source. The last inspection is recent only if
+        // no subscription was lost.
         let unchanged_ids = match self.feed.loss() {
             None => trust::unchanged_ids(&self.origin, &origin),
             Some(_) => BTreeSet::new(),
@@ -424,7 +429,8 @@ impl<'a> Follower<'a> {
         }
         if state.is_in_doubt {
             warn_of_doubt();
-            // The queued keys came from the previous source. The new one may simply have lost them.
+            // Forget the queued keys. They came from the previous source, and the new source may
+            // simply have lost them.
             self.backlog = Backlog::default();
         } else {
             say("the source has all data, so all keys are copied again");

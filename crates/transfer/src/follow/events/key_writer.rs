@@ -26,7 +26,8 @@ pub(super) struct Outcome {
     pub(super) flaw: Option<String>,
 }
 
-/// Converts the pieces of successive keys into units of writes for the target.
+/// Converts the pieces of successive keys into `Unit`s: lists of commands that the target executes
+/// atomically.
 pub(super) struct KeyWriter<'t> {
     target: &'t mut Target,
     database: u8,

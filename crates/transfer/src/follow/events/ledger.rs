@@ -2,8 +2,9 @@
 //! file does no I/O.
 //!
 //! Each class of events is enabled separately. So one event proves nothing about other commands:
-//! with `Egx` a source announces `DEL`, but not `SET`. The ledger compares the primary's own change
-//! counter with the maximum number of changes that the received events can explain.
+//! with the setting `Egx`, a source announces `DEL`, but not `SET`. The *ledger* therefore compares
+//! the primary's own change counter with the maximum number of changes that the received events can
+//! explain.
 //!
 //! A disabled class of events may still go unnoticed. Only the finishing step copies those changes.
 
@@ -59,7 +60,8 @@ fn classify(name: &[u8]) -> (Option<Class>, Option<u64>) {
     }
 }
 
-/// Returns whether the `EXEC` around a write may count as a change too, as before Redis 7.
+/// Returns whether the server may count the `EXEC` around a write as a change too, as Redis did
+/// before version 7.
 fn may_count_exec(info: &Info) -> bool {
     let major = info.field("redis_version").and_then(|version| version.split('.').next());
     major.and_then(|major| major.parse::<u32>().ok()).is_none_or(|major| major < 7)
@@ -143,7 +145,8 @@ impl Ledger {
             return false;
         };
 
-        // Consumers of streams and clients of other databases make changes that need no event.
+        // Missing events prove nothing if there are stream consumers or clients of other databases,
+        // whose changes are counted but emit no event here.
         let may_lack_events = heard.classes.contains(&Class::Stream)
             || sighting.has_other_databases && !heard.classes.is_empty();
         let mut explained_count = heard.change_count_max - base.heard.change_count_max;

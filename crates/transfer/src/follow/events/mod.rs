@@ -6,14 +6,14 @@
 //! ```
 //!
 //! An event only names a key, which is then copied again in full. Some changes emit no event, and
-//! events can be lost. So `follower` only keeps the difference small, and `finish` makes both sides
-//! equal.
+//! events can be lost. So `follower` (`import --follow`) only keeps the difference small, and
+//! `finish` (`import --finish`) makes both sides equal.
 //!
 //! The follower deletes a key only if an event named it and the source then lacks it, and only in
-//! databases that the migration has written to. A scan deletes nothing. Expiry times are not
-//! shifted: if a key expires too early at the target, the event that extended its expiry copies it
-//! again. The checkpoint key is never copied, and no database is both source and target, so a
-//! migration never follows its own writes.
+//! databases that the migration has written to. A scan deletes nothing. Unlike in a migration by
+//! replication, expiry times are not postponed: if a key expires too early at the target, the event
+//! that extended its expiry copies it again. The checkpoint key is never copied, and no database is
+//! both source and target, so a migration never follows its own writes.
 //!
 //! A key that `DUMP` cannot return is read in pieces, so the copy of a busy key may be wrong until
 //! the key is copied again. A key that cannot be copied counts in the lag, delays no other key, and

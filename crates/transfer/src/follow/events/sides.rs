@@ -10,7 +10,7 @@ use crate::inventory::gaps::Kind;
 use crate::migrations::stop::Stop;
 use crate::writer::target::Target;
 
-/// What the source has in common with the target.
+/// What the source has in common with the target. A Ringcask can be the source too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Relation {
     /// Source and target are different stores.
@@ -70,7 +70,8 @@ fn check_same_store(redis: &Redis, target: &Target) -> Result<Relation, Stop> {
             "database {database} would be both source and target, because both addresses are of the same Ringcask; --map-db names others, such as 0:1"
         ).into());
     }
-    // Only an administrator can find out which application a password belongs to.
+    // The source's scope may be unknown, because only an administrator can find out which
+    // application a password belongs to.
     let is_source_known = source.name().is_some() || !redis.has_password_of_application();
     Ok(if is_source_known && source == *redis.scope() {
         Relation::SameScope

@@ -53,8 +53,8 @@ pub(in crate::follow) fn follow(
 
     match continued {
         None => {
-            // Starting over deletes only keys, so the finishing step must still know the earlier
-            // copy's indexes.
+            // Keep the list of the earlier copy's indexes: starting over deletes only keys, so
+            // `import --finish` must still know them.
             let EventMigration { indexes, .. } = state_of(target);
             let events =
                 EventMigration { source_ids: origin.ids(), indexes, ..EventMigration::default() };
@@ -69,7 +69,8 @@ pub(in crate::follow) fn follow(
         Some(stored) if stored.events.is_none() => {
             take_over_from_replica(redis, &origin, target, &stored.replication_id)?;
         }
-        // The last batch of a killed follower, or of a finishing step, may still be in flight.
+        // Take the checkpoint over, because the last batch of a killed follower, or of
+        // `import --finish`, may still be in flight.
         Some(_) => target.take_over(|checkpoint| {
             if checkpoint.phase == Phase::Finishing {
                 checkpoint.phase = Phase::Following;

@@ -125,7 +125,8 @@ impl Subscription {
 pub(super) fn read_prefix(connection: &mut RedisConnection) -> io::Result<Option<&'static str>> {
     let Some(letters) = connection.setting(SETTING)? else { return Ok(None) };
     prefix_for(&letters).map(Some).ok_or_else(|| {
-        // Only add letters: other applications may depend on the existing ones.
+        // Advise adding letters, not replacing them: other applications may depend on the existing
+        // letters.
         let added: String = "EA".chars().filter(|letter| !letters.contains(*letter)).collect();
         io::Error::other(format!(
             "notify-keyspace-events is {letters:?}; set notify-keyspace-events to {letters}{added} at the source, with CONFIG SET or in the provider's settings"
@@ -165,8 +166,8 @@ fn parse_event(channel: &[u8], payload: &[u8]) -> Option<Event> {
     } else {
         (payload, suffix, Channel::ByEvent)
     };
-    // With the event class `m` enabled, the follower's own read of a missing key would emit another
-    // event, in an endless loop.
+    // Ignore misses. With the event class `m` enabled, the follower's own read of a missing key
+    // would emit another event, in an endless loop.
     if name == b"keymiss" {
         return None;
     }

@@ -4,8 +4,9 @@
 //! the old primary is still the same process, and became a replica without a full synchronization.
 //!
 //! * Redis also changes its `master_replid` when its first replica connects. Only a running
-//!   follower can distinguish that from data loss.
-//! * If a primary of a Redis Cluster gives away its last slot, `--trust-source` is needed too.
+//!   `import --follow` can distinguish that change from data loss.
+//! * If a primary of a Redis Cluster gives away its last slot, the user must give `--trust-source`,
+//!   as after a possible data loss.
 //! * A Ringcask source is identified by its store id and by the login, because each application
 //!   owns separate keys.
 //! * A source whose `INFO` lacks `run_id` counts as unchanged, unless it has lost more than half of

@@ -17,8 +17,8 @@ use super::fault::Fault;
 use super::origin::Origin;
 use super::subscription::{Event, Subscription};
 
-/// How long the source must be free of client writes. This detects a busy writer while the follower
-/// is still running, and exceeds the delay of Ringcask's events.
+/// How long the source must be free of client writes. The wait detects a busy writer before
+/// `import --follow` is stopped. It is longer than Ringcask takes to deliver an event.
 const QUIET_TIME: Duration = Duration::from_millis(100);
 
 /// How long a thread pauses after it has read all events. The pause is short enough for the socket
@@ -32,7 +32,8 @@ struct Seen {
     first_write: Option<String>,
     /// The keys that the source has evicted by itself.
     evicted: Round,
-    /// The hashes in which a field has expired. Redis deletes a hash when its last field expires.
+    /// The hashes in which a field has expired. Redis deletes a hash when its last field expires,
+    /// so a `del` event for these hashes does not prove a client's write.
     thinned: HashSet<SourceKey>,
     /// Whether the subscription was lost.
     has_gap: bool,
@@ -126,8 +127,8 @@ impl Watch {
         Ok(evicted)
     }
 
-    /// Checks the source's change counter if events may be missing. The counter also covers
-    /// databases that are not followed.
+    /// If events may be missing, checks the source's change counter for writes. The counter also
+    /// covers databases that are not followed, so a rise is an error only if there are none.
     fn check_counts(&mut self, origin: &mut Origin) -> Result<(), Fault> {
         if self.is_complete {
             return Ok(());
