@@ -6,8 +6,9 @@
 //! | `replica/` | a Redis that allows `PSYNC` | a snapshot, and then each change exactly once (R74) |
 //! | `events/` | any other Redis, a Redis Cluster, or Ringcask | each key that a scan or a keyspace event names (R111) |
 //!
-//! A migration keeps all its state in its checkpoint, a key that commits with each batch. So both
-//! commands may be killed at any time, and need no signal handler.
+//! A migration keeps all its state in its *checkpoint*: a key at the target that is written
+//! atomically with each batch of changes. So both commands may be killed at any time, and need no
+//! signal handler. The running `import --follow` is called the *follower*.
 //!
 //! **Owns** the choice of method, the start of a migration, and the migrated function libraries.
 //!
@@ -68,8 +69,8 @@ fn follow_either_way(
 ) -> Result<(), Stop> {
     // A migration that has begun keeps its method.
     let stored = target.checkpoint.as_ref().filter(|_| !options.start_over);
-    // Only a migration by replication cannot resume from a partial finish, which changes its expiry
-    // times irreversibly.
+    // A partly finished migration by replication cannot resume, because finishing has irreversibly
+    // changed its expiry times. A migration by events can resume.
     if stored.is_some_and(|stored| stored.phase == Phase::Finishing && stored.events.is_none()) {
         return Err("this migration is partly finished; run --finish again".into());
     }

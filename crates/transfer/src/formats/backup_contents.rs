@@ -76,9 +76,9 @@ impl fmt::Debug for SavedApplication {
 }
 
 impl SavedApplication {
-    /// Builds the saved form of an application. Its adopted databases may have different eviction
-    /// policies, in which case it gets the policy that evicts least. A running task is not saved,
-    /// so an application that the task has closed is saved as open (R160).
+    /// Builds the saved form of an application. If its adopted databases have different eviction
+    /// policies, the application gets the policy that evicts least. A running task is not saved, so
+    /// an application that the task has closed is saved as open (R160).
     fn of(name: &str, entry: &Application, settings: &Settings) -> Self {
         let Application {
             id: _,
@@ -162,8 +162,8 @@ impl Contents {
     }
 
     /// Returns the contents of a backup of a store with these `settings`, still without libraries.
-    /// Three kinds of application are omitted: a half-added one has no keys yet, and the keys of a
-    /// half-removed one or of a temporary sibling are about to be deleted.
+    /// Half-added applications are omitted, because they have no keys yet. So are half-removed
+    /// applications and temporary siblings, because their keys are about to be deleted.
     pub(crate) fn of(settings: &Settings) -> Self {
         let mut contents = Self { shared_settings: settings.plain(), ..Self::default() };
         for (name, entry) in &settings.applications {

@@ -5,8 +5,8 @@
 //! file:   "RINGCASK BACKUP\n"  head  application …  library …  index …  piece …  end      all six are frames
 //! ```
 //!
-//! [`history::frames`] defines the layout of a frame. A frame's body is a sequence of MessagePack
-//! values:
+//! [`history::frames`] defines the layout of a frame. A *piece* holds a key, or a part of a large
+//! key, and the *cut* is the backup's snapshot. A frame's body is a sequence of MessagePack values:
 //!
 //! | frame | body |
 //! |---|---|
@@ -149,7 +149,8 @@ impl<W: Write> BackupWriter<W> {
 fn version_for(contents: &Contents, libraries: &[Vec<u8>], level: Level) -> u64 {
     let mut sources = contents.applications.iter().flat_map(|it| &it.libraries).chain(libraries);
     let has_indexes = sources.any(|source| SavedIndex::in_source(source).is_some());
-    // From this format level on, the store itself refuses programs that know only version 4 (R191).
+    // Write version 5 only at a format level at which the store refuses the programs that cannot
+    // read that version (R191).
     if has_indexes && level.allows(Feature::StatedVersions) {
         VERSION_WITH_INDEXES
     } else if has_indexes || contents.has_later_settings() {

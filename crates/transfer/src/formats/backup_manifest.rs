@@ -1,6 +1,6 @@
 //! The manifest of a cluster's backup, `cluster.json`. It lists each server's copy and the slots
-//! that the copy holds. If the file is missing, the same information is read from the labels that
-//! servers put into their copies.
+//! that the copy holds. If the file is missing, the same information is read from the *labels*:
+//! small JSON files in which each server describes its copy.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -170,8 +170,8 @@ impl Manifest {
 pub fn label_of(copy: &Path) -> Option<BackupLabel> {
     let text = fs::read(copy.join(BackupLabel::NAME)).ok()?;
     let mut label: BackupLabel = serde_json::from_slice(&text).ok()?;
-    // A snapshot's copy splits transactions only if it is read by a program that does not know
-    // about snapshots.
+    // A snapshot's label says that its copy may split transactions, but that holds only for a
+    // program that does not know about snapshots. So clear the flag here.
     label.may_split_transactions &= label.committed_at_moment.is_none();
     Some(label)
 }

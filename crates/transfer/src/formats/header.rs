@@ -74,9 +74,9 @@ pub(crate) fn find(
     Ok(None)
 }
 
-/// Returns the columns of a table without a header, if they are given by number. Chooses the
-/// delimiter that splits the first rows most evenly. The comma loses a tie, because it may be a
-/// decimal separator.
+/// Returns the layout of a table without a header, if the user has given the columns by number.
+/// Chooses the delimiter that splits the first rows most evenly. In a tie, the comma is chosen
+/// last, because it may be a decimal separator.
 pub(crate) fn by_number(
     text: &[u8],
     delimiters: &[u8],

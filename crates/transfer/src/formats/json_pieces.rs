@@ -1,4 +1,5 @@
-//! Converts the rows of a [piece](crate::keys::piece) to and from JSON.
+//! Converts the rows of a [piece](crate::keys::piece) to and from JSON. A piece holds some or all
+//! elements of one key. A *row* is one element, as a list of byte strings (*words*).
 //!
 //! ```text
 //!   {"key":"jobs","list":["a",{"base64":"/w=="}],"more":true}
@@ -7,9 +8,10 @@
 //!   {"key":"ann","json":{"age":41}}
 //! ```
 //!
-//! The field that holds the rows is named after their `Part`. A row with one word is not wrapped in
-//! an array, nor is the only row of a string or of a stream's last id. No such line has a `value`
-//! field, so no earlier version mistakes it for a string in database 0.
+//! The field that holds the rows is named after their `Part`, such as `list` or `zset`. A row with
+//! one word is not wrapped in an array, nor is the only row of a string or of a stream's last id.
+//! These lines never have a `value` field, so no earlier version mistakes one for a string in
+//! database 0.
 //!
 //! A hash field may have its expiry time as a third word. The reader also accepts a JSON object for
 //! a hash or a sorted set, and stores an element that is not a string as its JSON text.

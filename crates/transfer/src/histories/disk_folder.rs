@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 
 use history::{Catalog, Draft, FileName, Folder, News};
 
-/// A draft is synced whenever this many bytes are unsynced, so that the final sync of a base does
-/// not delay a restore point.
+/// A *draft*, a file that the recorder is still writing, is synced whenever this many bytes are
+/// unsynced. So the final sync of a base does not delay a restore point.
 const UNSYNCED_LEN_MAX: usize = 16 << 20;
 
 /// How many bytes are read at once.
@@ -73,9 +73,9 @@ impl DiskFolder {
                 "it has other files, such as {other}; choose an empty or a new folder"
             )));
         }
-        // Test that the folder is writable. A full disk may get free space again, so that is no
-        // reason to give up, unlike missing permissions. Leave the drafts alone: on a network disk
-        // the lock may not keep another recorder out.
+        // Test that the folder is writable. Missing permissions are an error, but a full disk is
+        // not, because space may be freed later. Test with a new file and leave the drafts alone:
+        // on a network disk the lock may not keep another recorder out.
         match tempfile::tempfile_in(path) {
             Err(error) if error.kind() != io::ErrorKind::StorageFull => Err(error),
             _ => Ok(folder),

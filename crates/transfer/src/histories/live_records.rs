@@ -1,10 +1,10 @@
 //! Finds the records in a restore point's files that are live at that restore point (R136).
 //!
-//! The files of a queue may hold millions of record names, none of which is live at the restore
+//! The history of a queue may hold millions of record names, none of which is live at the restore
 //! point. So the names are not held in memory. They are partitioned among temporary files by hash,
 //! as in a Grace hash join, and one file is read at a time. As in a store, the record with the
-//! highest lsn wins for each name, and a *clearing* (the record that a flush writes) deletes the
-//! older keys of its database in its slot.
+//! highest lsn wins for each name. A *clearing* (the record that a flush writes) deletes the older
+//! keys of its database in its slot.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;

@@ -83,7 +83,8 @@ pub fn compare(
 impl Differences {
     fn add(&mut self, [old, new]: [&Path; 2], plan: &Plan) -> io::Result<()> {
         let [old, new] = [stored::open(old)?, stored::open(new)?];
-        // A server whose clock is ahead may have dropped a value before a base was read.
+        // Ignore values that expire within `SKEW_MAX_MS` of the restore point: a server whose clock
+        // is ahead may have dropped them before a base was read.
         let time_ms = plan.restore_point.time_ms().saturating_add(SKEW_MAX_MS);
         for (is_old, store, other) in [(true, &old, &new), (false, &new, &old)] {
             visit_live(store, time_ms, |slot, record| {

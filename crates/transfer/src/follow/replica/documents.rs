@@ -67,8 +67,9 @@ fn is_root(path: &[u8]) -> bool {
     Path::parse(path, &mut Cost::default()).is_ok_and(|path| path.is_root())
 }
 
-/// Finds each array index below -1 in `path`. Returns a path to the arrays that the index may apply
-/// to, and its absolute value. Slice bounds are skipped, because they mean the same on both sides.
+/// Finds each array index below -1 in `path`. For each, returns a path to the arrays that the index
+/// may apply to, and the index's absolute value. Slice bounds are skipped, because they mean the
+/// same in Redis and Ringcask.
 fn counts_from_end(path: &str) -> Vec<(String, u64)> {
     let mut found = Vec::new();
     let mut open_brackets = Vec::new();

@@ -1,8 +1,10 @@
-//! `import --finish` for a migration by replication: waits for the last changes, stops the
-//! follower, and shifts the stored expiry times back to their real values.
+//! `import --finish` for a migration by replication: waits for the last changes, stops the follower
+//! (`import --follow`), and restores the real expiry times. During the migration, expiry times are
+//! stored *shifted* far into the future.
 //!
-//! Before 7.0, Redis replicates relative TTLs, so each key gains the time that its command waited
-//! in the backlog. Finishing therefore asks such a Redis for the remaining TTL of its keys.
+//! Before 7.0, Redis replicates relative TTLs, so each TTL is too long by the time that its command
+//! waited in the replication backlog. Finishing therefore asks such a Redis for the remaining TTL
+//! of its keys.
 //!
 //! With `--without-source` the Redis cannot be asked, so each TTL stays too long by that wait. That
 //! option fails if the first copy was not complete.
@@ -38,8 +40,8 @@ use crate::migrations::stop::Stop;
 use crate::writer::batches::Unit;
 use crate::writer::target::Target;
 
-/// How long the source must be free of client writes. This detects a busy writer before anything is
-/// lost, and adds to the producers' pause.
+/// How long the source must be free of client writes. The wait detects a busy writer before
+/// anything is lost, but lengthens the time for which the writers are stopped.
 const QUIET_TIME: Duration = Duration::from_millis(100);
 
 /// How often the follower's progress is polled.
@@ -111,8 +113,8 @@ pub(in crate::follow) fn abandon_stream(redis: &Redis, target: &mut Target) -> R
     restore_deadlines(redis, target, None).map(drop)
 }
 
-/// Checks, after the last change, that the target holds everything other than keys that the
-/// source's inventory lists.
+/// Checks, after the last change, that the target also holds the items in the source's inventory
+/// that are not keys, such as function libraries.
 fn check_inventory(redis: &Redis, target: &mut Target, options: &Options) -> Result<(), Stop> {
     let inventory = Inventory::take(redis, &options.without).map_err(lost)?;
     inventory.print_notes("imported");
@@ -239,7 +241,8 @@ impl Expiring {
     }
 
     /// Corrects the expiry times with the Redis's replies to `PTTL`. `have_expired` tells whether
-    /// missing keys count as expired. Both estimates can only be too late, so the earlier one wins.
+    /// missing keys count as expired. Both the stored time and the time derived from `PTTL` can
+    /// only be too late, so the earlier one is used.
     fn shorten(&mut self, ttls_ms: &[i64], have_expired: bool, End(now_ms): End) {
         for (at_ms, &ttl_ms) in self.deadlines_ms.iter_mut().zip(ttls_ms) {
             if ttl_ms >= 0 || ttl_ms == NO_KEY && have_expired {

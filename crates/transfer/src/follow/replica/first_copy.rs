@@ -42,12 +42,14 @@ pub(super) fn run(
     let completeness = Completeness::of_replica(inventory, target)?;
     completeness.refuse_gaps()?;
     let mut link = Link::begin(redis)?;
-    // Only now is it certain that the migration uses replication rather than events.
+    // Copy the event setting only now that the Redis has accepted `PSYNC`, so that the migration is
+    // certain to use replication rather than events.
     completeness.settle_events(target)?;
     say("following as a replica; waiting for the Redis's snapshot");
     let first = Checkpoint {
         replication_id: link.replication_id.clone(),
-        // A primary selects a database before its first write.
+        // The initial database does not matter, because a primary selects a database before its
+        // first write.
         position: Position { offset: link.offset, database: 0 },
         databases: redis.databases.clone(),
         application: redis.scope().name().map(str::to_owned),

@@ -31,7 +31,8 @@ pub(in crate::follow) fn follow(
         Some(stored) if stored.phase == Phase::Following && !options.start_over => {
             let link = Link::resume(redis, &stored.replication_id, stored.position.offset)?;
             let stream = Stream::start(redis, link, stored.position.database)?;
-            // The last batch of a killed follower may still be in flight.
+            // Take the checkpoint over, because the last batch of a killed follower may still be in
+            // flight.
             target.take_over(|_| {})?;
             say(&format!("following as a replica; continuing at offset {}", target.offset()));
             stream
@@ -88,18 +89,20 @@ fn collect(inventory: &Inventory, stream: &mut Stream, target: &mut Target) -> R
     let mut wait = IDLE_PAUSE;
     let mut is_all_applied = true;
     while let Some(change) = stream.next(std::mem::take(&mut wait))? {
-        // Another follower applied this change between this follower's `PSYNC` and its takeover.
+        // Skip a change that another follower applied between this follower's `PSYNC` and its
+        // takeover of the checkpoint.
         if change.end.offset <= target.offset() {
             continue;
         }
-        // A client's `WAIT` waits for a change without commands, which can be acknowledged without
-        // a commit.
+        // Count a change without commands as applied at once, unless earlier changes are
+        // uncommitted. A client's `WAIT` produces such a change, and waits for its acknowledgement.
         is_all_applied &= change.is_empty();
         if is_all_applied {
             stream.state().applied_offset = change.end.offset;
         }
         adopt_id(stream, target)?;
-        // The checkpoint advances past a flush only after the flush's last delete.
+        // Delete the keys first, so that the checkpoint advances past a flush only after the flush
+        // is complete.
         for database in change.flushed {
             target.clear(database)?;
         }

@@ -231,8 +231,8 @@ fn handshake(redis: &Redis, id: &str, offset: &str) -> io::Result<Handshake> {
         send(reader.get_mut(), requests)?;
         read_line(&mut reader)
     };
-    // Valkey sends the expiry of hash fields only to replicas that announce this version. Redis
-    // refuses the option.
+    // Announce a version, because Valkey sends the expiry of hash fields only to replicas of this
+    // version. Redis refuses the option, so the reply is ignored.
     ask(&[&["REPLCONF", "version", "9.0.0"]])?;
     let mut reply = ask(&[&["REPLCONF", "capa", "eof", "capa", "psync2"]])?;
     if !reply.starts_with('-') {

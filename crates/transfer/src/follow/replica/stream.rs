@@ -57,8 +57,8 @@ pub(super) struct Stream {
     shared: Arc<Shared>,
     units: Units,
     buffer: Vec<u8>,
-    /// Converts this machine's clock to the Redis's, which all expiry times use until the migration
-    /// is finished.
+    /// Converts this machine's clock to the Redis's clock. Until the migration is finished, all
+    /// expiry times refer to the Redis's clock.
     local_skew: Skew,
     /// The id of a replication history that includes all changes returned so far.
     pub(super) replication_id: String,

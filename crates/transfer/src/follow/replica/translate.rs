@@ -1,9 +1,9 @@
 //! Turns a write that a Redis has replicated into commands for the target.
 //!
-//! Most writes pass through unchanged. The others set an expiry, name a database, or use a form
-//! that only replicas receive. Redis replicates a conditional write only if it took effect, so
-//! conditions are dropped. `HPEXPIREAT` keeps its conditions, because they apply to each field
-//! separately.
+//! Most writes pass through unchanged. The others set an expiry, name a database, or use a syntax
+//! that only replicas receive. Expiry times are *shifted* far into the future until the migration
+//! is finished. Redis replicates a conditional write only if it took effect, so conditions are
+//! dropped. `HPEXPIREAT` keeps its conditions, because they apply to each field separately.
 
 use std::str::FromStr;
 
@@ -119,8 +119,9 @@ impl Translator<'_> {
             (b"FT.SUGADD" | b"FT.SUGDEL", _) => {
                 return Err("Ringcask has no dictionaries of suggestions".to_owned());
             }
-            // RediSearch replicates private commands too, such as `_FT._DROPINDEXIFX`. It
-            // replicates the deletion of an index's documents key by key.
+            // Skip the commands of search indexes, including RediSearch's private ones such as
+            // `_FT._DROPINDEXIFX`. If a command deletes an index's documents, RediSearch replicates
+            // those deletes separately, key by key.
             _ if name.starts_with(b"FT.") || name.starts_with(b"_FT.") => {
                 let name = name.escape_ascii();
                 let subject = show::key(args.first().copied().unwrap_or_default());
@@ -177,8 +178,8 @@ impl Translator<'_> {
                 self.cancel_advance(key, group);
                 self.add(&[&[name], args].concat());
             }
-            // No known version replicates these commands verbatim, and their unshifted expiry times
-            // must not reach the target.
+            // Refuse these commands, because their unshifted expiry times must not reach the
+            // target. No known version of Redis replicates them verbatim.
             (b"GETEX" | b"HGETEX", _) => return Err(UNKNOWN_FORM.to_owned()),
             _ => self.add(&[&[name], args].concat()),
         }

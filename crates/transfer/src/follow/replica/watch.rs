@@ -1,5 +1,6 @@
-//! Reads the replication stream alongside the follower, to learn what the follower must still
-//! apply, and whether a client writes to the Redis.
+//! Reads the replication stream for `import --finish`, while `import --follow` is still running.
+//! This shows which changes the follower must still apply, and whether a client writes to the
+//! Redis.
 
 use crate::connections::clock::Clock;
 use crate::connections::redis_address::Redis;
