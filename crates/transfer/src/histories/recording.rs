@@ -1,5 +1,5 @@
-//! Runs a [`Recorder`]: steps the state machine, and sends each of its requests on a separate
-//! thread.
+//! Runs a [`Recorder`], the state machine that writes a history (continuous backup): steps it, and
+//! sends each of its requests on a separate thread.
 //!
 //! A request is the line `history <request>`, and its reply is `history_success <reply>` or
 //! `error <why>`. Requests and replies are binary, encoded in Base64
@@ -30,8 +30,8 @@ use crate::connections::stated_requests;
 /// How often the loop checks for a signal.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// How long a restore point waits for the list of caches. After a timeout, the previous list stays
-/// in effect.
+/// How long a restore point waits for the list of the cache databases, which the history omits.
+/// After a timeout, the previous list stays in effect.
 const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Asks a server which databases a history omits, and returns them as a bit mask.
@@ -58,10 +58,11 @@ pub struct Recording {
     started_at: Instant,
     /// The idle connections to each server.
     links: BTreeMap<String, Vec<Coordinator>>,
-    /// The queue of results. It is bounded because the recorder has only a few requests in flight
-    /// for each server.
+    /// The queue of results. The channel needs no bound, because the recorder has only a few
+    /// requests in flight for each server.
     answers: (Sender<Answered>, Receiver<Answered>),
-    /// The queue of events from a remote. Each of the recorder's files causes at most one event.
+    /// The queue of events from a remote (object storage). The channel needs no bound, because each
+    /// of the recorder's files causes at most one event.
     remote_events: (Sender<Event>, Receiver<Event>),
     /// Tracks whether the recorder can start. `None` once it has its first restore point.
     start: Option<Start>,
@@ -75,8 +76,8 @@ impl Recording {
         config: Config,
         find_caches: Option<FindCaches>,
     ) -> io::Result<Self> {
-        // Make the recorder's timeout the longer one, so that a request fails first with its own,
-        // better message.
+        // Make the recorder's timeout longer than the connections' timeouts, so that a request
+        // fails first with its own, better message.
         let timeout = config.timeout + LIST_TIMEOUT * 2;
         let settings = history::Config { timeout, ..settings };
         Ok(Self {
@@ -217,7 +218,8 @@ fn ask(ticket: Ticket, mut link: Coordinator, request: &Request) -> Answered {
             None => (Err(explain_answer(link.address(), &answer)), answer.starts_with("error")),
         },
         Err(error) if is_turned_away(&error) => (Err(explain(&error)), true),
-        // The recorder retries by itself, so the usual advice for a one-off command would mislead.
+        // Report the error without the usual advice, which is meant for a one-off command. The
+        // recorder retries by itself.
         Err(error) => (Err(error.to_string()), false),
     };
     let refusal = match &reply {

@@ -15,8 +15,9 @@ use crate::keys::entry::{End, Found, Place};
 use crate::sources::cluster::backup_source::{BackupSource, Chosen};
 use crate::sources::source::Source;
 
-/// A part's number is the restore point's time, followed by four digits for the slot. So a resumed
-/// restore finds the same restore point again, even if the user gave a relative time such as `10m`.
+/// A restore proceeds in numbered *parts*. A part's number is the restore point's time, followed by
+/// four digits for the slot. So a resumed restore finds the same restore point again, even if the
+/// user gave a relative time such as `10m`.
 const PARTS_OF_RESTORE_POINT: u64 = 10_000;
 
 /// Returns the time of the restore point that a part number belongs to.
@@ -31,7 +32,8 @@ pub struct RestorePointSource {
     interrupt: Interrupt,
     /// The time on the target's clock, or 0 until `set_target_time` is called.
     target_time: End,
-    /// The passes that have not begun.
+    /// The passes that have not begun. A *pass* is a set of slots that is built into one temporary
+    /// store.
     passes: VecDeque<Vec<SlotId>>,
     /// The pass that is being read, and its store.
     current: Option<(BackupSource, TempDir)>,
@@ -83,8 +85,8 @@ impl Source for RestorePointSource {
                 self.current = None;
             }
             let Some(slots) = self.passes.pop_front() else { return Ok(Found::End) };
-            // The restore point's own time may be wrong, and must not expire a key that the target
-            // would keep.
+            // Expire keys by the earlier of the two times: the restore point's own time may be
+            // wrong, and must not expire a key that the target would keep.
             let time_ms = self.plan.restore_point.time_ms().min(self.target_time.0);
             let built = build_live_at(time_ms, &*self.folder, &self.plan, &slots, &self.interrupt)?;
             let copy = Chosen { index: 0, folder: built.path().to_owned(), slots: all_slots() };

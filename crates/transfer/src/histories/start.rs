@@ -1,8 +1,8 @@
 //! Decides whether a recorder has started, or will never get its first restore point.
 //!
 //! A single refusal is not conclusive: the next address may belong to the right store, and a server
-//! may not have noticed yet that the previous recorder has ended. So attempts are evaluated in
-//! rounds.
+//! may not have noticed yet that the previous recorder has ended. So the verdict is reached only
+//! after a *round*, which has at least one attempt for each server.
 
 /// The minimum number of attempts in a round. This many take about a second.
 const TRY_COUNT_MIN: usize = 3;

@@ -79,7 +79,8 @@ impl SourceIndexes {
         map: &DatabaseMap,
     ) -> io::Result<()> {
         let mut list = |number| connection.select(number).and_then(|()| connection.index_names());
-        // Redis has indexes only in database 0, but lists them in every database.
+        // Redis has indexes only in database 0, but lists them in every database. So remember the
+        // names in database 0, and skip them in the other databases.
         let first = list(0);
         let is_unknown = first.as_ref().is_err_and(is_unknown_command);
         let Some(repeated) = unless_refused(first)? else {
@@ -99,9 +100,9 @@ impl SourceIndexes {
 }
 
 /// Describes the indexes of a server that refuses `FT._LIST`. Returns `None` if the server's count
-/// of indexes is 0. Every Redis 8 has the search module, but its category `@read` does not include
-/// `FT._LIST`. `is_unknown` means that the server does not know the command: a provider may hide
-/// it, and an old Kvrocks has no indexes.
+/// of indexes is 0. That case matters because every Redis 8 has the search module, but its ACL
+/// category `@read` does not include `FT._LIST`. `is_unknown` means that the server does not know
+/// the command: a provider may hide it, and an old Kvrocks has no indexes.
 fn describe_unlisted(
     connection: &mut RedisConnection,
     is_unknown: bool,

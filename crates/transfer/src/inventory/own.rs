@@ -1,5 +1,5 @@
-//! Takes the inventory of Ringcask itself before an export, to find what the exported file would
-//! lack (R153).
+//! Takes the inventory of Ringcask itself before an export, to find the *gaps*: the things that the
+//! exported file would lack (R153).
 
 use std::io;
 
@@ -32,8 +32,8 @@ pub struct Selection<'a> {
 pub struct Foreseen {
     /// What the store has, or may be hiding, and the file would lack.
     pub gaps: Vec<Gap>,
-    /// What the store could not be asked about. This is not an error, because a store that has lost
-    /// slots must still export the keys that it has.
+    /// A message for each kind of thing that the store failed to report. This is not an error,
+    /// because a store that has lost slots must still export the keys that it has.
     pub unread: Vec<String>,
 }
 

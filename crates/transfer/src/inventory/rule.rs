@@ -1,5 +1,5 @@
-//! Compares a source's inventory with the target. Before a copy it finds what would not arrive, and
-//! afterwards what has not arrived. This file does no I/O.
+//! Compares a source's inventory with the target, to find the *gaps*: before a copy, what would not
+//! arrive, and after it, what has not arrived. This file does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -36,8 +36,8 @@ pub(crate) struct ServerInventory {
     /// The server's `notify-keyspace-events`. Empty if the server sends no events or hides the
     /// setting.
     pub(super) event_letters: String,
-    /// What cannot be copied, whatever the target holds, because it cannot be read or cannot be
-    /// stored.
+    /// The *gaps* that exist whatever the target holds: things that cannot be read, or that
+    /// Ringcask cannot store.
     pub(crate) gaps: Vec<Gap>,
     /// One line for each database that is not wanted, with its number of keys.
     pub(crate) unchosen: Vec<String>,
@@ -218,8 +218,8 @@ impl ServerInventory {
     }
 
     fn list_libraries(&mut self, connection: &mut RedisConnection) -> io::Result<()> {
-        // A count of 0 proves nothing for Ringcask, which counts only the libraries that it has
-        // needed so far.
+        // Skip the request if the server counts no libraries. That shortcut is wrong for Ringcask,
+        // which counts only the libraries that it has needed so far.
         let count = self.info.number("number_of_libraries");
         if count == Some(0) && !self.info.is_ringcask() {
             return Ok(());

@@ -1,8 +1,8 @@
 //! Buffers a key until it is known to be complete and valid, and then returns it in pieces.
 //!
 //! A key's first piece replaces the old value, so an error found in a later piece would leave a
-//! partial key behind. The rows of each `Part` wait in a spool. The parts are returned in their
-//! proper order, whatever order they arrived in.
+//! partial key behind. Meanwhile the rows (elements) of each `Part` wait in a `Spool`. The parts
+//! are returned in their proper order, whatever order they arrived in.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write as _};

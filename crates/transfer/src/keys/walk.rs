@@ -1,5 +1,5 @@
-//! Reads one collection or JSON document in pieces, using Redis commands. This file does no I/O:
-//! the caller executes each request.
+//! A *walk* reads one collection or JSON document in pieces, using Redis commands. This file does
+//! no I/O: the caller executes each request.
 //!
 //! ```text
 //!   request ──▶ a server, or a folder's records ──▶ take ──▶ pop
@@ -113,8 +113,8 @@ impl Walk {
         })
     }
 
-    /// Makes the walk also read a sorted set in score order, which is stored in separate pages. The
-    /// resulting pieces are then unusable.
+    /// Makes the walk also read a sorted set in score order, so that the separate pages that store
+    /// this order are read too. The resulting pieces are then unusable.
     pub(crate) fn include_ranks(&mut self) {
         self.steps.extend((self.next.part == Part::SortedSet).then(|| Step::of(Part::List)));
     }

@@ -5,8 +5,9 @@
 //!   none ──▶ copying ──▶ following ──▶ finishing ──▶ none
 //! ```
 //!
-//! Every batch replaces the checkpoint with a compare-and-set (R74). No two checkpoints are equal,
-//! so if a batch's reply is lost, the stored checkpoint shows whether the batch has committed.
+//! Every batch of writes replaces the checkpoint with a compare-and-set (R74). No two checkpoints
+//! are equal, so if a batch's reply is lost, the stored checkpoint shows whether the batch has
+//! committed.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -52,7 +53,8 @@ pub(crate) struct Checkpoint {
     /// databases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) application: Option<String>,
-    /// Whether the finishing step must read the fields of hashes.
+    /// Whether hash fields may have shifted expiry times, so that `import --finish` must read all
+    /// hashes.
     pub(crate) has_field_deadlines: bool,
     /// The offset from the Redis's clock to Ringcask's. A migration by replication needs it to
     /// shift expiry times back.

@@ -12,7 +12,7 @@ use crate::connections::redis_indexes::IndexName;
 /// primary's data.
 const NO_ID: &str = "";
 
-/// What is observed of a source's identity.
+/// The source's identity, as observed at one time.
 #[derive(Debug, Default)]
 pub(crate) struct Sighting {
     /// The ids of the source's primaries. Empty if any primary reports no id.
@@ -64,13 +64,14 @@ impl EventMigration {
         self.source_ids.difference(ids).chain(&self.lost_ids).cloned().collect()
     }
 
-    /// Records the source's current identity. A doubt ends if the user vouches for the source, or
-    /// if the data of each lost primary is proven to be there.
+    /// Records the source's current identity, and updates `is_in_doubt`. The source is trusted
+    /// again if the user vouches for it, or if it provably has the data of each lost primary.
     pub(crate) fn meet(&mut self, sighting: Sighting, is_vouched_for: bool) {
         let Sighting { ids, inherited_ids, has_shrunk } = sighting;
         let mut lost_ids = &self.missing_ids(&ids) - &inherited_ids;
         let is_another = self.source_ids.is_empty() && (!ids.is_empty() || has_shrunk);
-        // Version 0.1.14 stores `is_in_doubt` without `lost_ids`.
+        // Version 0.1.14 stores `is_in_doubt` without `lost_ids`. Treat that doubt, too, as the
+        // loss of a primary without an id.
         if is_another || self.is_in_doubt && self.lost_ids.is_empty() {
             lost_ids.insert(NO_ID.to_owned());
         }

@@ -1,10 +1,10 @@
 //! Reads a backup that was taken during a migration from a Redis, as if that migration were
 //! finished (R86).
 //!
-//! The keys get their real expiry times, and the checkpoint is omitted. Only a checkpoint
-//! distinguishes a shifted expiry time from one that a client has set, and the checkpoint may come
-//! after the migration's keys. So at the first ambiguous expiry time, this source reads ahead
-//! through the rest of the backup.
+//! The keys get their real expiry times, and the checkpoint is omitted. During a migration, expiry
+//! times are stored *shifted* far into the future. Only a checkpoint distinguishes a shifted expiry
+//! time from one that a client has set, and the checkpoint may come after the migration's keys. So
+//! at the first ambiguous expiry time, this source reads ahead through the rest of the backup.
 
 use std::io;
 

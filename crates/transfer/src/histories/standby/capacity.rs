@@ -1,8 +1,8 @@
 //! Checks, before a standby folder writes data, that the data fits into the machine (R212).
 //!
-//! A promoted folder belongs to a single server, so all data must fit on one disk, and all keys
-//! into that server's memory. A step that ran out of space halfway would leave no restore point to
-//! promote.
+//! A *step* applies fetched files of the history to the folder. A promoted folder belongs to a
+//! single server, so all data must fit on one disk, and all keys into that server's memory. A step
+//! that ran out of space halfway would leave no restore point to promote.
 
 use bitcask::Store;
 use cluster::memory_limit::{MemoryLimit, Reading};

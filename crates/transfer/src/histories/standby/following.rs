@@ -1,4 +1,5 @@
-//! Runs a [`Follower`]: supplies its clocks, and executes each of its jobs on a separate thread.
+//! Runs a [`Follower`], the state machine that keeps a standby folder up to date: supplies its
+//! clocks, and executes each of its jobs on a separate thread.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, Scope};
@@ -38,7 +39,7 @@ pub struct Following {
     /// it too.
     given_up: Interrupt,
     folder: Arc<StandbyFolder>,
-    /// Only a job that applies a step holds this lock for long.
+    /// The standby folder's store. Only a job that applies a step holds this lock for long.
     standby: Mutex<StandbyStore>,
 }
 
@@ -140,8 +141,8 @@ impl Following {
         Ok(None)
     }
 
-    /// Returns whether this process must give up the folder to a waiting promotion. A promotion
-    /// never gives way: a second promotion just waits.
+    /// Returns whether this process must give up the folder to a waiting promotion. A process that
+    /// is itself promoting never gives up the folder, so a second promotion just waits.
     fn is_taken_over(&self, follower: &Follower) -> bool {
         !follower.is_finishing() && self.folder.is_asked_to_stop()
     }

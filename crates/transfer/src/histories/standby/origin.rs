@@ -96,8 +96,8 @@ impl Origin {
                     fs::rename(copy, to.files().join(name.to_string()))?;
                     Fetched::Arrived(checked)
                 }
-                // Do not report this as damage: falling back to an older base would lead to the
-                // same files.
+                // Report a failure, not damage. Damage would make the follower fall back to an
+                // older base, which leads to the same files.
                 Err(flaw @ Flaw::TooNew) => Fetched::Failed(format!("its newest file {flaw}")),
                 Err(flaw) => Fetched::Damaged(flaw.to_string()),
             };

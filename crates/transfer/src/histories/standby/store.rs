@@ -1,8 +1,8 @@
 //! Applies a follower's steps to the Bitcask of a standby folder (R205).
 //!
-//! The records keep their lsns, so a step may be repeated (R1). A step is recorded in the state
-//! file before its first record is written, and is marked as applied when all its records are
-//! synced.
+//! A *step* applies some of the history's files. The records keep their lsns, so a step may be
+//! repeated (R1). A step is recorded in the state file before its first record is written, and is
+//! marked as applied when all its records are synced.
 //!
 //! The Bitcask's clock is set to the time of the applied restore point, so its merges remove only
 //! values that had expired at the source. Nothing is swept or evicted here: the source's sweeps
@@ -32,8 +32,9 @@ const BATCH_LEN: usize = 1 << 20;
 /// The approximate maximum number of keys that one append deletes.
 const DELETE_COUNT_MAX: usize = 4096;
 
-/// The minimum time between two restore points that raise the tombstone floors. Each raise writes a
-/// manifest edit for every slot that has changed.
+/// The minimum time between two restore points that raise the *tombstone floors*, the lsns below
+/// which merges may drop tombstones. Each raise writes a manifest edit for every slot that has
+/// changed.
 const FLOORS_EVERY_MS: u64 = 10_000;
 
 /// The Bitcask of a standby folder.
