@@ -1,5 +1,6 @@
-//! Finds unfinished migrations, which other commands must take into account. A migration's
-//! databases hold a checkpoint and shifted expiry times, and nobody else may write to them (R86).
+//! Finds unfinished migrations from a Redis, which other commands must take into account. A
+//! migration's databases hold a *checkpoint* (a key with the migration's state) and expiry times
+//! that are *shifted* far into the future. Nobody else may write to those databases (R86).
 
 use std::collections::BTreeMap;
 use std::io;
@@ -86,7 +87,7 @@ impl Unfinished {
     fn add(&mut self, text: &[u8], home: u8, scope: &Scope) {
         let Ok(checkpoint) = serde_json::from_slice::<Checkpoint>(text) else { return };
         // For an adopted database, the migration may use the application's numbering while `scope`
-        // uses the shared one, or vice versa.
+        // uses the shared one, or vice versa. Then only `home` is known to belong to the migration.
         let has_same_numbers = checkpoint.application.is_some() == scope.name().is_some();
         let is_filled = |database: &u8| match has_same_numbers {
             true => checkpoint.databases.has_target(*database),

@@ -7,7 +7,8 @@
 //!
 //! A file declares neither its databases nor their sizes in advance, so it is read an extra time to
 //! measure them. The sizes are estimates, so the servers' own metrics are checked at the end, while
-//! eviction is still paused (R93).
+//! eviction is still paused (R93). A *pool* is a set of target databases that share a limit and an
+//! eviction policy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -92,7 +93,8 @@ impl Admission {
         self.risks.compare_clocks(&source, Clock::beside(client));
         for database in 0..inventory.redis.scope().database_count() {
             self.compared.insert(database);
-            // A database that the source does not use has no key to lose.
+            // Count a database that the source does not use as a cache, because it has no key to
+            // lose.
             let is_cache =
                 |it: &SourceDatabase| it.policy.as_ref().map(Policy::reach) == Some(Reach::All);
             if source.databases.get(&database).is_none_or(is_cache) {
@@ -184,7 +186,7 @@ impl Admission {
         Ok(())
     }
 
-    /// Returns a scale for each of the source's databases that must fit under a limit.
+    /// Returns a size counter for each of the source's databases that must fit under a limit.
     fn scales(&self, client: &mut Client, intake: Intake) -> io::Result<BTreeMap<u8, Scale>> {
         let limited = self.pools().filter(|(sources, pool)| self.must_fit(sources, pool));
         let mut scales = BTreeMap::new();
@@ -345,7 +347,8 @@ impl Scale {
         };
         for len in mem::take(&mut self.lens) {
             let old = measures.next().unwrap_or_default();
-            // There are two estimates of the freed space. The lower one is the safe choice.
+            // There are two estimates of the replaced value's size. Use the lower one, so that the
+            // growth is not underestimated.
             let old_len = old.told_len.unwrap_or(0).min(old.counted_len.unwrap_or(u64::MAX));
             let freed_len = match old_len {
                 0 => 0,

@@ -1,6 +1,6 @@
 //! Warns, while an import or a restore runs, of the risks that its [`admission`](super::admission)
-//! check left open. A file does not say whether it holds a cache, and if risks are accepted, the
-//! source is not measured first.
+//! check could not rule out. There are two: a file does not say whether its keys may be evicted,
+//! and if the user has accepted risks, the source is not measured first.
 
 use indicatif::HumanBytes;
 
@@ -10,8 +10,8 @@ use super::target_facts::Pool;
 use crate::connections::routes::Routes;
 use crate::keys::entry::Found;
 
-/// The predicted state of the target's pools with the keys stored so far. The default value never
-/// warns.
+/// The predicted sizes of the target's *pools* (databases that share a limit and a policy),
+/// including the keys stored so far. The default value never warns.
 #[derive(Debug, Default)]
 pub struct Forecast {
     pub(super) routes: Routes,

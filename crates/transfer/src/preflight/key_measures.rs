@@ -19,9 +19,10 @@ use crate::keys::piece::{Part, Row};
 const SAMPLE_COUNT: &[u8] = b"8";
 const SAMPLE_LAST_INDEX: &[u8] = b"7";
 
-/// A Redis counts unread replies toward its `maxmemory` (R112). So its elements are sampled only if
-/// each takes at most this many bytes there, and only for `FLIGHT_KEY_COUNT` keys at once. Redis
-/// does not pack longer elements.
+/// A Redis counts unread replies toward its `maxmemory` (R112). So a collection is sampled only if
+/// its elements take at most this many bytes on average, and only `FLIGHT_KEY_COUNT` collections
+/// are sampled at once. Longer elements, which Redis does not pack, are estimated from the size
+/// that Redis reports.
 const ELEMENT_LEN_MAX: u64 = 256;
 const FLIGHT_KEY_COUNT: usize = 128;
 

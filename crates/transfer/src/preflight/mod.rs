@@ -10,10 +10,10 @@
 //! `stored_size` estimates how many bytes a key counts toward a limit, and `key_measures` asks a
 //! server for the inputs to that estimate.
 //!
-//! If `--follow` is run again for a migration that has begun, the check only warns. `--finish` uses
-//! the copy's real size, and if it refuses, the follower keeps running. `--without-source` checks
-//! nothing. Without the permission `admin`, the check cannot tell which databases share a limit,
-//! and compares each separately.
+//! If `--follow` is run again for a migration that has begun, this preflight check only warns.
+//! `--finish` uses the copy's real size, and if it refuses, `--follow` keeps running.
+//! `--without-source` checks nothing. Without the permission `admin`, the check cannot tell which
+//! databases share a limit, and compares each separately.
 //!
 //! **Owns** the facts gathered about source and target. It changes nothing on either side.
 //!

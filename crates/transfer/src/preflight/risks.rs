@@ -1,5 +1,5 @@
-//! Predicts what a migration would lose, and suggests the command that prevents the loss. This file
-//! does no I/O.
+//! Predicts what a migration would lose, and suggests the command that prevents the loss. A *pool*
+//! is a set of target databases that share a limit and an eviction policy. This file does no I/O.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -16,8 +16,8 @@ use crate::keys::skew::Skew;
 /// The memory that a server needs for a key or a page, besides its name.
 const KEY_MEMORY_LEN: u64 = 35;
 
-/// A suggested limit adds one part in this many as headroom, because sizes are estimates and data
-/// grows.
+/// A suggested limit is `len + len / SPARE_PART`. It has that headroom because sizes are estimates,
+/// and data grows.
 const SPARE_PART: u64 = 4;
 
 /// The risks that a comparison has found.
@@ -34,8 +34,9 @@ impl Risks {
         self.remarks.push(format!("warning: {text}"));
     }
 
-    /// Records that the target's limits could not be read. A transient error counts as a loss. The
-    /// copy may proceed without the limits only if the target will never report them.
+    /// Records that the target's limits could not be read. A transient error counts as a loss, so
+    /// that the user tries again. A permanent error only causes a warning, because the target will
+    /// never report its limits.
     pub(super) fn note_unread_limits(&mut self, error: &io::Error) {
         let text =
             format!("Ringcask does not tell its limits, so it may evict these keys: {error}");
@@ -75,7 +76,8 @@ impl Risks {
                 }
             }
         }
-        // The databases of an application have one policy, and so one remedy.
+        // Remove repeated messages: the databases of an application share one policy, and so one
+        // remedy.
         self.losses.dedup();
         self.remarks.dedup();
     }
@@ -171,7 +173,8 @@ impl Risks {
             HumanBytes(free_len),
             free_len / 2
         );
-        // A full cache has no memory for any backlog and evicts anyway, so it gets only a warning.
+        // A source that already evicts keys is a full cache, in which no backlog would fit. So it
+        // gets only a warning.
         if source.has_evicted { self.add_warning(&text) } else { self.losses.push(text) }
     }
 

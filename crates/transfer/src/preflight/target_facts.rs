@@ -118,9 +118,9 @@ impl TargetFacts {
     }
 }
 
-/// Returns the pools of an application. An application with its own rule has a single pool.
-/// Otherwise its adopted databases are still in the `pools` of the shared databases, and its other
-/// databases share the last of those pools.
+/// Returns the pools of an application. An application with its own rule (limit and policy) has a
+/// single pool. Otherwise its adopted databases are still in the `pools` of the shared databases,
+/// and its other databases share the last of those pools.
 fn pools_of(application: &Description, pools: Vec<Pool>) -> Vec<Pool> {
     let last_index = pools.len().saturating_sub(1);
     let translate = |(index, pool): (usize, Pool)| {
@@ -175,8 +175,7 @@ fn pools_in(reply: &Reply<'_>) -> Option<Vec<Pool>> {
 }
 
 /// Reads the pools from `INFO`, for a user without the permission `admin`. `INFO` does not show
-/// which databases share a limit, so each database is treated as a pool of its own with the current
-/// data.
+/// which databases share a limit, so each database is treated as a separate pool.
 fn read_pools_from_info(connection: &mut RedisConnection) -> io::Result<Vec<Pool>> {
     let mut pools = Vec::new();
     for database in 0..connection.database_count()? {
@@ -185,7 +184,8 @@ fn read_pools_from_info(connection: &mut RedisConnection) -> io::Result<Vec<Pool
         }
         let info = connection.info()?;
         let len = info.number("used_memory_dataset");
-        // Without a data limit, `used_memory` and `maxmemory` describe the process instead.
+        // Find out whether a data limit is set. Without one, `used_memory` and `maxmemory` describe
+        // the process instead of the data.
         let has_limit = len.is_some() && len == info.number("used_memory");
         pools.push(Pool {
             databases: vec![database],

@@ -37,8 +37,8 @@ pub(super) fn check_are_free(
     busy.map_or(Ok(()), |why| Err(why.to_string()))
 }
 
-/// Returns whether this restore repeats an interrupted one with the same options. The interrupted
-/// restore found the target empty.
+/// Returns whether this restore repeats an interrupted restore with the same options. If so, the
+/// target need not be empty, because the interrupted restore has found it empty.
 pub(super) fn is_repetition(plan: &Plan, restore_point: &RestorePoint) -> bool {
     let work = plan.wanted.iter().filter_map(|it| it.present.as_ref()?.work.as_ref());
     let mut restore_points = work.filter_map(|(_, work)| work.task.restore_point());

@@ -1,7 +1,7 @@
 //! `restore HISTORY`: finds the restore point for `--at`, and opens it as a backup (R136).
 //!
 //! A restore that resumes with `--from-part` gets the same restore point again, whatever `--at`
-//! says. If a base is damaged, an older base is used instead.
+//! says. If a base (a full copy of the data) is damaged, an older base is used instead.
 
 use std::io::{self, Write as _};
 use std::sync::Arc;
@@ -37,7 +37,7 @@ pub(super) fn open(
 ) -> Result<Backup, String> {
     let Request { path, from_part, application, .. } = *request;
 
-    // An age such as 10m must not depend on this machine's clock.
+    // Use the target's clock, so that an age such as `10m` does not depend on this machine's clock.
     let now = Now::local().by(target_clock);
     let sign = progress::bar(progress::WAIT, "checking the history", None);
     sign.enable_steady_tick(Duration::from_millis(100));

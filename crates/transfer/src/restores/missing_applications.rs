@@ -37,8 +37,8 @@ use crate::inventory::own;
 const TAKEN_PASSWORD: &str = "has this password already";
 
 /// Returns the `wanted` application, and first adds it if it is missing. `free` lists the shared
-/// databases that it may adopt again. A new application starts closed, for the restore of `moment`,
-/// and its address is written to `out`.
+/// databases that it may adopt again. A new application starts closed, for the restore of
+/// `restore_point`, and its address is written to `out`.
 ///
 /// # Errors
 /// The application is not ready on all servers. The same restore can be run again.
@@ -62,7 +62,7 @@ pub(super) fn provide(
     let failed =
         |answer: Answer| format!("cannot add the application {name}: {}", answer.lines.join(" "));
     let (added, passwords) = add_with_free_passwords(client, wanted, &options).map_err(failed)?;
-    // A new password is shown only now, so a closed pipe must not swallow it silently.
+    // Fail if the output cannot be written, because a new password is shown only now.
     let lines = added.lines.join("\n");
     writeln!(out, "{lines}").map_err(|error| {
         format!("{name} is added, but its address cannot be shown: {error}; `kvclient app password {name}` makes another")
@@ -79,7 +79,7 @@ pub(super) fn provide(
 }
 
 /// Returns the options that add a saved application with its `adopted` databases, closed for the
-/// restore of `moment`.
+/// restore of `restore_point`.
 fn options_of(wanted: &Wanted, adopted: Vec<u8>, restore_point: &RestorePoint) -> Options {
     let SavedApplication {
         ref name,

@@ -90,8 +90,9 @@ impl Request<'_> {
         }
     }
 
-    /// Returns the time of the restore point that an interrupted run of the same command chose. By
-    /// now, an age such as `10m` would select a different restore point (R160).
+    /// Returns the time of the restore point that an interrupted run of the same command chose. It
+    /// must be reused, because by now an age such as `10m` would select a different restore point
+    /// (R160).
     fn stored_time_ms(&self, present: &[Description]) -> Option<u64> {
         let target = self.selection.new_name.as_deref().or(self.application);
         let concerned = present.iter().filter(|it| target.is_none_or(|name| name == it.name));
@@ -227,8 +228,9 @@ fn open_folder(folder: &Path, from_part: u64) -> Result<Backup, String> {
 /// An upper bound on the number of a backup's parts.
 const PART_COUNT_MAX: u64 = 1_000_000;
 
-/// Returns the base of the part numbers. Its upper digits are a checksum of the chosen copies,
-/// because with another choice of copies the same part may hold other entries.
+/// Returns the number from which a restore counts its *parts*, the positions at which `--from-part`
+/// can resume. The upper digits are a checksum of the chosen copies, because with another choice of
+/// copies the same part may hold other entries.
 fn first_part(copies: &[Chosen]) -> u64 {
     let numbers = copies.iter().flat_map(|copy| {
         let slots = copy.slots.iter().map(|slot| u64::from(*slot));

@@ -143,8 +143,9 @@ fn set_aside(
     if let Some(failure) = admin.change(&["CLOSE", name])? {
         return Err(undo_closing(admin, present, failure));
     }
-    // The id shows whether the application stayed closed: each closing changes it. Once the task
-    // has begun, opening changes it too, which stops the flush.
+    // Compare the application's id before the save and after the task has begun. Each closing
+    // changes the id, so an equal id proves that the application stayed closed. Once the task has
+    // begun, opening changes the id too, which stops the flush.
     let begun = save(admin, name, file).and_then(|id| Ok((id, Worker::begin(admin, name, task)?)));
     let (closed_id, worker) = begun.map_err(|answer| undo_closing(admin, present, answer))?;
     let application = &worker.progress.application;
@@ -162,14 +163,15 @@ fn undo_closing(admin: &mut Admin<'_>, present: &Description, mut failure: Answe
     if present.is_closed {
         return failure;
     }
-    // A request with an unknown outcome may still be executed later, even after the application is
-    // reopened.
+    // Do not reopen the application: a request with an unknown outcome may still be executed
+    // afterwards.
     if failure.status == Status::Unknown {
         failure.lines.push(may_be_closed(name));
         return failure;
     }
     let opened = admin.despite_interrupt(|admin| match admin.find(name) {
-        // A server usually reverts a closing that the other servers have not confirmed.
+        // The application may be open already, because a server usually reverts a closing that the
+        // other servers have not confirmed.
         Ok(Some(found)) if !found.is_closed => Ok(()),
         _ => open(admin, name),
     });

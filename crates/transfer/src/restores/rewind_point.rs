@@ -66,8 +66,9 @@ impl<'r> RewindPoint<'r> {
         )))
     }
 
-    /// Returns whether the keys must fit under the current limit. They need not if the limit is
-    /// unchanged, since the data may have overshot it, nor in a cache, which may lose keys.
+    /// Returns whether the keys must fit under the current limit. They need not fit if the limit is
+    /// unchanged, because the saved data may have overshot that limit. Nor need they fit in a
+    /// cache, which may lose keys.
     pub(super) fn must_fit(&self, present: &Description) -> bool {
         self.saved.len_max != present.rule.len_max
             && !present.is_disposable()

@@ -1,9 +1,9 @@
 //! Selects which keys of a backup are restored, and what happens to keys that the cluster already
 //! has.
 //!
-//! The selecting options apply to the shared databases, or to the databases of `--app`. A restore
-//! skips flushed keys from before a `pin` or `unpin` that a recovery has brought back, because no
-//! request can read them.
+//! The selecting options apply to the shared databases, or to the databases of `--app`. A recovery
+//! may bring back keys that were flushed before a `pin` or `unpin`. A restore skips those keys,
+//! because no request can read them.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -214,7 +214,8 @@ impl Selected {
 impl Source for Selected {
     fn next(&mut self) -> io::Result<Found> {
         let found = self.source.next()?;
-        // A checkpoint may be in a different database than the keys of its migration.
+        // Pass on every checkpoint, even of a database that is not selected: it may be in a
+        // different database than the keys of its migration.
         if is_checkpoint(&found) {
             return Ok(found);
         }

@@ -86,7 +86,8 @@ impl SharedSettingsRestore {
 
     /// Sets the limits if all keys are stored, and names the settings that the target still lacks.
     pub(super) fn finish(&mut self, client: &mut Client, has_all_keys: bool) -> Status {
-        // The restore may have added applications that adopt databases again.
+        // Drop the settings of adopted databases again: the restore may have added applications
+        // that adopt some.
         self.leave_out_adopted(&applications_of(client).unwrap_or_default());
         let may_change = self.may_change && has_all_keys;
         match apply(client, &self.saved, may_change) {

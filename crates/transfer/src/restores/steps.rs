@@ -50,8 +50,8 @@ pub fn run(
             return Ok(Status::Refused);
         }
     };
-    // An unfinished migration is no reason to refuse, because an earlier part of this restore may
-    // have stored its checkpoint.
+    // Only print a note for an unfinished migration, and do not refuse: an earlier part of this
+    // restore may have stored its checkpoint.
     for scope in &rules.routes.scopes() {
         let moves = Unfinished::find(client, scope);
         for note in moves.notes("Only its follower should write to its databases") {
@@ -111,9 +111,9 @@ impl Restore<'_> {
         completeness::check(client, request, &mut backup, &plan, self.signals)?;
         let to_close = self.with_saved_keys(client, &mut backup, &plan, empty)?;
 
-        // Do not check an empty application whose limit equals the saved one: data that had
-        // overshot its limit is restored under that same limit. An added application gets the saved
-        // limit too.
+        // Leave an empty application out of the size check if its limit equals the saved limit, so
+        // that data that had overshot this limit can be restored. An added application gets the
+        // saved limit, and is not checked either.
         plan.route_present(selection, |it| !(to_close.contains(&it.name) && it.has_saved_rule()));
         let mut admission = self.examine(client, &mut backup, &plan)?;
         let forecast = admission.decide(selection.accept_risks)?;
@@ -211,8 +211,8 @@ impl Restore<'_> {
         Ok(admission)
     }
 
-    /// Adds the wanted applications that are missing, closed for `moment`, and gives
-    /// each its routes. Returns their libraries.
+    /// Adds the wanted applications that are missing, closed for `restore_point`, and gives each
+    /// its routes. Returns their libraries.
     fn provide_applications(
         &mut self,
         client: &mut Client,
@@ -222,8 +222,8 @@ impl Restore<'_> {
     ) -> Result<Vec<Libraries>, String> {
         let selection = &self.request.selection;
         let no_key = |why| format!("no key was restored: {why}");
-        // Only a full restore may adopt shared databases. Otherwise an empty one may be a drained
-        // queue.
+        // Only a full restore lets applications adopt shared databases. In a partial restore, an
+        // empty shared database may still be in use, such as by a drained queue.
         let mut free = Vec::new();
         if plan.is_whole && !plan.wanted.is_empty() {
             free = missing_applications::free_databases(client, present)

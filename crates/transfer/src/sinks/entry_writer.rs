@@ -164,8 +164,8 @@ impl<W: Write> EntryWriter<W> {
 fn add_bytes<M: SerializeMap>(object: &mut M, name: &str, bytes: &[u8]) -> Result<(), M::Error> {
     match cells::text(bytes) {
         Some(text) => object.serialize_entry(name, text),
-        // Base64 is shorter: escaped control characters take six bytes each, and a line's length is
-        // limited.
+        // Use Base64, which is shorter than JSON's escapes of six bytes per control character. That
+        // matters because a line's length is limited.
         None => object.serialize_entry(&format!("{name}_base64"), &cells::to_base64(bytes)),
     }
 }

@@ -54,7 +54,8 @@ impl Loader {
 pub struct RdbSink<W: Write> {
     file: FileWriter<W>,
     loader: Option<Loader>,
-    /// The last-seen time that every stream consumer gets, because pieces do not record one.
+    /// The last-seen time that every stream consumer gets, because the pieces of a stream do not
+    /// record that time.
     now_ms: u64,
     /// Whether the dump holds a JSON document. If so, only a server with the JSON module can load
     /// it.
