@@ -1,5 +1,6 @@
-//! Builds a restore point in several passes (R136). A real history would need gigabytes for that,
-//! so this one comes from a model of a server.
+//! Builds a restore point in several passes, each of which covers some of the slots (R136). A real
+//! history would need gigabytes to get more than one pass, so this history is recorded from a model
+//! of a server.
 
 #![cfg(test)]
 
@@ -152,7 +153,7 @@ fn passes_of_any_size_give_each_key_once_and_in_the_same_part_r136() {
     parts.dedup();
     assert_eq!(parts.len(), usize::from(SLOT_COUNT));
 
-    // A pass has one slot, or a few.
+    // With these sizes, a pass has one slot, or a few.
     for pass_len in [1, plan.len / 4] {
         assert_eq!(restore(path, &plan, pass_len), whole, "{pass_len}");
         let survey = Survey::with_pass_len(&folder, &plan, pass_len).unwrap();

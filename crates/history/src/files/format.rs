@@ -1,4 +1,6 @@
-//! Writes and reads a history's bases and increments, in the format `RCHIST1`.
+//! Writes and reads a history's files, in the format `RCHIST1`. A *base* holds all data, and an
+//! *increment* holds the changes since the previous increment. A *chain* is an unbroken sequence of
+//! increments.
 //!
 //! ```text
 //! file:       "RINGCASK HISTORY\n"  head  (records | settled) …  end          all four are frames

@@ -1,5 +1,5 @@
-//! The names of a history's files. The names show which restore points exist, so no
-//! file must be opened to find one.
+//! The names of a history's files. The names show which restore points exist, so a restore point
+//! can be found without opening any file.
 //!
 //! | name | what the file has |
 //! |---|---|
@@ -7,9 +7,9 @@
 //! | `CHAIN-NUMBER-TIME.void` | an increment that is no point to restore |
 //! | `CHAIN-NUMBER-FIRST.base` | all records before increment `NUMBER`; it counts from increment `FIRST` on |
 //!
-//! A chain is named by the time at which it began. Times are in Unix milliseconds. All numbers have
-//! 13 digits, so names sort the same as text and as `FileName`s: a base comes before all files that
-//! it needs.
+//! A *chain* is an unbroken sequence of increments, and is named by the time at which it began.
+//! Times are in Unix milliseconds. All numbers have 13 digits, so names sort the same as text and
+//! as `FileName`s: a base comes before all files that it needs.
 //!
 //! Files that are still being written are called `.increment.part` and `.base.part`.
 
@@ -35,7 +35,8 @@ pub struct FileName {
 pub enum Kind {
     /// A base.
     Base {
-        /// The first increment whose restore point was taken after the base's last page was read.
+        /// The first increment that can be restored from this base. It is the first whose restore
+        /// point was taken after the base's last page was read.
         first: u64,
     },
     /// An increment that ends at a restore point.

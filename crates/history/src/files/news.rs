@@ -1,4 +1,5 @@
-//! The file `.newest`, from which a follower learns of new files without listing the folder (R206).
+//! The *news*: the file `.newest`, from which a follower learns of a history's new files without
+//! listing the folder (R206).
 //!
 //! ```text
 //! NAME        a line for the newest base, and for each of the last files

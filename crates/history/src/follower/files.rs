@@ -1,8 +1,9 @@
 //! Tracks which of a history's files the follower knows and has fetched, and decides which it needs
 //! next.
 //!
-//! All files before the applied restore point are forgotten. So the work for a poll depends on the
-//! follower's delay, and not on the history's length (R206).
+//! The follower learns of files from a listing of the history, or from the *news*, a small file
+//! that names the newest files. It forgets all files before the applied restore point. So the work
+//! for a poll depends on the follower's delay, and not on the history's length (R206).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -14,8 +15,8 @@ use super::route::{Progress, route};
 use crate::files::{FileName, Kind, News};
 use crate::reading::{Catalog, Place, place_of};
 
-/// The maximum number of restore points in one step. A step's files, and the records that it
-/// replaces, need disk space.
+/// The maximum number of restore points in one *step*, a set of files that is applied at once. A
+/// step's files, and the records that it replaces, need disk space.
 const STEP_RESTORE_POINT_COUNT_MAX: usize = 256;
 
 /// A store that is this many bases behind is rebuilt, because the increments then outweigh a base
@@ -78,9 +79,9 @@ impl Files {
         last_known.is_some_and(|last| news.0.iter().any(|it| *it == last || it.follows(last)))
     }
 
-    /// Replaces the known files with a listing. Later files, which news may have named meanwhile,
-    /// stay known. So does a file that could not be fetched, so that a promotion notices its loss
-    /// (R209).
+    /// Replaces the known files with a listing. Files after the listing's last one stay known,
+    /// because the news may have named them meanwhile. A file that could not be fetched stays known
+    /// too, so that a promotion notices its loss (R209).
     pub(super) fn take_listing(&mut self, listed: Vec<FileName>) {
         let last = listed.iter().copied().max();
         self.known.retain(|name| {
@@ -168,8 +169,8 @@ impl Files {
         self.last_until(until_ms) < self.last_until(None)
     }
 
-    /// Returns the files to fetch to reach the restore point at `until_ms`, and all later ones
-    /// unless the `goal` is to finish there.
+    /// Returns the files to fetch to reach the restore point at `until_ms`. Unless the `goal` is to
+    /// finish at that restore point, they include all later files too.
     pub(super) fn wanted(&mut self, now: Duration, goal: Goal, until_ms: Option<u64>) -> Wanted {
         self.damaged.retain(|_, retry_at| *retry_at > now);
         let usable: Vec<FileName> =
@@ -231,8 +232,8 @@ impl Files {
         own.is_none().then_some(target.base).into_iter().chain(increments)
     }
 
-    /// Returns whether the first increment that `base` needs has arrived, which shows that the base
-    /// is of the right store.
+    /// Returns whether the first increment that `base` needs has been fetched. That increment
+    /// proves that the base belongs to the followed store.
     pub(super) fn vouches_for(&self, base: FileName) -> bool {
         self.fetched.range(base..).next().is_some_and(|(name, _)| name.follows(base))
     }
@@ -278,8 +279,8 @@ impl Files {
     }
 }
 
-/// Returns the newest base for the last restore point up to `due`. If there is no such restore
-/// point, uses the first one.
+/// Returns the newest base from which the last restore point up to `due` can be built. If there is
+/// no such restore point, returns the base for the first restore point.
 fn newest_base_for(
     files: impl Iterator<Item = FileName>,
     due: Option<FileName>,

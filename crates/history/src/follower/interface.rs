@@ -34,7 +34,8 @@ pub struct Clocks {
     pub unix_ms: u64,
 }
 
-/// How far the host's store has got. The host stores this durably (R205).
+/// How much of the history has been applied to the host's store. The host keeps this value on its
+/// disk (R205).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Applied {
     /// The restore point of which the store has all records.

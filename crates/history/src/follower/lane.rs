@@ -7,9 +7,9 @@ use std::time::Duration;
 const PAUSE_FIRST: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
-/// A job that may be fruitless is repeated only after this many times its own duration, within
-/// `REST_MIN` and `REST_MAX`. So a large history is seldom listed, and a large damaged base is
-/// seldom retried.
+/// A job that may find nothing new is repeated only after a pause of this many times its own
+/// duration, within `REST_MIN` and `REST_MAX`. So a large history is seldom listed, and a large
+/// damaged base is seldom retried.
 const REST_FACTOR: u32 = 10;
 const REST_MIN: Duration = Duration::from_secs(2);
 const REST_MAX: Duration = Duration::from_secs(10 * 60);
@@ -45,7 +45,8 @@ impl Lane {
         self.paused_until = now + self.pause;
     }
 
-    /// Returns when the job that has just ended may be repeated, if it was fruitless.
+    /// Returns the time at which the job that has just ended may be repeated, if it achieved
+    /// nothing.
     pub(super) fn rest_end(&self, now: Duration) -> Duration {
         now + (now.saturating_sub(self.started_at) * REST_FACTOR).clamp(REST_MIN, REST_MAX)
     }

@@ -43,7 +43,8 @@ impl<'p> Origin<'p> {
             return Ok(());
         }
         let mut file = self.open_path()?;
-        // Standard input may be a file that is not positioned at its beginning.
+        // Copy a file too if it is not positioned at its beginning, as standard input may be:
+        // rewinding it would read other data.
         if !file.metadata()?.is_file() || file.stream_position()? > 0 {
             let Reading { interrupt, limits, .. } = &self.reading;
             file = pipe_copy::copy(Input::of(file, interrupt.clone(), *limits)?.0)?;

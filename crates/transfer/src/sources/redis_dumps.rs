@@ -1,7 +1,7 @@
 //! Reads keys with `DUMP`, which returns each key atomically, however often the key changes.
 //!
 //! A Redis serves no other client during a `DUMP`. So a key that is too large, or whose `DUMP` has
-//! been slow before, is left to other commands (R112).
+//! been slow before, is returned as unreadable, and the caller reads it with other commands (R112).
 //!
 //! A `DUMP` counts as slow if it takes longer than `--timeout`. The reader still waits a minute for
 //! its reply.
@@ -48,8 +48,9 @@ pub(crate) struct Destination {
 pub(crate) struct DumpReader<'c> {
     server: &'c mut ValueReader,
     destination: Destination,
-    /// The keys of every flight that has exceeded the connection's timeout. The replies do not show
-    /// which key was slow, because Redis executes the whole flight before it answers.
+    /// The keys of every *flight* (one pipeline of requests) that has exceeded the connection's
+    /// timeout. The replies do not show which key was slow, because Redis executes the whole flight
+    /// before it answers.
     slow_keys: &'c mut HashSet<Vec<u8>>,
     unasked: VecDeque<Vec<u8>>,
     asked: VecDeque<Vec<u8>>,
@@ -82,7 +83,8 @@ impl<'c> DumpReader<'c> {
         }
         let payload = self.read_payload()?;
         let key = self.asked.pop_front().unwrap_or_default();
-        // An error that concerns the whole server or the key's slot shows up in this reply too.
+        // Fail if this second reply is an error: the error then concerns the whole server or the
+        // key's slot, and not only `DUMP`.
         let time_ms = self
             .server
             .connection

@@ -37,8 +37,8 @@ const FLIGHT_LEN_MAX: usize = 1 << 20;
 const DUMP_LEN_MIN: usize = FLIGHT_LEN_MAX;
 const DUMP_LEN_MAX: usize = 64 << 20;
 
-/// One flight or `DUMP` may take one part in this many of the free memory under `maxmemory`. Redis
-/// holds up to three copies of a payload while it builds the reply.
+/// One flight or `DUMP` may take at most `1 / FREE_PART` of the free memory under `maxmemory`.
+/// Redis holds up to three copies of a payload while it builds the reply.
 const FREE_PART: u64 = 8;
 
 /// The assumed size of a key that cannot be measured. Eight such keys fill a flight.

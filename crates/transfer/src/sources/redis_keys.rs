@@ -5,7 +5,8 @@
 //!                                               └▶ a collection ──▶ walk ──▶ pieces
 //! ```
 //!
-//! Several collections are requested at once, so that small ones do not cost a round trip each.
+//! A *walk* reads one collection in pieces. Several collections are requested at once, so that
+//! small ones do not cost a round trip each.
 
 use std::collections::VecDeque;
 use std::io;
@@ -46,8 +47,8 @@ pub struct RedisKeys {
     /// The keys that are skipped because Ringcask lacks their type.
     others: Tally,
     left_out: Vec<String>,
-    /// The demanded keys that could not be read, each with the reason. `None` for a scan, which
-    /// reports only a few such keys by name.
+    /// The keys passed to `demand` that could not be read, each with the reason. `None` for a scan,
+    /// which reports only a few such keys by name.
     unread: Option<Vec<(Vec<u8>, String)>>,
     /// The server's inventory, against which each scan is checked.
     server: Option<ServerInventory>,
@@ -185,8 +186,8 @@ impl RedisKeys {
         Ok(())
     }
 
-    /// Executes the next request of each of the first collections that needs one, as far as they
-    /// fit into a flight.
+    /// Executes the next request of each of the first collections, as far as the replies fit into
+    /// one *flight* (a pipeline of limited size).
     fn ask_walks(&mut self) -> io::Result<()> {
         let ValueReader { connection, flights, times, .. } = &mut self.values;
         flights.pace(connection)?;

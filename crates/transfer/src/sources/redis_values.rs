@@ -4,8 +4,8 @@
 //!   SCAN ──▶ keys ──▶ MULTI  TYPE  GETRANGE  PTTL  EXEC ──▶ value and time to live, atomically
 //! ```
 //!
-//! The requests for a flight of keys are sent together. `GETRANGE` returns no more than the
-//! requested range, so an oversized value cannot fill the memory.
+//! The requests for a *flight* (a limited batch of keys) are sent together. `GETRANGE` returns no
+//! more than the requested range, so an oversized value cannot fill the memory.
 
 use std::collections::VecDeque;
 use std::io;

@@ -32,8 +32,8 @@ pub trait Source {
     fn position(&self) -> u64;
 
     /// Tells the source the time on the target's clock. Call this before the first entry. A history
-    /// then needs no memory for the keys that had expired both by that time and at its restore
-    /// point.
+    /// uses the time to save memory: it drops the keys that had expired both by that time and at
+    /// its restore point.
     fn set_target_time(&mut self, _now: End) {}
 
     /// Returns whether the next entry has not arrived yet, so that `next` may block indefinitely.

@@ -1,4 +1,5 @@
-//! Decides which units of a migration's writes commit together. This file does no I/O.
+//! Decides which of a migration's writes commit together. A *unit* is a list of commands that must
+//! be atomic, and a *batch* is the units of one transaction. This file does no I/O.
 //!
 //! A batch takes all waiting units, so batches grow with the lag. A refused batch is halved.
 //! Repeated halving finds either a size that the servers accept, or the unit that they refuse,
@@ -52,7 +53,8 @@ pub(crate) struct Unit {
     pub(crate) commands: Vec<Command>,
     /// The position after the unit, if it comes from the replication stream.
     pub(crate) end: Option<Position>,
-    /// The database and the key, if the unit copies a key without which the migration can continue.
+    /// The database and the key that the unit copies, if the migration can continue without that
+    /// key. A refusal of the unit then names the key.
     pub(crate) key: Option<(u8, Vec<u8>)>,
 }
 
@@ -80,7 +82,7 @@ impl Batches {
             self.word_count += command.words.len();
             self.len += command.words.iter().map(Vec::len).sum::<usize>();
         }
-        // A unit without commands takes memory too.
+        // Count a unit without commands as one word, because it takes memory too.
         self.word_count += usize::from(unit.commands.is_empty());
         self.units.push_back(unit);
         self.unit_count = self.units.len();

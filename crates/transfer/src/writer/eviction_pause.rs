@@ -19,8 +19,8 @@ use terminal::exit_status::complain;
 /// How long a pause lasts. It must outlast a failover, during which it cannot be renewed.
 const PAUSE_MS: &[u8] = b"20000";
 
-/// The length of the pause before a migration. It covers two of the leases for which a round of
-/// eviction may act.
+/// The length of the pause before a migration. It is as long as two leases, and a round of eviction
+/// may act for one lease.
 const CHECKPOINT_PAUSE_MS: &[u8] = b"2000";
 
 const PROLONG_EVERY: Duration = Duration::from_secs(3);

@@ -1,4 +1,4 @@
-//! Reports the keys that a restore skips because the store already has them.
+//! Reports the *kept* keys: those that a restore skips because the store already has them.
 //!
 //! There may be millions, so only the largest keys of each type are listed. That way a queue stands
 //! out among counters and sessions.

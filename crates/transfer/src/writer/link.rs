@@ -12,8 +12,8 @@ use crate::connections::redis_connection::RedisConnection;
 use crate::connections::retries::Retries;
 use crate::connections::scope::Scope;
 
-/// How long a copy waits for free space while an application is closed for that copy. The
-/// application's clients get errors after 4 s.
+/// How long a copy waits for free space while an application is closed for that copy. The wait is
+/// short, because the application's clients get errors after 4 s.
 const CLOSED_SPACE_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// A connection to any server of a cluster.
@@ -73,7 +73,7 @@ impl Link {
     }
 
     /// Switches to another scope for the following requests. A connection never changes its scope,
-    /// so the current one is parked.
+    /// so the current connection is set aside in `parked` for later reuse.
     pub(crate) fn enter(&mut self, scope: &Scope) {
         if self.scope == *scope {
             return;

@@ -12,8 +12,8 @@
 //! first key. A transaction that keeps existing keys watches all of its keys.
 //!
 //! `store` has two exceptions. If there are too few pieces for a transaction, they are sent singly,
-//! and not repeated. Plain strings are written by the client library, because a server may speak
-//! only the line protocol. But many consecutive strings of one slot are sent as a transaction
+//! and not repeated. Strings of database 0 are written by the client library, because a server may
+//! speak only the line protocol. But many consecutive strings of one slot are sent as a transaction
 //! (`slot_streak`).
 //!
 //! **Owns** the connections to the cluster, and the keys that wait to be written.

@@ -23,8 +23,8 @@ pub(super) struct SlotStreak {
 impl SlotStreak {
     /// Adds the source's next key.
     pub(super) fn add(&mut self, key: &[u8]) {
-        // Do not count a repeated key: its writes are sequential as pieces too, so they would gain
-        // nothing.
+        // Do not count a repeated key: its writes would have to be sequential in bulk transactions
+        // too, so nothing would be gained.
         if key == self.last_key {
             return;
         }

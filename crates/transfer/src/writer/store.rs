@@ -1,12 +1,12 @@
 //! Stores all keys of a source in a cluster, and reports the outcome. Imports and restores both use
 //! this.
 //!
-//! Entries are pipelined: they are sent without waiting for each answer. When the input pauses, all
-//! answers are read, so that the output of a slow program is stored as it arrives. Blank lines and
-//! comments are skipped. A line that cannot be read, or that the server refuses, is reported with
-//! its number and ends the import. With `--keep-going` it is skipped. If the connection is lost,
-//! strings and bulk transactions are resent until they reach their time limit. Any other piece with
-//! an unknown outcome ends the import.
+//! *Entries* (strings of database 0) are pipelined: they are sent without waiting for each answer.
+//! When the input pauses, all answers are read, so that the output of a slow program is stored as
+//! it arrives. Blank lines and comments are skipped. A line that cannot be read, or that the server
+//! refuses, is reported with its number and ends the import. With `--keep-going` it is skipped. If
+//! the connection is lost, strings and bulk transactions are resent until they reach their time
+//! limit. Any other piece with an unknown outcome ends the import.
 //!
 //! An import that ended early names the first line that may not be stored, and `--from-line`
 //! resumes there. Importing a file again does no harm if no other client has written since, because
@@ -20,8 +20,8 @@
 //! Some strings of database 0 are sent as pieces too. A backup's strings join the pieces around
 //! them, and share their transaction. An expiring string is sent as a piece, which can carry an
 //! absolute expiry time, unless it comes from a text file. All keys of an application are sent as
-//! pieces, because the pipeline reaches only the shared database 0. So is the rest of a long
-//! [`SlotStreak`].
+//! pieces, because the pipeline reaches only the shared database 0. So is the rest of a long run of
+//! strings in one slot (see [`SlotStreak`]).
 
 use std::collections::VecDeque;
 use std::fmt::Display;
@@ -346,7 +346,7 @@ impl Import<'_> {
                 Found::Entry(entry) => self.send_string(place, entry),
                 Found::Piece(piece) => self.send_piece(&place, piece, None),
                 Found::Bad(why) => self.refused(&place, &why, false),
-                // A restore skips the keys that are not selected without counting them.
+                // This is a key that a restore has not selected. Do not count it as skipped.
                 Found::Nothing if matches!(place, Place::Part(_)) => {}
                 Found::Nothing | Found::End => self.counts.skipped += 1,
             }
@@ -384,8 +384,9 @@ impl Import<'_> {
         is_long || key.is_empty() && !matches!(place, Place::Line(..))
     }
 
-    /// Returns whether an entry is sent as a piece because that is cheaper. Strings with no
-    /// collection among them stay in the pipeline, which resends them after a lost connection.
+    /// Returns whether a backup's entry is sent as a piece, which is cheaper if the batch already
+    /// holds a collection. Otherwise entries stay in the pipeline, which resends them after a lost
+    /// connection.
     fn joins_batch(&self, place: &Place) -> bool {
         self.writer.has_collection()
             && matches!(place, Place::Part(_))
@@ -545,8 +546,9 @@ impl Import<'_> {
         self.continue_at = self.continue_at.into_iter().chain(place.number()).min();
     }
 
-    /// Reports an entry that was certainly not stored. After the import has ended, an entry is only
-    /// counted if the connection `is_lost`, or if the reason is the same as for the previous entry.
+    /// Reports an entry that was certainly not stored. After the import has ended, the entry is
+    /// counted but not reported if the connection `is_lost`, or if the reason is the same as for
+    /// the previous entry.
     fn refused(&mut self, place: &Place, what: &dyn Display, is_lost: bool) {
         self.counts.refused += 1;
         self.status = self.status.max(Status::Refused);
@@ -668,7 +670,7 @@ impl Import<'_> {
                 show::count(self.expired.key_count, "record")
             );
         }
-        // A line that defines an index has no key either, but was not skipped.
+        // Subtract the lines that define an index: they have no key either, but were not skipped.
         let skipped_count = counts.skipped.saturating_sub(self.source.libraries().len() as u64);
         if skipped_count > 0 {
             let count = show::count(skipped_count, thing);

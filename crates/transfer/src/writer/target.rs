@@ -1,5 +1,5 @@
-//! Commits a migration's batches at the Ringcask servers, each atomically with the checkpoint
-//! (R74).
+//! Commits a migration's batches at the Ringcask servers. Each batch commits atomically with the
+//! *checkpoint*, the key that records the migration's progress (R74).
 //!
 //! ```text
 //!   WATCH checkpoint   GET checkpoint   MULTI   ABORTONERROR   commands …   SET checkpoint   EXEC
@@ -67,8 +67,8 @@ impl Target {
             batches: Batches::default(),
         };
         target.checkpoint = target.read_checkpoint()?;
-        // An adopted database can be reached both with and without `--app`, under different
-        // numbers, so compare that too.
+        // Also compare whether `--app` was given: an adopted database can be reached both with and
+        // without `--app`, under different numbers.
         let is_other = |stored: &&Checkpoint| {
             stored.databases != *databases
                 || stored.application.is_some() != databases.scope.name().is_some()
@@ -115,8 +115,9 @@ impl Target {
         self.replace(checkpoint)
     }
 
-    /// Changes the checkpoint. Retries if another process has advanced the checkpoint meanwhile, as
-    /// long as its phase is unchanged.
+    /// Changes the checkpoint, which stops any other process that still expects the old checkpoint.
+    /// Retries if another process has advanced the checkpoint meanwhile, as long as its phase is
+    /// unchanged.
     pub(crate) fn take_over(&mut self, change: impl Fn(&mut Checkpoint)) -> Result<(), Stop> {
         let phase = self.checkpoint.as_ref().map(|checkpoint| checkpoint.phase);
         for _ in 0..CONFLICT_COUNT_MAX {

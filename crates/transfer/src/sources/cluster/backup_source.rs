@@ -1,4 +1,5 @@
-//! Reads the keys of a cluster's backup from the servers' copies. Each slot is read from one copy.
+//! Reads the keys of a cluster's backup from the servers' *copies*: the backup folders that the
+//! servers have made of their data. Each slot is read from one copy.
 //!
 //! Nothing is written, in the backup or elsewhere. Only one copy's keys are in memory at a time.
 
@@ -48,7 +49,8 @@ pub struct BackupSource {
 struct Current {
     store: Store,
     slots: Slots,
-    /// The placements of the copy's databases, if its label records them.
+    /// The placements of the copy's databases, if the copy's label (its description file) records
+    /// them.
     placements: Option<Placements>,
     /// The transaction attempts that had committed at the copy's snapshot, if it belongs to one.
     committed: Option<Vec<Name>>,
@@ -61,8 +63,8 @@ struct Current {
 }
 
 impl BackupSource {
-    /// Returns a source whose parts have numbers above `first_part`. A part is one slot of one
-    /// copy.
+    /// Returns a source whose parts have numbers above `first_part`. A *part*, the unit at which a
+    /// restore can resume, is one slot of one copy.
     pub fn new(copies: Vec<Chosen>, first_part: u64) -> Self {
         Self {
             copies: copies.into(),

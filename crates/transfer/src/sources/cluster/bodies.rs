@@ -1,5 +1,5 @@
-//! A queue of the whole keys in one answer from a server. The server has already encoded each key
-//! as a frame body of a backup file.
+//! A queue of the complete keys in one answer from a server, for a pulled backup. The server has
+//! already encoded each key as the body of a frame in a backup file.
 
 use std::collections::VecDeque;
 

@@ -1,5 +1,5 @@
-//! Makes servers link their data files into backup folders on their own disks, as one snapshot (see
-//! [`snapshot`], R154).
+//! Makes servers hard-link their data files into backup folders on their own disks, as one snapshot
+//! (see `snapshot.rs`, R154). The servers execute these steps:
 //!
 //! ```text
 //! prepare ─▶ moment ─▶ link ─▶ verify, file by file ─┬─▶ saved     the backup is whole
@@ -32,7 +32,7 @@ pub struct LinkedCopies {
 }
 
 struct LinkedCopy {
-    /// The server. It is marked as dropped out if its copy is damaged.
+    /// The connection to the server. The server is marked as dropped out if its copy is damaged.
     part: Part,
     path: String,
     len: u64,

@@ -1,8 +1,8 @@
 //! Reads a consistent snapshot of a whole cluster's keys.
 //!
 //! ```text
-//!   running servers ──▶ moment, steps ──▶ pulled_copy ──▶ shares, pulled_share, pulled_keys, bodies
-//!                                     └─▶ linked_copies
+//!   running servers ──▶ snapshot, steps ──▶ pulled_copy ──▶ shares, pulled_share, pulled_keys, bodies
+//!                                       └─▶ linked_copies
 //!   the folders of `backup --cluster` ──▶ backup_source ──▶ stored
 //! ```
 //!
@@ -11,11 +11,11 @@
 //! A backup is one snapshot, which `snapshot` takes. Each slot comes from any server that held it
 //! at that time. If no snapshot can be taken, the backup fails (R154).
 //!
-//! Folders that are not a snapshot can still be restored: those of a *cut* by an older `kvclient`
-//! (R49), and copies that were made server by server. Such copies were sealed at slightly different
-//! times, so the order of all writes is preserved only within one copy. If an undamaged copy has
-//! all slots, no other is read. For copies made server by server, a restore warns about partial
-//! ones, and skips any with an undecided transaction.
+//! Folders that are not a snapshot can still be restored: those that an older `kvclient` made with
+//! a consistent *cut* (R49), and copies that were made server by server. Such copies were sealed at
+//! slightly different times, so the order of all writes is preserved only within one copy. If an
+//! undamaged copy has all slots, no other is read. For copies made server by server, a restore
+//! warns that transactions may be partial, and skips any copy with an undecided transaction.
 //!
 //! **Owns** the connections of a backup, or the folder that is being read.
 //!

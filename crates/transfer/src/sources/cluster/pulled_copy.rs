@@ -1,4 +1,4 @@
-//! Pulls a snapshot (see [`snapshot`]) of all keys of a cluster or a standalone server over the
+//! Pulls a snapshot (see `snapshot.rs`) of all keys of a cluster or a standalone server over the
 //! network (R75, R128).
 //!
 //! Each slot comes from one server, and all servers are read in parallel. A server keeps its copy
@@ -65,9 +65,11 @@ pub enum Extent<'a> {
 /// A source that reads a snapshot from running servers. It yields each key exactly once and
 /// complete, or else fails.
 pub struct PulledCopy {
-    /// The servers that still have keys to read. The first one made the most recent delivery.
+    /// The servers that still have keys to read. The first server made the most recent *delivery*,
+    /// a batch of keys from its reader thread.
     unread: VecDeque<Share>,
-    /// The encoded keys that are left of that delivery. `delivered` holds its other keys.
+    /// The encoded keys that are left of the most recent delivery. `delivered` holds that
+    /// delivery's other keys.
     bodies: Bodies,
     delivered: VecDeque<Found>,
     /// Whether the last piece left its key incomplete, so that the next delivery must come from the
@@ -103,8 +105,8 @@ impl PulledCopy {
         Self::of(held, client, extent, prefix)
     }
 
-    /// Like `open`, but reads all keys of `extent` and does not wait for another backup, because
-    /// the clients of `extent` are waiting meanwhile.
+    /// Like `open`, but reads all keys of `extent`, and fails instead of waiting for another
+    /// backup. It is for callers that keep the clients of `extent` waiting.
     ///
     /// # Errors
     /// No snapshot of all slots could be taken, or another backup is running.

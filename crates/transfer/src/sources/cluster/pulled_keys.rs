@@ -20,8 +20,8 @@ const REQUEST_LEN_GOAL: usize = 32 * 1024;
 /// How many collections are read at once.
 const WALK_COUNT_MAX: usize = 256;
 
-/// Once this many bytes are buffered for later collections, requests cover only the first
-/// collection.
+/// Once this many bytes are buffered for the collections after the first, requests cover only the
+/// first collection. This limits the memory for reading ahead.
 const AHEAD_LEN_MAX: usize = 1 << 20;
 
 const MALFORMED: &str = "the server's answer is malformed";

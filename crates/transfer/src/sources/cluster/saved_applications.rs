@@ -25,8 +25,8 @@ const KEY_COUNT_MAX: usize = 16;
 /// The values of those system keys that exist.
 type Values = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// Reads the applications from the snapshot that the servers hold: all, or the one named `only`.
-/// `parts` pairs each server with the slots to read from that server.
+/// Reads the applications from the snapshot that the servers hold: all applications, or only the
+/// one named `only`. `parts` pairs each server with the slots to read from that server.
 pub(super) fn of_cut(
     parts: &mut [(&mut Part, &Slots)],
     only: Option<&str>,

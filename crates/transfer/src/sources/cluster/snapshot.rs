@@ -1,5 +1,5 @@
 //! Takes a snapshot of a cluster for a backup, by making the servers seal their data files (R128,
-//! R154).
+//! R154). In the diagram and the steps below, a *moment* is the snapshot.
 //!
 //! ```text
 //! pull, or prepare ─▶ take a moment ─▶ at          each primary has its own slots
@@ -224,8 +224,9 @@ impl Sealing<'_> {
         false
     }
 
-    /// Returns the name of the step that seals a snapshot. While all servers take part, a pull
-    /// reads only from primaries, which then share the work.
+    /// Returns the name of the step that seals a snapshot. If all servers take part, a pull uses
+    /// `at` and reads only from primaries, so that they share the work. Otherwise it uses `copies`,
+    /// which includes the replicas.
     fn restore_point_step(&self) -> &'static str {
         let Sealed { parts, problems, .. } = &self.servers;
         let has_all = problems.is_empty() && parts.iter().all(|part| part.slots.is_ok());

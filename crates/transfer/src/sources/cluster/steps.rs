@@ -11,7 +11,7 @@
 //!
 //! | steps | described in |
 //! |---|---|
-//! | `at`, `copies` | `moment` |
+//! | `at`, `copies` | `snapshot` |
 //! | `pull`, `hold` and those that read | `pulled_copy` |
 //! | `prepare`, `link`, `verify`, `discard` | `linked_copies` |
 //!

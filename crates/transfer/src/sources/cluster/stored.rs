@@ -39,9 +39,9 @@ pub fn open(folder: &Path) -> io::Result<Store> {
     Ok(store)
 }
 
-/// Settles a slot of a folder, so that it shows the records that a restore should store. If the
-/// folder's label lists the attempts that were `committed` at a snapshot, the slot shows the
-/// records of that snapshot (R154).
+/// Resolves the pending records and votes of a folder's slot, so that the slot shows the records
+/// that a restore should store. If the folder's label (its description file) lists the attempts
+/// that were `committed` at a snapshot, the slot shows the records of that snapshot (R154).
 pub(super) fn settle(store: &Store, slot: SlotId, committed: Option<&[Name]>) -> io::Result<()> {
     let settled = match committed {
         Some(committed) => copies::settle_at_restore_point(store, slot, committed),
@@ -57,7 +57,7 @@ pub(super) fn committed_in(folder: &Path) -> Option<Vec<Name>> {
 }
 
 /// In a new copy of a folder, deletes the keys whose placement differs from that of their database
-/// in `forms` (R106).
+/// in `placements` (R106).
 pub fn delete_left_overs(folder: &Path, placements: Placements) -> io::Result<()> {
     let (store, _) = Store::open(folder, config()).map_err(io::Error::other)?;
     copies::delete_left_overs(&store, placements)
@@ -112,8 +112,9 @@ pub(crate) fn paged_string(
     Err(format!("key {} cannot be read whole: {why}", shown_key(database, key)))
 }
 
-/// Returns the latest time at which all of a collection is still live. An earlier time would not
-/// work, because a stream reports only how long ago its pending entries were delivered.
+/// Returns the latest time at which no part of a collection has expired. The collection is read as
+/// of that time. An earlier time would not work, because a stream reports only how long ago its
+/// pending entries were delivered.
 fn time_before_expiry(head: &[u8], end: Option<End>) -> End {
     let first_field = FieldExpiry::in_head(head).map(|fields| End(fields.first_ms));
     let End(first_ms) = end.into_iter().chain(first_field).fold(End::FAR, End::min);
@@ -150,7 +151,8 @@ impl Collection {
         let mut records = SlotRecords::new(store, slot, cx);
         let reply = execute(&mut records, cx, vec![b"TYPE".into(), key.into()]);
         let name = String::from_utf8_lossy(reply.get(1..).unwrap_or_default().trim_ascii());
-        // A hash's record may expire with its last field. That is not the key's own expiry time.
+        // A hash's record may expire with its last field, so take the key's own expiry time from
+        // the head in that case.
         let end = records.field_expiry.map_or(end, |expiry| expiry.key_ms.map(End));
         let has_deadlines = records.field_expiry.is_some();
         let mut walk = Walk::new(database, key, &name, end);

@@ -32,8 +32,8 @@ pub(crate) struct Delimited {
     doubts: Doubts,
 }
 
-/// Counts the rows whose author may have meant something else. Rows written by `export` are never
-/// in doubt.
+/// Counts the rows whose author may have meant something else, so that the import can print notes
+/// about them. Rows written by `export` are never counted.
 #[derive(Debug, Default)]
 struct Doubts {
     spaced: LineCount,
@@ -87,7 +87,8 @@ impl Delimited {
             return false;
         }
         let Ok(Some(new)) = header::read(self.rows.cells(), &self.form) else { return false };
-        // This is data, not a header: an export may hold the entry `key` = `value`.
+        // An export may hold the entry `key` = `value`, which looks like a header. Treat such a row
+        // as data.
         if self.header.written_as.is_some()
             && new.written_as.is_none()
             && new.column_count == self.header.column_count

@@ -31,7 +31,8 @@ pub(crate) fn format(input: &mut Input, named: Format, form: &Form) -> io::Resul
     while !has_line(input.text()) && input.text().len() < header::LEN_MAX && input.more()? {}
     let text = input.text();
     let is_put = |line: &[u8]| line.get(..4).is_some_and(|verb| verb.eq_ignore_ascii_case(b"put "));
-    // `put` lines may have any name, and may look like a header.
+    // Check for `put` lines first, because their file may have any name, and a line may look like a
+    // header.
     if lines(text).all(is_put) {
         return Ok(Format::Put);
     }

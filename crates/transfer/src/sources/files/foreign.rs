@@ -100,8 +100,8 @@ fn kind_of(begin: &[u8]) -> Option<(&'static str, &'static str)> {
     }
 }
 
-/// Finds the offset of a dump's header, followed by the version property that servers write first.
-/// Text never contains those bytes.
+/// Finds the offset of a dump's header that is followed by the version property, which servers
+/// write first. Text never contains that property's bytes, so a match is reliable.
 fn dump_offset(begin: &[u8]) -> Option<usize> {
     (0..begin.len().min(SEARCH_LEN)).find(|&offset| {
         let (header, rest) =

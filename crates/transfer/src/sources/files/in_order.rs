@@ -1,5 +1,5 @@
-//! Checks that the pieces of each key in a file are complete and in order. No piece of a key is
-//! returned before the whole key has passed the check.
+//! Checks that the pieces of each key in a file are complete and in order. A *piece* holds some of
+//! a key's elements. No piece of a key is returned before the whole key has passed the check.
 //!
 //! Every piece reports the position of its key's first piece. So an import that stops in the middle
 //! of a key resumes at the piece that replaces the key, and adds no element twice.

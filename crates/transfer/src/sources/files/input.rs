@@ -24,8 +24,9 @@ const GZIP: &[u8] = b"\x1f\x8b";
 /// How many bytes are read at once.
 const READ_LEN: usize = 1024 * 1024;
 
-/// How long the input must be idle before the caller reads all outstanding answers. This is longer
-/// than the pauses of a program that writes continuously, so that its requests stay pipelined.
+/// How long the input must be idle before the importer stops to read the answers to all its
+/// outstanding requests. This is longer than the pauses of a program that writes continuously, so
+/// the requests for its lines stay pipelined.
 const PAUSE: Timespec = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
 
 /// How long to wait for input before checking for Ctrl-C again.

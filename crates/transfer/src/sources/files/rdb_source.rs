@@ -124,8 +124,8 @@ impl<R: Read> RdbSource<R> {
             Item::KeyMetadata => {
                 self.left_out.insert("the data that a module has attached to keys".to_owned());
             }
-            // This is only a note, because the modules that come with Redis 8 save a state even if
-            // nobody uses them.
+            // Add only a note, and do not count the state as left out: the modules that come with
+            // Redis 8 save a state even if nobody uses them.
             Item::ModuleState(name) => {
                 self.note(&format!("the state of the module {name} was skipped"))
             }

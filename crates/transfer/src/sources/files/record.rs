@@ -1,4 +1,4 @@
-//! Parses one line of a file of `put` lines, as `export` writes it, and detects where the author
+//! Parses one line of a file of `put` lines, as `export` writes it, and detects lines whose author
 //! may have meant something else.
 //!
 //! | line | meaning |

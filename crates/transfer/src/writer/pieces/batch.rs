@@ -1,4 +1,7 @@
 //! Joins pieces into writes, and decides on which connection and in which order they are sent.
+//!
+//! Many whole keys are sent as one *bulk transaction*. Other writes are sent as separate, pipelined
+//! requests, a *flight* at a time. A *streak* is a long run of consecutive strings in one slot.
 
 use foldhash::HashMap;
 use hashring::SlotId;
@@ -48,7 +51,8 @@ pub(super) struct Write {
     pub(super) may_ask_for_key: bool,
     /// The slot, if the write is a string in a long streak of keys in that slot.
     streak_slot: Option<SlotId>,
-    /// How many earlier writes in the batch have the same key.
+    /// How many earlier writes in the batch have the same key. Sorting by this number keeps the
+    /// writes of a key in order.
     round: usize,
     row_count: usize,
     len: usize,

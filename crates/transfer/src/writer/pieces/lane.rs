@@ -34,7 +34,8 @@ pub(super) struct Lane {
     interrupt: Interrupt,
     /// Whether a write has had an unknown outcome. Nothing is sent after that.
     is_in_doubt: bool,
-    /// The partly stored keys, by database and key. For any other key, only a first write is sent.
+    /// The partly stored keys, by database and key. A key's later writes are sent only if the key
+    /// is listed here, so nothing follows a write that has failed.
     open: HashMap<(u8, Vec<u8>), OpenKey>,
 }
 
@@ -101,7 +102,7 @@ impl Lane {
     }
 
     /// Selects the target database for `database`, and calls `work`, with retries. If `work` never
-    /// succeeds, the error is the outcome to report for the writes.
+    /// succeeds, the `Err` holds the outcome to report for the writes.
     fn exchange<T>(
         &mut self,
         database: u8,
@@ -254,7 +255,8 @@ fn stage(connection: &mut RedisConnection, write: &Write, limits: Limits) -> io:
     }
     match &written {
         Written::Stored { .. } => {}
-        // The key, or the last field of a hash, has expired meanwhile.
+        // The staging key is gone, because it, or the last field of its hash, has expired
+        // meanwhile. That counts as stored.
         Written::Refused(why) if why == "ERR no such key" => {}
         _ => {
             connection.add(&[b"DEL", &staging]);

@@ -83,8 +83,9 @@ pub(crate) struct PieceWriter {
     link: Link,
     routes: Routes,
     existing: Existing,
-    /// Whether the user may check the existence of any key in a transaction. Otherwise, of the
-    /// strings, only those in database 0 can count as replaced.
+    /// Whether the user may check the existence of any key in a transaction. That check shows
+    /// whether a string has replaced a value. Without the permission, it is made only in
+    /// database 0.
     pub(crate) may_ask_for_keys: bool,
     batch: Batch,
     /// The memory use at which a batch is full.
@@ -119,8 +120,8 @@ impl PieceWriter {
     /// Keeps batches small enough for a server that has `free_len` bytes left. A server checks its
     /// quotas only periodically, so it may accept a whole batch beyond them (R186).
     pub(crate) fn fit_batches_into(&mut self, free_len: usize) {
-        /// A copy leaves an eighth of its space free, which at this batch size is enough for
-        /// several batches.
+        /// A batch may take `1 / FREE_PART` of the free space. A copy leaves an eighth of its space
+        /// free, which is then enough for several batches.
         const FREE_PART: usize = 64;
         /// Smaller batches would spend their time waiting for syncs.
         const LEN_MIN: usize = 128 << 10;
