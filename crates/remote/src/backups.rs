@@ -3,10 +3,10 @@
 //!
 //! Retention is by count and not by age, so weeks of failed backups delete nothing.
 //!
-//! The new backup is kept, and so are the others whose names sort last, up to the count. If the new
-//! backup is under half the size of one of the rest, the newest such backup is kept too, and the
-//! same rule is then applied to that one. The backups of other stores are neither counted nor
-//! deleted (R194).
+//! The new backup is kept, and so are the other backups whose names sort last, up to the count. A
+//! much larger old backup is kept too: if the new backup is under half the size of a surplus
+//! backup, the newest such backup stays, and the same rule is then applied to that backup's size.
+//! The backups of other stores are neither counted nor deleted (R194).
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -127,16 +127,16 @@ impl fmt::Display for Warning {
 pub struct Retention {
     /// The files to delete, oldest first.
     pub obsolete: Vec<String>,
-    /// The labels to delete at a remote, but only after those files are gone.
+    /// The *labels* (small files that name a backup's owner) to delete at a remote, but only after
+    /// the `obsolete` files are gone.
     pub labels: Vec<String>,
     /// What to tell the user.
     pub warnings: Vec<Warning>,
 }
 
 /// Decides which files to delete, now that `new` is stored. `kept_count` backups of the series are
-/// kept: the new one, and the newest others. If the new backup is under half the size of one of the
-/// rest, the newest such backup is kept too, and so on from that one. Leftovers of earlier failures
-/// are deleted.
+/// kept: the new one, and the newest others. An older backup that is over twice as large is kept
+/// too, as the top of this file describes. Leftovers of earlier failures are deleted.
 #[must_use]
 pub fn retention(
     shelf: &Shelf,

@@ -1,5 +1,5 @@
-//! Reads a history at a remote for a standby site's follower. Only the cost of a listing depends on
-//! the number of the history's files (R206).
+//! Reads a history at a remote for a standby site's follower. The cost of a listing grows with the
+//! number of the history's files, but that of the other operations does not (R206).
 
 use std::fs::{self, File};
 use std::io;

@@ -5,10 +5,11 @@
 //!   a history ──poll, list──▶ known files ──fetch──▶ checked files ──apply──▶ the store
 //! ```
 //!
-//! Polls, listings, increments, bases and steps each have a *lane*, which runs one job at a time.
-//! So a base that takes hours delays no increment, and a history that does not answer delays no
-//! step. All of the follower's persistent state is in the standby folder: the fetched files, and
-//! how far they are [`Applied`].
+//! A *step* applies fetched files to the store. Polls, listings, fetches of increments, fetches of
+//! bases, and steps each have a *lane*, which runs one job at a time. So a base that takes hours
+//! delays no increment, and a history that does not answer delays no step. A poll reads the *news*,
+//! a small file that names the newest files. All of the follower's persistent state is in the
+//! standby folder: the fetched files, and how far they are [`Applied`].
 //!
 //! | where | what it does |
 //! |---|---|
@@ -46,8 +47,8 @@ pub use route::Progress;
 /// points.
 const POLL_EVERY: Duration = Duration::from_secs(1);
 
-/// Even an idle source gets a restore point each minute. After this long without one, the news file
-/// may be outdated.
+/// After this long without a new restore point, the news file may be outdated, because even an idle
+/// source gets a restore point each minute.
 pub const SILENCE_MAX: Duration = Duration::from_secs(90);
 
 /// How long a promotion waits for a history that does not answer.
@@ -77,7 +78,7 @@ pub struct Follower {
     /// Whether the history's last answer named any files, so that a new store could be built from
     /// the history.
     has_files: bool,
-    /// Whether files may have appeared that the news did not name.
+    /// Whether files may have appeared that the news did not name. If so, the history is listed.
     may_have_missed: bool,
     /// Whether a promotion has stopped asking the history.
     is_offline: bool,
@@ -168,7 +169,8 @@ impl Follower {
         matches!(self.goal, Goal::Finish { .. })
     }
 
-    /// Returns the latest time that a restore point may have to be applied now.
+    /// Returns the time up to which restore points may be applied now, or `None` if there is no
+    /// limit.
     fn until_ms(&self) -> Option<u64> {
         match self.goal {
             Goal::Finish { at_ms, .. } => at_ms,
@@ -224,8 +226,8 @@ impl Follower {
         if newest.is_some_and(|it| self.files.is_foreign(it)) {
             self.complain_of_other_store();
         }
-        // A shipper stops uploading news after repeated failures, so a promotion trusts only recent
-        // news (R206).
+        // If the news is old, a promotion lists the history too, because a shipper stops uploading
+        // news after repeated failures (R206).
         let newest_ms = news.0.iter().map(|it| it.time_ms()).max().unwrap_or(0);
         let age = Duration::from_millis(self.now.unix_ms.saturating_sub(newest_ms));
         let must_be_exact = matches!(self.goal, Goal::Finish { accepts_loss: false, .. });
@@ -259,7 +261,8 @@ impl Follower {
         for (name, outcome) in outcomes {
             match outcome {
                 Fetched::Arrived(checked) => self.take_file(checked),
-                // A promotion must not forget a restore point that it cannot reach (R209).
+                // Mark the file as damaged instead of forgetting it, so that a promotion still
+                // knows of the restore point that it cannot reach (R209).
                 Fetched::Missing if self.is_finishing() => {
                     self.files.note_damaged(name, Duration::MAX);
                     self.complain(format!("{name} is missing"));
@@ -380,8 +383,8 @@ impl Follower {
         }
     }
 
-    /// Lists the history if the news file is not enough. As long as it is enough, the history is
-    /// never listed (R206).
+    /// Lists the history if the news may have missed files, or the follower makes no progress.
+    /// Otherwise the history is never listed (R206).
     fn list_if_due(&mut self, wanted: &Wanted) {
         let now = self.now.elapsed;
         let is_silent = now >= self.advanced_at.max(self.listings.started_at) + SILENCE_MAX

@@ -1,5 +1,5 @@
-//! Reads from the fetched files the records that a step adds to a store, and the extra data that a
-//! promotion needs.
+//! Reads records from the follower's fetched files: the records that a step adds to the store, and
+//! the extra data that a promotion needs.
 
 use std::collections::BTreeMap;
 
@@ -59,8 +59,8 @@ pub fn read_records<E: From<Fault>>(
     for &file in &step.files {
         let fault = |flaw: Flaw| Fault { file, flaw };
         let mut reader = FileReader::open(folder, file).map_err(fault)?;
-        // Only a base needs the check for keys of a former placement (R106): only a recovery brings
-        // them back, and a recovery begins a new chain.
+        // Drop the keys of a former placement (R106), but check only a base for them. Only a
+        // recovery brings such keys back, and a recovery begins a new chain.
         let is_wanted = |name: &[u8]| {
             !is_left_out(name, step.progress.left_out)
                 && !(file.is_base() && step.placements.is_left_over(name))
@@ -71,7 +71,8 @@ pub fn read_records<E: From<Fault>>(
                     records.retain(|record| is_wanted(&record.key));
                     take(slot, &records)?;
                 }
-                // Skip these: a later increment holds the vote's resolution, or settles it again.
+                // Skip the changes of open votes: a later increment holds the vote's resolution, or
+                // holds these changes again.
                 Body::Settled(..) => {}
                 Body::End(_) => break,
             }

@@ -11,8 +11,8 @@
 //!                └──── from b0 ──┘            └ from b7
 //! ```
 //!
-//! A file that is not fetched yet is assumed to fit. That gets it fetched, and its head then shows
-//! whether it does.
+//! A file that is not fetched yet is assumed to continue the chain. That assumption makes the
+//! follower fetch the file, whose head then shows whether it really does.
 
 use std::collections::BTreeMap;
 
@@ -77,8 +77,9 @@ impl Progress {
         if let Some(checked) = checked {
             self.left_out |= checked.left_out;
             self.kept = checked.kept.unwrap_or(self.kept);
-            // The recorder learns of a change only after a restore point, so check the settings in
-            // the files too.
+            // Check whether the store lacks the keys of a database that is no longer a cache. The
+            // recorder learns of such a change only after a restore point, so consult the settings
+            // in the files (`kept`) as well as the file's head.
             lacks_keys = self.left_out & (self.kept | !checked.left_out) != 0;
         }
         matches!(increment.kind, Kind::RestorePoint { .. })

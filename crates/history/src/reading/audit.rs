@@ -90,9 +90,9 @@ impl<'f> Audit<'f> {
             checked: BTreeMap::new(),
             stores: BTreeMap::new(),
         };
-        // Read the heads at both ends of each unbroken run of files, because they name the files
-        // that are missing. Skip a base at the start of a chain: everything before it may have been
-        // deleted on purpose.
+        // Read the heads of the files at both ends of each unbroken run, because a head names the
+        // files that it needs, and so reveals missing ones. Skip a base at the start of a chain:
+        // everything before it may have been deleted on purpose.
         let mut ends = Vec::new();
         for row in names.chunk_by(|one, next| next.follows(*one)) {
             let is_oldest = |first: &&FileName| audit.chain_until(**first).count() == 1;
@@ -226,7 +226,7 @@ impl<'f> Audit<'f> {
     /// base has a flaw, an older base is tried. A lost restore point is never replaced with an
     /// earlier one.
     pub fn search(&mut self, time_ms: Option<u64>) -> Search {
-        // The name of a missing increment is known from the file after it.
+        // Include the missing increments, whose names are known from the files after them.
         let missing = self.faults.keys().copied().filter(|name| !name.is_base());
         let known: BTreeSet<FileName> = self.listed.increments().chain(missing).collect();
         let known = Vec::from_iter(known);
@@ -291,14 +291,15 @@ impl<'f> Audit<'f> {
                 wanted > found && wanted.is_some_and(|it| it.chain == file.chain)
             }
             _ if Some(*file) < found => false,
-            // Only the last of the missing increments has a known time.
+            // Of several missing increments, only the last has a known time. So an earlier one may
+            // hold the wanted restore point.
             Flaw::Missing { earlier_count: 1.., .. } if Some(*file) == next => true,
             _ => Some(*file) <= until,
         });
         faults
     }
 
-    /// Returns whether `moment` is a valid answer for the later time `time_ms`: it is recent
+    /// Returns whether `restore_point` is a valid answer for the later time `time_ms`: it is recent
     /// enough, and no new chain begins after it.
     fn stands_for(&self, restore_point: RestorePoint, time_ms: u64) -> bool {
         let restore_points = self.catalog.newest_restore_points();

@@ -95,8 +95,9 @@ impl Catalog {
         self.files.keys().copied().filter(|name| !name.is_base())
     }
 
-    /// Returns the increments, newest first, each with its age: how long a recorder has run since.
-    /// The age depends neither on the current time nor on clock jumps (R134).
+    /// Returns the increments, newest first, each with its age: the time for which a recorder has
+    /// run since the increment was taken. The age depends neither on the current time nor on clock
+    /// jumps (R134).
     pub(crate) fn ages_ms(&self) -> impl Iterator<Item = (FileName, u64)> {
         let mut later: Option<FileName> = None;
         let mut age_ms = 0;
@@ -216,8 +217,9 @@ impl Catalog {
     /// (R134).
     #[must_use]
     pub fn obsolete(&self, keep_ms: u64) -> Vec<FileName> {
-        // Stop at the first increment that is too young: one recorded while the clock was behind
-        // seems older than those before it.
+        // Go from the oldest increment to the first that is too young, and ignore all later ones:
+        // an increment that was recorded while the clock was behind seems older than those before
+        // it.
         let ages_ms: Vec<(FileName, u64)> = self.ages_ms().collect();
         let too_old = ages_ms.into_iter().rev().take_while(|(_, age_ms)| *age_ms >= keep_ms);
         let Some((old, _)) = too_old.last() else { return Vec::new() };

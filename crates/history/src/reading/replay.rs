@@ -4,8 +4,9 @@
 //! with the highest lsn wins, and a *clearing* (the record that a flush writes) deletes the older
 //! keys of its database in its slot.
 //!
-//! From format level 9 on, a cache's pages are omitted. A page's id names its database, so `MOVE`
-//! copies pages under a new id. Otherwise a collection that leaves the cache would lack its pages.
+//! From format level 9 on, a history omits the pages of a cache as well as its keys. A page's id
+//! names its database, so `MOVE` copies pages under a new id. Otherwise a collection that is moved
+//! out of the cache would lack its pages.
 //!
 //! If any file of a restore point omits a database, the restore point has none of that database's
 //! keys. So a new base begins when the database is wanted again. Otherwise a restore would have
@@ -21,7 +22,8 @@ use super::audit::Fault;
 use super::catalog::RestorePoint;
 use crate::files::{Body, FileName, FileReader, Flaw, Folder};
 
-/// The lsn given to a settled change. It is higher than those of all records of the slot.
+/// The lsn given to a *settled* change: a change of an open vote whose transaction has committed.
+/// It is higher than the lsns of all records of the slot, so that the change wins.
 const SETTLED_LSN: Lsn = Lsn(u64::MAX);
 
 /// Everything needed to read a restore point whose files have been checked.
@@ -83,7 +85,8 @@ impl Replay<'_> {
                     records.iter_mut().for_each(|record| record.lsn = SETTLED_LSN);
                     return Ok(Some((slot, records)));
                 }
-                // Skip these: a later increment holds the vote's resolution, or settles it again.
+                // Skip the changes of an earlier increment's open votes: a later increment holds
+                // the vote's resolution, or holds these changes again.
                 Body::Settled(..) => {}
                 Body::End(_) => return Ok(None),
             }

@@ -1,9 +1,9 @@
-//! Reads a base concurrently with the increments. Each slot is read up to the position at which the
-//! base began (R134).
+//! Reads a *base*, a full copy of the data, concurrently with the increments. Each slot is read up
+//! to the lsn that the chain had reached when the base began (R134).
 //!
 //! Each slot is read from the server that was its primary at the newest restore point, so a base
-//! continues through failovers and slot moves. With each page, a server says how long to wait
-//! before the next request.
+//! continues through failovers and slot moves. With each page, a server says how long it wants to
+//! *rest* before the next request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -1,4 +1,5 @@
-//! Tracks the end of the chain that a recorder is extending, and decides when a new base is due.
+//! Tracks the end of the *chain* (the unbroken sequence of increments) that a recorder is
+//! extending, and decides when a new base is due.
 
 use std::time::Duration;
 
@@ -12,8 +13,8 @@ use crate::reading::{Catalog, Fault};
 #[derive(Debug)]
 pub(super) struct Chain {
     pub(super) last: Link,
-    /// The last increment's head. Its `incomplete` refers to the newest base, even if that base is
-    /// newer than the increment.
+    /// The last increment's head. Its `incomplete` mask, the databases that files omit, refers to
+    /// the newest base, even if that base is newer than the increment.
     pub(super) head: Head,
     pub(super) positions: Vec<Position>,
     /// The `incomplete` mask of the second-newest base, for as long as the next restore point still

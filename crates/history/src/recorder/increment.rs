@@ -1,5 +1,5 @@
-//! Reads one increment from all primaries in parallel: each slot's records from its position up to
-//! a restore point.
+//! Reads one increment from all primaries in parallel. For each slot, it reads the records from the
+//! slot's *position* (the epoch and lsn that the history has reached) up to a restore point.
 //!
 //! A slot that cannot be read keeps the position that it has reached, and makes the restore point
 //! incomplete (R130).
@@ -20,7 +20,8 @@ use crate::files::FileWriter;
 pub(super) struct Changes {
     /// The ranges that each primary has yet to send.
     ranges: BTreeMap<ServerId, VecDeque<Range>>,
-    /// The slots with open votes at each primary, if any vote may be committed.
+    /// For each primary, its slots with open votes. Empty if none of those votes can have
+    /// committed.
     votes: BTreeMap<ServerId, Vec<SlotId>>,
 }
 

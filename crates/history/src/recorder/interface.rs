@@ -19,7 +19,8 @@ pub struct Config {
     /// The id of the store to record, if an operator has named one. Otherwise only the store of the
     /// newest files is recorded.
     pub store: Option<u128>,
-    /// Whether a restore point is reported to the servers only once a remote has it.
+    /// Whether the history is sent to a remote. If so, a restore point is reported to the servers
+    /// only once the remote has it.
     pub has_remote: bool,
     /// The time between two restore points.
     pub every: Duration,
@@ -77,8 +78,8 @@ pub enum Event {
     LeaveOut(u64),
     /// The remote now holds everything needed to restore this increment's restore point.
     Shipped(FileName),
-    /// No chain with an id up to this one can be continued at the remote, which has later files or
-    /// files of another key.
+    /// The remote has later files, or files of another encryption key. So the recorder must not
+    /// continue any chain with an id up to this one.
     RemoteChain(u64),
 }
 

@@ -6,9 +6,11 @@
 //!                                                                     └──▶ delete what is obsolete
 //! ```
 //!
-//! A chain begins with an empty increment, which holds only positions. All of the recorder's
-//! persistent state is in its files, so after a crash it resumes from the last increment. A file
-//! that cannot be written is dropped, and its records are read again in a later round.
+//! A *chain* is an unbroken sequence of increments. It begins with an empty increment, which holds
+//! only each slot's *position*: the epoch and lsn that the history has reached. All of the
+//! recorder's persistent state is in its files, so after a crash it resumes from the last
+//! increment. A file that cannot be written is dropped, and its records are read again in a later
+//! round.
 //!
 //! The recorder changes nothing in the folder before the servers have given it a restore point,
 //! because another recorder may be working there (R132).
@@ -46,8 +48,8 @@ pub use interface::{Action, Config, Event, Notice, Ticket, Trouble};
 use pace::{BaseBudget, PauseLimit};
 use requests::{Open, Purpose, Requests};
 
-/// A restore point that seems older than the previous one by less than this is given a later time,
-/// because the servers' clocks differ a little. A larger difference means that the clock has
+/// If a restore point seems older than the previous one by less than this, it is given a later
+/// time, because the servers' clocks differ a little. A larger difference means that the clock has
 /// jumped, and the reported time is kept.
 const CLOCK_STEP_MS: u64 = 1_000;
 
@@ -198,8 +200,9 @@ impl Recorder {
         actions.append(&mut self.requests.actions);
     }
 
-    /// Returns whether a round is running. A round lasts until `Stored` is answered, because a late
-    /// `Stored` would end the next restore point at its server.
+    /// Returns whether a round is running. A round lasts until its last request, `Stored`, is
+    /// answered. If the next round began earlier, a late `Stored` would end that round's restore
+    /// point at its server.
     fn is_in_round(&self) -> bool {
         self.requests.has(|purpose| !purpose.is_of_base())
     }
@@ -214,8 +217,9 @@ impl Recorder {
     }
 
     /// Schedules the next round early, because this round yielded no usable restore point. The
-    /// pauses double, and then start over: only an attempt that closely follows another finds the
-    /// slot moves still waiting (R128).
+    /// pauses double, and then start over from the shortest. Short pauses must recur, because slot
+    /// moves that wait for one attempt are still waiting only if the next attempt follows closely
+    /// (R128).
     fn retry_soon(&mut self) {
         self.round_at = self.round_at.min(self.requests.now + self.retry_after);
         self.retry_after *= 2;
@@ -282,7 +286,8 @@ impl Recorder {
 
     fn take_failure(&mut self, purpose: Purpose, server: String, answer: Result<Reply, String>) {
         if answer == Ok(Reply::Refused(Refusal::OtherRecorder)) {
-            // The other recorder may be writing to this folder, and may be deleting the drafts.
+            // Abandon the base: the other recorder may be writing to this folder, and may be
+            // deleting the drafts.
             self.requests.cancel(Purpose::is_of_base);
             self.base = None;
             self.is_admitted = false;
@@ -443,7 +448,7 @@ impl Recorder {
         self.catalog.files.insert(name, increment.writer.len);
         folder.announce(&self.catalog.news());
         self.requests.tell(Notice::Written(name, increment.writer.len));
-        // A base may have been finished while this increment was read.
+        // Recompute the mask, because a base may have been finished while this increment was read.
         if let Some(chain) = &self.chain {
             head.incomplete = chain.head.incomplete | head.left_out;
         }
@@ -533,8 +538,8 @@ impl Recorder {
         if !chain.needs_base(&self.catalog, self.left_out, &self.config) {
             return Ok(());
         }
-        // Until this base is read, all restore points are incomplete. Only an operator's command
-        // causes this, so such bases need no rate limit.
+        // A base for a former cache is exempt from the rate limit. All restore points are
+        // incomplete until that base is read, and only an operator's command can cause this case.
         let is_urgent = chain.lacks_wanted_keys(self.left_out);
         if !is_urgent && !self.base_budget.spend(self.requests.now) {
             self.requests.complain(Trouble::BaseDelayed);

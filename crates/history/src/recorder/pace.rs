@@ -9,8 +9,9 @@ use std::time::Duration;
 use cluster::Time;
 use cluster::history::{PAUSE_MAX, PAUSE_USUAL, RestorePoint};
 
-/// This many bases may begin at once, and this many more per `base_every_min`. So a few restarts
-/// cause no wait, and chains that keep ending cannot fill the disk.
+/// The burst size of the rate limit: this many bases may begin at once, and this many more per
+/// `base_every_min`. So a few restarts cause no wait, and chains that keep ending cannot fill the
+/// disk.
 const BASE_BURST_COUNT: u32 = 4;
 
 /// The longest time for which the next restore point may pause commits (R128).
@@ -18,8 +19,9 @@ const BASE_BURST_COUNT: u32 = 4;
 pub(super) struct PauseLimit(pub(super) Duration);
 
 impl PauseLimit {
-    /// Adapts the limit to the time that `moment` has taken. That time is two round trips, and a
-    /// pause needs one. The limit at most doubles, so that one slow answer costs little.
+    /// Adapts the limit to the time that taking `restore_point` needed. That time is two round
+    /// trips, and a pause needs one. The limit at most doubles, so that one slow answer costs
+    /// little.
     pub(super) fn follow(&mut self, restore_point: &RestorePoint) {
         // Adapt only if all slots answered. A longer pause would not help with a server that does
         // not answer, and it stops all writes.

@@ -20,13 +20,13 @@ const NEWEST: Goal = Goal::Follow { delay: Duration::ZERO };
 struct Standby {
     rng: fastrand::Rng,
     goal: Goal,
-    /// The state that survives a crash.
+    /// This field and the next four are the state that survives a crash.
     files: MemoryFolder,
     table: Table,
     applied: Option<Applied>,
     store: Option<u128>,
     is_rotten: bool,
-    /// The state that is lost in a crash.
+    /// This field and the next three are the state that is lost in a crash.
     follower: Follower,
     elapsed: Duration,
     jobs: Vec<Job>,
@@ -267,7 +267,8 @@ fn follow_through_faults(seed: u64) -> Vec<String> {
             1 | 2 => world.step(history::Event::LeaveOut(rng.u64(..2))),
             3 => standby.restart(goal),
             4 => standby.has_news = rng.bool(),
-            // The recorder deletes files that the follower has not seen.
+            // Pause the follower, so that the recorder deletes files that the follower has not
+            // seen.
             5 => world.run(rng.u64(..70), busy),
             6 => {
                 let names = world.names();
@@ -341,7 +342,8 @@ fn a_delay_holds_back_steps_and_no_fetch_so_any_later_moment_is_promoted_offline
     let mut world = World::new();
     let mut standby = Standby::new(1, Goal::Follow { delay: 30 * SECOND });
     standby.run(&mut world, 50);
-    // The wanted restore point is in a chain for which no store is built yet.
+    // Restart the source, so that the wanted restore point is in a new chain, for which no store is
+    // built yet.
     world.life += 1;
     standby.run(&mut world, 10);
     let wanted_ms = newest_ms(&world);
