@@ -44,7 +44,7 @@ impl Spool {
         self.read_offset = offset;
     }
 
-    /// Appends the tail and `bytes` to the file.
+    /// Appends the bytes in memory (`tail`), and then `bytes`, to the file.
     fn spill(&mut self, bytes: &[u8]) -> io::Result<()> {
         let file = match &mut self.file {
             Some(file) => file,

@@ -5,9 +5,9 @@
 //! | with a store's id | that store | that store |
 //! | without an id, as 0.1.16 wrote it | the only store that has since written to the same folder; an unknown store if several have | a backup of that store with at least half its size |
 //!
-//! An operator lets a new store replace a lost one by naming both ids. The option may then stay in
-//! the job, because it never affects the backups of a third store. The id of all zeros stands for
-//! the backups whose store is not known.
+//! To let a new store replace the backups of a lost one, an operator names both ids in `--store`.
+//! That option may then stay in the backup job, because it never affects the backups of a third
+//! store. The id of all zeros stands for the backups whose store is not known.
 //!
 //! A local file has the store's id in its head. At a remote the head is encrypted, so an empty file
 //! `.NAME.store-ID` *labels* each backup, and a listing shows all owners. The label of a single
@@ -121,7 +121,8 @@ pub struct Writer<'a> {
     pub store: u128,
     /// The application, if the backup holds only that application.
     application: Option<&'a str>,
-    /// The stores that the operator has named as one, if they include this store. Otherwise empty.
+    /// The ids that the operator has declared to be the same store (`--store`), if they include
+    /// this store's id. Otherwise empty.
     lineage: &'a [u128],
 }
 
@@ -191,8 +192,9 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Checks a listing that was made after this writer labelled a name. If two stores claim one
-    /// name at once, at least one finds the other's label.
+    /// Checks that no other store has claimed `name`. `shelf` must come from a listing that was
+    /// made after this writer stored its label. Then, if two stores claim one name at once, at
+    /// least one of them finds the other's label.
     ///
     /// # Errors
     /// Another store has labelled the name too.

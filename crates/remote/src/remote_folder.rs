@@ -125,11 +125,11 @@ impl Folder for RemoteFolder {
         opened
     }
 
-    /// Errors are ignored: a file that does not arrive is requested again when it is opened, which
-    /// reports the cause.
+    /// Downloads these files into the cache. Errors are ignored: a file that does not arrive is
+    /// requested again when it is opened, which reports the cause.
     fn prefetch(&self, names: &[FileName]) {
-        // Stop prefetching if the key seems wrong: a search then tries each base, and would fetch
-        // the whole history.
+        // Stop prefetching if the key seems wrong. Otherwise the search for a readable restore
+        // point, which tries each base, would fetch the whole history.
         if self.has_met_other_key.load(Ordering::Relaxed)
             && !self.has_opened.load(Ordering::Relaxed)
         {

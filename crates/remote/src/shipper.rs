@@ -13,22 +13,23 @@
 //!
 //! Increments are sent one by one, and never before their chain's first base if that base is
 //! complete. Otherwise a site that is lost during an upload leaves a gap, which a restore refuses
-//! (R135). Only while more than 16 are waiting are they sent 32 at a time. Either way, one job
-//! takes all waiting increments, because on a busy machine starting `rclone` can take longer than
-//! the time between two restore points.
+//! (R135). Only while more than 16 increments are waiting are they sent 32 at a time. In both cases
+//! one job takes all waiting increments, because on a busy machine starting `rclone` can take
+//! longer than the time between two restore points.
 //!
-//! A restore point counts as shipped only if a restore from the remote would choose it. If a chain
-//! at the remote sorts later, or has continued where the folder's has not, the recorder begins a
-//! new chain above it, and the files of the folder's own branch are not sent. Otherwise a wrong
-//! clock or an older copy of the folder would hide restore points.
+//! A restore point counts as shipped only if a restore from the remote would choose it. That is not
+//! so if a chain at the remote sorts later, or if a chain has *forked*: the remote has increments
+//! of it that the local folder lacks. The recorder then begins a new chain that sorts last, and the
+//! folder's files of the forked chain are not sent. Otherwise a wrong clock or an older copy of the
+//! folder would hide restore points.
 //!
 //! A restore point also counts only once the news file names it, because a promotion trusts that
 //! file.
 //!
-//! A remote file is kept while the folder has it, and is not deleted merely because the folder
-//! lacks it (R168). Otherwise files would be sent and deleted in turn, or a new folder would empty
-//! the remote. One delete is tried before the others, and after a refusal none is tried for an
-//! hour. Otherwise a locked bucket would get more requests each day.
+//! A remote file is kept while the local folder has it, because it would otherwise be sent and
+//! deleted in turn. Nor is it deleted merely because the folder lacks it, because a new folder
+//! would then empty the remote (R168). One delete is tried before the others, and after a refusal
+//! none is tried for an hour. Otherwise a locked bucket would get more requests each day.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -40,7 +41,8 @@ use crate::markers::{Marker, Markers};
 use crate::remote_folder::{file_of, remote_name};
 use crate::transport::{Listed, Order};
 
-/// How often the remote is listed, to find files that it has lost. A long listing costs money.
+/// How often the remote is listed, to find files that it has lost. This is rare, because a long
+/// listing costs money.
 const LIST_EVERY: Duration = Duration::from_secs(60 * 60);
 
 /// The pause after a failure starts at `PAUSE_FIRST`, and doubles up to `PAUSE_MAX`.
@@ -50,9 +52,9 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// Up to this many waiting increments are sent one by one, so that the remote never has a gap.
 const ORDERED_COUNT_MAX: usize = 16;
 
-/// How long failures to replace the news file may keep restore points from counting. A bucket may
-/// refuse forever to replace objects. By this time followers have noticed the silence, and list the
-/// remote.
+/// If replacing the news file has failed for this long, restore points count as shipped without it,
+/// because a bucket may refuse forever to replace objects. By this time followers have noticed the
+/// silence, and list the remote.
 const NEWS_TIMEOUT: Duration = SILENCE_MAX.saturating_mul(2);
 
 /// The maximum number of increments in one job.
@@ -324,8 +326,8 @@ impl Shipper {
             return false;
         };
         if let Some(store) = self.store {
-            // `--store` may be left over from an earlier change of store, so it never takes a
-            // remote back.
+            // A store that was replaced never takes the remote back, even with `--store`, which may
+            // be left over from an earlier change of store.
             if self.markers.was_replaced(store) {
                 return false;
             }
@@ -617,7 +619,7 @@ mod tests {
         assert_eq!(failed, [Action::Tell(Report::NotSent("no".into()))]);
         assert_eq!(step(1, Event::Tick), [Action::Start(both())]);
 
-        // A later base delays no increment, and an idle shipper only lists.
+        // Check that a later base delays no increment, and that an idle shipper only lists.
         assert_eq!(step(1, Event::Written(names("1-2-b2")[0])), [Action::Start(send("1-2-b2"))]);
         let news = || announce("1-0-b0 1-0-m 1-1-m");
         assert_eq!(step(1, Event::Done(both())), [Action::Start(news())]);
@@ -629,7 +631,8 @@ mod tests {
         assert_eq!(step(3599, Event::Tick), []);
         assert_eq!(step(3600, Event::Tick), [Action::Start(Job::List)]);
 
-        // That listing misses the base which arrives meanwhile, and shows a loss.
+        // The listing misses the base that arrives meanwhile, and shows that an increment was lost.
+        // Only that increment is sent again.
         assert_eq!(step(3600, Event::Done(send("1-2-b2"))), []);
         assert_eq!(step(3600, listing("1-0-b0 1-0-m 1-2-m", None)), [Action::Start(send("1-1-m"))]);
     }

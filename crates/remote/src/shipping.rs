@@ -177,8 +177,8 @@ impl Host {
             Event::Written(name) => Vec::from_iter(self.store_of(*name)),
             // Read the folder again: the file may have been deleted from it.
             Event::Failed(Job::Send(_), _) => self.read_folder(report),
-            // Read the folder again: a new file that the shipper does not know yet would look like
-            // another folder's.
+            // Read the folder again: otherwise a new file that the shipper does not know yet would
+            // look as if it came from another folder.
             Event::Listed { .. } => self.read_folder(report),
             _ => Vec::new(),
         };
@@ -278,7 +278,8 @@ impl Worker {
             }
             let copy = |out: &mut dyn io::Write| io::copy(&mut file, out);
             if len > SPOOL_LEN_MAX {
-                // Data that does not compress grows a little.
+                // Allow twice the file's length, because data that does not compress grows a
+                // little.
                 let mut upload = self.remote.upload(&remote_name(name), len.saturating_mul(2))?;
                 self.recipient.encrypt(&mut upload, copy).map_err(named)?;
                 upload.finish()?;

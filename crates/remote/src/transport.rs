@@ -6,9 +6,9 @@
 //! | whole local files | under their names, because an object appears at once | in `.parts-TOKEN/`, and then moved |
 //! | a stream | as `NAME.TOKEN.part`, and then copied by the remote | as `NAME.TOKEN.part`, and then renamed |
 //!
-//! Whole files skip the `.part` in object storage, where it would cost nine requests for each
-//! increment. No upload needs a delete, or the permission to create a bucket, because a locked
-//! bucket would then store nothing.
+//! In object storage, whole files are uploaded without a `.part` name, because that detour would
+//! cost nine requests for each increment. No upload depends on a delete, or on the permission to
+//! create a bucket. Otherwise a locked bucket would store nothing.
 
 use std::ffi::OsStr;
 use std::io::{self, Read, Write};
@@ -371,8 +371,9 @@ impl Upload<'_> {
             let words = ["copyto", "--no-check-dest"];
             return self.remote.call(&words, &[&self.part, &self.target]).map(drop);
         }
-        // `rclone` first deletes any old file of that name, so keep the `.part` file if the move
-        // fails. Without `--ignore-times`, it would keep an old file of the same size on WebDAV.
+        // Keep the `.part` file if the move fails, because `rclone` first deletes any old file of
+        // the final name. Without `--ignore-times`, `rclone` would keep an old file of the same
+        // size on WebDAV.
         let part = std::mem::take(&mut self.part);
         self.remote.call(&["moveto", "--ignore-times"], &[&part, &self.target]).map(drop)
     }

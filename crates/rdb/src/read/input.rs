@@ -28,7 +28,7 @@ pub(crate) struct Counted<R: ?Sized> {
     pub(crate) offset: u64,
     checksum: Checksum,
     pub(super) string_len_max: u64,
-    /// The remaining budget for the decompressed size of strings.
+    /// How many more bytes the compressed strings may decompress to, in total.
     pub(crate) unpacked_len_left: u64,
     pub(crate) reader: R,
 }

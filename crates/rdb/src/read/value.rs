@@ -1,7 +1,7 @@
 //! Reads the elements of one value, in any encoding.
 //!
-//! Except for a stream, a value is a sequence of *units*. A unit is either one element, or a string
-//! with several elements packed into it.
+//! Except for a stream, a value is a sequence of *units*. A unit is either one element, or a
+//! *node*: a string with several elements packed into it.
 
 use super::foreign::{ModuleValue, read_module_value};
 use super::input::Input;
@@ -31,7 +31,7 @@ pub(super) struct Units {
     packing: Option<Packing>,
     left_count: u64,
     node: Option<Packed>,
-    /// The base time to which the expiry times of fields are relative.
+    /// The base time: the expiry times of fields are stored relative to it.
     earliest_ms: u64,
 }
 

@@ -1,8 +1,8 @@
 //! Encodes the length that follows each word of a listpack. Server versions disagree on this
 //! encoding.
 //!
-//! The length has 7 bits per byte. Older servers add a leading zero byte to the largest length that
-//! fits into two, three or four bytes, and newer servers do not. A file's version does not show
+//! The length has 7 bits per byte. For the largest length that fits into two, three or four bytes,
+//! older servers add a leading zero byte, and newer servers do not. A file's version does not show
 //! which form it uses, and a server can crash when it reads the other form. The writers need
 //! listpacks only for streams.
 

@@ -94,7 +94,8 @@ impl Words {
     }
 
     fn string(&mut self, bytes: &[u8]) {
-        // `Node::finish` refuses a length beyond 32 bits.
+        // Capping the length is safe, because `Node::finish` refuses a node whose length exceeds 32
+        // bits.
         match u32::try_from(bytes.len()).unwrap_or(u32::MAX).to_le_bytes() {
             [low @ ..0x40, 0, 0, 0] => self.push(&[0x80 | low], bytes),
             [low, high @ ..0x10, 0, 0] => self.push(&[0xe0 | high, low], bytes),
