@@ -1,7 +1,8 @@
 //! Limits the memory and the work that JSON paths and fields may spend on one document.
 //!
-//! A short path can select each value many times, and many fields can name the same value. The
-//! limits for a document depend only on its length, so all servers leave out the same documents.
+//! Limits are needed because a short path can select each value many times, and many fields can
+//! name the same value. A document that exceeds them is left out of the index. They depend only on
+//! the document's length, so all servers leave out the same documents.
 
 use json::{Cost, Meter};
 
@@ -87,9 +88,9 @@ impl Document {
 }
 
 impl Search<'_> {
-    /// Returns the search with its memory limit reduced to what is left for its hits' content.
-    /// Subtracts `held_len` bytes for the hits' documents, and the largest parsed form, since
-    /// documents are parsed one at a time.
+    /// Returns the search with its memory limit reduced to what is left for its hits' content. It
+    /// subtracts `held_len` bytes for the hits' documents. It also subtracts the largest parsed
+    /// document, and only that one, because documents are parsed one at a time.
     pub(crate) fn beside<'d>(
         self,
         held_len: usize,

@@ -222,7 +222,8 @@ impl Values {
 }
 
 impl FieldEntry {
-    /// Sets the mark, if the field has the option that indexes it.
+    /// Records that the field is missing or empty, if the field has the option that indexes this
+    /// `mark`.
     fn note(&mut self, mark: Mark, field: &Field) {
         if mark.is_indexed_in(field) {
             self.mark = Some(mark);

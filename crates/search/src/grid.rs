@@ -266,7 +266,8 @@ impl Shape {
                 || east < 0 && inner.min.longitude < min.longitude
                 || east > 0 && inner.max.longitude > max.longitude;
             let scores = own.moved(east, north).scores();
-            // On level 1, both ways around the map lead to the same cell.
+            // Skip a cell that is listed already: on level 1, both ways around the map lead to the
+            // same cell.
             if (own.level == 1 || !is_out_of_reach) && !ranges.contains(&scores) {
                 ranges.push(scores);
             }

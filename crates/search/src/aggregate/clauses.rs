@@ -27,7 +27,7 @@ pub struct CursorOptions {
     pub idle_ms: u64,
 }
 
-/// A part of the pipeline.
+/// One clause of the pipeline, such as `APPLY` or `GROUPBY`.
 #[derive(Debug)]
 pub(super) enum Clause<'a> {
     Load { identifier: &'a [u8], name: &'a [u8] },
@@ -47,8 +47,8 @@ pub(super) struct ReduceClause<'a> {
     pub(super) name: Option<&'a [u8]>,
 }
 
-/// `SORTBY` and `LIMIT`. As in Redis, all such clauses between two `GROUPBY`s form one step, at the
-/// position of the first.
+/// An *arrangement*: the `SORTBY` and `LIMIT` of a pipeline. As in Redis, all such clauses between
+/// two `GROUPBY`s form one step, at the position of the first.
 #[derive(Debug, Default)]
 pub(super) struct Arrangement<'a> {
     /// The sort keys: each property's name, and whether it is descending.

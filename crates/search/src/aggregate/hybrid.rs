@@ -123,7 +123,8 @@ impl<'a> Head<'a> {
                         self.radius = Some(list.number("RADIUS", 0.0..=f64::INFINITY)?)
                     }
                     YIELD => self.score_names[1] = Some(list.value(YIELD)?),
-                    // These options tune approximate searches, and do not affect an exact answer.
+                    // Ignore these options: they tune approximate searches, and Ringcask's search
+                    // is exact.
                     "EF_RUNTIME" | "EPSILON" | "SHARD_K_RATIO" => _ = list.value(&option)?,
                     _ => return Err(Error::Unsupported(format!("the option {option} of VSIM"))),
                 }
@@ -195,7 +196,8 @@ impl<'a> Head<'a> {
         [filter, nearest.as_bytes(), &field, b" ", self.vector, name.as_bytes()].concat()
     }
 
-    /// Returns the arguments of the two searches, without those that choose and load their hits.
+    /// Returns the arguments of the two searches, without the options that limit their hits and
+    /// load their values.
     fn searches(&self, options: &[&'a [u8]]) -> [Vec<Cow<'a, [u8]>>; 2] {
         let mut searches = [vec![self.text.into()], vec![self.vector_query().into()]];
         for args in &mut searches {

@@ -1,8 +1,8 @@
 //! Asks a search for the values that a pipeline needs, and turns its hits into rows.
 //!
 //! The search returns each value under the number of its column. It returns only texts, so a
-//! value's type comes from its field. For a JSON path outside the schema only the document has the
-//! type, so the document is fetched too if a step reads the value.
+//! value's type is taken from its field in the schema. A JSON path outside the schema has no such
+//! field. If a step reads its value, the whole document is fetched too, to find the type.
 
 use std::borrow::Cow;
 
@@ -49,7 +49,8 @@ struct Stored<'a> {
 #[derive(Debug)]
 enum Form {
     Text,
-    /// Redis gives steps a hash's `SORTABLE` field in lower case, unless the field was loaded.
+    /// The text is converted to lower case. Redis gives steps a hash's `SORTABLE` field in lower
+    /// case, unless the field was loaded.
     Lowercase,
     Number,
     /// The value is a number if the JSON document has a number there. The type matters only if a
@@ -216,7 +217,8 @@ impl<'a> Loader<'a> {
         let order = match keys {
             _ if count > HIT_COUNT_MAX => return None,
             [] => None,
-            // A search sorts JSON's `null` last, and adds the field of `SORTBY` to a whole hash.
+            // Let the search sort only hashes without `LOAD *`. A search sorts JSON's `null` last,
+            // and adds the field of `SORTBY` to a whole hash, and both would change the result.
             [key] if !self.is_json && !self.has_whole_document => {
                 let stored = self.stored_in(key.column)?;
                 let (_, field) = schema.find(&stored.name)?;
@@ -281,7 +283,7 @@ impl<'a> Loader<'a> {
     }
 
     fn fill_from_hash(&self, row: &mut Row, hit: Hit<'_>, meter: &mut Meter<'_>) -> Result<()> {
-        // The search has put the distance before the fields.
+        // Skip the distance, which the search has put before the hash's fields.
         let pairs = hit.content.into_iter();
         let pairs = pairs.filter(|(name, _)| Some(name) != self.distance_name.as_ref());
         let pairs: Vec<_> = pairs.map(|(name, text)| (name, text.unwrap_or_default())).collect();

@@ -8,7 +8,7 @@ const CHECK_WORK_LEN: usize = 1 << 18;
 /// The fixed cost of any operation on a value, in bytes of work.
 const OPERATION_WORK_LEN: usize = 64;
 
-/// A claim of memory exceeds the need by one part in this many, so that few claims are needed.
+/// A claim of memory exceeds the need by `1 / SPARE_PART`, so that few claims are needed.
 const SPARE_PART: usize = 8;
 
 /// The host's callbacks, which limit a pipeline's time and memory.

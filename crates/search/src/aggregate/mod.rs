@@ -6,9 +6,9 @@
 //!                                     └─▶ Table
 //! ```
 //!
-//! The primaries see an ordinary search, so permissions and consistency are those of `FT.SEARCH`.
-//! The pipeline runs on the server that merges the primaries' parts, so its result does not depend
-//! on the placement.
+//! Each primary sees an ordinary search, and answers with its *part* of the hits. So permissions
+//! and consistency are those of `FT.SEARCH`. The pipeline runs on the server that merges the parts,
+//! so its result does not depend on the placement.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -88,7 +88,8 @@ impl<'a> Aggregation<'a> {
         let Clauses { search_options, pipeline, has_scores, scorer, cursor } =
             Clauses::parse(args)?;
         search_args.extend(search_options);
-        // redis-py names a scorer in every aggregation, even in one without scores.
+        // Pass the scorer on only if scores are wanted: redis-py names a scorer in every
+        // aggregation, even in one without scores.
         if has_scores && let Some(scorer) = scorer {
             search_args.push(b"SCORER");
             search_args.push(scorer);
@@ -111,7 +112,8 @@ impl<'a> Aggregation<'a> {
     /// Pushes a first `GROUPBY` down to the primaries, if they can compute it. This needs format
     /// level 10 (R48).
     pub fn group_at_primaries(&mut self, schema: &Schema) {
-        // The nearest vectors are known only when all parts are merged.
+        // Do not push down a `KNN` query: the nearest vectors are known only when the answers of
+        // all primaries are merged.
         if let ([search], None) = (&mut self.searches[..], &self.tallied)
             && Request::parse(&Vec::from_iter(search.iter().map(|arg| &**arg)), schema)
                 .is_ok_and(|request| request.query.neighbour_count.is_none())
@@ -147,7 +149,8 @@ impl<'a> Aggregation<'a> {
         for step in self.plan.steps.iter().skip(self.tallied.is_some().into()) {
             step.run(&mut table, random, meter)?;
         }
-        // Each row of the reply repeats the names, which no step has counted.
+        // Charge for the property names, which each row of the reply repeats and no step has
+        // counted.
         meter.hold(table.names_len().saturating_mul(table.rows.len()))?;
         Ok(table)
     }

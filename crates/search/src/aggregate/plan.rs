@@ -124,8 +124,8 @@ impl<'a, 's> Planner<'a, 's> {
     }
 
     fn load(&mut self, identifier: &'a [u8], name: &[u8]) {
-        // As in Redis, `LOAD` does not replace an existing property, except that the stored value
-        // replaces a normalized one.
+        // As in Redis, `LOAD` does not replace an existing property. The exception is a `SORTABLE`
+        // field in its normalized form, which the stored value replaces.
         if self.find(name).is_none_or(|column| self.plan.loader.is_normalized(column)) {
             let column = self.define(name);
             self.plan.loader.add(column, identifier, self.schema);
@@ -163,7 +163,8 @@ impl<'a, 's> Planner<'a, 's> {
         let mut keys = Vec::<SortKey>::new();
         for (name, is_descending) in &arrangement.keys {
             let column = self.read(name)?;
-            // A repeated key cannot change the order, and would multiply the work of the sort.
+            // Skip a repeated key: it cannot change the order, and would multiply the work of the
+            // sort.
             if keys.iter().all(|key| key.column != column) {
                 keys.push(SortKey { column, is_descending: *is_descending });
             }

@@ -85,8 +85,9 @@ impl Reducer {
         Ok(reducer)
     }
 
-    /// Makes the reducer work on list items if its column is in `lists`, the columns whose lists a
-    /// reducer has made. As in Redis, a list from `APPLY` stays one value.
+    /// If the reducer's column is in `lists`, makes the reducer work on the items of each list.
+    /// `lists` holds only the columns that an earlier reducer has filled with lists: as in Redis, a
+    /// list from `APPLY` stays one value.
     pub(super) fn with_items_of(self, lists: &[Column]) -> Self {
         match self {
             Self::Of(column, summary) if summary.takes_items() && lists.contains(&column) => {

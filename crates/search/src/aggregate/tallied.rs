@@ -22,7 +22,8 @@ use crate::tally::{Measure, TALLY, Tally};
 #[derive(Clone, Copy, Debug)]
 enum Reading {
     Count,
-    /// A function of the measure at this position.
+    /// A function of the *measure* (a numeric field's count, sum, minimum and maximum) at this
+    /// position.
     Of(usize, fn(&Measure) -> f64),
 }
 

@@ -50,8 +50,9 @@ impl<'a> ClosenessTest<'a> {
         // The window may span the parts themselves, plus the slop.
         let distance_max =
             self.closeness.slop.unwrap_or(usize::MAX).saturating_add(present.len() - 1);
-        // Track the last position of each present part. If the order matters, track instead the
-        // last position of the first part from which all parts up to this one follow in order.
+        // For each present part, `starts` holds the part's last position. If the order matters, it
+        // holds instead the latest position at which an in-order sequence of all parts up to this
+        // one begins.
         let mut starts = vec![None; present.len()];
         self.find(id, timer, |part, position| {
             let rank = present.partition_point(|other| *other < part);

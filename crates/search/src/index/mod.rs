@@ -78,7 +78,7 @@ pub struct Place {
     pub name: Vec<u8>,
 }
 
-/// What the index knows of a document besides its fields.
+/// What the index knows of a document besides the values of its fields.
 #[derive(Debug, Default)]
 struct Row {
     name: Box<[u8]>,
@@ -119,7 +119,8 @@ pub(crate) struct Index {
     ids: HashTable<DocumentId>,
     hasher: RandomState,
     free_ids: Vec<DocumentId>,
-    /// The documents whose values are in `fields`. All other rows are in `misfits`, or free.
+    /// The documents whose values are in `fields`. Each other row is free, or is in `misfits`: its
+    /// document is left out because a value does not fit its field.
     all: RoaringBitmap,
     misfits: BTreeMap<DocumentId, Misfit>,
     /// The documents that expire, and those with an expiring field, ordered by expiry time.
@@ -308,7 +309,7 @@ impl Index {
         self.changing.range(..=(at_ms, DocumentId::MAX)).map(|(_, id)| self.row(*id).place())
     }
 
-    /// Counts the documents that a view sees, and those that are left out of the index.
+    /// Counts the documents that are visible in `view`, and those that are left out of the index.
     pub(crate) fn summary(&self, view: &View<'_>) -> Summary {
         let misfits = || self.misfits.iter().filter(|(id, _)| view.has(self.row(**id)));
         let describe = |(id, misfit): (&DocumentId, &Misfit)| {
@@ -323,7 +324,7 @@ impl Index {
         }
     }
 
-    /// Returns the numbers of documents and words that a view sees.
+    /// Returns the numbers of documents and words that are visible in `view`.
     fn totals_in(&self, view: &View<'_>) -> Totals {
         let mut sum = Totals::default();
         if view.has_key.is_some() {

@@ -31,7 +31,8 @@ pub(super) struct Norms<'a> {
     texts: Vec<(&'a Terms, f64)>,
     /// A number for each word and stem seen so far, which is the same in all fields.
     numbers: HashMap<Form<'a>, usize>,
-    /// For a term of one of `texts`, the numbers of the word and of its stem.
+    /// For each term that has been seen, the numbers of its word and of its stem. The key is an
+    /// index into `texts`, and the term's id.
     known: HashMap<(usize, TermId), [Option<usize>; 2]>,
     /// The memory of `numbers` and `known`.
     len: usize,

@@ -1,5 +1,5 @@
-//! The values of a numeric or geo field. They are kept sorted for narrow ranges, and by document
-//! for wide ones.
+//! The values of a numeric or geo field. They are kept twice: sorted by value, for searches of
+//! narrow ranges, and by document, for wide ranges.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{self, Excluded, Included, Unbounded};

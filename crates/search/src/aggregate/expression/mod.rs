@@ -85,7 +85,7 @@ impl Expression {
                 function.call(&args.collect::<Result<Vec<_>>>()?, meter)?
             }
         };
-        // Charge for the value's consumer, which reads it about once.
+        // Charge the meter for the work of whatever uses this value, which reads it about once.
         meter.work(value.memory_len())?;
         Ok(value)
     }
