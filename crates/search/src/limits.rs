@@ -56,8 +56,8 @@ pub const STEPS_FACTOR: usize = 64;
 pub const STEPS_BASE_COUNT: usize = 1 << 18;
 
 /// The limit on the values that an index's fields take from a document, as a multiple of the
-/// document's length. Client libraries index a value two or three times, for example as a text and
-/// as a tag.
+/// document's length. It is above 1 because client libraries index a value two or three times, for
+/// example as a text and as a tag.
 pub const VALUES_FACTOR: usize = 8;
 
 /// The bytes that the fields may take in addition, so that many fields can share a short value.

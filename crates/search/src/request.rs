@@ -123,7 +123,7 @@ impl<'a> Options<'a> {
                 let numbers = [number()?, number()?, number()?];
                 self.circles.push((name, Circle::new(numbers, args.value(option)?)?));
             }
-            // The total is always exact.
+            // Ignore this option, because the total is always exact.
             "WITHCOUNT" => {}
             // Redis would cut the answer short at the timeout. A complete answer is never worse, so
             // ignore it.
@@ -317,7 +317,8 @@ fn parse_returned(
             _ if is_distance(identifier, query) => Returned::Distance,
             Some((position, _)) => Returned::Field(position),
             None if identifier == b"__key" => Returned::Key,
-            // Client libraries ask for names that do not exist, such as `id`.
+            // Skip a name that is no JSON path, because client libraries ask for names that do not
+            // exist, such as `id`.
             None if schema.key_type == KeyType::Json && !identifier.starts_with(b"$") => continue,
             None => Returned::Path(Path::parse(identifier, schema.key_type, budget)?),
         };

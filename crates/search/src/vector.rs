@@ -204,9 +204,10 @@ fn distance<T: Float>(one: &[T], other: &[T], metric: Metric) -> f64 {
     let distance = match metric {
         Metric::L2 => sum_of(one, other, |a, b| (a - b) * (a - b)).into(),
         Metric::InnerProduct => by_product(),
-        // Rounding can push the cosine above 1.
+        // Clamp the distance at 0, because rounding can push the cosine above 1.
         Metric::Cosine => by_product().max(0.0),
     };
-    // Huge products of both signs overflow to opposite infinities, whose sum is NaN.
+    // Treat NaN as infinitely far. It arises when huge products of both signs overflow to opposite
+    // infinities.
     if distance.is_nan() { f64::INFINITY } else { distance }
 }

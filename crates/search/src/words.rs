@@ -1,4 +1,5 @@
-//! Splits a text into words as Redis does, because clients escape their values for that rule.
+//! Splits a text into words by the same rule as Redis, because clients escape their values
+//! according to that rule.
 //!
 //! Whitespace and ASCII punctuation, except the underscore, separate words. A backslash makes the
 //! next character a part of its word. Words are compared in lower case.
@@ -92,8 +93,8 @@ pub(crate) fn are_alike(one: &str, other: &str, edit_count: u8) -> bool {
 /// Returns a text in lower case. If the text is not UTF-8, only its ASCII letters change.
 pub(crate) fn lowercase(text: &[u8]) -> Vec<u8> {
     match str::from_utf8(text) {
-        // A lower-case sigma has another form at the end of a word, which a prefix search would
-        // miss.
+        // Use one form of sigma throughout: a lower-case sigma has another form at the end of a
+        // word, which a prefix search would miss.
         Ok(text) => text.to_lowercase().replace('ς', "σ").into_bytes(),
         Err(_) => text.to_ascii_lowercase(),
     }

@@ -1,4 +1,5 @@
-//! Counts the matches that a search may see, and keeps the best of them.
+//! Counts the matches that a search may see, and keeps the best of them. The result is a *part*:
+//! the answer for some of the slots.
 
 use std::borrow::Cow;
 
@@ -43,8 +44,9 @@ pub struct View<'a> {
 pub enum Scope<'a> {
     /// The view covers all documents, so its part is the whole answer.
     Whole,
-    /// The view covers some documents. The value is the counts summed over all views. Without it, a
-    /// request that needs those counts gets only this view's counts as its answer.
+    /// The view covers some documents. The value holds the counts that scores need, summed over all
+    /// views. If it is `None` and the request needs those counts, the answer has only this view's
+    /// counts, and no hits.
     Partial(Option<&'a Counts>),
 }
 
@@ -196,7 +198,8 @@ impl Index {
         };
         let mut tallies = Tallies::new(self, request);
         let (mut total, mut hits) = self.best_hits(search, counts, tallies.as_mut())?;
-        // Groups and hits are put in order when parts are merged.
+        // Leave the hits unsorted unless this part is the whole answer. Otherwise groups and hits
+        // are put in order when the parts are merged.
         let is_whole = matches!(search.scope, Scope::Whole) && tallies.is_none();
         if is_whole && !request.is_sorted_by_start {
             total = request.cut_page(&mut hits, total, |(hit, _)| hit);

@@ -27,7 +27,7 @@ const B: f64 = 0.75;
 
 /// Scores the hits of one search.
 pub(super) enum Scoring<'a> {
-    /// All hits have this score.
+    /// Every hit gets the same score, which is this value.
     Equal(f64),
     Okapi(Okapi<'a>),
     Tree(Box<TreeScorer<'a>>),
@@ -117,7 +117,8 @@ impl<'a> Okapi<'a> {
         let mut fields = index.word_tables(scored, search)?;
         fields.retain(|field| !field.words.is_empty());
 
-        // The counts may be a little older than the documents.
+        // Guard against counts that are too low, because they may be a little older than the
+        // documents.
         let document_count = counts.document_count.max(1) as f64;
         let rarity_of = |(frequency, word): (&u64, &Word)| {
             let frequency = *frequency as f64;

@@ -1,9 +1,9 @@
 //! The terms (tags or words) of one field. A dictionary maps each term to its documents, and each
 //! document has a *sequence*: the ids of its terms, in order.
 //!
-//! The sequence serves for phrases, for the frequencies of BM25, and to remove a document whose
-//! old value is gone. Prefixes, suffixes, infixes and fuzzy words are found by a pass over the
-//! dictionary.
+//! The sequence is used to match phrases, to count the frequencies of BM25, and to remove a
+//! document whose old value is gone. Prefixes, suffixes, infixes and fuzzy words are found by a
+//! pass over the dictionary.
 
 use std::fmt;
 use std::hash::BuildHasher;
@@ -24,7 +24,7 @@ use crate::words::{Words, are_alike, stem_of};
 /// The number of a term in its field.
 pub(super) type TermId = u32;
 
-/// Stands between the values of an array.
+/// A pseudo-term that separates the values of an array in a sequence.
 pub(super) const GAP: TermId = TermId::MAX;
 
 /// The minimum length for stemming. As in Redis, a shorter word in a document is not indexed under

@@ -93,7 +93,8 @@ impl Planner<'_> {
             Node::And(nodes, closeness) => {
                 let shares = nodes.iter().map(|node| self.share(node, hits));
                 let mut shares = shares.collect::<Result<Vec<_>>>()?;
-                // Redis puts the rarest part first, and that decides which parts are neighbours.
+                // Sort the parts as Redis does, the rarest first, because that order decides which
+                // parts are neighbours.
                 if !closeness.is_in_order {
                     shares.sort_by_cached_key(|share| share.estimate(self.counts));
                 }

@@ -45,7 +45,7 @@ impl Deferred {
     /// Returns whether the names in `main`, in the deferred changes and in `changes` all have the
     /// same placement.
     fn have_one_placement(&self, main: &Index, changes: &[Change<'_>]) -> bool {
-        // One deferred change is enough, because all have the same placement.
+        // Check only one of the deferred changes, because all have the same placement.
         let places = self.documents.keys().take(1).chain(changes.iter().map(|(place, _)| *place));
         let placements =
             places.filter_map(|it| record_names::database_and_placement(&it.name)).map(|it| it.1);
@@ -63,8 +63,8 @@ impl Deferred {
         };
         let len = self.len + changes.iter().map(len_of).sum::<usize>();
         let fits = len <= LEN_MAX && self.documents.len() + changes.len() <= COUNT_MAX;
-        // Documents are hidden by key, which would also hide that key in the other placement
-        // (R106).
+        // Refuse to defer if placements are mixed: documents are hidden by key, which would also
+        // hide the same key in the other placement (R106).
         if !fits || !self.have_one_placement(main, changes) {
             return false;
         }

@@ -73,7 +73,8 @@ impl LiveIndex {
             if !search.request.needs_documents() {
                 return Ok(found.into_part());
             }
-            // Fields can be added until the backlog is locked, and a new entry needs them all.
+            // Read the schema again in each run: fields can be added until the backlog is locked,
+            // and a new entry needs them all.
             let schema = &self.index.schema();
             let fields = search.request.hash_fields(schema);
             loaded.complete(&found, fields.as_deref(), search, source)?;
@@ -96,7 +97,8 @@ impl LiveIndex {
                     loaded = Loaded::default();
                 }
                 None => {
-                    // The index may get values newer than the loaded ones before the lock is taken.
+                    // Discard the loaded documents, because the index may get newer values before
+                    // the lock is taken.
                     backlog = Some(self.await_backlog());
                     loaded = Loaded::default();
                 }

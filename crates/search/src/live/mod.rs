@@ -6,10 +6,10 @@
 //! added fields ─▶ all slots are listed, but only searches of those fields wait for that
 //! ```
 //!
-//! A note only says which record to read. So notes may come twice or in any order, and an entry is
-//! only ever replaced by its record's current value. The thread that holds the backlog's lock reads
-//! records and replaces entries. That is either the host's thread, or a search that needs its slots
-//! to be complete (R176).
+//! A *note* is the name of a changed record, and only says which record to read. So notes may come
+//! twice or in any order, and an entry is only ever replaced by its record's current value. The
+//! thread that holds the backlog's lock reads records and replaces entries. That is either the
+//! host's thread, or a search that needs its slots to be complete (R176).
 //!
 //! The locks are taken in the order backlog, index, notes. A write takes only the lock of the
 //! notes.
@@ -96,8 +96,8 @@ pub trait Source {
         false
     }
 
-    /// Returns whether there is memory for a new index or new fields to grow now. If not, memory is
-    /// being freed.
+    /// Returns whether there is enough free memory now to build a new index or new fields. If not,
+    /// memory is being freed.
     fn has_room(&self) -> bool {
         true
     }
@@ -338,7 +338,8 @@ impl LiveIndex {
     fn take_notes(&self, backlog: &mut Backlog, source: &dyn Source) {
         source.flush_notes();
         let mut notes = std::mem::take(&mut *lock(&self.notes));
-        // A clock that goes back revives expired keys and fields, and no record announces that.
+        // If the clock has gone back, list all slots again: expired keys and fields are live again,
+        // and no record announces that.
         if source.now_ms() < backlog.forgotten_ms {
             notes.unknown_slots.extend(0..self.slot_count);
             backlog.forgotten_ms = 0;
@@ -413,7 +414,8 @@ impl LiveIndex {
                 Ok(_) => backlog.unreadable.remove(place),
                 Err(error) => backlog.unreadable.insert(place.clone(), error.clone()),
             };
-            // Keep the old entry, which a search that has already caught up must still find.
+            // If the hash changes too fast to be read, keep its old entry, which a search that has
+            // already caught up must still find.
             if matches!(read, Err(Error::Busy)) {
                 continue;
             }

@@ -1,5 +1,5 @@
-//! A buffer for the names of published records, until the index processes them. A write pays only
-//! for adding its note.
+//! A buffer for the names of published records, until the index processes them. Each name is a
+//! *note*. Adding the note is the only work that an index causes a write.
 
 use std::collections::BTreeSet;
 

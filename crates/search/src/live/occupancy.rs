@@ -3,8 +3,8 @@
 //! An index that shrinks keeps most of its memory for later documents. Eviction must see that
 //! removing documents has an effect, or it would empty the cache (R175).
 
-/// Growth by one part in this many shows that the memory was fully used, even if by fewer documents
-/// than before.
+/// If the memory grows by over `1 / GROWTH_PART`, it must have been fully used, even if by fewer
+/// documents than before.
 const GROWTH_PART: usize = 8;
 
 /// An index's size and document count when its memory was last fully used.

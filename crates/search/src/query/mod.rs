@@ -358,8 +358,8 @@ impl Node {
         }
     }
 
-    /// Returns whether a document may have one of this condition's words although the part with
-    /// that word does not match.
+    /// Returns whether this condition has an alternative or optional part with several words. A
+    /// document may then have one of those words although that part does not match.
     fn has_optional_group(&self) -> bool {
         match self {
             Self::Not(_) => false,

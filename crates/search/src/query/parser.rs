@@ -36,8 +36,8 @@ pub(super) struct Parser<'a> {
     pub(super) distance: Option<Distance>,
     /// A feature in the query that servers of 0.1.16 cannot parse, or interpret differently.
     pub(super) novelty: Option<&'static str>,
-    /// The offset of the last word that begins an operand here, but that 0.1.16 would add to the
-    /// preceding run of words.
+    /// The offset of the last word that begins a new operand, but that 0.1.16 would add to the
+    /// preceding run of words. It is used to set `novelty`.
     pub(super) row_break: Option<usize>,
     named_field_count: usize,
     depth: usize,
@@ -175,7 +175,8 @@ impl<'a> Parser<'a> {
                 Dialect::Two => self.operand(texts)?,
             };
             match part {
-                // `(a b) c` is `a b c`, which matters for `SLOP`.
+                // Flatten a leading group, so that `(a b) c` means `a b c`. That matters for
+                // `SLOP`.
                 Some(Node::And(first, closeness))
                     if nodes.is_empty() && !has_field && closeness == self.settings.closeness =>
                 {
@@ -355,7 +356,8 @@ impl<'a> Parser<'a> {
         fields.retain(|position| {
             self.schema.fields.get(*position).is_some_and(|it| it.is_searchable)
         });
-        // So `@a:x|@b:y` looks for `y` in no field.
+        // In dialect 1, a nested field condition searches only the fields that the outer condition
+        // names too. So `@a:x|@b:y` looks for `y` in no field.
         if self.settings.dialect == Dialect::One && outer.are_named {
             self.novelty = Some("a TEXT field inside another one's condition in dialect 1");
             fields.retain(|position| outer.fields.contains(position));

@@ -69,7 +69,8 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Returns whether a token is a plain number, or a plain word that is no stop word.
+    /// Returns whether a token can be part of a run of words: a plain number, or a plain word that
+    /// is not a stop word.
     pub(super) fn is_in_row(&self, token: Token<'_>) -> bool {
         match token {
             Token::Term(term @ Term { form: Form::Word | Form::Number, fit: Fit::Whole, .. }) => {

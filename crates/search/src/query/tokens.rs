@@ -149,7 +149,7 @@ fn number_len(text: &[u8], dialect: Dialect) -> usize {
     };
     let start = past_sign(0);
     let Some(mut len) = past_digits(start) else {
-        // Unlike in Redis, `-info` negates a word.
+        // Accept `inf` only as a whole word. So, unlike in Redis, `-info` negates a word.
         let rest = text.get(start..).unwrap_or_default();
         return if rest.starts_with(b"inf") && word_len(rest) == 3 { start + 3 } else { 0 };
     };

@@ -424,7 +424,8 @@ fn a_glance_does_not_wait_behind_a_change_that_waits_for_a_slow_search_r124() {
     std::thread::scope(|scope| {
         during_slow_search(&records, || {
             scope.spawn(|| index.extend(schema));
-            // Once the change waits, two views get the same counts.
+            // Wait until the change waits for the lock. `glance` then returns its cached counts,
+            // which are the same for both views.
             let none = &View { has_slot: &|_| false, ..*view };
             while index.glance(view).document_count != index.glance(none).document_count {}
         });

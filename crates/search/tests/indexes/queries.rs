@@ -108,7 +108,8 @@ fn the_dialects_differ_in_precedence_and_the_first_is_the_default() {
         let found = ["", "DIALECT 1", "DIALECT 2"].map(|option| keys(&records, query, option));
         assert_eq!(found, [first, first, second], "{query}");
     }
-    // Only Valkey's clients use a parameter without naming dialect 2.
+    // A parameter without `DIALECT` selects dialect 2, because only Valkey's clients send such
+    // queries.
     let found =
         ["", "DIALECT 1"].map(|option| keys(&records, "-@new:{true} @size:[$five]", option));
     assert_eq!(found, ["b", "abcd"]);
