@@ -262,15 +262,15 @@ impl Serve {
         Ok(Elastic { mode, limits, level_by, cool_down, move_rate })
     }
 
-    /// Returns the flags that affect the coordinator's decisions, by name, so that nodes can
-    /// compare them.
+    /// Returns the values of the flags that affect the coordinator's decisions, keyed by flag name,
+    /// so that nodes can compare their flags.
     pub(crate) fn deciding_flags(&self) -> BTreeMap<String, String> {
         let number = |number: Option<u64>| number.map(|number| number.to_string());
         let flags = [
             ("--slots", number(self.slots.map(u64::from))),
             ("--replicas", self.replicas.map(|count| count.to_string())),
-            // Nodes up to 0.1.15 report 1 when the flag is absent, so an explicit 1 gets a separate
-            // entry.
+            // Nodes up to 0.1.15 report 1 when the flag is absent, so this node does too. A second
+            // entry distinguishes an explicit 1 from an absent flag.
             ("--min-copies", Some(self.min_copies.unwrap_or(1).to_string())),
             ("--min-copies 1", (self.min_copies == Some(1)).then(String::new)),
             ("--await-data", self.await_data.then(String::new)),

@@ -9,8 +9,9 @@
 //! ```
 //!
 //! The folder holds a node as soon as its first `snapshot` exists. `snapshot` and `log` together
-//! form a [`journal`]. Any damage other than a torn tail is an error. A decision that has been sent
-//! must never be lost, or the next decision would reuse its number.
+//! form a [`journal`]. An incomplete last line of the log (a torn tail) is ignored. Any other
+//! damage is an error, because a decision that has been sent must never be lost: the next decision
+//! would reuse its number.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read as _};
@@ -80,8 +81,8 @@ impl Folder {
         Ok((stored, log.len))
     }
 
-    /// Initializes the folder for a new node. For a group's first node, `first` holds the cluster
-    /// id, generation and map. It is `None` for a node that will join a group.
+    /// Initializes the folder for a new node. For the first node of a Raft group, `first` holds the
+    /// cluster id, generation and map. `first` is `None` for a node that will join a group.
     ///
     /// # Errors
     /// [`Error::Io`].

@@ -81,7 +81,7 @@ fn a_tail_torn_at_any_byte_of_the_last_line_is_cut_off() {
         );
         assert_eq!(fs::read(dir.path().join("log")).unwrap(), bytes[..whole], "cut to {len}");
     }
-    // The file grew before its bytes were written.
+    // Zeros at the end simulate a crash after the file grew, but before its bytes were written.
     for zeros in [1, 10, last_len] {
         let mut holed = bytes.clone();
         let end = holed.len();
@@ -107,7 +107,7 @@ fn any_other_damage_of_the_log_is_refused_with_file_and_line() {
         }
         begin += len;
     }
-    // Zeros in the middle of the log are followed by complete lines.
+    // Zeros in the middle of the log are not a torn tail, because complete lines follow them.
     let mut holed = bytes.clone();
     holed[lens[0]..lens[0] + lens[1]].fill(0);
     fs::write(dir.path().join("log"), &holed).unwrap();

@@ -54,7 +54,8 @@ struct Core {
     connections: BTreeMap<ConnectionId, net::Sender>,
     /// The operators that wait for an answer.
     waiting: BTreeMap<Ticket, Channel<Outcome>>,
-    /// The counter from which connection ids and tickets are taken.
+    /// The counter from which connection ids and tickets are taken. A ticket identifies an
+    /// operator's request.
     count: u64,
     /// The status of the spawned processes, if `--spawn-command` is set.
     spawned: Option<Spawned>,
@@ -171,8 +172,9 @@ impl Host {
         self.peek(|node, now| node.coordinator().map(|coordinator| see(coordinator, now)))
     }
 
-    /// Calls `see` on the leader. Returns the result only after the state that `see` read is
-    /// committed, and the node has confirmed that it was still the leader (R36).
+    /// Calls `see` on the coordinator, which exists only on the leader. Returns the result after
+    /// two conditions hold: the state that `see` read is committed, and the node has confirmed that
+    /// it was still the leader (R36).
     pub(crate) fn look<T>(
         &self,
         wait_max: Duration,

@@ -35,8 +35,8 @@ fn start() -> Fixture {
     let node = node(clock::now(), Stored::new(id, Some(state)));
     let (queries, open_ports) = Default::default();
     let host = Arc::new(Host::new(node, writing, failing, queries, open_ports));
-    // This fake journal write sends the test its number of decisions, then blocks until the test
-    // says which result to return.
+    // This fake journal write tells the test how many decisions the write contains. It then blocks
+    // until the test says which result to return.
     let write = move |write: &Write| match format!("{write:?}").matches("decision").count() {
         0 => Ok(false),
         count => {
@@ -56,7 +56,8 @@ fn start() -> Fixture {
 }
 
 impl Fixture {
-    /// Connects as a server, reads the welcome and the announcement, and states its format level.
+    /// Connects as a server, reads the ECS's welcome and announcement, and sends the server's
+    /// format level.
     fn server(&self, name: u128) -> BufReader<TcpStream> {
         let mut line = self.line(&format!("follow 1 {name:032x}\n"));
         assert!(read(&mut line).starts_with("welcome "));

@@ -34,8 +34,8 @@ pub(crate) struct Log<F> {
 }
 
 impl Log<File> {
-    /// Opens the log of `folder`. `stored` is the state that was read from the folder, up to byte
-    /// `len` of the log. Ensures that all of this state is durable.
+    /// Opens the log of `folder`, and ensures that all of `stored` is durable. `stored` is the
+    /// state that was read from the snapshot and from the first `len` bytes of the log.
     ///
     /// # Errors
     /// [`Error::Io`].

@@ -1,5 +1,5 @@
-//! Converts the folder of an ECS older than version 0.1.4 into the folder of a single-node group.
-//! The old format is:
+//! Converts the folder of an ECS older than version 0.1.4 into the folder of a Raft group with a
+//! single node. The old format is:
 //!
 //! ```text
 //! snapshot   {"cluster":"<32 hexadecimal digits>"}, then the coordinator's snapshot (two lines)

@@ -22,7 +22,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Delay between two connection attempts. It is shorter than an election.
 const RETRY: Duration = Duration::from_millis(100);
 
-/// Delay before the next connection attempt after a refusal. The other node logs each refusal.
+/// Delay before the next connection attempt after a refusal. It is longer than `RETRY`, because the
+/// other node logs each refusal.
 const RETRY_REFUSED: Duration = Duration::from_secs(2);
 
 /// How long a node may be silent before its connection is replaced. After a partition, TCP would take
@@ -258,7 +259,7 @@ mod tests {
 
     #[test]
     fn a_node_whose_name_leads_elsewhere_is_reached_where_it_was_heard() {
-        // The name has the address 127.0.0.1.
+        // `localhost` resolves to 127.0.0.1, so a connection by name does not reach this listener.
         let node = TcpListener::bind("127.0.0.2:0").unwrap();
         let listens_at = node.local_addr().unwrap();
         let address = format!("localhost:{}", listens_at.port());

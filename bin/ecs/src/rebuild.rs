@@ -7,8 +7,8 @@
 //!
 //! A decision that no server received had no effect, and can safely be lost. But if a decision is
 //! known only to a server that was not queried, the new ECS would make it again, differently. So
-//! every server in the newest map must answer, except those that the operator declares permanently
-//! gone (`--accept-loss`). A server that refuses the request does not count as gone.
+//! every server in the newest map must answer, unless the operator declares it permanently gone
+//! (`--accept-loss`). A server that refuses the request does not count as gone.
 //!
 //! The old ECS's last messages may still be unread in a server's socket. A server reads a
 //! connection to its end before it reports the connection as closed. So a server that is still
@@ -17,9 +17,8 @@
 //! created.
 //!
 //! The old ECS may also be alive but partitioned from the servers. So each server then promises to
-//! ignore the old ECS (R39), and is asked for its map once more. To the servers, the new ECS
-//! belongs to the same cluster, has the next generation, and starts with a map that they already
-//! know.
+//! ignore the old ECS (R39), and is asked for its map once more. The servers see the new ECS as the
+//! same cluster's next generation, which starts with a map that they already know.
 
 use std::io::Write;
 use std::time::{Duration, Instant};
@@ -79,7 +78,8 @@ pub(crate) fn rebuild(args: &Rebuild, out: &mut dyn Write) -> Result<(), Error> 
             }
         }
     }
-    // Promises cannot be revoked, so first run every check that does not need them.
+    // A server's promise to ignore the old ECS cannot be revoked. So first run every check that
+    // works without the promises.
     check_asked(&newest(&maps)?.1, &maps, args.accept_loss)?;
     let folder = Folder::take(&args.dir)?;
     if folder.is_founded() {
@@ -91,7 +91,7 @@ pub(crate) fn rebuild(args: &Rebuild, out: &mut dyn Write) -> Result<(), Error> 
         folder.found(Some((cluster, generation, map.clone()))).map(|()| (cluster, map))
     });
     if made.is_err() && !is_there {
-        // The reason for the failure matters more than a failed removal.
+        // Ignore a failed removal, so that the caller gets the error of the rebuild itself.
         std::fs::remove_dir_all(&args.dir).unwrap_or_default();
     }
     let (cluster, map) = made?;

@@ -1,6 +1,7 @@
-//! The command `recover`, for slots whose members are all lost or are waiting for lost servers. It
-//! asks every connected server which copies it holds. The coordinator then previews or executes the
-//! recovery of these slots.
+//! The command `recover`, for slots whose members are all lost or are waiting for lost servers. The
+//! command asks every connected server which copies it holds. The coordinator then previews or
+//! executes the recovery of these slots. A preview has a number, which the operator repeats to
+//! execute exactly that recovery.
 //!
 //! ```text
 //! recover [<server> ...]                      shows the result without these servers: JSON with a number
@@ -37,7 +38,8 @@ pub(crate) fn answer(host: &Host, words: &[&str]) -> Reply {
     let (recovery, later_term) =
         host.look(WAIT_MAX, |node, it, now| (it.recovery(now, &surviving), node.status(now).term))?;
     if later_term != term {
-        // Another leader may have moved copies since the servers were asked.
+        // The leader has changed. Another leader may have moved copies since the servers were
+        // asked, so their answers cannot be used.
         return Err(host.not_leader());
     }
     let Some(number) = number else { return Ok(json_reply("recover", &recovery)) };

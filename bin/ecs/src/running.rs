@@ -96,7 +96,8 @@ impl Running {
             while ending.recv_timeout(Node::TICK).is_err_and(|error| error.is_timeout()) {
                 host.tick();
             }
-            // If startup fails, ending the host here unlocks the folder.
+            // This also runs if startup fails. Ending the host ends the `store` thread, which
+            // unlocks the folder.
             host.end();
         })?;
         let threads = [storing, ticks];
@@ -202,7 +203,8 @@ fn node_settings(args: &Serve, address: SocketAddr) -> Result<consensus::Setting
         // Already validated when the command line was parsed.
         elastic: args.elastic().unwrap_or_default(),
         level_max: args.max_format_level.map(cluster::Level),
-        // A promoted folder brings its own pinned databases (R210).
+        // With `--await-data`, the cluster is founded from a standby site's promoted folder. That
+        // folder records which databases are pinned, so `--pin` is ignored (R210).
         pinned: if args.await_data {
             record_names::Pinned::NONE
         } else {
@@ -267,7 +269,8 @@ fn log_start(stored: &Stored, args: &Serve, own_address: &str) {
     }
 }
 
-/// Refuses flags that contradict the fixed settings, and a `--min-copies` that no write could meet.
+/// Refuses flags that contradict the settings fixed at the folder's creation. Also refuses a
+/// `--min-copies` that no write could meet.
 fn check_flags(args: &Serve, map: &Map) -> Result<(), Error> {
     let (slot_count, replica_count) = (usize::from(map.slot_count()), map.replica_count());
     let fixed = [

@@ -60,7 +60,8 @@ impl Cause {
 impl From<client::Error> for QueryError {
     fn from(error: client::Error) -> Self {
         let cause = match &error {
-            // The client also reports a failed handshake in this way.
+            // The client library also reports a failed handshake as `Unreachable`, so the I/O
+            // error's kind decides the cause.
             client::Error::Unreachable { source, .. } => match source.kind() {
                 ErrorKind::InvalidInput => Cause::Address,
                 ErrorKind::InvalidData => Cause::Tls,
@@ -120,7 +121,8 @@ impl ServerQueries {
         })
     }
 
-    /// Returns the `info` of the server at `address` by name, or the reason for the failure.
+    /// Returns the `info` fields of the server at `address`, keyed by name, or the reason for the
+    /// failure.
     pub(crate) fn info(&self, address: &str) -> Result<BTreeMap<String, String>, QueryError> {
         let text = self.text(address, "info")?;
         let mut words = text.split(' ').map(str::to_owned);

@@ -28,8 +28,8 @@ const ASK_STEP: Duration = Duration::from_millis(50);
 /// may scan all keys.
 const COUNT_FOR: Duration = Duration::from_secs(30);
 
-/// How long a server's first copies wait until its free space is known. One polling round is
-/// usually enough, but a server that hangs delays the queries to the others.
+/// How long the coordinator delays a server's first copies in order to learn its free space. One
+/// polling round is usually enough, but a server that hangs delays the queries to the others.
 pub(crate) const SPACE_WAIT: Duration = Duration::from_secs(3);
 
 /// One incarnation of a server, with its address.
@@ -49,7 +49,8 @@ pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
         })?;
         let is_page_open =
             host.upgrade()?.page_seen_at().is_some_and(|at| at.elapsed() < COUNT_FOR);
-        // While a disk is full or a drain is near, the state machine needs all servers' free space.
+        // While a disk is full, or a server will soon return to standby, the coordinator needs the
+        // free space of all servers. So they are all polled and reported together.
         let is_report_due = needs_space && reported_at.elapsed() >= ASK_EVERY_MIN;
         let every = ask_every(runs.len());
         let (mut before, mut fresh) = (std::mem::take(&mut answers), BTreeMap::new());

@@ -49,7 +49,7 @@ const RESERVED_COUNT: usize = 1024;
 /// and a map takes a megabyte.
 const TICKET_COUNT_MAX: usize = 2;
 
-/// A connection is not read while this many bytes of its replies are unsent.
+/// The ECS stops reading from a connection while this many bytes of its replies are unsent.
 const OUTBOX_LEN_MAX: usize = 64 * 1024;
 
 /// The reply to a browser that connects to this port.

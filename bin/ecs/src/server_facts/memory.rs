@@ -40,7 +40,8 @@ pub(crate) fn room(servers: &BTreeMap<ServerId, ServerFacts>) -> BTreeMap<Server
     let memories = servers.values().filter_map(|facts| facts.memory);
     let keys_len: u128 = memories.clone().map(|it| u128::from(it.keys_len)).sum();
     let records_len: u128 = memories.map(|it| u128::from(it.records_len)).sum();
-    // An emptied cluster has tombstones but no live records, and would seem to have no free space.
+    // Assume at least one byte of records for each byte of key memory. An emptied cluster has
+    // tombstones but no live records, and would otherwise seem to have no free space.
     let records_len = records_len.max(keys_len);
     let in_memory = |memory: ServerMemory| {
         let free_len = u128::from(memory.keys_len_max.saturating_sub(memory.keys_len));

@@ -47,14 +47,14 @@ pub(crate) struct ServerFacts {
     pub(crate) warnings: Vec<String>,
     pub(crate) aside: Vec<AsideFolder>,
     pub(crate) last_backup_at_s: Option<u64>,
-    /// The state of the history at the time of the answer.
+    /// The state of the history (the continuous backup) at the time of the answer.
     pub(crate) history: Option<HistoryStatus>,
     /// The key count of each database in the slots of which the server is the primary. `None`
     /// unless the counts were requested.
     pub(crate) key_counts: Option<Vec<u64>>,
-    /// The server's part of each database, if it answered the request `databases`.
+    /// The server's contribution to each database's status, if it answered the request `databases`.
     pub(crate) databases: Option<Vec<DatabaseStatus>>,
-    /// The server's part of each application.
+    /// The server's contribution to each application's status.
     pub(crate) applications: Vec<ApplicationStatus>,
     pub(crate) connections: Connections,
 }
@@ -65,7 +65,8 @@ impl ServerFacts {
     pub(crate) fn new(address: &str, info: &Info, before: Option<&Self>) -> Self {
         let counts = ["gets", "puts", "deletes"].map(|name| number(info, name).unwrap_or(0));
         let request_count = counts.into_iter().fold(0, u64::saturating_add);
-        // A server that has refused every query so far has not reported a count to compare with.
+        // Without `program`, the server has refused every query so far. There is then no earlier
+        // count from which to compute a rate.
         let request_rate = before.filter(|it| it.program.is_some()).map_or(0, |before| {
             let ms = u64::try_from(before.answered_at.elapsed().as_millis()).unwrap_or(u64::MAX);
             request_count.saturating_sub(before.request_count).saturating_mul(1000) / ms.max(1)
@@ -128,7 +129,7 @@ fn memory(info: &Info) -> Option<ServerMemory> {
     })
 }
 
-/// Returns the folders in which a server has set files aside.
+/// Returns the folders in which a server keeps the files of copies that it has replaced.
 fn aside_folders(info: &Info) -> Vec<AsideFolder> {
     let folder = |item: &str| {
         let (name, bytes) = item.split_once(':')?;
@@ -144,8 +145,8 @@ fn program(info: &Info) -> Option<String> {
     Some(commit.map_or_else(|| version.clone(), |commit| format!("{version} ({commit})")))
 }
 
-/// Returns the warnings about a server's disk, memory, damage, clock, certificate, votes and
-/// set-aside folders.
+/// Returns the warnings about a server's disk, memory, damage, clock, certificate, stuck
+/// transaction votes and folders of replaced copies.
 fn warnings(address: &str, info: &Info) -> Vec<String> {
     let ms = |name: &str| number(info, name).unwrap_or(0_i64) / 1000;
     let slow = is_yes(info, "disk_slow").then(|| {
@@ -203,7 +204,8 @@ fn damage(address: &str, info: &Info) -> Option<String> {
     }
 }
 
-/// Returns a warning if the server has transaction votes that are stuck open.
+/// Returns a warning if the server has transaction votes that have waited too long for their
+/// outcome.
 fn stuck_votes(address: &str, info: &Info) -> Option<String> {
     let count: u64 = number(info, "votes_stuck")?;
     let mut oldest = info.get("oldest_stuck_vote")?.split(':').map(|it| it.parse::<u64>().ok());

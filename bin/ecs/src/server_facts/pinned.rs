@@ -15,12 +15,13 @@ pub(crate) fn advice_to_spread(status: &Status, room: &BTreeMap<ServerId, u64>) 
     let is_crowded = |members: &[ServerId]| {
         let own_len = members.iter().filter_map(|id| room.get(id)).min();
         let others = serving.clone().filter(|server| !members.contains(&server.id));
-        // A server that is over half full has little to offer.
+        // Count only servers that are less than half full, because a fuller one has little to
+        // offer.
         let free_len =
             |server: &ServerStatus| room.get(&server.id).filter(|it| **it > server.bytes);
         let other_len = others.filter_map(free_len).max();
-        // A cache leaves 40 % of its space free, so an equal server without the cache has over
-        // twice as much free space.
+        // A cache leaves 40 % of its servers' space free. A server of the same size without the
+        // cache therefore has over twice as much free space, which is the threshold here.
         own_len.zip(other_len).is_some_and(|(own_len, other_len)| *own_len < other_len / 2)
     };
     let needs_spreading = |application: &&ApplicationStatus| {
@@ -44,9 +45,10 @@ fn way_to_spread(application: &ApplicationStatus) -> String {
     if Policy::parse(application.policy.as_bytes()).is_ok_and(Policy::evicts_any_key) {
         return format!("`{set} --spread --empty` uses all servers");
     }
-    // This policy keeps keys without an expiry time, so spreading needs a copy of the data.
-    // Lowering the limit is not a safe way to free space: evicted keys hold their memory for a
-    // while, and the remaining keys may exceed the lower limit.
+    // This policy never evicts keys without an expiry time, so the cache cannot be emptied, and
+    // spreading needs a copy of the data. The advice does not suggest a lower limit, which is not a
+    // safe way to free space: evicted keys hold their memory for a while, and the remaining keys
+    // may exceed the lower limit.
     format!("give its servers space for a copy of it, and then `{set} --spread` uses all servers")
 }
 

@@ -7,9 +7,9 @@
 //! <dir>/spawned/<n>/log    its standard error, from all its starts
 //! ```
 //!
-//! The process may use the rest of its folder, which `{dir}` in the command names. Each process leads its own process
-//! group, so that Ctrl-C at the ECS's terminal does not reach it. Signals go to the whole group, because the command
-//! may be a shell's.
+//! The process may use the rest of its folder, whose path replaces `{dir}` in the command. Each
+//! process leads its own process group, so that Ctrl-C at the ECS's terminal does not reach it.
+//! Signals go to the whole group, because the process may be a shell that runs the server.
 //!
 //! Process ids are reused. So a process matches the file `pid` only if it started at the recorded
 //! time, in the same boot. No other process is ever signalled. Without `/proc`, the processes of an
@@ -204,13 +204,14 @@ fn printed_address(out: &std::path::Path) -> Option<String> {
     whole.filter_map(|line| line.strip_prefix("listening ")).next().map(|a| a.trim().to_owned())
 }
 
-/// Returns when the process with this id started, and in which boot. Together they distinguish it from all others
-/// with the same id. `None` if there is no such process, or it has ended and was not reaped.
+/// Returns the start time and boot id of the process `pid`. Together they distinguish the process
+/// from all others with the same id. Returns `None` if there is no such process, or if it has ended
+/// and was not reaped.
 fn birth_of(pid: u32) -> Option<String> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
-    // The name, in parentheses, may contain any character. The first word after it is the state,
-    // and the 20th is the start time.
+    // The process's name, in parentheses, may contain any character, so split at the last
+    // parenthesis. The first word after the name is the state, and the 20th is the start time.
     let (_, rest) = stat.rsplit_once(") ")?;
     let mut words = rest.split(' ');
     let state = words.next()?;

@@ -17,7 +17,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
-/// Placeholders.
+/// The placeholders that a template may contain.
 const PLACEHOLDERS: [&str; 3] = ["{ecs}", "{number}", "{dir}"];
 
 /// A command with placeholders.
@@ -46,7 +46,8 @@ impl Template {
         Ok(template)
     }
 
-    /// Checks that the program exists, and returns an error if it probably cannot be run.
+    /// Returns an error if the program probably cannot be run, because it is missing or not
+    /// executable.
     pub(crate) fn check(&self) -> Result<(), String> {
         if self.program.contains('{') {
             return Ok(());

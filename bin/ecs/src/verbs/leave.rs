@@ -10,11 +10,11 @@ use super::command;
 use crate::host::Host;
 use crate::reply::{Reply, find_server};
 
-/// Interval for checking whether restarted servers have reported.
+/// Interval for checking whether restarted servers have reported the state of their copies.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// Maximum number of checks for those reports. A server that keeps restarting must not block the
-/// command.
+/// Maximum number of checks for the reports of restarted servers. A server that keeps restarting
+/// must not block the command.
 const LOOK_COUNT_MAX: usize = 40;
 
 /// Returns the reply to a `leave` without `lose_data`. If the only other members of a slot have

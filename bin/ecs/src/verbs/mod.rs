@@ -206,7 +206,8 @@ fn log_order(login: &Login, verb: &str, words: &[&str], reply: &str) {
     if LOOKING.contains(&verb) || is_preview || !(is_done || reply.starts_with(UNKNOWN_OUTCOME)) {
         return;
     }
-    // Only a known command gets such a reply, so `verb` is never arbitrary text from the client.
+    // `verb` is safe to log: only a known command gets a reply of success or of unknown outcome, so
+    // `verb` is never arbitrary text from the client.
     let mut act = Act::new(format_args!("order {verb}"));
     if !words.is_empty() {
         act = act.quoting(words.join(" ").as_bytes());
@@ -257,7 +258,8 @@ fn execute(host: &Host, at: SocketAddr, verb: &str, words: &[&str]) -> Reply {
             Some(by) => outcome(verb, "", decide(host, Command::Rebalance(by))?),
             None => usage_error(verb),
         },
-        // Servers answer this too, so a client needs only one address of either kind.
+        // Servers answer `ecs` too, so a client can find the ECS from the address of either a
+        // server or an ECS node.
         ("ecs", []) => format!("ecs_success {at}"),
         ("ping", []) => "pong".to_owned(),
         _ => usage_error(verb),

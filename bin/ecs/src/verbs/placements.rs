@@ -11,7 +11,8 @@ use super::decide;
 use crate::host::{Host, Unanswered};
 use crate::reply::{Reply, WAIT_MAX, printable};
 
-/// Interval for polling a closed database. The coordinator reopens the database within seconds.
+/// Interval for polling a database that is closed to clients during its change of placement. The
+/// coordinator reopens the database within seconds.
 const LOOK_EVERY: Duration = Duration::from_millis(5);
 
 /// Returns the reply to a command that sets the placement of the database numbered `word`.
@@ -34,8 +35,8 @@ fn change(host: &Host, database: u8, placement: Placement) -> Result<Option<Stri
         return Ok(None);
     }
 
-    // Closing a database that is in use would stall its application, so take a rough key count
-    // first.
+    // The change closes the database to clients, which would stall an application that uses it. So
+    // first take a rough key count, and refuse early if there are keys.
     let count_at = |(_, address): &(_, String)| {
         let counts: Vec<u64> = host.queries.json(address, "keycounts").ok()?;
         counts.get(usize::from(database)).copied()
@@ -44,7 +45,7 @@ fn change(host: &Host, database: u8, placement: Placement) -> Result<Option<Stri
         return Ok(Some(refusal_text(database, PlacementRefusal::HasKeys(key_count))));
     }
 
-    // The exact count follows while the database is closed.
+    // The coordinator closes the database, and has the servers count its keys exactly.
     if decide(host, Command::SetPlacement(database, placement))? == Answer::NotNow {
         let why = "a server is not seen, or another database is changing: try again when `kvclient cluster health` passes";
         return Ok(Some(why.to_owned()));
@@ -67,8 +68,8 @@ fn change(host: &Host, database: u8, placement: Placement) -> Result<Option<Stri
 
 fn refusal_text(database: u8, refusal: PlacementRefusal) -> String {
     match refusal {
-        // The commands that move keys take an application's name, not its stored database numbers,
-        // so they are not suggested here.
+        // The advice below does not apply to an application's databases: the commands that move
+        // keys take the application's name, not its stored database numbers.
         PlacementRefusal::HasKeys(count) if database >= DATABASE_COUNT => {
             format!("only an empty database changes its placement, and this one has keys ({count})")
         }

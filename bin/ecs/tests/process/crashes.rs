@@ -73,11 +73,12 @@ fn a_long_log_is_cut_behind_a_snapshot_and_nothing_is_lost() {
     let mut is_cut = false;
     let mut longest = log_len();
     while !is_cut {
-        // Each new incarnation of a complete server starts a new term in all 4,096 slots.
+        // Each new incarnation of a server with complete copies starts a new term in all 4,096
+        // slots. That decision is large, so the log grows quickly.
         server.life += 1;
         server.reconnect(&ecs);
         server.register();
-        // Any truncation of the log is complete by the next sync.
+        // Wait for one more answer, because any truncation of the log is complete by the next sync.
         server.ask(Vec::new(), Vec::new());
         is_cut = log_len() < longest;
         longest = longest.max(log_len());

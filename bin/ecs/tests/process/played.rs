@@ -192,7 +192,8 @@ pub(crate) fn address(id: ServerId) -> String {
     format!("127.0.{}.{}:0", id.0 / 256, id.0 % 256)
 }
 
-/// Opens a server's connection, waits until the node leads, and states the server's format level.
+/// Opens a connection as a server, waits until the ECS node is the leader, and sends the server's
+/// format level.
 pub(crate) fn open(ecs: &Ecs, name: u128, secret: Option<&str>) -> (Line, Welcome) {
     let mut line = ecs.connect();
     let secret = secret.map(|secret| Secret::new(secret.as_bytes()).unwrap());
