@@ -21,7 +21,8 @@ use crate::zipf::Zipf;
 /// Runs `plan` and writes the report to `out`.
 ///
 /// # Errors
-/// If a server fails, or a reply was wrong, refused or unknown. In the latter case the report is written first.
+/// If a server fails, or if a reply was wrong, a refusal or of unknown outcome. After such a bad
+/// reply, the report is written before the error is returned.
 pub(crate) fn run(plan: &Plan, out: &mut dyn Write) -> Result<()> {
     let values = Values::new();
     let workload = &plan.workload;
@@ -75,7 +76,7 @@ fn measure(plan: &Plan, benches: &mut [TargetBench<'_>], total: &mut Stats) -> R
 fn note_hints(plan: &Plan, all: &[Series]) {
     for series in all {
         for hint in report::hints(&plan.workload, series) {
-            // If standard error is closed, nobody reads the hint.
+            // Ignore a write error: if standard error is closed, nobody reads the hint.
             writeln!(std::io::stderr(), "kvbench: {}: {hint}", series.target.protocol).ok();
         }
     }

@@ -15,8 +15,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of bytes read of the reply to a login.
 const ANSWER_LEN_MAX: u64 = 1024;
 
-/// Connects to the server of `target` at `address`. `patience` is the timeout of each later read
-/// and write.
+/// Connects to the server of `target` at `address`. `patience` limits each later read and write.
 pub(crate) fn dial(target: &Target, address: SocketAddr, patience: Duration) -> io::Result<Socket> {
     let mut socket = Socket::from(TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?);
     socket.tcp().set_nodelay(true)?;

@@ -1,4 +1,5 @@
-//! `kvbench floor`: a model of a server that does only what a replicated, synced write needs.
+//! `kvbench floor`: a baseline for benchmarks. It is a model of a server that does only the minimum
+//! work of a replicated, synced write.
 //!
 //! The model has Ringcask's architecture and durability guarantee: a blocking thread for each
 //! connection, and a sync at every copy before a reply. It executes no commands and cannot read

@@ -1,9 +1,10 @@
 //! Maps each key to its server, for connections that use only one server (`--pin`).
 //!
-//! A cluster client has a socket to each server, so with three servers each gets only five or six
-//! requests of a batch of 16. A *pinned* connection is one socket to one server, as in
-//! `redis-benchmark --cluster`. It requests only that server's keys, so "50 connections, 16
-//! requests at once" means the same load for a cluster as for a single server.
+//! A cluster client has a socket to each server, and splits its batches. With three servers, each
+//! server gets only five or six requests of a batch of 16. In contrast, a *pinned* connection is
+//! one socket to one server, as in `redis-benchmark --cluster`. It requests only that server's
+//! keys, so "50 connections, 16 requests at once" means the same load for a cluster as for a single
+//! server.
 //!
 //! The owners of all keys are computed before the run. The table takes two bytes per key, and saves
 //! hashing the key of each request.

@@ -58,8 +58,9 @@ pub(crate) fn capacity(len: usize) -> u64 {
     }
 }
 
-/// Returns `n` as eight lower-case hexadecimal digits. To avoid a loop, it spreads the nibbles over
-/// the bytes of one word, and shifts nibbles above nine into the range of letters.
+/// Returns `n` as eight lower-case hexadecimal digits. To avoid a loop, it puts each nibble into
+/// its own byte of a `u64`, and converts all bytes to ASCII at once. Nibbles above nine get an
+/// extra offset, which makes them letters.
 pub(crate) fn hex(n: u32) -> [u8; DIGITS] {
     let mut x = u64::from(n);
     x = ((x << 16) & 0x0000_FFFF_0000_0000) | (x & 0xFFFF);

@@ -1,8 +1,9 @@
 //! A load generator for Ringcask, Redis and memcached, as single servers and as clusters.
 //!
-//! A result is only meaningful next to another one from the same machine, the same minutes and the
-//! same client. So the three protocols differ only in how requests are written and replies are
-//! parsed ([`proto`]). Keys, values, checks, clocks and counters are shared.
+//! A result is only meaningful next to another one that was measured on the same machine, within
+//! the same minutes and with the same client. So the code for the three protocols differs only in
+//! how requests are written and replies are parsed ([`proto`]). Keys, values, checks, clocks and
+//! counters are shared.
 //!
 //! ```text
 //!   args ─▶ plan ─▶ bench ─┬─▶ load     fills the key space
@@ -18,8 +19,9 @@
 //! each request has a due time. Its latency is measured from that time even if the request is sent
 //! later, so a server cannot hide a stall.
 //!
-//! Every value contains its key and a version, and the rest is computed from them ([`values`]), so a wrong value is
-//! noticed when it is read. Whether a value is the *newest* is not checked; the linearizability tests do that.
+//! Every value contains its key and a version, and its other bytes are computed from these two
+//! ([`values`]). So a wrong value is noticed when it is read. Whether a value is the *newest* is
+//! not checked; the linearizability tests do that.
 //!
 //! In a cluster each request goes to the server that owns its key ([`routes`]). `kvbench outage`
 //! measures how long writes wait when a cluster loses servers, and whether any acknowledged write

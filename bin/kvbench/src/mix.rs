@@ -3,7 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
-/// The percentage of each kind of request. The remainder up to 100 is sets of existing keys.
+/// The percentage of each kind of request. The remaining percentage is for sets that overwrite
+/// existing keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Mix {
     /// The mix's name on the command line.

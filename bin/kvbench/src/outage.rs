@@ -12,9 +12,9 @@
 //! refusal or an unknown outcome is counted only after the deadline.
 //!
 //! A *gap* is the time between two successive acknowledgements, or between an acknowledgement and
-//! the start or end of the run. An initial primary's gap is measured over the slots that it had at
-//! the start, so it shows the outage that the loss of this server causes. The gap of a single slot
-//! means little unless there are many writers.
+//! the start or end of the run. One gap is reported for each server that was a primary at the
+//! start. It is measured over the slots that the server led then, so it shows the outage that the
+//! loss of this server causes. The gap of a single slot means little unless there are many writers.
 //!
 //! Limits: acknowledgements are kept in memory, 16 bytes each.
 
@@ -103,7 +103,7 @@ pub(crate) struct OutageArgs {
 
 /// The result of one writer.
 struct WriterResult {
-    /// The time of each acknowledgement since the beginning, and its slot.
+    /// For each acknowledged write, the time since the start of the run, and the key's slot.
     acknowledged: Vec<(Duration, SlotId)>,
     latency: Histogram<u64>,
     /// The sequence numbers, all below `count`, of the writes that were not acknowledged.
@@ -325,7 +325,8 @@ struct Gap {
 fn longest_gap(moments: impl Iterator<Item = Duration>, end: Duration) -> Gap {
     let mut before = Duration::ZERO;
     let mut longest = Gap::default();
-    // After `end`, only outstanding requests are answered, which are too few to measure gaps.
+    // Ignore acknowledgements after `end`: only outstanding requests are answered then, and they
+    // are too few to measure gaps.
     for moment in moments.take_while(|moment| *moment < end).chain([end]) {
         let len = moment.saturating_sub(before);
         if len > longest.len {
@@ -387,7 +388,8 @@ impl Report {
         let by_slot = gaps.max_by_key(|(_, gap)| gap.len);
         let mut latency = histogram();
         for written in written {
-            // All histograms come from `histogram`, so their values fit.
+            // The addition cannot fail: all histograms come from `histogram`, so they have the same
+            // bounds.
             latency.add(&written.latency).ok();
         }
         let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);

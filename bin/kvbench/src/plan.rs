@@ -123,7 +123,8 @@ impl TryFrom<Args> for Plan {
         }
         let choice = match (args.dist, args.mix.name) {
             (None, MixName::Ycsb('d')) => Choice::Latest,
-            // Neither scans nor inserts use this choice.
+            // Mix e has only scans and inserts. Neither picks a key from a distribution, so any
+            // choice will do.
             (None, MixName::Ycsb('e')) => Choice::Uniform,
             (Some(Dist::Zipf), _) | (None, MixName::Ycsb(_)) => Choice::Zipf,
             (Some(Dist::Uniform), _) | (None, _) => Choice::Uniform,

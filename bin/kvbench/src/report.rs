@@ -1,7 +1,8 @@
 //! The human-readable report: tables, medians and ratios.
 //!
-//! The median of each column is computed separately. A ratio is the median of the ratios of all rounds, not the ratio
-//! of the medians, because a disturbance affects both sides of a round.
+//! The median of each column is computed separately. A *round* is one run against each target. A
+//! ratio is the median of the rounds' ratios, not the ratio of the medians, because noise on the
+//! machine affects both runs of a round alike.
 
 use std::fmt::Write;
 

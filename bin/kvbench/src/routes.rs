@@ -72,7 +72,8 @@ impl Routes {
         if !target.is_cluster() {
             let alone = Self::one(target.address());
             return Ok(match target.protocol {
-                // If this fails, the requests that follow will report the server's problem.
+                // If the query fails, assume a single server. The requests that follow will report
+                // the server's problem.
                 Protocol::Ringcask => ringcask(target, target.address())
                     .ok()
                     .filter(|routes| routes.servers.len() > 1 && routes.is_whole())
@@ -151,7 +152,7 @@ impl Routes {
     }
 }
 
-/// Sends one line, and returns a reader for the answer.
+/// Sends `request`, and returns a reader for the answer.
 fn ask(
     target: &Target,
     address: SocketAddr,
@@ -203,7 +204,8 @@ fn redis(target: &Target, address: SocketAddr) -> std::io::Result<Routes> {
     };
     let mut routes = Routes::empty(Slots::Redis, REDIS_SLOT_COUNT);
     for range in &ranges {
-        // First slot, last slot, and the nodes. The primary comes first, and only it is used.
+        // Each range holds its first slot, its last slot, and its nodes. The first node is the
+        // primary, and the others are ignored.
         let Reply::Array(parts) = range else { return Err(nonsense(&answer)) };
         let [Reply::Integer(from), Reply::Integer(to), Reply::Array(node), ..] = &parts[..] else {
             return Err(nonsense(&answer));

@@ -32,8 +32,8 @@ use crate::zipf::Zipf;
 /// Stack size of a worker. It is small, because the worker's buffers are on the heap.
 const STACK_LEN: usize = 128 << 10;
 
-/// Limits on connections and batches while loading the keys. They are enough to keep any server
-/// busy.
+/// Limits on connections and batches while loading the keys. They are high enough to keep any
+/// server busy.
 const LOAD_CONNECTIONS_MAX: usize = 50;
 const LOAD_DEPTH_MAX: usize = 64;
 const LOAD_BATCH_LEN_MAX: usize = 256 << 10;
@@ -171,8 +171,8 @@ impl<'a> TargetBench<'a> {
         Ok(found)
     }
 
-    /// Opens a connection for each entry of `pinned_servers`: one socket to the given server, or
-    /// for `None` a socket to every server.
+    /// Opens a connection for each entry of `pinned_servers`. `Some` gives one socket to that
+    /// server, and `None` gives a socket to every server.
     fn connect(
         &self,
         routes: &Routes,
@@ -268,7 +268,8 @@ impl<'a> TargetBench<'a> {
     }
 }
 
-/// Returns the window of connection `index`, with its share of the requests if their number is fixed.
+/// Returns the measured period of connection `index`. If the run has a fixed number of requests,
+/// the connection gets an equal part of them.
 fn window(load: &Workload, start: Instant, index: usize) -> Window {
     let measure_from = start + load.warmup;
     match load.until {

@@ -125,8 +125,9 @@ impl RequestGenerator {
         Op { kind: Kind::Set, key, is_modify: false }
     }
 
-    /// Returns the key of this connection's insert `number`. Past the highest index, the last key
-    /// is overwritten, but no real run makes 2³¹ inserts.
+    /// Returns the key of this connection's insert `number`. The index saturates at `u32::MAX`, so
+    /// further inserts would overwrite the last key. No real run makes the 2³¹ inserts that this
+    /// takes.
     fn insert_key(&self, number: u64) -> u32 {
         let index = u64::from(self.keys) + self.index + number * self.stride;
         u32::try_from(index).unwrap_or(u32::MAX)

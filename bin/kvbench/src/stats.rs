@@ -30,7 +30,8 @@ pub(crate) struct Counts {
     pub(crate) not_found: u64,
     pub(crate) refused: u64,
     pub(crate) unknown: u64,
-    /// Number of values that no put of their key stored, plus replies for a different key.
+    /// Number of wrong replies: values that were never stored under their key, and replies for a
+    /// different key.
     pub(crate) wrong: u64,
 }
 
@@ -122,7 +123,8 @@ impl Stats {
     /// Adds the results of another thread.
     pub(crate) fn merge(&mut self, other: &Self) {
         self.counts.add(&other.counts);
-        // Both histograms come from `histogram`, so their values fit.
+        // The additions cannot fail: all histograms come from `histogram`, so they have the same
+        // bounds.
         self.get_latency.add(&other.get_latency).ok();
         self.set_latency.add(&other.set_latency).ok();
         if self.first_bad.is_none() {
@@ -131,7 +133,7 @@ impl Stats {
         self.ended_at = self.ended_at.max(other.ended_at);
     }
 
-    /// Returns the latencies of both kinds together.
+    /// Returns the latencies of gets and sets together.
     pub(crate) fn latency(&self) -> Histogram<u32> {
         let mut all = self.get_latency.clone();
         all.add(&self.set_latency).ok();

@@ -26,8 +26,8 @@ const HEADER_LEN: usize = 2 * DIGITS;
 /// match by accident.
 const TEXT_LEN: usize = 65_521;
 
-/// Number of bits in the filler's start position. Small values thus use only 4 KiB of the text,
-/// which stay in the CPU cache.
+/// Number of bits in the filler's start position. With so few bits, small values use only 4 KiB of
+/// the text, which stay in the CPU cache.
 const PLACE_BITS: u32 = 12;
 
 /// 2⁶⁴ / golden ratio. Any odd number with well-mixed bits would do.

@@ -12,7 +12,7 @@
 //! rate, when the request was due), and ends with the read that completes its reply. Equal
 //! latencies are recorded together.
 //!
-//! A batch is cut short before both its requests and its replies exceed [`EITHER_LEN_MAX`].
+//! A batch ends early if its requests and its replies would both exceed [`EITHER_LEN_MAX`].
 //! Otherwise a server that answers while it reads could deadlock with us, each side waiting for the
 //! other to read. The sets of read-modify-writes are sent in a separate batch, once their gets are
 //! answered.
@@ -60,7 +60,8 @@ pub(crate) struct Window {
     pub(crate) ops_max: u64,
 }
 
-/// A counter in its own cache line.
+/// The number of requests that one worker has completed, for the progress bar. Each counter has its
+/// own cache line.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 pub(crate) struct Progress(AtomicU64);
@@ -81,7 +82,7 @@ pub(crate) struct Shared<'a> {
     pub(crate) depth: usize,
     pub(crate) protocol: Protocol,
     pub(crate) routes: &'a Routes,
-    /// Set if connections are pinned to one server each.
+    /// The server of each key. Set only if each connection is pinned to one server.
     pub(crate) key_owners: Option<&'a KeyOwners>,
     pub(crate) spreads_reads: bool,
     /// Number of Redis replicas to wait for after a batch with sets.
@@ -105,7 +106,8 @@ struct Lane {
     pending: Vec<Pending>,
     /// Whether a reply to `WAIT` follows the replies to the requests.
     has_wait: bool,
-    /// Number of received bytes that are known to hold no complete reply.
+    /// Number of received bytes that are known to hold no complete reply, so that the parser need
+    /// not search them again.
     searched: usize,
     /// The cursor of the next scan; empty at the beginning.
     cursor: Vec<u8>,
@@ -442,7 +444,8 @@ fn nonsense(shared: &Shared<'_>, connection: &Connection, at: usize) -> Error {
 }
 
 impl Shared<'_> {
-    /// Counts a reply. A wrong value always counts, everything else only in the measured window.
+    /// Counts a reply. Bad replies always count. Value bytes and missing keys count only in the
+    /// measured window.
     fn count_reply(
         &self,
         stats: &mut Stats,

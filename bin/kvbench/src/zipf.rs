@@ -24,7 +24,7 @@ pub(crate) struct Zipf {
     zeta: f64,
     alpha: f64,
     eta: f64,
-    /// The threshold for rank 1: a scaled draw below 1 gives rank 0, and a larger one below this
+    /// The threshold for rank 1. A scaled draw below 1 gives rank 0, and a draw between 1 and this
     /// value gives rank 1.
     second: f64,
     /// The factor that spreads ranks, modulo `count`.
@@ -38,7 +38,8 @@ impl Zipf {
         let zeta = zeta(count);
         let second = 1.0 + 0.5_f64.powf(THETA);
         let eta = (1.0 - (2.0 / count as f64).powf(1.0 - THETA)) / (1.0 - second / zeta);
-        // A small stride would put the popular ranks side by side, so it is at least the square root of `count`.
+        // A small stride would put the popular ranks side by side. So a stride below the square
+        // root of `count` is replaced by a larger one.
         let spread = match SPREAD % count {
             s if s * s < count => spread_coprime(count),
             s => s,

@@ -212,7 +212,7 @@ fn at_a_fixed_rate_a_stall_counts_for_every_request_it_kept_waiting() {
         latency["p90"].as_f64().unwrap()
     };
     // During a stall of half a second at 1,000 requests a second, 500 of the 1,500 requests fall
-    // due. Their median wait is 250 ms.
+    // due. Their median wait is 250 ms, so the 90th percentile of all requests is above 200 ms.
     let paced = p90("--rate 1000 --duration 1500ms");
     assert!(paced > 200_000.0, "{paced}");
     // In a closed loop the stall delays only one request out of thousands.

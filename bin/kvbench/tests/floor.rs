@@ -1,4 +1,4 @@
-//! `kvbench floor`, the model of a server that only replicates and syncs.
+//! Tests of `kvbench floor`, the model of a server that only replicates and syncs.
 
 #![cfg(test)]
 

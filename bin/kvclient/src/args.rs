@@ -300,8 +300,9 @@ impl OneShot {
 }
 
 impl Args {
-    /// Fails if the environment holds an application's address, which a command line without a
-    /// login would override. The command's keys would then go to the shared database 0.
+    /// Fails if `RINGCASK_SERVERS` holds an application's address. Servers named on the command
+    /// line would override that address and drop its login, so the command's keys would go to the
+    /// shared database 0.
     pub(crate) fn check_no_login_is_dropped() -> Result<(), String> {
         if std::env::var(SERVERS).is_ok_and(|listed| is_address(&listed)) {
             return Err(format!(

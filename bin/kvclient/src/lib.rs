@@ -70,7 +70,8 @@ pub fn main() -> ExitCode {
     let args = match options::sort(argv).and_then(guidance::parse) {
         Ok(args) => args,
         Err(error) => {
-            // If help is piped into a pager that was closed, the user has seen enough.
+            // Ignore a write error: if help is piped into a pager that was closed, the user has
+            // seen enough.
             drop(error.print());
             return if error.use_stderr() { Status::Usage } else { Status::Done }.into();
         }
@@ -116,7 +117,8 @@ fn run(args: Args) -> io::Result<Status> {
     let Ok(mut servers) = args.servers().inspect_err(|why| complain(why)) else {
         return Ok(Status::Usage);
     };
-    // An address or a password in the environment must not stop a command that uses no server.
+    // Look for an application's address or password only if the command uses a server. Otherwise a
+    // value in the environment could stop a command that does not need it.
     let entry = if uses_servers {
         Entry::find(args.app, &mut servers, &mut config)
     } else {

@@ -150,8 +150,8 @@ fn copy_folder(source: &Path, target: &Path, interrupt: &Interrupt) -> io::Resul
         progress.set_position(done_len);
     }
     File::open(&part.path)?.sync_all()?;
-    // Delete the keys left over from a change of placement now: only the backup's label identifies
-    // them, and the new folder gets no label.
+    // A change of a database's placement leaves old keys behind. Delete them now: only the backup's
+    // label (its metadata file) identifies them, and the new folder gets no label.
     if let Some(placements) = label_of(source).and_then(|label| label.placements)
         && placements.change_count > 0
     {
@@ -162,7 +162,8 @@ fn copy_folder(source: &Path, target: &Path, interrupt: &Interrupt) -> io::Resul
     Ok((files.len(), done_len))
 }
 
-/// Returns the names and sizes of the regular files in a folder, except the lock and the label.
+/// Returns the names and sizes of the regular files in a folder, except the lock file and the
+/// backup's label.
 fn files_of(folder: &Path) -> io::Result<Vec<(OsString, u64)>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(folder)? {

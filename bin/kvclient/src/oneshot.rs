@@ -145,8 +145,8 @@ fn run_with_files(
             let mut work = || {
                 with_client(session, |client| Ok(export::run(client, &args, application).tell()))
             };
-            // Handle signals only when exporting to a file: a pipe may block forever, and leaves
-            // nothing to clean up.
+            // Handle signals only when exporting to a file. A write to a pipe may block forever,
+            // and a pipe leaves nothing to clean up.
             if args.is_to_file() { Signals::take_all(interrupt)?.finish(work) } else { work() }
         }
         other => unreachable!("{other:?} is run by the caller"),
@@ -330,7 +330,8 @@ fn read_value(session: &mut Session) -> io::Result<Vec<u8>> {
     };
     let len_max = session.config().limits.value_len_max;
     if read(&mut value, len_max)? > len_max {
-        // If the server's limit stays unknown, read everything: truncated input must never be
+        // The value exceeds the default limit, so ask the server for its own. If that stays
+        // unknown, read up to the highest possible limit, because truncated input must never be
         // stored.
         let is_known = !session.is_inside()
             && session.client().is_ok_and(|client| server_info::adopt_limits(client).is_ok());

@@ -6,9 +6,9 @@
 //! ```
 //!
 //! Before parsing, each command in the first line is converted into the one below it. A value may
-//! begin with a hyphen (`put k -5`), so the parser accepts any word in a value, and would store an
-//! option that was meant to name the server. This file therefore treats a word in a value as an
-//! option if the command knows that option.
+//! begin with a hyphen (`put k -5`), so the parser accepts any word in a value. Without the
+//! reordering, it would store `-p 27012` as part of the value. This file therefore treats a word in
+//! a value as an option if the command knows that option.
 //!
 //! No word after `--` is an option. A `--` in the middle of a value ends the options but stays in
 //! the value, because people use it as a dash. The words of `bench` and `local` pass through
@@ -61,7 +61,8 @@ pub(crate) fn sort(args: impl IntoIterator<Item = OsString>) -> Result<Vec<OsStr
             plain.extend(words);
             break;
         }
-        // `app add` defines its own `--password-file`, whereas `app list` uses the program's.
+        // Look for the option in the subcommand first, because the name may be defined twice:
+        // `app add` has its own `--password-file`, whereas `app list` uses the program's.
         let own = match back.iter().skip(1).find_map(|name| command.find_subcommand(name)) {
             Some(verb) => takes_next_of(command, &word).or_else(|| takes_next(verb, &word)),
             None => takes_next(command, &word),

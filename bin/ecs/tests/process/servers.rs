@@ -1,5 +1,5 @@
-//! Tests of servers at the ECS: they register, receive maps, request changes, reconnect, and are
-//! told apart.
+//! Tests of how the ECS handles servers: registration, delivery of maps, requested changes,
+//! reconnects, and the check of each server's identity.
 
 use cluster::lines::write_to_ecs;
 use cluster::{Incarnation, Version};

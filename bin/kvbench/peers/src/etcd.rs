@@ -81,7 +81,7 @@ struct Header {
     revision: i64,
 }
 
-/// The member that leads, and what it said of itself.
+/// The etcd member that is the leader, and its reported status.
 #[derive(Clone, Debug)]
 pub(crate) struct Leader {
     /// The address at which the member accepts clients.
@@ -92,7 +92,7 @@ pub(crate) struct Leader {
     pub(crate) revision: u64,
 }
 
-/// A connection of its own to one member.
+/// A dedicated connection to one member.
 #[derive(Debug)]
 pub(crate) struct Connection {
     grpc: Grpc<Channel>,
@@ -107,7 +107,7 @@ impl Connection {
         Ok(Self { grpc: Grpc::new(channel) })
     }
 
-    /// Puts a value; done when a majority of the members has it on disk.
+    /// Puts a value. Returns once a majority of the members has the value on disk.
     pub(crate) async fn put(&mut self, key: Vec<u8>, value: Vec<u8>) -> Result<()> {
         let answer: PutResponse =
             self.ask("/etcdserverpb.KV/Put", PutRequest { key, value }).await?;
@@ -139,7 +139,7 @@ impl Connection {
     }
 }
 
-/// Asks every member and returns the one that says of itself that it leads.
+/// Asks the members in turn, and returns the first that reports itself as the leader.
 pub(crate) async fn find_leader(members: &[SocketAddr]) -> Result<Leader> {
     for &address in members {
         let status = Connection::new(address).await?.status().await?;
@@ -164,7 +164,8 @@ mod tests {
 
     #[test]
     fn fields_that_are_not_used_are_skipped() {
-        // A header of cluster 9, member 5, revision 7, term 3; version "3"; 8 bytes of file; leader 5.
+        // The bytes encode a header (cluster 9, member 5, revision 7, term 3), version "3", a file
+        // size of 8 bytes, and leader 5.
         let bytes = b"\x0a\x08\x08\x09\x10\x05\x18\x07\x20\x03\x12\x013\x18\x08\x20\x05";
         let status = StatusResponse::decode(&bytes[..]).unwrap();
         assert_eq!(status.header, Some(Header { member_id: 5, revision: 7 }));

@@ -1,11 +1,11 @@
-//! The load: connections that put one value after the other, each as fast as it is answered.
+//! Generates the load. Each connection sends its next put as soon as the previous put is answered.
 //!
 //! ```text
 //!   connect all │ warm-up: puts, not counted │ measured: puts that begin here are counted │ the last replies
 //! ```
 //!
-//! A connection is a task of the runtime. It keeps its own histogram, so that nothing is shared while it measures.
-//! Latencies are in nanoseconds, with three digits.
+//! Each connection is a Tokio task with its own histogram, so that nothing is shared during the
+//! measurement. Latencies are in nanoseconds, with three significant digits.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -15,10 +15,10 @@ use hdrhistogram::Histogram;
 use crate::Result;
 use crate::etcd::Connection;
 
-/// Digits of a latency that are kept, as kvbench keeps.
+/// Significant digits of a latency, the same number as in kvbench.
 const LATENCY_DIGITS: u8 = 3;
 
-/// What is asked of the servers.
+/// The parameters of the load.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Load {
     pub(crate) connections: u16,
@@ -30,19 +30,19 @@ pub(crate) struct Load {
     pub(crate) duration: Duration,
 }
 
-/// What was found.
+/// The measurements of one connection, or of all connections together.
 #[derive(Clone, Debug)]
 pub(crate) struct Found {
-    /// Of the puts measured, nanoseconds.
+    /// The latencies of the measured puts, in nanoseconds.
     pub(crate) latency: Histogram<u64>,
-    /// From the end of the warm-up to the last reply.
+    /// The time from the end of the warm-up to the last reply.
     pub(crate) elapsed: Duration,
     /// Puts answered in the warm-up.
     warmed: u64,
 }
 
 impl Found {
-    /// Returns how many puts were answered all told.
+    /// Returns the number of answered puts, including those of the warm-up.
     pub(crate) fn answered(&self) -> u64 {
         self.latency.len() + self.warmed
     }
@@ -60,7 +60,8 @@ impl Found {
     }
 }
 
-/// Connects to the members in turn, puts, and returns what all connections found.
+/// Spreads the connections evenly over `members`, runs the load, and returns the combined
+/// measurements.
 pub(crate) async fn run(load: &Load, members: &[SocketAddr]) -> Result<Found> {
     let mut connections = Vec::new();
     for (address, _) in members.iter().cycle().zip(0..load.connections) {
@@ -106,7 +107,7 @@ async fn put_on(mut connection: Connection, load: Load, measured_at: Instant) ->
     Ok(found)
 }
 
-/// Returns the key of `index`, 16 bytes, as kvbench renders it.
+/// Returns the 16-byte key of `index`, in kvbench's format.
 fn key(index: u32) -> Vec<u8> {
     format!("ringcask{index:08x}").into_bytes()
 }

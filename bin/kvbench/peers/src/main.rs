@@ -1,28 +1,34 @@
-//! Puts load on an etcd cluster over gRPC and measures it, as kvbench does on servers that speak lines of text.
+//! Benchmarks an etcd cluster over gRPC, in the same way as kvbench benchmarks servers with text
+//! protocols.
 //!
 //! ```text
 //! cargo run --release -- --etcd IP:PORT,IP:PORT,IP:PORT -c 50 --duration 4
 //! {"address":…,"connections":50,"latency_us":{"p50":…,"p99":…},"ops_per_second":…,"sets":…,"version":"3.4.23"}
 //! ```
 //!
-//! To compare, start etcd and a Ringcask cluster, and run this and `kvbench --mix set --pin` in turn.
-//! It is a package of its own, so that a gRPC client is built only by who wants the comparison.
+//! To compare the two stores, start etcd and a Ringcask cluster, and run this program and
+//! `kvbench --mix set --pin` in turn. This is a separate package, so that only those who want the
+//! comparison need to build a gRPC client.
 //!
-//! How the numbers are kept honest:
+//! These rules keep the comparison fair:
 //!
-//! * The load is that of `kvbench --mix set`: connections with one request in flight each, as fast as replies come,
-//!   on keys of the same form and length, chosen evenly from the same number. A latency counts from before the
-//!   request is made to when its reply was read.
-//! * Every connection goes to the leader, as kvbench goes to a key's primary: a put need not be passed on, which is
-//!   the best etcd can do. With `--spread` they go to all members in turn.
-//! * At the end the cluster's revision, which counts its puts, must have grown by at least what was answered.
+//! * The load matches `kvbench --mix set`. Each connection has one request in flight, and sends the
+//!   next as soon as the reply arrives. Keys have the same format and length, and are chosen
+//!   uniformly from a key space of the same size. Latency is measured from before the request is
+//!   built until its reply has been read.
+//! * Every connection goes to the leader, just as kvbench goes to a key's primary. No put is
+//!   forwarded, which is etcd's best case. With `--spread`, the connections go to all members in
+//!   turn.
+//! * The cluster's revision counts its puts. At the end, it must have grown by at least the number
+//!   of answered puts.
 //!
 //! | module | what |
 //! |---|---|
-//! | `etcd` | the requests, and the cluster's leader |
-//! | `load` | the loop of each connection, and what it found |
+//! | `etcd` | sends requests, and finds the cluster's leader |
+//! | `load` | the loop of each connection, and its measurements |
 //!
-//! Left out: gets, depth (gRPC has streams instead) and TLS. Nothing is compared with another server here.
+//! Not supported: gets, pipelining (gRPC has streams instead) and TLS. This program measures only
+//! etcd, and computes no ratios to other servers.
 
 mod etcd;
 mod load;
@@ -37,7 +43,8 @@ use serde_json::{Value, json};
 
 use crate::load::{Found, Load};
 
-/// What every fallible function here returns: a person reads the message, nobody matches on it.
+/// The result of every fallible function here. Errors are only printed and never matched on, so
+/// they are boxed.
 pub(crate) type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// Puts load on an etcd cluster and prints what it found as one JSON object
@@ -94,7 +101,7 @@ async fn measure(args: &Args) -> Result<Value> {
     Ok(report(args, &before, &found))
 }
 
-/// Returns the report, in the terms of kvbench's.
+/// Returns the report, with the field names that kvbench uses.
 fn report(args: &Args, leader: &etcd::Leader, found: &Found) -> Value {
     let micros = |quantile| found.latency.value_at_quantile(quantile) as f64 / 1000.0;
     json!({
@@ -109,7 +116,7 @@ fn report(args: &Args, leader: &etcd::Leader, found: &Found) -> Value {
 }
 
 fn run(args: &Args) -> Result<()> {
-    // As many threads as processors: one of the runtime's is never what the servers wait for.
+    // Use one thread per processor, so that the servers never wait for a thread of this client.
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let report = runtime.block_on(measure(args))?;
     writeln!(std::io::stdout(), "{report}")?;
@@ -120,7 +127,7 @@ fn main() -> ExitCode {
     match run(&Args::parse()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // Nothing is left to do if even this cannot be said.
+            // If standard error cannot be written, there is no other way to report the error.
             drop(writeln!(std::io::stderr(), "kvbench-etcd: {error}"));
             ExitCode::FAILURE
         }

@@ -47,7 +47,7 @@ pub(crate) enum Outcome<'a> {
 pub(crate) enum Step<'a> {
     /// The reply is not complete yet.
     More,
-    /// The reply has `len` bytes.
+    /// The reply is complete, and takes the first `len` bytes.
     Reply { len: usize, outcome: Outcome<'a> },
     /// The bytes are not the start of any reply in this protocol.
     Nonsense,
@@ -114,7 +114,7 @@ pub(crate) mod testing {
         assert_eq!(wire.reply(kind, b"key", &longer, 0), expected);
     }
 
-    /// Checks that no reply of this protocol begins like these.
+    /// Checks that the parser rejects each of `replies` as not belonging to its protocol.
     pub(crate) fn check_nonsense(wire: impl Wire, replies: &[(Kind, &[u8])]) {
         for (kind, reply) in replies {
             let found = wire.reply(*kind, b"key", reply, 0);

@@ -83,7 +83,8 @@ impl Wire for Redis {
     }
 }
 
-/// Appends a request to wait until `copies` replicas have all sets of this connection.
+/// Appends a `WAIT`, which blocks until `copies` replicas have received all writes of this
+/// connection.
 pub(crate) fn wait(out: &mut Vec<u8>, copies: u32) {
     write_request(out, [b"WAIT".as_slice(), copies.to_string().as_bytes(), b"30000"]);
 }

@@ -8,8 +8,9 @@
 //! | `scan cursor count` | `scan_item key value` for each entry, then `scan_success next items`; `scan_error cursor reason` |
 //! | all | `server_not_responsible`, `server_write_lock`, `server_stopped`, `error what` |
 //!
-//! Requests end in LF, replies in CR LF. This program's keys and values need no escapes, so replies are not unescaped
-//! either: an escape makes a value wrong. See `docs/reference/line-protocol.md`.
+//! Requests end in LF, replies in CR LF. This program's keys and values need no escapes, so replies
+//! are not unescaped either. A value that contains an escape counts as wrong. See
+//! `docs/reference/line-protocol.md`.
 
 use std::io::Write as _;
 

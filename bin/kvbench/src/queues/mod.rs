@@ -54,7 +54,7 @@ pub(crate) fn run(args: &QueuesArgs, out: &mut dyn Write) -> Result<()> {
 
 /// Starts all clients at the same time. Returns the time until the last one has finished.
 fn measure(args: &QueuesArgs, clients: &mut [Client<'_>], out: &mut dyn Write) -> Result<Duration> {
-    // `None` cancels the measurement.
+    // The threads wait for this start time. `None` cancels the measurement.
     let start = OnceLock::<Option<Instant>>::new();
     thread::scope(|scope| {
         let spawn = |client| {

@@ -15,7 +15,8 @@ pub(super) const JOB_LEN: usize = 400;
 /// Prefixes of the errors which mean that the command was not executed.
 const REFUSALS: [&str; 4] = ["TRYAGAIN", "OOM", "NOREPLICAS", "ERR the command was not executed"];
 
-/// Prefix of the other errors that a failure can cause. They count as unknown outcomes.
+/// Prefix of the remaining errors that a failure in the cluster can cause. They count as unknown
+/// outcomes.
 const UNKNOWN: &str = "ERR the command ";
 
 /// Returns a value of `len` bytes that begins with `id`.
@@ -51,7 +52,7 @@ impl Expected {
     pub(super) const QUEUED: Self = Self::Status("QUEUED");
 }
 
-/// The results of one connection, or of all.
+/// The results of one connection, or of all connections together.
 pub(super) struct Tally {
     /// The latency of each successful operation, in nanoseconds.
     latency: Histogram<u32>,
@@ -74,7 +75,8 @@ impl Tally {
         let mut sum = Self::new();
         let mut ids = Vec::new();
         for part in parts {
-            // Both histograms come from `histogram`, so their values fit.
+            // The addition cannot fail: both histograms come from `histogram`, so they have the
+            // same bounds.
             sum.latency.add(&part.latency).ok();
             sum.refused += part.refused;
             sum.unknown += part.unknown;

@@ -26,7 +26,8 @@ const ADD_JOB: &str = "
     redis.call('XADD', KEYS[1] .. 'events', 'MAXLEN', ARGV[2], 1000, '*', 'added', id)
     return id";
 
-/// Returns 0 if there is no job, its hash is missing, or it was taken before.
+/// A script that takes the oldest job and returns its id. It returns 0 if there is no job, if the
+/// job's hash is missing, or if the job was taken before.
 const TAKE_JOB: &str = "
     local id = redis.call('RPOP', KEYS[1] .. 'waiting')
     if not id or redis.call('HSET', KEYS[1] .. id, 'state', 'done') ~= 0 then return 0 end

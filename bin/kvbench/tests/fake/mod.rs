@@ -23,9 +23,10 @@ pub enum Manner {
     Refuses,
     /// Reports an unknown outcome for each put.
     Doubts,
-    /// Closes the connection at this request.
+    /// Closes the connection when it receives the request with this number.
     HangsUp(u64),
-    /// Delays this request for this long, unless the client sends something or disconnects.
+    /// Delays the request with this number for this long, unless the client sends something or
+    /// disconnects.
     Stalls(u64, Duration),
     /// Sends a greeting before the first request.
     Greets,

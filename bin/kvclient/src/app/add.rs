@@ -20,7 +20,8 @@ pub(super) fn run_add(admin: &mut Admin<'_>, args: &AddArgs) -> Result<Report, A
     let given = args.password_file.as_deref().map(passwords::read_file).transpose()?;
     let present = admin.find(&args.name)?;
     let options = args.options();
-    // An earlier run of the same command may have stored the password before it was killed.
+    // An earlier run of the same command may have stored the password before it was killed. If the
+    // application exists with the same settings and passwords, finish that run instead of failing.
     if let Some((present, given)) = present.as_ref().zip(given.as_ref())
         && present.agrees_with(&options)
         && has_passwords(admin.client, present, given)
@@ -85,7 +86,8 @@ fn apply(
     Ok(Report { failure, ..report })
 }
 
-/// Returns whether an application has exactly these passwords. Only a login can tell.
+/// Returns whether an application has exactly these passwords. The only way to check a password is
+/// to log in with it.
 fn has_passwords(client: &Client, present: &Description, passwords: &[String]) -> bool {
     let logs_in = |password: &String| passwords::log_in(client, &present.name, password).is_ok();
     present.password_count == passwords.len() && passwords.iter().all(logs_in)

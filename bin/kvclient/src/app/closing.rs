@@ -92,8 +92,9 @@ pub(super) fn swap(
     Ok(Report { worker: Some(worker), ..report })
 }
 
-/// Lists the risks that a swap poses if `taker` is open: it may evict the keys of `giver`, or lose
-/// databases.
+/// Lists the risks of a swap for `taker`, the application that receives the data of `giver`.
+/// `taker` may evict keys that `giver` kept, or end up with fewer databases. A closed application
+/// has no such risks.
 fn risks_for(taker: &Description, giver: &Description) -> Vec<String> {
     let mut risks = Vec::new();
     let Description { name, rule, .. } = taker;
@@ -107,7 +108,8 @@ fn risks_for(taker: &Description, giver: &Description) -> Vec<String> {
             giver.name
         ));
     }
-    // An application keeps its extra databases if the other application has no clients (R185).
+    // Without a password, `giver` has no clients. `taker` then keeps its extra databases, and needs
+    // no warning (R185).
     if giver.databases.len() < taker.databases.len() && giver.password_count > 0 {
         risks.push(format!(
             "{name} will have only {} of its {} databases",

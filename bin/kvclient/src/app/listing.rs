@@ -45,7 +45,7 @@ fn items_of<T>(reply: Result<Gathered<T>, Answer>, notes: &mut Vec<String>) -> O
             let servers = all.silent_servers.join(", ");
             (Some(all.items), format!("no answer from {servers}, so the counts are too low"))
         }
-        // The settings are useful even without the counts.
+        // Only add a note, because the settings are useful even without the counts.
         Err(answer) => (None, format!("the counts are missing: {}", answer.lines.concat())),
     };
     if !notes.contains(&missing) {
@@ -99,7 +99,7 @@ pub(super) fn show(admin: &mut Admin<'_>, name: &str) -> Result<Report, Answer> 
     Ok(Report { notes, ..Report::new(lines, json) })
 }
 
-/// Returns the legend for `relaxed`, if any of the applications is relaxed.
+/// Returns the legend for `relaxed` (asynchronous fsync), if any of the applications is relaxed.
 fn legend(admin: &mut Admin<'_>, all: &[Description]) -> Result<Option<String>, Answer> {
     if all.iter().all(|application| application.durability == Durability::Synced) {
         return Ok(None);

@@ -8,7 +8,8 @@
 //!   add, apply   APP RESERVE ──▶ pin or unpin ──▶ APP ADDPASSWORD or SETPASSWORDS
 //!   set, apply   APP RESERVE ──▶ pin or unpin ──▶ APP SET
 //!   remove       APP REMOVE ──▶ unpin
-//!   swap, a form APP BEGIN ──▶ pin or unpin ──▶ APP CLOSE ──▶ copy ──▶ APP SWAP ──▶ APP END
+//!   swap, or a change of placement
+//!                APP BEGIN ──▶ pin or unpin ──▶ APP CLOSE ──▶ copy ──▶ APP SWAP ──▶ APP END
 //! ```
 //!
 //! **Owns** the flags of these commands.

@@ -8,8 +8,9 @@ use terminal::exit_status::{Status, complain};
 use transfer::admin::connection::Admin;
 use transfer::admin::report::Report;
 
-/// Prints a command's result, and only then marks the command's task as ended. So an operator who
-/// has not seen the result can safely repeat the command: nothing is swapped twice (R160).
+/// Prints a command's result, and only afterwards tells the servers that the command's task (such
+/// as a swap) has ended. So an operator who has not seen the result can safely repeat the command:
+/// nothing is swapped twice (R160).
 pub(crate) fn conclude(
     admin: &mut Admin<'_>,
     outcome: Result<Report, Answer>,

@@ -158,7 +158,8 @@ fn drop_one(
 ) -> Result<Report, Answer> {
     let name = args.name.as_str();
     let (line, failure) = if password_count < PASSWORD_COUNT_MAX {
-        // An earlier attempt may have ended before all servers confirmed the change.
+        // An earlier attempt may have dropped the password, but ended before all servers confirmed
+        // that. So send an empty change, and wait for its confirmation.
         let line = format!("{name} has only one password, and keeps it");
         (line, admin.change(&["SET", name, "{}"])?)
     } else {
@@ -170,7 +171,8 @@ fn drop_one(
         (format!("the {age} password of {name} no longer logs in"), admin.change(&[verb, name])?)
     };
     let report = Report::new(vec![line], json!({ "name": name, "password_count": 1 }));
-    // Unlike a new password, a revocation is only worth reporting once all servers confirm it.
+    // Fail unless all servers have confirmed the revocation. A new password is reported even
+    // without that confirmation.
     failure.map_or(Ok(report), Err)
 }
 

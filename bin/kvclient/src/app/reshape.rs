@@ -1,5 +1,6 @@
-//! Changes the placement of an application that holds keys. While the application is closed, its
-//! keys are copied into a sibling with the new placement, and the two are swapped (R159).
+//! Changes the placement (pinned or spread) of an application that holds keys. The command creates
+//! a *sibling*: a second application with the new placement. While the application is closed, its
+//! keys are copied into the sibling, and the two are swapped (R159).
 
 use std::io;
 use std::path::Path;
@@ -31,7 +32,7 @@ use super::args::Copying;
 const KEY_COUNT_PER_S: u64 = 20_000;
 const LEN_PER_S: u64 = 10 << 20;
 
-/// A busy cache usually exceeds its limit by less than a quarter, or by less than 8 MiB.
+/// How far a busy cache usually exceeds its limit: by less than a quarter, or by less than 8 MiB.
 const SLACK_DIVISOR: u64 = 4;
 const SLACK_LEN_MIN: u64 = 8 << 20;
 
@@ -61,8 +62,8 @@ pub(super) fn run_if_needed(
         ask(admin, present, &task, copying)?;
     }
 
-    // The servers that will hold the copy are known only once the sibling has its databases.
-    // Clients notice nothing yet.
+    // Begin the task before checking the free space, because the servers that will hold the copy
+    // are known only once the sibling has its databases. Clients notice nothing yet.
     let worker = Worker::begin(admin, name, &task)?;
     if !was_swapped && !copying.empty {
         free_space::check_copy(admin, &worker, other_way(present))
@@ -87,7 +88,8 @@ fn may_begin_empty(present: &Description) -> bool {
     present.has_own_rule && present.rule.policy.evicts_any_key()
 }
 
-/// Returns the beginning of the advice for an application whose copy does not fit.
+/// Returns the start of the advice for an application whose copy does not fit. It suggests
+/// `--empty` if the application may use that flag.
 fn other_way(present: &Description) -> &'static str {
     if may_begin_empty(present) { "add --empty, or " } else { "" }
 }
@@ -136,8 +138,9 @@ fn ask(
     confirm(&lines, &format!("This changes the placement of {name}."))
 }
 
-/// Returns whether a cache is still evicting, and exceeds its limit by more than its writes
-/// explain. Copying stops eviction, so a limit that was just lowered would then free no space.
+/// Returns whether a cache is still evicting down to a lowered limit: it exceeds the limit by more
+/// than its writes explain. The copy must wait until then, because copying stops eviction, and the
+/// lower limit would free no space.
 fn is_shrinking(cache: &ApplicationStatus) -> bool {
     let slack_len = (cache.max_bytes / SLACK_DIVISOR).max(SLACK_LEN_MIN);
     let is_far_over = cache.bytes.saturating_sub(cache.max_bytes) > slack_len;
@@ -153,7 +156,8 @@ fn copy(client: &mut Client, worker: &Worker, copying: Copying) -> Result<(), An
     let sibling = Scope::from(worker.target().clone());
     let mut connection = original.beside(client).map_err(failed)?;
     let mut sources = connection.libraries().map_err(failed)?;
-    // If the sibling has fewer databases, the application keeps the remaining ones (R185).
+    // Copy only as many databases as the sibling has. The application keeps any further ones
+    // (R185).
     for database in 0..sibling.database_count() {
         let indexes = connection.indexes_of(database).map_err(failed)?;
         sources.extend(indexes.iter().map(|index| index.to_source()));

@@ -2,8 +2,8 @@
 //! databases.
 //!
 //! The metrics lag while millions of keys expire. `errors/s` omits harmless probes, and errors
-//! inside the reply to `EXEC`. All clients of an adopted database are attributed to its
-//! application, and logins are attributed to database 0.
+//! inside the reply to `EXEC`. If an application has adopted a shared database, all clients of that
+//! database count as the application's. Logins count towards database 0.
 //!
 //! The ECS warns about an application in these cases (R165):
 //!
@@ -76,7 +76,7 @@ fn policy_cell(policy: &str, is_relaxed: bool) -> String {
     printable(policy) + if is_relaxed { ", relaxed" } else { "" }
 }
 
-/// Returns the legend for `relaxed`, if any database is relaxed.
+/// Returns the legend for `relaxed` (asynchronous fsync), if any database is relaxed.
 pub(super) fn legend(status: &Status) -> Option<String> {
     let is_cluster = true;
     status.databases.iter().any(|it| it.is_relaxed).then(|| relaxed_legend(is_cluster))

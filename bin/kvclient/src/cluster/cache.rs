@@ -159,6 +159,6 @@ pub(super) fn hot_key_lines(status: &Status, config: &Config) -> Vec<String> {
             _ => None,
         })
     });
-    // The status is useful even without hot keys.
+    // Ignore errors, because the status is useful even without hot keys.
     lines.unwrap_or_default()
 }

@@ -21,7 +21,8 @@ use crate::session::Session;
 /// How often the progress is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// The problem to report for copies that arrived after the compaction began.
+/// The problem that is reported if a server has received copies of slots since its compaction
+/// began.
 const NEW_COPIES: &str = "it has got copies of slots meanwhile, which may have old data";
 
 /// The compaction of one server.

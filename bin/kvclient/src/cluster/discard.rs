@@ -8,9 +8,10 @@
 //! The request identifies the server by its id, because after the preview its address might pass to
 //! another server.
 //!
-//! If the named server is the primary, a server that differs from it takes over first. The exit
-//! code is 1, and nothing is done, if the ECS does not see that primary, or sees none of the
-//! servers that differ from it. The exit code is 0 if no copy of the server is known to differ.
+//! If the named server is the primary, a server whose copy differs takes over first. That needs
+//! both servers to be running. So if the ECS does not see the primary, or sees none of the servers
+//! that differ from it, nothing is done and the exit code is 1. The exit code is 0 if no copy of
+//! the named server is known to differ.
 
 use client::Coordinator;
 use cluster::coordinator::{self, Difference, ServerStatus};

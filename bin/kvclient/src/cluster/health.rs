@@ -3,7 +3,7 @@
 //!
 //! | exit code | means |
 //! |---|---|
-//! | 0 | every slot is served and has all its copies, and every voter of the ECS is there. The next server or zone may go, if the layout allows that at all |
+//! | 0 | every slot is served and has all its copies, and every voter of the ECS is there. The next server or zone may be stopped, if the layout allows that at all |
 //! | 1 | every slot is served, but copies or voters of the ECS are missing, or copies differ or are not in their zones yet: another failure may do more harm. With `--settled` also: slots are moving |
 //! | 2 | some slots cannot be read or written, or the state is unknown because the ECS cannot be reached |
 //!
@@ -96,8 +96,8 @@ fn verdict(found: &coordinator::Status) -> String {
     if found.is_ecs_growing() {
         line += "; but the ECS's new nodes do not vote yet";
     }
-    // These warnings do not affect the exit code: they say nothing about whether the next server
-    // may stop.
+    // The warnings below do not affect the exit code, because they say nothing about whether the
+    // next server may be stopped.
     if found.is_site_closed {
         line += SITE_CLOSED;
     }
@@ -121,7 +121,7 @@ fn verdict(found: &coordinator::Status) -> String {
     line + &history_warnings(found.history)
 }
 
-/// Returns the summary's warnings about a history that is stale or broken.
+/// Returns the summary's warnings about a history (continuous backup) that is stale or broken.
 fn history_warnings(history: Option<HistoryStatus>) -> String {
     let old = history.filter(|history| history.is_old()).map(HistoryStatus::summary);
     let chain_end = history.and_then(HistoryStatus::recent_chain_end);

@@ -72,7 +72,8 @@ fn read_left_out(connection: &mut RedisConnection) -> io::Result<BTreeSet<LeftOu
                 databases: application.databases,
             });
         } else if application.durability == Durability::Relaxed {
-            // The application's adopted databases may have different policies.
+            // The application's adopted databases may have different policies, so check each of
+            // them below.
             relaxed.extend(application.adopted());
         }
     }

@@ -9,8 +9,8 @@
 //! The request identifies the server by its id, because after the preview its address might pass to
 //! another server.
 //!
-//! If a slot's only members have just restarted, the command first waits up to 4 s for their
-//! reports.
+//! If a slot's only members have just restarted, the command first waits up to 4 s until they
+//! report the state of their copies.
 
 use client::Coordinator;
 use cluster::coordinator::{Loss, Plan};

@@ -21,7 +21,7 @@ pub(super) struct Member {
     told_ms_ago: u64,
 }
 
-/// Returns a table of `members`, under a line that names the server `by` whose view it shows.
+/// Returns a table of `members`. The first line names `by`, the server whose view the table shows.
 pub(super) fn lines(by: &str, members: &[Member]) -> Vec<String> {
     let heads =
         ["<server", "<address", "<seen", ">map", ">life", ">keys", ">data", ">ops/s", "<told"];

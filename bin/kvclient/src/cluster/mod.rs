@@ -226,8 +226,9 @@ fn carry_out(args: &ClusterArgs, session: &mut Session) -> Result<Answer, Answer
         Verb::Status { json: false } | Verb::Watch => {
             let mut ecs = find(args, session)?;
             match ecs.ask("ping") {
-                // Only the ECS knows the moves and each server's part of the ring, but any server
-                // knows which others are alive.
+                // If the ECS is unreachable, fall back to a server's view. Only the ECS knows the
+                // moves and each server's part of the ring, but any server knows which others are
+                // alive.
                 Err(error @ Error::Interrupted { .. }) => Err(error.into()),
                 Err(error) if args.ecs.is_none() => Ok(instead(&error, members(false, session))),
                 _ => status_or_nodes(&mut ecs, session.config()),
@@ -307,8 +308,8 @@ fn show_plan<'w>(
 fn members(json: bool, session: &mut Session) -> Result<Answer, Answer> {
     let config = session.config().clone();
     let client = session.client()?;
-    // Find a server that answers, which the client then keeps using. A hung server would use up the
-    // whole timeout.
+    // This request finds a server that answers, which the client then keeps using. Without it, a
+    // hung server would use up the whole timeout.
     match client.ecs() {
         Ok(_) | Err(Error::Rejected { .. }) => {}
         Err(error) => return Err(error.into()),

@@ -6,8 +6,8 @@
 //! recover SERVER ...       what happens without these servers ──▶ yes? ──▶ done
 //! ```
 //!
-//! The ECS gives each previewed outcome a number. It then executes exactly that outcome, or
-//! nothing.
+//! The ECS gives each previewed outcome a number, which the confirmation repeats. The ECS then
+//! executes exactly that outcome, or nothing.
 
 use client::Coordinator;
 use cluster::coordinator::{Holder, Recovery};
@@ -61,7 +61,8 @@ pub(super) fn run(
     Ok(Answer::table(lines, None))
 }
 
-/// Returns a warning with advice if the recovery loses the settings or may roll them back (R165).
+/// Returns a warning with advice if the recovery loses the cluster's settings (applications,
+/// passwords, limits), or may roll them back (R165).
 fn settings_warning(recovery: &Recovery) -> Vec<String> {
     let Some(slot) = recovery.settings_slot else { return Vec::new() };
     let has_slot = |runs: &[(u16, u16)]| runs.iter().any(|run| (run.0..=run.1).contains(&slot));
@@ -114,7 +115,7 @@ pub(super) fn holders(head: &str, holders: &[Holder], has_bytes: bool) -> Vec<St
         ]
     };
     let mut lines = vec![String::new(), head.to_owned()];
-    // The columns need no headings.
+    // Skip the table's first line, because the columns need no headings.
     lines.extend(table(&["<", "<", ">", ">"], holders.iter().map(row)).into_iter().skip(1));
     lines.push(String::new());
     lines

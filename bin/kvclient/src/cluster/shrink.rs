@@ -46,9 +46,11 @@ pub(super) fn run(
     let start = Instant::now();
     let mut has_any = false;
     loop {
-        // A surplus server may register while the others leave.
+        // Fetch the status in every round, because a surplus server may register while the others
+        // leave.
         let status: coordinator::Status = match request_json(ecs, "status") {
-            // An election at the ECS must not abort the wait for a long hand-over.
+            // Once servers are leaving, retry after an error: an election at the ECS must not abort
+            // the wait for a long hand-over.
             Err(_) if has_any && start.elapsed() < wait && !interrupt.is_raised() => {
                 sleep(LOOK_EVERY);
                 continue;

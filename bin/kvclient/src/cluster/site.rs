@@ -5,8 +5,10 @@
 //! await a new restore point ─▶ APP SITE CLOSE ─▶ await a restore point from after the closing
 //! ```
 //!
-//! The first wait detects a broken recorder before any client is disturbed. The servers learn of a
-//! restore point only after it has been uploaded to the recorder's remote (R167).
+//! The *recorder* is the process that writes the history (continuous backup), from which the
+//! standby site gets its data. The first wait detects a broken recorder before any client is
+//! disturbed. The servers learn of a restore point only after it has been uploaded to the
+//! recorder's remote (R167).
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -25,7 +27,8 @@ use transfer::admin::connection::Admin;
 /// Interval for polling the servers.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// How long a server may take to answer. A server that is down must not prolong the outage.
+/// How long a server may take to answer. It is short, because a server that is down must not
+/// prolong the outage.
 const ANSWER_WAIT_MAX: Duration = Duration::from_secs(2);
 
 const NO_HISTORY: &str = "no recorder keeps a history, so no standby site has this site's data. \
@@ -48,8 +51,9 @@ impl Progress {
         self.closed_at_ms.iter().any(Option::is_some)
     }
 
-    /// Returns whether the newest restore point is later than the closing at every server. All are
-    /// compared, because the restore point's time may come from any server's clock.
+    /// Returns whether the newest restore point is later than the closing time at every server.
+    /// Every server's time is compared, because the restore point's time may come from any server's
+    /// clock.
     fn has_last_write(&self) -> bool {
         let is_earlier =
             |closed_at: &Option<u64>| closed_at.is_some() && *closed_at < self.restorable_at_ms;

@@ -61,7 +61,8 @@ pub(super) fn lines(status: &Status, hints: Vec<String>) -> Vec<String> {
 }
 
 /// Returns whether the next automatic step would change what a server stores or does. A rebalance
-/// by bytes that copies nothing would not, for example when every server holds all slots.
+/// by bytes that copies nothing changes neither. That happens, for example, when every server holds
+/// all slots.
 fn is_worth_showing(next: &Next) -> bool {
     let levels_bytes = next.step == "rebalance" && !next.why.contains("by operations");
     next.step != "none" && !(levels_bytes && next.slots == 0)
@@ -197,8 +198,8 @@ pub(super) fn verdict(status: &Status) -> String {
 
 /// Returns the summary's advice to restart absent servers, if there are any.
 fn absence_clause(status: &Status) -> String {
-    // An ECS that has just started, or uses the wrong folder, does not see servers that are
-    // running.
+    // Give no advice if the ECS has just started, or uses the wrong folder: it then fails to see
+    // servers that are in fact running.
     if status.health() == Health::Good || status.is_starting || status.is_disowned() {
         return String::new();
     }
@@ -254,7 +255,7 @@ fn slots_line(status: &Status) -> String {
     for server in holders {
         let address = printable(&server.address);
         if !status.is_starting && status.absent_servers().any(|absent| absent.id == server.id) {
-            // `absence_clause` names these servers.
+            // Skip absent servers, because `absence_clause` names them.
             continue;
         }
         if !server.is_seen {

@@ -1,10 +1,11 @@
-//! `cluster verify`: makes every server scrub its files and compare its replicas with their
-//! primaries. Shows the progress, and reports the findings (R81, R82).
+//! `cluster verify`: makes every server scrub its files (read them all and repair damage) and
+//! compare its replicas with their primaries. Shows the progress, and reports the findings (R81,
+//! R82).
 //!
 //! The exit code is 0 if all copies end up intact and equal, even if they needed repairs. It is 1
-//! if damage remains, slots differ, or a part of the cluster could not be checked. A copy that the
-//! map marks as differing also counts as a problem, because no comparison covers a server that is
-//! not a member of the slot.
+//! if damage remains, slots differ, or a part of the cluster could not be checked. The cluster's
+//! map also *marks* copies that are known to differ. Each such mark counts as a problem, because
+//! the marked server may not be a member of the slot, and only members are compared.
 //!
 //! The command sends two requests. Both need the permission `admin`, and are answered with
 //! `verify_success <json>` or `error <why>`:
@@ -36,7 +37,8 @@ use crate::session::Session;
 /// How often the progress is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// How long repairs and comparisons may make no progress after a server's scrub has ended.
+/// How long the command waits for repairs and comparisons that make no progress, after a server's
+/// scrub has ended.
 const STALL_MAX: Duration = Duration::from_secs(15);
 
 /// How long the map may still mark a copy as differing after a comparison has found it equal.
@@ -111,7 +113,8 @@ fn holders(args: &ClusterArgs, session: &mut Session) -> Result<Vec<String>, Ans
     Ok(holders.map(|server| server.address).collect())
 }
 
-/// Returns the differences that are marked in the map, but that the `checks` did not find.
+/// Returns the differences that are marked in the map, but that the `checks` did not find. Waits up
+/// to `UNMARK_MAX` for outdated marks to be cleared.
 fn marked(
     args: &ClusterArgs,
     session: &mut Session,

@@ -109,7 +109,8 @@ impl Screen {
         }
         let before = tcgetattr(&stdin)?;
         let mut raw = before.clone();
-        // Ctrl-C must not send a signal before the old screen is restored.
+        // Turn off `ISIG` too, so that Ctrl-C cannot end the process before the old screen is
+        // restored.
         raw.local_modes &= !(LocalModes::ICANON | LocalModes::ECHO | LocalModes::ISIG);
         raw.special_codes[SpecialCodeIndex::VMIN] = 0;
         raw.special_codes[SpecialCodeIndex::VTIME] = 0;

@@ -33,7 +33,8 @@ pub(crate) fn around(
     Ok(status)
 }
 
-/// Fails if any server of the source has changed since the inventory.
+/// Fails if any server of the source has changed since the inventory, which was taken before the
+/// import.
 fn check_changes(inventory: &Inventory) -> Status {
     let mut status = Status::Done;
     let mut have_changed = Vec::new();

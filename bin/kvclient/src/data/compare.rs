@@ -1,9 +1,9 @@
 //! `compare`: lists the keys, libraries, indexes and settings that differ between a Redis and
 //! Ringcask.
 //!
-//! For each database it scans the Redis, and compares a `summary` of each key on both sides. Then
-//! it scans Ringcask for keys that the Redis lacks. A separate module, `audit`, checks an import
-//! that used `SCAN`.
+//! For each database, the command scans the Redis and compares a `summary` of each key on both
+//! sides. Then it scans Ringcask for keys that the Redis lacks. A separate module, `audit`, checks
+//! an import that used `SCAN`.
 
 use std::io::{self, Write as _};
 use std::path::PathBuf;

@@ -31,7 +31,7 @@ pub(crate) fn run(client: &mut Client, folder: &str) -> Result<Answer, Answer> {
     sign.enable_steady_tick(Duration::from_millis(100));
     let began = Beginning { time: End::after(Duration::ZERO), instant: Instant::now() };
     let info = server_info::fetch(client).map_err(refused)?;
-    // Only a cluster has a format level.
+    // Only a cluster has a format level, so a server without one is standalone.
     if server_info::figure::<u8>(&info, "format_level").is_none() {
         return finish(folder, began, vec![copy_standalone::copy(client, folder, &info)?], &[]);
     }

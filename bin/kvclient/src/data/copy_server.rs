@@ -37,8 +37,8 @@ fn copy_member(client: &mut Client, folder: &str) -> Result<Answer, Answer> {
     };
     let ranges = client.keyrange_read()?;
     let servers: BTreeSet<String> = ranges.iter().map(|range| range.server.to_string()).collect();
-    // The map may list this server under another address. So try the copy if any server holds all
-    // slots.
+    // The map may list this server under another address than the client uses, so the server cannot
+    // be looked up. Try the copy if any server holds all slots.
     if !servers.iter().any(|server| are_all(&held(&ranges, server))) {
         return Err(failed("no server of this cluster holds all slots"));
     }

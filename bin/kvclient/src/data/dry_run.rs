@@ -102,8 +102,8 @@ pub(crate) fn run(
     Ok(if is_clean { Status::Done } else { Status::Refused })
 }
 
-/// Checks an entry or a piece as the client would before sending it. Returns the reason for a
-/// refusal.
+/// Checks a string entry, or a piece (one part of a key's value), as the client would before
+/// sending it. Returns the reason for a refusal.
 fn check(found: &Found, limits: Limits, scope: &Scope) -> Result<(), String> {
     match found {
         Found::Entry(entry) => piece::check_lengths(&entry.key, entry.value.len(), limits),

@@ -154,7 +154,8 @@ pub(crate) fn run(client: &mut Client, args: &ImportArgs) -> io::Result<Status> 
     }
 }
 
-/// Takes an inventory of the source if it is a running Redis. Returns `None` for a file.
+/// If the source is a running Redis, takes an inventory of what it holds. Returns `None` for a
+/// file.
 fn inventory_of(args: &ImportArgs, config: &client::Config) -> Result<Option<Inventory>, String> {
     if !is_address(&args.file) {
         return Ok(None);

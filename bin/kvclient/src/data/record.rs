@@ -2,9 +2,12 @@
 //! and logs to standard error.
 //!
 //! SIGTERM and Ctrl-C stop the recorder with exit code 0, or 1 if the remote still lacks files. The
-//! recorder exits with 1 at startup if the folder or the store has another recorder, the login is
-//! refused or lacks a permission, or the servers are too old. It logs each new chain, each base and
-//! each failure, and otherwise one line an hour.
+//! recorder exits with 1 at startup in three cases: the folder or the store has another recorder;
+//! the login is refused or lacks a permission; the servers are too old.
+//!
+//! A history consists of *bases* (copies of all records) and *increments* (the changes since the
+//! previous restore point). A base and the increments that follow it form a *chain*. The recorder
+//! logs each new chain, each base and each failure, and otherwise one line an hour.
 
 use std::io::{self, Write as _};
 use std::path::Path;
@@ -165,7 +168,8 @@ fn start_shipping(
     })
 }
 
-/// Tells all servers to stop watching the history. Fails unless each of them confirms.
+/// Tells all servers to stop monitoring the history, which ends its alert. Fails unless each server
+/// confirms.
 pub(crate) fn end(client: &mut Client) -> Status {
     let problems = end_history(client);
     if problems.is_empty() {
@@ -249,8 +253,8 @@ impl Log {
         }
     }
 
-    /// Logs a report about the remote. Of the uploaded restore points, only the first is logged,
-    /// and the first after each problem.
+    /// Logs a report about the remote. An uploaded restore point is logged only if it is the first
+    /// of this run, or the first after a problem.
     fn tell_of_remote(&mut self, report: &Report) {
         match report {
             Report::Restorable(increment) => {

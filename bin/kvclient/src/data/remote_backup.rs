@@ -3,6 +3,9 @@
 //!
 //! A failed backup is retried twice, each time after five seconds. The servers are told about a
 //! backup once it appears in the remote's listing.
+//!
+//! A *label* is an empty file beside a backup. It records which store (cluster or standalone
+//! server) owns the backup's name.
 
 use std::io::{self, Write};
 use std::thread;
@@ -79,7 +82,8 @@ pub(crate) fn run(
     keeping: &KeepArgs,
     named_stores: &[u128],
 ) -> io::Result<Status> {
-    // A backup of one application must not be mistaken for a full backup, nor replace one.
+    // Put the application's name before the timestamp, because a backup of one application must not
+    // be mistaken for a full backup, nor replace one.
     let own_prefix = application.map(|name| format!("{name}-")).unwrap_or_default();
     let series = match &keeping.series {
         Some(prefix) => Series::Prefixed(prefix),
@@ -110,7 +114,8 @@ pub(crate) fn run(
         let mut labels = keeping.apply(&shelf, &new, writer, series, |names| remote.delete(names));
         let own_label = writer.label_of(&new.name);
         labels.extend(shelf.labels_of(&new.name).into_iter().filter(|it| *it != own_label));
-        // A leftover label is only an empty file, and the next backup tries to delete it again.
+        // Ignore errors: a leftover label is only an empty file, and the next backup tries to
+        // delete it again.
         drop(remote.delete(&labels));
         Ok(status)
     })

@@ -1,5 +1,5 @@
-//! `restore`: restores a backup into running servers. The crate `transfer` drives the restore or
-//! the rewind.
+//! `restore`: restores a backup into running servers, or with `--rewind` returns an application to
+//! an earlier time. The crate `transfer` does the work.
 
 use std::ffi::OsString;
 use std::io;
@@ -37,8 +37,8 @@ pub(crate) fn join_time(words: &mut Vec<OsString>) {
 
 /// Runs a restore or a rewind, and prints its result.
 pub(crate) fn run(client: &mut Client, request: &Request<'_>) -> io::Result<Status> {
-    // A restore adds applications and changes the settings of shared databases, which may affect a
-    // history.
+    // A restore adds applications and changes the settings of shared databases. Print a note if a
+    // running history omits more databases as a result.
     history_note::around(client, |client| restore(client, request))
 }
 

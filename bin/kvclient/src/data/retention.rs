@@ -27,7 +27,8 @@ pub(crate) struct KeepArgs {
 
 impl KeepArgs {
     /// Deletes the obsolete backups in `shelf`, the listing of a backup folder. Returns the labels
-    /// that are no longer needed. The new backup is already saved, so a failure is only a warning.
+    /// (files that name a backup's owner) that are no longer needed. The new backup is already
+    /// saved, so a failure is only a warning.
     pub(super) fn apply(
         &self,
         shelf: &Shelf,

@@ -1,8 +1,8 @@
 //! `verify`: checks a backup, a history or a server's folder. For a cluster's backup, it checks
 //! each copy that is present, and that the intact copies cover all slots.
 //!
-//! Collections are read only in the slots that a copy holds completely. In other slots their pages
-//! may be missing.
+//! Collections are read only in the slots that a copy holds completely. In other slots, some of a
+//! collection's pages (the records that hold its elements) may be missing.
 //!
 //! The command reports each key with a missing or inconsistent page. In a stopped server's folder,
 //! it may also report the collections of a slot that the server was still receiving.

@@ -1,4 +1,8 @@
-//! `verify HISTORY`: checks all files, builds restore points, and lists their times (R135).
+//! `verify HISTORY`: checks all files of a history (a continuous backup), builds restore points,
+//! and lists their times (R135).
+//!
+//! A history's files are *bases* (copies of all records) and *increments* (changes). A base and the
+//! increments that follow it form a *chain*.
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -173,8 +177,8 @@ impl<'f> Check<'f> {
         Ok(self.conclude(&format!("the history, {files}, {}", HumanBytes(len)), newest))
     }
 
-    /// Adds the list of stores to the report, and the verdict on the files that `checked`
-    /// describes.
+    /// Adds the list of stores and the verdict to the report. `checked` describes the checked
+    /// files, for the verdict's text.
     fn conclude(
         mut self,
         checked: &str,

@@ -1,8 +1,8 @@
 //! Reads and writes the folder of a deployment. Each file gets its final name only when it is
 //! complete.
 //!
-//! All other files are derived from the plan and from the original files at the top of the folder.
-//! A machine's key and its copy of the secret are never replaced.
+//! All other files are derived from the plan (`deployment.json`) and from the original files at the
+//! top of the folder. A machine's key and its copy of the secret are never replaced.
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write as _};
@@ -27,11 +27,12 @@ const OPERATOR: &str = "operator.env";
 /// The CA's name. Certificates identify their issuer by this name, so it must never change.
 const AUTHORITY_NAME: &str = "Ringcask authority";
 
-/// Twenty years, including leap days. Replacing the CA would require a change at every client.
+/// How long the CA's certificate is valid: twenty years, including leap days. It is long because
+/// replacing the CA would require a change at every client.
 const AUTHORITY_LIFETIME: Duration = Duration::from_hours((20 * 365 + 5) * 24);
 
-/// The users of a new cluster. Restores run on the machine that holds the history, so the
-/// recorder's user may write too.
+/// The users of a new cluster. Both get all permissions: restores run on the machine that holds the
+/// history, so the recorder's user must be able to write too.
 const USERS: [&str; 2] = ["admin", "recorder"];
 const RIGHTS: [&str; 3] = ["read", "write", "admin"];
 
@@ -39,8 +40,8 @@ const RIGHTS: [&str; 3] = ["read", "write", "admin"];
 /// to the recorder's machine.
 const RCLONE: &str = "rclone.conf";
 
-/// The history's secret key. The only machine that gets a copy is the standby site's follower
-/// (R216).
+/// The file with the history's secret key. Only one machine gets a copy: the one at the standby
+/// site that follows the history (R216).
 const HISTORY_KEY: &str = "backup.key";
 
 /// The files that a machine has only while its site is a standby.
@@ -113,9 +114,10 @@ impl Folder {
         plan.map_err(|why| format!("{}: {why}", path.display()))
     }
 
-    /// Returns the settings for a history at `remote`, and the original files to store for it. The
-    /// history is encrypted for the key in `plan` or in the folder, or else for a new key.
-    /// `rclone_config` replaces the folder's rclone configuration.
+    /// Returns the settings for a history at `remote`, and the files that must be stored at the top
+    /// of the folder for it. The history is encrypted for the key in `plan`, or else for the key in
+    /// the folder, or else for a new key. `rclone_config` replaces the folder's rclone
+    /// configuration.
     pub(super) fn provide_history(
         &self,
         plan: &Plan,

@@ -1,5 +1,5 @@
-//! The off-site location of a deployment's history, and the separate location that each promoted
-//! site records into.
+//! Names the folders in object storage that hold a deployment's history (continuous backup). When a
+//! standby site is promoted, it records into a new folder beside the old one.
 
 use std::fmt;
 use std::str::FromStr;

@@ -259,7 +259,8 @@ fn write_machines(
 ) -> Result<(), String> {
     folder.check_users()?;
     let sites = plan.sites()?;
-    // Check the machines that are not chosen too, because they hold the cluster's secret.
+    // Also check the machines that are not chosen: `files_for` fails if a machine's copy of the
+    // cluster's secret differs from the original.
     for (site, machine) in machines_of(&sites) {
         folder.files_for(site, machine)?;
     }

@@ -50,7 +50,7 @@ pub(super) struct Plan {
     pub(super) machines: Vec<Machine>,
     /// The machines that also run a node of the ECS, in the order of `--join`.
     pub(super) nodes: Vec<Host>,
-    /// The machine that also runs the recorder.
+    /// The machine that also runs the recorder, which writes the history (continuous backup).
     pub(super) recorder: Host,
     pub(super) one_address: Option<Endpoint>,
     /// The hosts that every certificate names besides the machine's own. A load balancer's address
@@ -61,8 +61,8 @@ pub(super) struct Plan {
     pub(super) history: Option<History>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) standby: Option<Standby>,
-    /// Set only in the plan that [`standby_site`](Self::standby_site) returns, which is never
-    /// stored.
+    /// The history that this site follows as a standby. Set only in the plan that
+    /// [`standby_site`](Self::standby_site) returns, which is never stored.
     #[serde(skip)]
     pub(super) following: Option<Following>,
 }

@@ -15,7 +15,7 @@ use super::steps::quoted;
 pub(super) const ALERTS: &str = include_str!("alerts.yml");
 
 /// Where HAProxy listens if the plan has no load balancer's address: on the application's own
-/// machine, where its Redis used to listen.
+/// machine, at Redis's usual port.
 pub(super) const LOCAL_PROXY: &str = "127.0.0.1:6379";
 
 /// The flags with which servers and nodes find their files.

@@ -20,8 +20,8 @@ pub(super) fn for_all(folder: &Path, plan: &Plan) -> String {
     lines.extend(plan.hosts().flat_map(|host| copy(folder, host)));
     lines.extend(advice_on_names(&plan.machines));
 
-    // Start the services without blocking: a server's start returns only when the ECS answers, and
-    // the ECS waits for all its nodes.
+    // Start the services without blocking, because they wait for each other: a server's start
+    // returns only when the ECS answers, and the ECS waits for all its nodes.
     lines.push("2. Start the services. They wait for each other:".to_owned());
     lines.extend(plan.hosts().map(|host| start_services(plan, host)));
     lines.push("3. Wait for the cluster, and start the recorder of its history:".to_owned());
@@ -71,8 +71,8 @@ pub(super) fn for_standby(folder: &Path, site: &Plan) -> String {
 
 /// Returns the steps that make the `old` site the standby of the promoted one.
 pub(super) fn after_promotion(folder: &Path, promoted: &Plan, old: &Plan) -> String {
-    // The old site may be serving too, so only the promoted folder proves which site is the new
-    // one.
+    // The old site may be serving too, and only the promoted folder proves which site is the new
+    // one. So each installation first checks that `PROMOTED_FILE` exists.
     let if_promoted = |install: String| {
         let check = format!("ssh -t {} sudo test -e {PROMOTED_FILE}", promoted.recorder);
         format!("    {check} && {}", install.trim_start())
@@ -152,7 +152,8 @@ pub(super) fn after_renew(folder: &Path, plan: &Plan, standby: Option<&Plan>) ->
     ];
     let hosts = plan.hosts().chain(standby.into_iter().flat_map(Plan::hosts));
     lines.extend(hosts.flat_map(|host| copy(folder, host)));
-    // A recorder that keeps its old flags may lack its remote, and nothing would report that.
+    // Always restart the recorder: with its old flags it may lack its remote, and nothing would
+    // report that.
     lines.push("Restart the recorder, so that it has its present flags:".to_owned());
     for verb in ["enable", "restart"] {
         lines.push(format!("    ssh -t {} sudo systemctl {verb} ringcask-recorder", plan.recorder));
@@ -179,8 +180,8 @@ fn copy_lists(folder: &Path) -> String {
 fn copy(folder: &Path, host: &Host) -> [String; 2] {
     let source = quoted(&Path::new(".").join(folder).join("machines").join(host.to_string()));
     // The archive preserves the files' modes, so no other user of the machine can read them
-    // meanwhile. It is compressed, so that unpacking a truncated archive fails, and the folder gets
-    // its final name last.
+    // meanwhile. It is compressed, so that unpacking a truncated archive fails. The folder gets its
+    // final name only after a successful unpacking.
     let unpack = "rm -rf ringcask-new ringcask-part && mkdir ringcask-part && \
                   tar -xz -C ringcask-part && mv ringcask-part ringcask-new";
     let send = format!("    (cd {source} && tar -cz *) | ssh {host} '{unpack}'");

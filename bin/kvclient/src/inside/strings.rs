@@ -107,7 +107,7 @@ fn execute(connection: &mut RedisConnection, queued_count: usize) -> Result<Vec<
         }
     }
     sent?;
-    // No change takes effect before `EXEC`.
+    // A failure up to here has changed nothing, because no change takes effect before `EXEC`.
     let executed = connection.call(&[b"EXEC"], |reply| match reply {
         Reply::Array(replies) => {
             let numbers: Vec<i64> = replies.iter().filter_map(number).collect();

@@ -1,5 +1,5 @@
-//! The extra output of `up`: commands to try next, and the options that have no effect on a running
-//! cluster.
+//! Prints the extra output of `up`: commands to try next, and notes about options that have no
+//! effect on a running cluster.
 
 use std::ffi::{OsStr, OsString};
 use std::path::Path;

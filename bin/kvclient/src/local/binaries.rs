@@ -28,8 +28,8 @@ const GIVEN: &str = "RINGCASK_BINARIES";
 const PROGRAMS: [&str; 2] = ["ecs", "kvserver"];
 
 /// Returns the folder of the programs to start, and checks the servers' flags with the `kvserver`
-/// in it. For a new cluster, also saves the folder's path. If the programs are built first, the new
-/// `kvclient` executes the command, and this function does not return.
+/// in that folder. For a new cluster, also saves the folder's path. If the programs must be built
+/// first, the newly built `kvclient` executes the command, and this function does not return.
 pub(super) fn find(local: &Local, is_new: bool) -> Result<PathBuf> {
     let saved = local.folder.root.join("bin");
     let used_before =
@@ -45,7 +45,7 @@ pub(super) fn find(local: &Local, is_new: bool) -> Result<PathBuf> {
     if is_new {
         write(&saved, [path.as_os_str().as_bytes(), b"\n"].concat())?;
     }
-    // With `--version` a server only parses its flags and reports errors.
+    // Check the flags: with `--version`, a server only parses its flags and reports errors.
     let mut server = Command::new(path.join("kvserver"));
     server.args(local.flags.iter().flatten()).arg("--version").stdout(Stdio::null());
     if server.status().is_ok_and(|status| status.success()) {

@@ -39,14 +39,15 @@ pub(super) fn entry<'a>(
     name: &Name,
 ) -> Option<&'a ServerStatus> {
     let address = local.folder.address(name)?;
-    // Another server may have had this address before.
+    // Another server may have had this address before, so prefer the entry of a server that the ECS
+    // sees.
     let entries = status.servers.iter().filter(|server| server.address == address);
     entries.max_by_key(|server| server.is_seen)
 }
 
 /// Returns whether the cluster has settled: all slots have their copies, every running server is
-/// connected and owns its part of the ring, and all ECS nodes have joined. Until then, a new ECS
-/// lets no server leave.
+/// connected and owns its part of the ring, and all ECS nodes have joined. A new ECS lets no server
+/// leave before the cluster has settled.
 pub(super) fn is_settled(local: &Local, status: &Status) -> bool {
     let is_running =
         |name: &Name| find(&local.folder, name).is_some_and(|process| !is_paused(process));

@@ -26,7 +26,8 @@ pub(super) fn is_any_running(local: &Local) -> bool {
     local.folder.ecs_nodes().iter().any(|name| find(&local.folder, name).is_some())
 }
 
-/// Returns the running nodes that are not paused. A single ECS is included even while it is paused.
+/// Returns the *awake* nodes: those that run and are not paused. A single ECS is included even
+/// while it is paused.
 pub(super) fn awake(local: &Local) -> Vec<Name> {
     let mut names = local.folder.ecs_nodes();
     names.retain(|name| {

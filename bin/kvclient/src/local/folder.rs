@@ -1,19 +1,46 @@
-//! The folder of a local cluster, and its contents.
+//! The folder of a local cluster. It holds one subfolder for each process, and the settings that
+//! later commands reuse.
 //!
-//! ```text
-//!   bin          the folder of the programs that were last started
-//!   port, redis-port, flags  given to the last `up`, for servers that are added later
-//!   ecs/         the configuration service    data/  its folder        log     standard error since the first start
-//!   1/ 2/ 3/ …   the servers, by number       pid    its process id    out     the line `listening …`
-//!                                             flags  given after `--`  left    exists if it has left the ring
-//!                                             standby  exists if it was started on standby
-//!   ecs/flags    the flags for --elastic      ecs/more   flags from RINGCASK_ECS_FLAGS
-//!   ecs/spawn    the command with which the ECS starts servers; they are in ecs/data/spawned/, each like 1/
-//!   ecs2/ ecs3/ …  further nodes of the ECS, each like 1/; ecs/ is then node 1, and has the settings of all
-//!   certs/       if it exists, all connections use TLS
-//!   turn         locked by a command that starts or stops processes
-//!   demo         exists if a demonstration made the folder
-//! ```
+//! The top of the folder contains:
+//!
+//! | name | content |
+//! |---|---|
+//! | `1/`, `2/`, … | the servers, by number |
+//! | `ecs/` | the configuration service (ECS), or its node 1 if it has several nodes |
+//! | `ecs2/`, `ecs3/`, … | the further nodes of the ECS |
+//! | `bin` | the path of the folder whose programs were last started |
+//! | `port`, `redis-port`, `flags` | the options of the last `up`, for servers added later |
+//! | `certs/` | certificates; if this folder exists, all connections use TLS |
+//! | `turn` | a lock file, held by a command while it starts or stops processes |
+//! | `demo` | exists if a demonstration created the folder |
+//!
+//! The subfolder of every process, whether a server or an ECS node, contains:
+//!
+//! | name | content |
+//! |---|---|
+//! | `data/` | the process's data folder |
+//! | `pid` | the process id |
+//! | `out` | standard output, with the line `listening …` |
+//! | `log` | standard error since the first start |
+//!
+//! A server's subfolder may also contain:
+//!
+//! | name | content |
+//! |---|---|
+//! | `flags` | the flags that were given after `--` |
+//! | `left` | exists if the server has left the ring |
+//! | `standby` | exists if the server was started on standby |
+//!
+//! `ecs/` also holds the settings of all ECS nodes:
+//!
+//! | name | content |
+//! |---|---|
+//! | `flags` | the flags for `--elastic` |
+//! | `more` | the flags from `RINGCASK_ECS_FLAGS` |
+//! | `spawn` | the command with which the ECS starts servers |
+//!
+//! Each server that an ECS node starts gets a subfolder in that node's `data/spawned/`, laid out
+//! like the subfolder of any other process.
 //!
 //! In these files, the servers' flags are separated by NUL, and the ECS's flags by spaces.
 
@@ -145,7 +172,8 @@ impl Folder {
         self.home(name).is_dir()
     }
 
-    /// Returns whether the file `mark` exists for a process.
+    /// Returns whether a process's folder holds the marker file `mark`, such as `left` or
+    /// `standby`.
     pub(super) fn is_marked(&self, name: &Name, mark: &str) -> bool {
         self.home(name).join(mark).exists()
     }

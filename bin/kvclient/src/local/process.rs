@@ -29,7 +29,7 @@ pub(super) fn find(folder: &Folder, name: &Name) -> Option<Pid> {
 }
 
 fn saved_pid(folder: &Folder, name: &Name) -> Option<Pid> {
-    // A number below one would address a process group.
+    // Reject numbers below one, because a signal to such an id would go to a process group.
     let written = first_line(&folder.home(name).join("pid"))?.parse().ok();
     written.filter(|pid: &i32| *pid > 0).and_then(Pid::from_raw)
 }

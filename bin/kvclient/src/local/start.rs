@@ -51,7 +51,7 @@ fn start_ecs(local: &Local, binaries: &Path, name: &Name) -> Result<String> {
     let home = local.folder.home(&Name::Ecs);
     let before = local.folder.address(name);
     let saved = |file: &str| first_line(&home.join(file));
-    // The user's flags come last and so take precedence.
+    // The saved flags for `--elastic` come first, so that the user's flags take precedence.
     let own = saved("flags").unwrap_or_default();
     let more = local.ecs_flags.clone().or_else(|| saved("more")).unwrap_or_default();
     let words = own.split_whitespace().chain(more.split_whitespace());
@@ -184,8 +184,8 @@ fn launch(local: &Local, binaries: &Path, name: &Name, flags: Vec<OsString>) -> 
     started
 }
 
-/// Returns the port for `name`; 0 lets the system choose. `asked` is this command's `--port`, and
-/// `of_up` is that of the last `up`.
+/// Returns the port for `name`; 0 lets the system choose. `asked` is this command's `--port`,
+/// `of_up` is the `--port` of the last `up`, and `before` is the process's last port.
 fn choose_port(
     name: &Name,
     asked: Option<u16>,
@@ -292,11 +292,11 @@ mod tests {
             (&third, None, None, None, Some(5155)),
             (&Name::Node(3), Some(7000), None, None, Some(6997)),
             (&Name::Node(3), Some(7000), None, Some(9), Some(9)),
-            // This port is taken.
+            // In the next three cases, the preferred port is 5154, which is taken.
             (&Name::Node(3), None, None, Some(5154), Some(5154)),
             (&second, None, None, None, Some(0)),
             (&second, Some(5153), None, None, Some(5154)),
-            // There is no such port.
+            // In the remaining cases, the computed port is out of range.
             (&second, Some(65_535), None, None, None),
             (&second, None, Some(65_535), None, Some(0)),
             (&Name::Ecs, Some(1), None, None, None),

@@ -141,7 +141,7 @@ pub(super) fn start_all(
     Ok(())
 }
 
-/// Starts those of `names` that do not run, and adds them to `started`.
+/// Starts each process in `names` that is not running, and adds it to `started`.
 fn start_missing(
     local: &Local,
     binaries: &Path,
@@ -177,7 +177,8 @@ fn spawn_command(binaries: &Path, flags: &[OsString]) -> Vec<u8> {
     [words.collect::<Vec<_>>().join(&b' '), b"\n".to_vec()].concat()
 }
 
-/// Creates folders for the missing servers. The last ones are on standby.
+/// Creates folders for the missing servers, and marks the last ones as standby servers if
+/// `--standby` asks for more.
 fn make_servers(local: &Local, wish: &Wish) -> Result<()> {
     let folder = &local.folder;
     let (all_count, standby_count) = (folder.servers().len(), folder.standby_count());

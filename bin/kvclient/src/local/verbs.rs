@@ -204,8 +204,8 @@ pub(super) fn stop(local: &Local) -> Result<usize> {
     }
     let _lock = lock(local)?;
     let end_ecs = || end(local, &nodes);
-    // Stop the ECS last, so that the servers keep their connection to it while they stop. But stop
-    // it first if it would restart servers.
+    // Stop the ECS last, so that the servers keep their connection to it while they stop. But with
+    // `--spawn`, stop the ECS first, because it would start servers again.
     let is_spawning = local.folder.is_marked(&Name::Ecs, "spawn");
     let first = if is_spawning { end_ecs()? } else { Vec::new() };
     let servers = end(local, &local.all_servers())?;

@@ -251,7 +251,7 @@ mod tests {
     fn help_fits_a_screen_of_80_by_24() {
         let topics = TOPICS.iter().map(|topic| text(Some(topic)));
         for text in topics.chain([text(None)]) {
-            // The prompt needs one more line.
+            // Fewer than 24 lines, because the prompt needs one more line.
             assert!(text.lines().count() < 24, "{text}");
             for line in text.lines() {
                 assert!(line.chars().count() <= 80, "{line}");

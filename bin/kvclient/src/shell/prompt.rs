@@ -67,7 +67,7 @@ pub(crate) fn run(mut session: Session, signals: &Signals) -> io::Result<Status>
     let mut editor = editor(is_colored).map_err(io::Error::other)?;
     let history = history_path();
     if let Some(path) = &history {
-        // The prompt also works without a history.
+        // Ignore an error, because the prompt also works without a history.
         drop(editor.load_history(path));
     }
     let (greeting, _) = signals.during(|| session.greet());

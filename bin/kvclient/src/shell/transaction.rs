@@ -94,8 +94,8 @@ pub(crate) fn ask(ask: Ask<'_>, session: &mut Session) -> Answer {
 
 /// Marks the open transaction as failed if `line` was answered with an error.
 pub(crate) fn note(line: &[u8], answer: &Answer, session: &mut Session) {
-    // The lines after a mistyped `begin;` or `begin work` are meant as a transaction, and must not
-    // run one by one.
+    // A mistyped `begin;` or `begin work` opens a failed transaction too. The lines after it are
+    // meant as a transaction, and must not run one by one.
     let start = line.trim_ascii_start().get(..b"begin".len());
     let is_meant = start.is_some_and(|start| start.eq_ignore_ascii_case(b"begin"));
     if answer.is_error && (is_meant || session.transaction.is_some()) {

@@ -1,9 +1,9 @@
-//! `restore HISTORY FOLDER --follow`: runs a follower, which keeps a standby folder up to date with
-//! a history and logs to standard error.
+//! `restore HISTORY FOLDER --follow`: runs a *follower*, which keeps a standby folder up to date
+//! with a history (a continuous backup) and logs to standard error.
 //!
 //! SIGTERM, Ctrl-C and a promotion end the follower with exit code 0. Once started, it fails only
-//! if the first base does not fit on the machine. It logs each base and each failure, and the first
-//! restore point after either.
+//! if the first base (a copy of all records) does not fit on the machine. It logs each base, each
+//! failure, and the first restore point after a base or a failure.
 
 use std::io::{self, Write as _};
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! A follower's HTTP endpoints for monitors (`--metrics-port`).
+//! The HTTP endpoints for monitors (`--metrics-port`) of a follower, the process that keeps a
+//! standby folder up to date.
 //!
 //! | path | |
 //! |---|---|

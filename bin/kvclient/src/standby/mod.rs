@@ -1,5 +1,6 @@
-//! `restore HISTORY FOLDER`: builds a server's folder from a history, keeps the folder at the
-//! newest restore point, or promotes it. The crates `history` and `transfer` do the work.
+//! `restore HISTORY FOLDER`: builds a server's folder from a history (a continuous backup). With
+//! `--follow`, a *follower* keeps the folder at the newest restore point. `--finish` *promotes* the
+//! folder, so that a server can start on it. The crates `history` and `transfer` do the work.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -10,7 +11,7 @@
 //!
 //! **Owns** these options, and the port for monitors.
 //!
-//! **May call** `data/` to find a history and its moment.
+//! **May call** `data/` to find a history and its restore point.
 
 mod flags;
 mod follow;

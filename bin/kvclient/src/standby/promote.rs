@@ -26,7 +26,8 @@ use transfer::restores::history_point::{find, lacking};
 /// Promotes a folder that has followed a history. If a promotion has already begun, it is
 /// completed.
 pub(super) fn finish(request: &Request<'_>, interrupt: Interrupt) -> io::Result<()> {
-    // `now` means the newest restore point, even if this machine's clock is behind the source's.
+    // `now` sets no time limit, so that it selects the newest restore point even if this machine's
+    // clock is behind the source's.
     let at = request.at.filter(|text| !text.trim().eq_ignore_ascii_case("now"));
     let at_ms = at.map(|text| Now::local().parse(text)).transpose().map_err(io::Error::other)?;
     // Check before taking the folder over, so that a refused command does not stop a running
@@ -58,8 +59,8 @@ pub(super) fn finish(request: &Request<'_>, interrupt: Interrupt) -> io::Result<
 fn check_time(request: &Request<'_>, at_ms: Option<u64>) -> io::Result<()> {
     let dir = request.dir;
     let refuse = |why: &str| Err(io::Error::other(why));
-    // Refuse a future time: with a wrong time zone, it would apply the very mistake that the delay
-    // has kept out.
+    // Refuse a future time, which a wrong time zone can cause. It would apply all changes,
+    // including the mistake that `--delay` has kept out of the folder.
     if let Some(at_ms) = at_ms.filter(|at_ms| *at_ms > Now::local().ms()) {
         let time = Now::local().show(at_ms);
         return refuse(&format!(
@@ -92,8 +93,8 @@ fn check_time(request: &Request<'_>, at_ms: Option<u64>) -> io::Result<()> {
     }
 }
 
-/// Returns the error for a refusal. After a failed step, the message names the restore point that
-/// is already applied, and so needs no further step.
+/// Returns the error for a refusal. If applying a file has failed, the message suggests the restore
+/// point that is already applied, because promoting that one needs no further file.
 fn refused_with_way_out(refusal: Refusal, dir: &Path) -> io::Error {
     let applied = State::read(dir).ok().flatten().and_then(|state| state.applied);
     match (refusal, applied) {

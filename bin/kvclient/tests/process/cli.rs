@@ -269,7 +269,7 @@ fn export_and_import_carry_every_record_over() {
     let ran = on_real(&new, &["import", file]);
     assert_eq!((ran.code, ran.stdout.as_str()), (0, "stored 5,000 records\n"), "{ran:?}");
     let again = kvclient().args(["-s", &new.address, "export", "-"]).output().unwrap().stdout;
-    // A snapshot has its keys in no particular order.
+    // A snapshot has its keys in no particular order, so sort the lines before comparing.
     let [first, second] = [&fs::read(&path).unwrap(), &again].map(|text| {
         let mut lines: Vec<_> = text.split(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect();
         lines.sort();

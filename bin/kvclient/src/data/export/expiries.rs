@@ -39,7 +39,8 @@ impl Expiries {
                     entries.push(Entry { key, value, end, version: None });
                 }
                 Ok(_) => {}
-                // The scan survives a failover, so this read must too.
+                // The scan survives a failover, so this read must too: reconnect, and retry until
+                // the timeout.
                 Err(error) => {
                     let since = *failing_since.get_or_insert_with(Instant::now);
                     if !is_transient(&error) || since.elapsed() > client.config().timeout {
@@ -62,7 +63,8 @@ fn connect(client: &mut Client) -> io::Result<ValueReader> {
     RedisConnection::beside(client).map(ValueReader::of_own).map_err(|error| explain(&error))
 }
 
-/// Returns the next key with its value. Requests more `keys` if no reply is buffered.
+/// Returns the next key with its value. If no reply is buffered, first requests the values of more
+/// `keys`.
 fn next_value(
     ends: &mut ValueReader,
     keys: &mut VecDeque<Vec<u8>>,

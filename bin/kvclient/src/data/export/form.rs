@@ -21,7 +21,8 @@ pub(super) struct Form<'a> {
     pub(super) has_versions: bool,
     /// The parts that the user has asked to leave out.
     pub(super) without: &'a [Kind],
-    /// Whether the user gave `--format put`, which asks only for what that format can hold.
+    /// Whether the user explicitly gave `--format put`. That asks only for the data that this
+    /// format can hold.
     is_put_named: bool,
 }
 
@@ -39,7 +40,7 @@ impl<'a> Form<'a> {
     }
 
     pub(super) fn wants(self, kind: Kind) -> bool {
-        // With a prefix, the user wants only keys.
+        // With a prefix, the user wants only keys, and no functions, indexes or event settings.
         if !self.prefix.is_empty() && matches!(kind, Kind::Functions | Kind::Indexes | Kind::Events)
         {
             return false;
@@ -48,7 +49,8 @@ impl<'a> Form<'a> {
         !(self.without.contains(&kind) || self.is_put_named && is_content)
     }
 
-    /// Returns the selection of data that the inventory must check.
+    /// Returns the selection of data that is checked before the export, to find what the format
+    /// cannot hold.
     pub(super) fn selection(self) -> Selection<'a> {
         Selection {
             scope: self.scope,

@@ -53,7 +53,8 @@ pub(super) fn write(
     sink: &mut dyn Sink,
     form: Form<'_>,
 ) -> io::Result<Written> {
-    // The limits may have been lowered since a key was stored.
+    // Use the highest possible limits, because the server's limits may have been lowered since a
+    // key was stored.
     client.set_limits(server_info::CEILINGS);
     let mut databases = Readable::of(client, form.scope, form.prefix)?.databases;
     databases.retain(|database| *database == 0 || form.wants(Kind::OtherKeys));

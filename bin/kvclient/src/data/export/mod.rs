@@ -2,12 +2,12 @@
 //! formats are implemented in `transfer::formats`.
 //!
 //! ```text
-//!   snapshot   one moment, if the user may make backups ─┬─▶ dump
-//!                                                        └─▶ text ◀── versions
-//!   live       otherwise key by key, with `expiries` ──────▶ text
+//!   snapshot   used if the user may make backups ─────────┬─▶ dump
+//!                                                         └─▶ text ◀── versions
+//!   live       otherwise reads key by key, with `expiries` ─▶ text
 //! ```
 //!
-//! The module `form` describes what to export, and `report` describes the result. The output file
+//! The module `form` holds the export's options, and `report` describes the result. The output file
 //! gets its final name only when it is complete and synced.
 //!
 //! An incomplete export never replaces the file (R153):
@@ -15,7 +15,7 @@
 //! | the export lacks | the file | exit code |
 //! |---|---|---|
 //! | what `--without` names, or what `--format put` cannot hold | is replaced | 0 |
-//! | other data that it cannot hold, what the user may not read, or its snapshot | stays as it is | 1 |
+//! | other data that the format cannot hold, data that the user may not read, or a snapshot | stays as it is | 1 |
 //! | keys that cannot be read | stays as it is; the rest is kept under a name with `incomplete` | 1 |
 //!
 //! **Owns** the flags of `export`, and its file.
@@ -129,7 +129,8 @@ pub(crate) fn run(client: &mut Client, args: &ExportArgs, application: Option<&s
     };
     match written {
         Ok(written) => written.report(&name, form),
-        // The reader may have stopped on purpose, as `head` does, or may have failed.
+        // Fail without a message: the reader may have stopped on purpose, as `head` does, or may
+        // have failed.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
             Exported { status: Status::Refused, ..Exported::default() }
         }
@@ -180,7 +181,7 @@ fn to_path(
     form: Form<'_>,
     foreseen: &Foreseen,
 ) -> io::Result<Written> {
-    // Keep a symbolic link, and replace its target.
+    // If the path is a symbolic link, keep the link and replace its target.
     let path = fs::canonicalize(named).unwrap_or_else(|_| named.to_owned());
     if path.is_dir() {
         return Err(io::ErrorKind::IsADirectory.into());

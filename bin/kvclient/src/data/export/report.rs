@@ -84,8 +84,8 @@ impl Written {
     }
 }
 
-/// Advises how to export what is missing, or how to leave it out. `asked` lists the parts that are
-/// left out already.
+/// Advises how to export the missing data, or how to leave it out. `asked` lists the parts that
+/// `--without` already names.
 fn advice(gaps: &[Gap], asked: &[Kind]) -> Option<String> {
     let option = option_without(asked, gaps)?;
     let kinds: BTreeSet<Kind> = gaps.iter().map(|gap| gap.kind).collect();

@@ -17,7 +17,8 @@ use transfer::sources::source::Source;
 use super::form::Form;
 use super::report::Written;
 
-/// A snapshot of a scope's keys, with the scope's own database numbers.
+/// A snapshot of the keys in a scope: one application, or the shared databases. Keys have the
+/// database numbers that the scope's clients use.
 pub(super) struct Snapshot {
     copy: PulledCopy,
     application: Option<SavedApplication>,
@@ -32,8 +33,9 @@ pub(super) struct NoSnapshot(String);
 impl Snapshot {
     /// Makes the servers take a snapshot.
     pub(super) fn open(client: &mut Client, form: Form<'_>) -> io::Result<Self> {
-        // A migration that ends before the snapshot leaves no shifted deadline, so checking early
-        // is safe.
+        // An unfinished migration from Redis shifts the keys' expiry times, and the export must
+        // undo that. It is safe to look for migrations before the snapshot: one that ends in
+        // between leaves no shifted time.
         let moves = Unfinished::find(client, form.scope);
         let extent = form.scope.name().map_or(Extent::Plain, Extent::Application);
         let copy = PulledCopy::open(client, extent, form.prefix);

@@ -94,8 +94,8 @@ impl<W: Write> TextSink<W> {
         versions.take()?.iter().try_for_each(|entry| self.writer.write(entry))
     }
 
-    /// Completes the output, and adds the key count and the gaps to `read`, the result of reading
-    /// the keys.
+    /// Completes the output. Returns `read`, the result of reading the keys, extended by the key
+    /// count and by the data that the format could not hold.
     fn finish(mut self, read: Written) -> io::Result<Written> {
         self.write_waiting()?;
         self.writer.finish()?;

@@ -32,7 +32,8 @@ impl Versions {
     pub(super) fn beside(client: &Client) -> Self {
         let servers = client.server().into_iter().map(str::to_owned).collect();
         let mut client = Client::new(servers, client.config().clone());
-        // The limits may have been lowered since a key was stored.
+        // Use the highest possible limits, because the server's limits may have been lowered since
+        // a key was stored.
         client.set_limits(CEILINGS);
         Self { client, entries: Vec::new(), len: 0 }
     }

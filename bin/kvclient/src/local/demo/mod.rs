@@ -23,7 +23,7 @@ use load::{client, put, read_back, while_writing};
 /// The entries of a demonstration's folder, apart from the servers' folders.
 const ENTRIES: [&str; 7] = ["ecs", "bin", "port", "redis-port", "flags", "turn", "demo"];
 
-/// How many keys are written first.
+/// How many keys are written before the first failure.
 const KEY_COUNT: usize = 1000;
 
 /// Runs a demonstration.
@@ -84,7 +84,7 @@ fn clear(local: &Local) -> Result<()> {
             remove(&path)?;
         }
     }
-    // The folder stays if it holds other files by now.
+    // Ignore the error: the folder stays if it holds other files by now.
     fs::remove_dir(root).unwrap_or_default();
     Ok(())
 }
