@@ -1,7 +1,8 @@
 //! A server's metrics by application, and by database for clients without an application (R124).
 //!
 //! There are 64 stored databases, and each application has at least one. So a metric has at most 64
-//! series. The quota metrics are the exception: they have a series for each resource with a quota.
+//! series. The quota metrics are the exception: they have one series for each application and each
+//! resource with a quota.
 
 use cluster::coordinator::{Activity, ApplicationStatus};
 use execution::{ServerContext, activity};

@@ -62,8 +62,8 @@ pub(crate) fn for_redis(Endpoint { host, port }: Endpoint) -> redis::host::HostP
     redis::host::HostPort { host, port }
 }
 
-/// Returns the IP address for the server's own name. The listening address is preferred, because
-/// DNS may still return the previous container's address.
+/// Returns the IP address for the server's own name. A specific listening address is used without a
+/// DNS lookup, because DNS may still return the previous container's address.
 fn address_behind(
     name: &Endpoint,
     mut listening: SocketAddr,

@@ -15,8 +15,9 @@ use crate::error::Error;
 
 /// Opens the store of a standalone server with `open`, and gives it a new id if it may be a copy.
 ///
-/// A copy is opened twice. The first open, under the old id, detects writes that the copy has lost,
-/// because the record of what was synced is valid only under that id.
+/// A copy is opened twice: first under its old id, and then under the new one. The first open
+/// detects writes that the copy has lost. It must use the old id, because the record of what was
+/// synced is valid only under that id.
 pub(crate) fn open_standalone(
     dir: &Path,
     open: impl Fn() -> Result<(Store, Recovery), Error>,

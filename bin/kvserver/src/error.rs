@@ -28,7 +28,7 @@ pub enum Error {
     Loss {
         /// The folder of `--dir`.
         dir: PathBuf,
-        /// The id of this loss.
+        /// The id that `--accept-loss` must name to accept this loss.
         id: String,
     },
     /// The server cannot listen on its address, or cannot start the accept loop.
@@ -102,7 +102,8 @@ pub enum Error {
         /// The first such database.
         database: u8,
     },
-    /// The folder is a standby folder that still follows a history (R209).
+    /// The folder belongs to a standby site. It still follows a history (a continuous backup), and
+    /// has not been promoted (R209).
     #[error(
         "the folder {dir} follows a history, and is not promoted; run `kvclient restore HISTORY {dir} --finish` first, or choose another folder with --dir"
     )]

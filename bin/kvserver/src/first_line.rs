@@ -47,7 +47,8 @@ impl net::Service for MainService {
     fn open(&self, peer: &Peer, replies: &mut Replies) -> Session {
         self.context.dialect.encode_greeting(peer.local, replies.buffer());
         if self.context.dialect == Dialect::Native {
-            // A Redis client's connection pool may connect long before it sends a command.
+            // Use the idle timeout of Redis clients until the first line arrives, because a Redis
+            // client's connection pool may connect long before it sends a command.
             replies.limit_idle(self.context.idle_timeouts.redis);
         }
         replies.limit_stranger(self.context.security.login(peer.remote).is_pending());

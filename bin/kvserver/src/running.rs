@@ -1,9 +1,10 @@
 //! Starts and stops a server. Process-level setup, such as signals and logging, is left to the
 //! caller.
 //!
-//! Startup binds the address first, so that a busy port is detected before any file is read.
-//! Meanwhile connections wait in the kernel. The server then opens the store. If it belongs to a
-//! cluster and its folder has no map yet, it waits for the ECS. Finally it accepts connections.
+//! Startup binds the address first, so that a busy port is detected before any file is read. Until
+//! the server accepts connections, they wait in the kernel. The server then opens the store. If the
+//! server belongs to a cluster and its folder has no map yet, it waits for the ECS. Finally it
+//! accepts connections.
 //!
 //! Shutdown drains the clients, disconnects from the peers, ends the threads, and seals the store.
 
@@ -49,13 +50,15 @@ const DRAIN: Duration = Duration::from_secs(10);
 /// anything that is lost.
 const PEER_DRAIN: Duration = Duration::from_secs(1);
 
-/// Maximum wait for blocking pops and their workers before the clients are drained.
+/// How long a stopping server waits for blocking pops, and for the workers that received their
+/// jobs, before it drains the clients.
 const OPEN_POPS_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Interval for checking whether blocking pops are still open.
 const OPEN_POPS_CHECK_EVERY: Duration = Duration::from_millis(10);
 
-/// Allowance for the carriage returns that may surround a line. The limits do not count them.
+/// Extra line length for the carriage returns that may surround a line, which the protocol's limits
+/// do not count.
 const LINE_END_LEN: usize = 2;
 
 /// Connections reserved for the cluster's servers, beyond the limit: several for each peer, plus
@@ -504,7 +507,7 @@ fn check_whole(
     Ok(())
 }
 
-/// Returns the placement of the keys in a folder that has no map.
+/// Returns the placement (pinned or spread) of the databases in a folder that has no map.
 fn layout_of(args: &Args, store: &Store) -> Result<Layout, Error> {
     let promotion = Promotion::read(&args.dir);
     let promotion = promotion.map_err(|cause| Error::Promotion { dir: args.dir.clone(), cause })?;
@@ -585,16 +588,17 @@ fn net_config(args: &Args, limits: &Limits, sizes: &Sizes) -> net::Config {
         keeps_paused_clients: args.write_timeout_s.is_none(),
         input_budget_len: sizes.buffer_len,
         reply_budget_len: sizes.buffer_len,
-        // A server's answers to another server are acknowledgements, and reports that are sent in
-        // parts.
+        // This queue holds the answers to another server: acknowledgements, and reports that are
+        // sent in parts.
         queue_len_max: PEER_QUEUE_LEN_MAX,
         stack_len: THREAD_STACK_LEN,
         ..defaults
     }
 }
 
-/// Returns the settings of `--redis-port`. The port's protocol is known, so a refusal has to wait
-/// for the client only if TLS is used.
+/// Returns the settings of `--redis-port`. The port's protocol is known, so without TLS a
+/// connection can be refused before the client sends anything. Only with TLS does a refusal wait
+/// for the client, and need reserved connections.
 fn redis_port_config(config: net::Config, security: &Security) -> net::Config {
     let reserved_count = if security.acceptor().is_some() { config.reserved_count } else { 0 };
     net::Config { reserved_count, ..config }
@@ -611,7 +615,8 @@ fn open_store(args: &Args, sizes: &Sizes) -> Result<(Store, Recovery), Error> {
         return Err(Error::Standby { dir: args.dir.clone() });
     }
     let failed = |cause| Error::Store { dir: args.dir.clone(), cause };
-    // A server in a cluster must be able to store everything that clients of any other server were allowed to store.
+    // A server in a cluster uses the highest possible limits, because it must be able to store
+    // everything that clients of any other server were allowed to store.
     let (key_len_max, value_len_max) = match args.bootstrap {
         None => (args.redis_key_len_max(), args.max_value_bytes),
         Some(_) => (bitcask::Config::KEY_LEN_CEILING, bitcask::Config::VALUE_LEN_CEILING),

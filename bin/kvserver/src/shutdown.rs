@@ -52,7 +52,8 @@ pub(crate) fn wait(
     leave(args, running, signals, ends)
 }
 
-/// Waits until the state machine has given up its roles, or has found that it cannot (R58).
+/// Stops without leaving the ring. Waits until the state machine has handed its roles to other
+/// servers, or has found that it cannot (R58).
 fn stay(
     args: &Args,
     running: &Running,

@@ -98,7 +98,8 @@ fn led_databases(node: &Node) -> u64 {
 /// and announces changes.
 fn check(context: &ServerContext, node: &Node, exchange: &Exchange) -> Duration {
     let has_failed = context.store.poison_cause().is_some();
-    // Build the fields of `info` only if some slot cannot be read.
+    // Try `serves_all_slots` first, so that the fields of `info` are built only if some slot cannot
+    // be read.
     let is_ready = !has_failed
         && knows_applications(context)
         && (node.serves_all_slots() || why_not_ready(has_failed, &node.info()).is_none());

@@ -500,8 +500,8 @@ fn large_requests_beyond_the_memory_for_them_wait_and_are_all_answered() {
     let folder = tempfile::tempdir().unwrap();
     let server = start(folder.path(), "--buffer-bytes 1MiB --sync never");
     let value = "v".repeat(3_000_000);
-    // In any order of arrival, the memory fits two partial requests, and the request whose turn it
-    // is exceeds the limit.
+    // Whatever the order of arrival, two of these partial requests fit into the memory, and the
+    // next one in line exceeds the limit.
     let mut clients: Vec<_> = (0..5).map(|_| Client::connect(&server)).collect();
     for (number, client) in clients.iter_mut().enumerate() {
         client.send(format!("put k{number} {}", &value[..400_000]).as_bytes());

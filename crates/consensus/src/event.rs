@@ -20,7 +20,8 @@ pub struct Settings {
     /// The node's zone, if an operator has named one.
     pub zone: Option<cluster::Zone>,
     /// The nodes to contact until this node is a member. If the list includes the node itself, the
-    /// listed nodes may found a cluster (R83), with the slot and replica counts of `coordinator`.
+    /// listed nodes may found a cluster (R83). That cluster gets the slot and replica counts in
+    /// `coordinator`.
     pub join: Vec<String>,
     /// The flags that affect decisions, by name. Nodes compare them with each other.
     pub flags: BTreeMap<String, String>,
@@ -53,8 +54,9 @@ pub enum Event {
     ServerCluster(u128),
     /// An operator's command, or the servers' free space, for the coordinator.
     Coordinator(coordinator::Event),
-    /// The host has just read [the coordinator](crate::Node::coordinator), and needs confirmation
-    /// before it reports the result to an operator.
+    /// The host has just read [the coordinator](crate::Node::coordinator) for an operator. Before
+    /// it reports the result, it needs confirmation that this node was still the leader, and that
+    /// the state is committed.
     Confirm(Ticket),
     /// An operator removes a node.
     Remove(Ticket, NodeId),

@@ -1,7 +1,9 @@
 //! Founds a new cluster from empty nodes that were all started with the same flags (R83).
 //!
 //! A node is *listed* if its `--join` includes its own address. An empty folder may be new, or may
-//! replace a lost one, so no node can tell by itself whether a cluster already exists.
+//! replace a lost one, so no node can tell by itself whether a cluster already exists. A server
+//! that connects with a map proves that one does. The node is then *barred*: it takes part in no
+//! founding, but can still join a founded cluster.
 //!
 //! ```text
 //!           all listed nodes are empty,                        a majority of the
@@ -16,7 +18,8 @@
 //! leader, which sends them that state. The leader's first entry is committed once a majority has
 //! stored it. From then on at least one node is not empty, unless most folders are lost.
 //!
-//! An answer carries its receiver's id, so it can never be older than the receiver's folder (R37).
+//! A node's report that it is empty carries the receiver's id. Each new folder gets a new id, so
+//! the report can never be older than the receiver's folder (R37).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -33,8 +36,8 @@ use crate::message::{Body, Empty};
 use crate::node::Node;
 use crate::state::{FIRST_INDEX, State};
 
-/// How long a node listens for servers before it reports that it is empty. A server's connection
-/// attempt takes up to a second, and the next attempt follows at once.
+/// How long a node listens for servers of an existing cluster before it reports that it is empty. A
+/// server's connection attempt takes up to a second, and the next attempt follows at once.
 const LISTEN_TIME: Duration = Duration::from_millis(1500);
 
 /// How long after its start a node begins to log what it is waiting for. Nodes that are started
@@ -48,7 +51,8 @@ pub(crate) struct Founding {
     own_addresses: BTreeSet<String>,
     /// The last answer from each other address of `--join`.
     answers: BTreeMap<String, Answer>,
-    /// Whether a server has reported its cluster, and that report is not stored in the folder yet.
+    /// Whether a server has reported its cluster, which bars a founding, and that report is not
+    /// stored in the folder yet.
     has_unstored_bar: bool,
     /// The most recently logged obstacle.
     reported: Option<Obstacle>,
@@ -170,9 +174,9 @@ impl Node {
         (!is_own).then_some(cluster)
     }
 
-    /// Returns whether a message would help to complete a founding that is barred. The leader of a
-    /// founded cluster has committed more than the first state, so this node can still join such a
-    /// cluster.
+    /// Returns whether a Raft message must be ignored, because it would help to complete a founding
+    /// that is barred. Messages from the leader of a founded cluster pass, because that leader has
+    /// committed more than the first state. So this node can still join such a cluster.
     pub(crate) fn is_barred(&self, message: &eraftpb::Message) -> bool {
         if self.old_cluster().is_none() || mutant!("a founding finished beside a server with a map")
         {
@@ -292,7 +296,8 @@ impl Node {
     }
 }
 
-/// Adds a listed node to the initial members: as a voter, or as a spare if there are enough voters.
+/// Adds a listed node to the initial members: as a voter, or as a learner if there are enough
+/// voters.
 fn add_founder(members: &mut Members, answer: &Answer) {
     members.addresses.insert(answer.id, answer.address.clone());
     if members.voters.len() < VOTER_COUNT_MAX {

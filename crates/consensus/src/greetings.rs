@@ -2,14 +2,15 @@
 //! incoming messages.
 //!
 //! Each node sends a hello to all others twice a second. Hellos show which nodes are alive and
-//! which flags they have, and they keep the connections between followers ready for an election.
+//! which flags they have. They also keep the connections between followers open, ready for an
+//! election.
 //!
 //! | a hello from | is answered by | with |
 //! |---|---|---|
 //! | a node without a group | the leader | a place as a learner (`reconfigure`), or a refusal |
-//! | the same | a follower | the addresses of all nodes |
-//! | the same | an empty node that `--join` lists | that it is empty (`founding`) |
-//! | a node that was removed | any node | that news |
+//! | a node without a group | a follower | the addresses of all nodes |
+//! | a node without a group | an empty node that `--join` lists | a report that it is empty (`founding`) |
+//! | a node that was removed | any node | a notice of the removal |
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -113,7 +114,8 @@ impl Node {
         }
         match (body, group) {
             (Body::Hello(hello), group) => self.answer_hello(from, hello, group.is_none()),
-            // A learner has no group before its first snapshot. Until then it only rejects entries.
+            // A learner has no group before its first snapshot, so its messages may name none.
+            // Until that snapshot, it only rejects entries.
             (Body::Raft(message), group) => {
                 match message.checked((from, self.id), &group.or(own_group).unwrap_or_default()) {
                     Ok(message) => self.enqueue(message),

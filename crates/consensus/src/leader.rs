@@ -2,12 +2,13 @@
 //! safe to send.
 //!
 //! The coordinator starts from the committed state once the leader has applied its whole log, and
-//! ends when the leadership ends (R33). Its state runs ahead of the committed log.
+//! ends when the leadership ends (R33). The coordinator's state runs ahead of the committed log, so
+//! its output must wait:
 //!
 //! | output | waits for |
 //! |---|---|
 //! | to a server | all earlier decisions to be committed (R32) |
-//! | to an operator | that, and a *proof*: a majority's answer to a heartbeat sent after the question (R36) |
+//! | to an operator | the same commits, and a *proof* of leadership: a majority's answer to a heartbeat sent after the request (R36) |
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -21,15 +22,15 @@ use crate::node::Node;
 use crate::reconfigure::Removal;
 use crate::state::{Change, json};
 
-/// How often the coordinator gets a tick: half of the interval that it requires.
+/// How often the coordinator gets a tick: twice as often as it requires.
 const COORDINATOR_TICK: Duration = Duration::from_millis(50);
 
 /// How long to wait for a proof of leadership before requesting another. The proof's heartbeats may
 /// be lost.
 const PROOF_MAX: Duration = Duration::from_millis(100);
 
-/// How much longer than its usual syncs a write may block a leader, if other voters can replace
-/// that leader. By then they have elected a successor.
+/// If other voters can replace the leader, it gives up its leadership when a write takes this much
+/// longer than its usual syncs. By then they have elected a successor.
 const SYNC_MAX: Duration = Duration::from_secs(2);
 
 /// Maximum number of actions that may be held back. It limits memory when the disks are slow,
@@ -41,7 +42,7 @@ pub(crate) struct Leader {
     term: u64,
     pub(crate) since: Time,
     ticked_at: Time,
-    /// The coordinator's memory, as it was last proposed.
+    /// The coordinator's state besides the map (its *memory*), as it was last proposed.
     memory: Memory,
     /// Actions for servers, each with the log index that must be committed before it is sent.
     queue: VecDeque<(u64, Action)>,
@@ -131,8 +132,8 @@ impl Node {
         let has_rivals = self.members().is_some_and(|members| !members.has_single_voter());
         let sync_max = SYNC_MAX + 3 * self.timers.sync(self.now);
         if has_rivals && self.leader.is_some() && self.sync_age(self.now) > sync_max {
-            // `raft` is paused during the write, so it would not learn that a successor was
-            // elected.
+            // Give up the leadership now: `raft` is paused during the write, so it would not learn
+            // that a successor was elected.
             self.actions
                 .push(Action::Warn("this node gives up the lead: a write takes too long".into()));
             self.end_leadership();
@@ -162,7 +163,8 @@ impl Node {
         leader.coordinator.step(self.now, event, &mut actions);
         let memory = leader.coordinator.memory(self.now);
         if memory != leader.memory && !mutant!("the coordinator's memory not replicated") {
-            // Propose the memory first, so that no decision is committed without it.
+            // Propose the coordinator's changed memory before its decisions, so that no decision is
+            // committed without that memory.
             leader.memory.clone_from(&memory);
             self.propose(&Change::Memory(memory));
         }
@@ -192,7 +194,7 @@ impl Node {
 
     /// Appends a change to the log.
     pub(crate) fn propose(&mut self, change: &Change) {
-        // On a follower, `raft` would forward the proposal to the leader.
+        // Assert the role, because on a follower `raft` would forward the proposal to the leader.
         assert_eq!(self.raft.raft.state, StateRole::Leader, "only the leader proposes");
         let text = json(change).into_bytes();
         let proposed = match (change, self.members()) {

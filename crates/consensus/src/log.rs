@@ -56,8 +56,8 @@ pub(crate) struct Log {
     /// `None` until the node has received its first snapshot.
     pub(crate) state: Option<State>,
     pub(crate) hard_state: HardState,
-    /// The cluster id of a server that connected before this node had a cluster (R83), as 32
-    /// hexadecimal digits.
+    /// The cluster id that a server reported before this node had a cluster, as 32 hexadecimal
+    /// digits. It keeps this node from founding another cluster (R83).
     pub(crate) server_cluster: Option<String>,
     /// The index and term of the entry that precedes the first one in `entries`.
     base: (u64, u64),

@@ -94,8 +94,8 @@ impl Members {
         self.voters.contains(&id) || self.outgoing.contains(&id)
     }
 
-    /// Returns the voters as of the last completed change. Until a change completes, its new voters
-    /// cannot make up for the loss of these voters.
+    /// Returns the voters as of the last completed change. While a change is in progress, decisions
+    /// still need a majority of these voters, whatever the new voters do.
     pub(crate) fn settled_voters(&self) -> &BTreeSet<NodeId> {
         if self.outgoing.is_empty() { &self.voters } else { &self.outgoing }
     }

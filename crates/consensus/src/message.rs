@@ -45,8 +45,8 @@ pub(crate) enum Body {
     Raft(RaftMessage),
     /// A heartbeat between nodes. From a node without a group, it is also a request to join.
     Hello(Hello),
-    /// The answer to a hello with `asked`, from an empty node that may found a cluster (R83). Older
-    /// versions never send such a hello.
+    /// The answer to a hello with `asked`, from an empty node that may found a cluster (R83). Nodes
+    /// of older versions never get this answer, because their hellos lack `asked`.
     Empty(Empty),
     /// A follower's answer to a node that wants to join: the addresses of all nodes.
     Nodes(Vec<String>),
@@ -167,8 +167,8 @@ impl Message {
         Ok(message)
     }
 
-    /// Returns what the message promises that its sender has on disk: a term, and the entries up to
-    /// an index.
+    /// Returns what the message claims to be on its sender's disk: a term, and the entries up to an
+    /// index.
     #[must_use]
     pub fn promised(&self) -> Option<(u64, u64)> {
         let Body::Raft(message) = &self.body else { return None };

@@ -43,7 +43,8 @@ pub struct Node {
     pub(crate) founding: Founding,
     pub(crate) greeted_at: Option<Time>,
     pub(crate) warned_at: Option<Time>,
-    /// The last term in which a leader was known.
+    /// The last term in which a leader was known, so that each change of leader is counted and
+    /// logged once.
     pub(crate) led_term: Option<u64>,
     pub(crate) election_count: u64,
     pub(crate) has_stopped: bool,

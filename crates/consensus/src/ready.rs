@@ -205,8 +205,8 @@ impl Node {
         let committed = ready.take_committed_entries();
         let snapshot = serde_json::from_slice(&ready.snapshot().data).ok();
         if snapshot.is_some() && self.state().is_none() {
-            // The queued messages were accepted while the node had no group, so they may belong to
-            // another group.
+            // Drop the queued messages: they were accepted while the node had no group, so they may
+            // belong to another group.
             self.inbox.clear();
         }
         let (has_snapshot, log) = (snapshot.is_some(), self.raft.mut_store());

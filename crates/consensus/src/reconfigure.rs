@@ -3,10 +3,10 @@
 //! | if | then |
 //! |---|---|
 //! | a node without a group says hello | it becomes a learner |
-//! | learners have caught up, and make the number of voters odd | they vote |
-//! | a node is away, and another has caught up at its address | that one replaces it |
+//! | learners have caught up, and would make the number of voters odd | they become voters |
+//! | a node is away, and a new node at its address has caught up | the new node replaces it |
 //! | an operator removes a voter | a learner that has caught up replaces it, if there is one |
-//! | the leader is to go | it hands the leadership over first |
+//! | the leader is to be removed | it hands the leadership over first |
 
 use std::collections::BTreeSet;
 
@@ -114,8 +114,8 @@ impl Node {
     /// Returns a membership or address change that the leader makes by itself, without an operator.
     fn own_change(&self, members: &Members) -> Option<Change> {
         if let Some((id, address)) = self.has_new_address(members) {
-            // `raft` does not know about addresses, so it cannot tell whether this change is
-            // already proposed. Wait until the whole log is applied.
+            // `raft` does not track address changes, so it cannot tell whether this one is already
+            // proposed. To avoid a duplicate, wait until the whole log is applied.
             let is_idle = self.raft.store().applied() == self.raft.raft.raft_log.last_index();
             return is_idle.then(|| Change::Address(id, address.clone()));
         }

@@ -46,8 +46,8 @@ impl Node {
             Some(None) => self.coordinate(coordinator::Event::Received(connection, message)),
             Some(Some(objection)) => {
                 self.disconnect(connection);
-                // Prove the leadership first: a deposed leader would mistake a server's newer map
-                // for a sign that its own folder is old.
+                // Prove the leadership before refusing the server: a deposed leader would mistake a
+                // server's newer map for a sign that its own folder is old.
                 let object = Action::Object(connection, message.server(), objection);
                 self.queue_unproven(object, Action::Close(connection));
             }

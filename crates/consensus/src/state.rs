@@ -64,7 +64,8 @@ impl State {
     #[must_use]
     pub fn first(cluster: u128, generation: u64, map: Map, id: NodeId, address: String) -> Self {
         let (members, memory) = (Members::single(id, address), Memory::default());
-        // A joining node lacks entry 1, so it is always sent a snapshot.
+        // The state starts at index 1 without a log entry. A joining node lacks that index, so it
+        // is always sent a snapshot.
         Self { cluster, generation, index: FIRST_INDEX, term: 1, members, map, memory }
     }
 

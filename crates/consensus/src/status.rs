@@ -11,7 +11,8 @@ use crate::event::Action;
 use crate::members::{Members, NodeId};
 use crate::node::Node;
 
-/// Flags that are checked when a node joins, and may be omitted afterwards.
+/// Flags that are not compared between nodes: they are checked when a node joins, and may be
+/// omitted afterwards.
 const FIXED_FLAGS: [&str; 2] = ["--slots", "--replicas"];
 
 impl Node {

@@ -12,9 +12,10 @@
 //! it. An entry replaces any earlier entry with the same index, and drops all entries after that
 //! one. Log lines whose serial number is already covered by the snapshot are skipped.
 //!
-//! The snapshot's second line also holds `server_cluster` if a server with a map has barred a
-//! founding (R83). Older versions fail on the snapshot's first line, and their error message shows
-//! that line.
+//! The snapshot's second line also holds `server_cluster` if a server has reported an existing
+//! cluster, which forbids founding a new one (R83).
+//!
+//! Older versions fail on the snapshot's first line, and their error message shows that line.
 
 use raft::eraftpb::{self, HardState};
 use serde::de::DeserializeOwned;

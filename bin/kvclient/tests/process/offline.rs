@@ -46,7 +46,8 @@ fn spoil(path: &Path) {
     let mut bytes = fs::read(path).unwrap();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 0x10;
-    // A backup's file is a hard link to the original, which must stay intact.
+    // Replace the file instead of changing it: a backup's file is a hard link to the original,
+    // which must stay intact.
     fs::remove_file(path).unwrap();
     fs::write(path, bytes).unwrap();
 }

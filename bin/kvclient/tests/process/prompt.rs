@@ -105,7 +105,7 @@ fn the_history_outlives_the_prompt() {
 #[test]
 fn a_history_that_cannot_be_written_is_no_error() {
     let (server, home) = (FakeServer::start(), tempfile::tempdir().unwrap());
-    // A file where the folder should be.
+    // A regular file where the folder should be makes the history unwritable.
     fs::write(home.path().join("state"), "").unwrap();
     let state = home.path().join("state");
     let env = [("NO_COLOR", "1"), ("XDG_STATE_HOME", state.to_str().unwrap())];

@@ -7,8 +7,9 @@
 //! same.
 //!
 //! Under an rlimit the server always uses one arena, and by default sets
-//! `GLIBC_TUNABLES=glibc.pthread.stack_cache_size=0`. Without that setting, and before glibc 2.34,
-//! up to 40 MiB of closed connections' stacks still count against the limit.
+//! `GLIBC_TUNABLES=glibc.pthread.stack_cache_size=0`. Otherwise up to 40 MiB of closed connections'
+//! stacks still count against the limit. That also happens with a glibc before 2.34, even with the
+//! setting.
 
 use std::env;
 use std::ffi::OsString;
@@ -27,12 +28,13 @@ const VARIABLES: [(&str, &str); 2] =
 /// counts the cached stacks, so closing connections would free no memory for new ones.
 const NO_STACK_CACHE: (&str, &str) = ("GLIBC_TUNABLES", "glibc.pthread.stack_cache_size=0");
 
-/// Marks the re-executed process. A separate variable is needed, because glibc removes its own
-/// variables from a privileged program's environment.
+/// The environment variable that marks the re-executed process, so that it does not re-execute
+/// itself again. glibc's own variables cannot serve as this mark, because glibc removes them from a
+/// privileged program's environment.
 const MARK: &str = "RINGCASK_ALLOCATOR_IS_SET_UP";
 
-/// With a limit this high, the reserve covers the memory that the arenas keep, and their speed
-/// matters more.
+/// From this memory limit on, the allocator keeps its defaults. The server's memory reserve then
+/// covers what the arenas keep, and their speed matters more.
 const AMPLE_LEN: u64 = 4 << 30;
 
 /// Re-executes the program with the command line `argv`, if its memory limit calls for other
@@ -46,7 +48,7 @@ pub(crate) fn tune_allocator(sizes: &Sizes, argv: &[OsString]) -> io::Result<()>
         missing.push(NO_STACK_CACHE);
     }
     missing.retain(|(name, _)| env::var_os(name).is_none());
-    // Only the first arena unmaps what it frees.
+    // An rlimit counts mappings, and only the first arena unmaps what it frees. So use one arena.
     if sizes.limit.counts_mappings() {
         missing.push(("MALLOC_ARENA_MAX", "1"));
     }

@@ -7,8 +7,8 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// A lower limit takes effect after this time. Writes to a full cache wait twice as long before
-/// they fail.
+/// The length of the window: a lower limit takes effect after this time. Writes to a full cache
+/// wait twice as long before they fail, so they outlast the window.
 const WINDOW: Duration = Duration::from_secs(15);
 
 /// The samples that may still become the window's maximum. The oldest, which is also the highest,

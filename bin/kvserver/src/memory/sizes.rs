@@ -23,7 +23,8 @@ const SCRIPTS_PART: u64 = 32;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sizes {
     pub(super) limit: Limit,
-    /// Whether the server is standalone, and so makes one copy fewer of a large value.
+    /// Whether the server is standalone. Such a server makes one copy fewer of a large value in
+    /// memory.
     pub(super) is_standalone: bool,
     pub(crate) cache_len: usize,
     /// The limit for each kind of buffer.

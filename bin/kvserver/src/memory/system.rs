@@ -7,8 +7,8 @@
 //! | `RLIMIT_DATA` | all writable mappings, so each thread's whole stack |
 //! | `RLIMIT_AS` | all mappings |
 //!
-//! An rlimit may be higher than the limit in force. The difference is then subtracted from the size
-//! that the rlimit counts.
+//! An rlimit may be higher than the server's own limit. The difference (the *slack*) is then
+//! subtracted from the size that the rlimit counts.
 //!
 //! The limits are read at startup: the machine's memory, `memory.max` and `memory.high` of the
 //! cgroup and its parents (version 1: `memory.limit_in_bytes`), `RLIMIT_DATA` and `RLIMIT_AS`.
@@ -93,7 +93,9 @@ impl Limit {
         let lines: Vec<&str> = status.lines().filter(is_needed).collect();
         let figure = |name| figure(lines.iter().copied(), name).unwrap_or(0);
         let data_len = figure("VmData:");
-        // Both estimates are too high: some stacks are smaller, and free heap can be untouched too.
+        // Estimate the untouched part of the threads' stacks in two ways, and take the lower
+        // result. Both estimates are too high: some stacks are smaller, and free heap can be
+        // untouched too.
         let untouched_len = data_len.saturating_sub(figure("RssAnon:") + figure("VmSwap:"));
         let stacks_len = untouched_len.min(figure("Threads:") * THREAD_STACK_LEN as u64);
         let mut unused_len = 0;

@@ -1,10 +1,11 @@
 //! The thread `memory`, which measures the keys and the process, and tells the store and the
 //! listeners how much memory they may use.
 //!
-//! Requests do no memory accounting, so the thread must measure often enough. Keys grow by no more
-//! than the log does. So the thread takes a reading when the log has grown by a fraction of the
-//! margin, when a fraction of the allowed new connections has arrived, and otherwise four times a
-//! second. The smaller the margin, the more often it checks the log and the connections.
+//! Requests do no memory accounting, so the thread must measure often enough. The *margin* is how
+//! much the keys may grow before a new reading could give a different result. Keys grow by no more
+//! than the log does. So the thread takes a reading in three cases: the log has grown by a fraction
+//! of the margin; a fraction of the allowed new connections has arrived; a quarter of a second has
+//! passed. The smaller the margin, the more often the thread checks the log and the connections.
 
 use std::io;
 use std::sync::Arc;
@@ -31,12 +32,12 @@ const GROWTH_LEN_MAX: u64 = 1 << 20;
 /// number.
 const MARGIN_PART: u64 = 2;
 
-/// Each kind of buffer gets the memory limit of a request divided by this number.
+/// The limit of each kind of buffer is a request's memory limit divided by this number.
 const BUFFER_PART: u64 = 2;
 
-/// Until the next reading, new connections get the memory available to them divided by this number.
-/// Their size is only an estimate, and other threads start meanwhile, especially after the first
-/// reading.
+/// Until the next reading, new connections may use only their available memory divided by this
+/// number. The rest is a safety margin: a connection's size is only an estimate, and other threads
+/// start meanwhile, especially after the first reading.
 const CONNECTIONS_PART: u64 = 2;
 
 /// The log warns when the memory is `WARNING_PERCENT` full. It warns again only after usage has
@@ -175,15 +176,16 @@ impl Watcher {
         self.store.limit_cache(to_usize(allowance.cache_len_max));
     }
 
-    /// Returns how many more connections may be opened, if they get the memory by which the process
-    /// may still grow divided by `part`.
+    /// Returns how many more connections may be opened. They may use the process's remaining memory
+    /// divided by `part`.
     fn new_connection_count(&self, allowance: &Allowance, open_count: u64, part: u64) -> usize {
         let own_count = OWN_CONNECTION_COUNT.saturating_sub(open_count);
         let counted_count = own_count + allowance.allowances_len_max / CONNECTION_LEN;
         let fitting_count = allowance.connections_len_max / self.limit.connection_len();
         let mut fitting_count = fitting_count.div_ceil(part);
         if !self.limit.counts_mappings() {
-            // A process near its limit may be holding memory that it has already freed, and it must
+            // Always admit some of the connections that `OWN_CONNECTION_COUNT` provides for. A
+            // process near its limit may be holding memory that it has already freed, and it must
             // stay reachable.
             fitting_count = fitting_count.max(own_count / part);
         }

@@ -47,7 +47,8 @@ pub(crate) struct Bench {
     count: u64,
 }
 
-/// Asserts that a scenario ends well normally, and badly when the defect is planted.
+/// Asserts that `ends_well` returns `true` normally, and `false` when the named defect is planted
+/// (switched on in the code under test).
 pub(crate) fn assert_needs(defect: &'static str, ends_well: impl Fn() -> bool) {
     assert!(ends_well(), "without a defect");
     let _planted = Planted::new(defect);

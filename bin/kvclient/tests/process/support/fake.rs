@@ -40,7 +40,8 @@ pub(crate) const BREAKS: &[u8] = b"breaks";
 struct Shared {
     address: String,
     version: &'static str,
-    /// The server that gets the connections in Redis's protocol, if there is one.
+    /// The address of the real server to which connections in Redis's protocol are relayed, if
+    /// there is one.
     redis_address: Option<String>,
     records: Mutex<BTreeMap<Vec<u8>, Vec<u8>>>,
     /// The coordinator's address that the server reports, if it has one.
