@@ -104,7 +104,7 @@ mod tests {
         }
     }
 
-    /// The value is that of BLAKE2s-256 in RFC 7693, appendix B.
+    /// The expected digest is the test vector for BLAKE2s-256 in RFC 7693, appendix B.
     #[test]
     fn stored_digests_stay_valid() {
         let expected = "508c5e8c327c14e2e1a72ba34eeb452f37458b209ed63a294d999b4c86675982";

@@ -10,8 +10,8 @@
 //!
 //! A client in a loop must not fill the disk, nor hide other acts behind its flood of lines. So
 //! lines are rate-limited separately for each combination of act, actor and host. The last line
-//! within the limit announces the suppression, and the first line afterwards says how many were
-//! suppressed.
+//! within the limit announces the suppression. The first line that is logged afterwards says how
+//! many lines were suppressed.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -28,8 +28,8 @@ use crate::login::Login;
 const LINE_COUNT_MAX: u32 = 20;
 const WINDOW: Duration = Duration::from_secs(60);
 
-/// Maximum number of acts that the rate limiter tracks. Another act replaces the oldest, so it is
-/// still logged.
+/// Maximum number of acts that the rate limiter tracks. When the limiter is full, a new act
+/// replaces the oldest, so the new act is still logged.
 const ACT_COUNT_MAX: usize = 1024;
 
 /// Maximum number of bytes of a client's text that a line shows.

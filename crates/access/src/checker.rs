@@ -15,15 +15,15 @@ use protocol::Credentials;
 use crate::login_queue::{Action, Attempt, Event, LoginQueue, Ticket};
 use crate::password::{Password, digest_of};
 
-/// Maximum number of distinct attempts that may wait. They take some seconds to hash, after which
-/// clients give up.
+/// Maximum number of distinct attempts that may wait. Hashing that many takes some seconds, and
+/// clients give up if they must wait longer.
 const WAITING_COUNT_MAX: usize = 256;
 
 /// At least this many attempts may wait, however few connections are allowed. It covers a handful
 /// of applications that start together.
 const WAITING_COUNT_MIN: usize = 8;
 
-/// Waiting logins may take one in this many connections.
+/// Waiting logins may occupy at most the connection limit divided by this number.
 const CONNECTION_SHARE: usize = 4;
 
 /// How often a waiting connection checks whether its client has gone.

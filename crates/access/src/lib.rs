@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   ServerFlags ──▶ Security ──┬─▶ certificates, for listeners and for connections to other servers
-//!                      ▲       └─▶ Users ──▶ a Login for each connection ──▶ Rights
+//!                      ▲       └─▶ Users ──▶ a Login for each connection ──▶ Permissions
 //!       reload: reads changed files again          └─▶ audit: logs who did what
 //!
 //!   ClientFlags ──▶ certificates and a password, for kvclient and kvbench

@@ -4,8 +4,8 @@
 //! or got a new password, must log in again.
 //!
 //! The caller checks the passwords of applications, and then [enters](Login::enter_application) the
-//! application. A connection that was meant for an application never falls back to the default user
-//! (R119).
+//! application. A connection that tried to log in to an application never falls back to the default
+//! user (R119).
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -70,11 +70,12 @@ pub struct Login {
     remote: SocketAddr,
     /// The user whose password the connection has presented.
     proven: Option<Arc<User>>,
-    /// The user whose permissions the connection has, as of `version` of the users.
+    /// The user whose permissions the connection has. It was looked up when the users had the
+    /// version in `version`.
     user: Option<Arc<User>>,
     version: Option<u64>,
-    /// Whether a login was turned away unchecked. Later attempts in the same batch are then
-    /// refused, so that they cannot guess without waiting.
+    /// Whether a login was turned away unchecked. Later attempts in the same batch of requests are
+    /// then refused, so that a client cannot guess passwords without waiting in the queue.
     was_turned_away: bool,
     /// The application that the connection has entered. An administrator who has entered an
     /// application stays in `proven`.
@@ -150,8 +151,8 @@ impl Login {
         self.enter(name, permissions, true);
     }
 
-    /// Gives the connection an application's permissions in place of its own. An administrator
-    /// keeps them only while remaining an administrator.
+    /// Gives an administrator's connection an application's permissions in place of its own. The
+    /// connection keeps them only as long as its user remains an administrator.
     pub fn use_application(&mut self, name: &str, permissions: ApplicationPermissions<'_>) {
         self.enter(name, permissions, false);
     }
@@ -318,8 +319,8 @@ impl Login {
     }
 
     /// Returns whether a password is meant for an application. A mangled application password
-    /// counts too if any password would be accepted. Otherwise the application would silently write
-    /// into the shared databases.
+    /// counts too, but only where a login would accept any password. Otherwise that login would
+    /// succeed, and the application would silently write into the shared databases.
     #[must_use]
     pub fn is_for_application(&self, credentials: &Credentials) -> bool {
         let takes_any = |users: &Arc<Users>| {

@@ -8,14 +8,16 @@
 //! * **A wrong password is remembered**, and from then on refused without a hash. Identical
 //!   attempts that wait at the same time share one hash. So an application with an old password
 //!   costs only one hash.
-//! * **Attempts are ranked** by these criteria, in order: the address with the fewest recent
-//!   failures; an attempt that was made before and got no verdict, because applications repeat
-//!   their password and guessers do not; the user name with the fewest recent failures; the oldest
-//!   attempt. Every [`OLDEST_EVERY`]th hash goes to the oldest attempt, so that none waits forever.
+//! * **Attempts are ranked** by four criteria, in order. First, the address with the fewest recent
+//!   failures wins. Second, an attempt wins that was made before and got no verdict, because
+//!   applications repeat their password and guessers do not. Third, the user name with the fewest
+//!   recent failures wins, and last, the oldest attempt. Every [`OLDEST_EVERY`]th hash goes to the
+//!   oldest attempt, so that none waits forever.
 //! * **The queue has a limit.** When it overflows, the lowest-ranked attempt is turned away.
-//! * **A client that has gone** leaves the queue once its address has [`FAILURE_COUNT_MAX`] recent
-//!   failures. Until then it keeps its place, because TCP cannot distinguish it from a client that
-//!   has only shut down its sending side and awaits the reply, as `nc -N` does.
+//! * **A client that has closed its side of the connection** leaves the queue once its address has
+//!   [`FAILURE_COUNT_MAX`] recent failures. Until then it keeps its place, because TCP cannot
+//!   distinguish a client that has gone from one that has only shut down its sending side and
+//!   awaits the reply, as `nc -N` does.
 //!
 //! Nothing here depends on whether a user exists, so the timing of a refusal does not reveal that.
 //!
@@ -28,8 +30,8 @@ use std::hash::Hash;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-/// How many wrong attempts are remembered, and likewise how many attempts without a verdict. It
-/// covers 300 a second for 13 s.
+/// How many wrong attempts are remembered, and likewise how many attempts without a verdict. That
+/// is enough for 13 s at 300 attempts a second.
 const REMEMBERED_COUNT_MAX: usize = 4096;
 
 /// How long a failure counts against its address and user name.
@@ -42,8 +44,8 @@ const FAILURE_COUNT_MAX: usize = 4;
 /// One in this many hashes goes to the oldest attempt, whatever its rank.
 const OLDEST_EVERY: u64 = 4;
 
-/// A digest of a user name, or of an attempt: a name, a password, and the stored hash that it is
-/// checked against.
+/// A digest of a user name, or of an attempt. An attempt's digest covers the name, the password,
+/// and the stored hash that the password is checked against.
 pub(crate) type Digest = [u8; 32];
 
 /// Identifies one waiting connection.

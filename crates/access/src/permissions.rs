@@ -60,7 +60,8 @@ pub(crate) struct Permissions {
     pub(crate) restrictions: Restrictions,
     /// The words from which the permissions were parsed, each followed by a space.
     pub(crate) text: String,
-    /// The first permission whose prefix begins with a quotation mark.
+    /// The first permission whose prefix begins with a quotation mark. That is probably a mistake,
+    /// so `warning` reports it.
     quoted: Option<String>,
 }
 
@@ -156,7 +157,8 @@ impl Permissions {
 /// Decodes a prefix, which uses the same escapes as a key.
 fn parse_prefix(text: &str) -> Result<Vec<u8>, String> {
     let why = match unescape(text.as_bytes(), Place::Key, usize::MAX) {
-        // An unset shell variable must not grant access to all keys.
+        // Refuse an empty prefix, because an unset shell variable must not grant access to all
+        // keys.
         _ if text.is_empty() => "is empty; for all keys, leave out the `=`",
         _ if text.ends_with('*') => "is no pattern: leave out the `*`, or write it as \\x2a",
         _ if text.contains(char::is_whitespace) => "has a space; write it as \\s",

@@ -35,8 +35,8 @@ impl Watch {
         Self { what, loaded: stamps(&paths), paths }
     }
 
-    /// Starts a thread that calls `reload` after each change, and `look` at every poll, for as long
-    /// as `owner` exists.
+    /// Starts a thread that polls the files for as long as `owner` exists. The thread calls
+    /// `reload` after each change, and `look` at every poll.
     pub(crate) fn start<T: Send + Sync + 'static>(
         mut self,
         owner: Weak<T>,
@@ -56,8 +56,9 @@ impl Watch {
                             log::info!("reloaded the {what}");
                             self.loaded = before;
                         }
-                        // Keep retrying without logging: the process may have run out of
-                        // descriptors, or a certificate may not be valid yet.
+                        // This failure was logged already. Keep retrying, because the cause may
+                        // pass: the process may have run out of descriptors, or a certificate may
+                        // not be valid yet.
                         Err(_) if seen == failed => {}
                         Err(error) => {
                             log::error!("keeping the old {what}: {error}");

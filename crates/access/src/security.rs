@@ -74,8 +74,8 @@ impl Security {
     }
 
     fn reload_certificates(&self) -> Result<(), Error> {
-        // Reload the connector first: it reads all the files, so an invalid file changes neither
-        // side.
+        // Reload the connector before the acceptor. The connector reads all the files, so an
+        // invalid file changes neither of them.
         self.connector.iter().try_for_each(Connector::reload)?;
         Ok(self.acceptor.iter().try_for_each(Acceptor::reload)?)
     }
@@ -91,7 +91,7 @@ impl Security {
         }
     }
 
-    /// Returns the validity terms of the certificate in use, if there is one.
+    /// Returns the validity period of the certificate in use, if there is one.
     #[must_use]
     pub fn certificate(&self) -> Option<Terms> {
         self.acceptor.as_ref()?.terms()
@@ -166,7 +166,8 @@ impl Security {
             if self.lacks_secret {
                 return Err(Error::NoSecret { address });
             }
-            // A line `default nopass` in the users file also counts as the operator's choice.
+            // Any users file passes, even with the line `default nopass`, because that line is the
+            // operator's choice too.
             if self.users.is_none() && !self.checks_certificates() {
                 return Err(Error::NoLogin { address });
             }

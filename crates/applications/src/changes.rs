@@ -1,13 +1,13 @@
 //! Adds applications to the settings, and changes them. Each function can safely be repeated after
 //! a crash.
 //!
-//! The password is set last (R126): [`reserve`] gives an entry its databases, the operator's
-//! program sets their placement, and [`set_passwords`] lets clients in. After an error the settings
-//! may be partly changed, so the caller must not store them.
+//! The password is set last (R126): [`reserve`] gives an application's entry its databases, the
+//! operator's program sets their placement, and [`set_passwords`] lets clients in. After an error
+//! the settings may be partly changed, so the caller must not store them.
 //!
-//! Limit: a folder's version is raised only by a key in a database above 15 (R120). Until then, a
-//! standalone server older than 0.1.15 can open the folder, and it drops the applications the next
-//! time it changes the settings.
+//! Limit: a data folder's format version is raised only when a key is stored in a database above 15
+//! (R120). Until then, a standalone server older than 0.1.15 can open the folder. That server drops
+//! the applications the next time it changes the settings.
 
 use eviction::Rule;
 use record_names::{DATABASE_COUNT, Pinned, STORED_DATABASE_COUNT};
@@ -36,6 +36,8 @@ pub struct Facts<'f> {
     /// Returns whether a stored database may have search indexes.
     pub has_indexes: &'f dyn Fn(u8) -> bool,
     /// Whether all servers can swap an application with a sibling that has fewer databases (R185).
+    /// A *sibling* is a closed application that is filled with new data, and then swapped with the
+    /// original.
     pub allows_short_siblings: bool,
 }
 
@@ -102,8 +104,8 @@ pub fn reserve(
         if let Some(restored) = &options.restored {
             begin_restore(settings, name, &mut entry, restored);
         }
-        // The entry now decides these databases' durability, so the setting ends when the
-        // application is removed (R137).
+        // The entry now decides these databases' durability. Drop their own setting, so that they
+        // are not relaxed again after the application is removed (R137).
         settings.relaxed.retain(|database| !entry.databases.contains(database));
         insert(settings, name, entry);
     }
@@ -152,8 +154,8 @@ fn begin_restore(settings: &Settings, name: &str, entry: &mut Application, resto
 }
 
 /// Checks that an application's number of databases may change. It may not while a sibling is being
-/// filled, because the sibling has the current number. A new database also needs a rule that is
-/// common to the application.
+/// filled, because the sibling was created with the current number. The application must also have
+/// one rule (limit and policy) for all its databases, because a new database needs that rule.
 fn check_count_may_change(
     settings: &mut Settings,
     name: &str,

@@ -12,8 +12,9 @@
 //! from a dead server. If both happened in one step, primaries would refuse requests that a healthy
 //! server still has to answer.
 //!
-//! The first wait detects a silent server before any client is disturbed. After any failure the
-//! host stores [`Undo`](ClosingChange::Undo).
+//! Each *await* waits until the servers confirm the stored settings. The first wait detects a
+//! silent server before any client is disturbed. After any failure the host stores
+//! [`Undo`](ClosingChange::Undo).
 //!
 //! The closing does not wait for a silent server that holds no slot. The step after `Fence` shuts
 //! such a server out until it has read the settings and its old connections have ended (R177). If
@@ -59,10 +60,12 @@ pub struct ClosingStep {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Closing {
     name: String,
-    /// The id of the work of which this closing is a step. `None` for an operator's `app close`.
+    /// The id of the *work* (the stored record of a multi-step task) of which this closing is a
+    /// step. `None` for an operator's `app close`.
     work_id: Option<u64>,
     is_swap: bool,
-    /// The entry's id, if an operator's closing found the application open.
+    /// The entry's id before the closing, if an operator's closing found the application open.
+    /// `Undo` reopens the application only under this id or `fenced_id`.
     open_id: Option<u64>,
     /// The new id that this closing then gave the entry, unless another command changed the id
     /// first.
@@ -189,8 +192,8 @@ fn apply_for_work(
         }
         // Stay closed, because clients must not see a partial restore.
         ClosingChange::Undo if may_lack_keys => Ok(()),
-        // A copy becomes outdated once clients write again, so the command that makes it must not
-        // continue.
+        // Undoing reopens the application, and a copy becomes outdated once clients write again. So
+        // end the work, which keeps its command from continuing.
         ClosingChange::Undo => end(settings, name, work_id, facts.new_id),
         ClosingChange::Check | ClosingChange::FindEmpty => Ok(()),
     }

@@ -1,12 +1,13 @@
 //! Decides which servers must confirm a change of the settings, and shuts the others out with a
-//! fence (R117, R177).
+//! fence (R117, R177). The *fence* is a revision in the settings: a server that has confirmed only
+//! an earlier revision is shut out.
 //!
 //! ```text
 //! a change ─▶ await the holders of slots ─▶ raise the fence to its revision ─▶ await them again
 //! ```
 //!
 //! The fence is raised only after the first wait. Otherwise servers would briefly refuse each other
-//! at every change, and a worker could not record its last job.
+//! at every change, and a job queue's worker could not record its last job.
 
 use crate::settings::Settings;
 

@@ -45,11 +45,12 @@ pub struct Description {
     /// Whether the application is closed to its clients.
     #[serde(default)]
     pub is_closed: bool,
-    /// If this is a sibling, the application for which a command created it.
+    /// If this application is a sibling (the closed copy that a rewind or a change of placement
+    /// fills), the name of its original.
     #[serde(default)]
     pub sibling_of: Option<String>,
-    /// The work in which the application takes part, with the name of the application that owns the
-    /// work.
+    /// The multi-step task in which the application takes part, with the name of the application
+    /// whose entry records the task.
     #[serde(default)]
     pub work: Option<(String, Work)>,
 }

@@ -56,7 +56,7 @@ pub struct Logins {
 
 /// Returns the databases that requests may use under an entry's id, each with that id.
 fn owned_databases(entry: &Application) -> impl Iterator<Item = (u8, u64)> {
-    // A removal also empties the reserved databases.
+    // A removal also empties the reserved databases, so its requests may use them too.
     let reserved = entry.reserved.iter().filter(|_| entry.stage == Stage::Removing);
     entry.databases.iter().chain(reserved).map(|database| (*database, entry.id))
 }
@@ -106,7 +106,8 @@ impl Logins {
         self.highest_revision
     }
 
-    /// Returns whether a connection is still open that was revoked by a revision up to the fence.
+    /// Returns whether this server is behind the fence: a connection is still open although a
+    /// revision at or below the fence has revoked it.
     #[must_use]
     pub fn is_behind_fence(&self) -> bool {
         self.ending.values().any(|revision| *revision < self.fence)

@@ -10,8 +10,9 @@
 //! memory have quotas only if there are two or more applications. Otherwise a quarter of the server
 //! would be reserved for nobody.
 //!
-//! A sibling that is being filled gets a smaller quota, so that its copy never causes another
-//! application's write to be refused (R186).
+//! A sibling (the closed copy of an application that a rewind or a change of placement fills) gets
+//! a smaller quota while it is being filled. So the copy never causes another application's write
+//! to be refused (R186).
 //!
 //! A server runs two long scripts at once if they belong to different applications. Clients without
 //! an application together count as one application. A script waits about a millisecond for each
@@ -25,8 +26,9 @@ use crate::settings::{Application, Milestone, Settings};
 /// Number of a server's connections that no application gets. They are reserved for the operator.
 const RESERVED_CONNECTION_COUNT: u64 = 16;
 
-/// A copy leaves its available space divided by this number free. The margin is for other
-/// applications' writes, and for what the copy stores between two rounds.
+/// A sibling that is being filled must leave a margin free: its available space divided by this
+/// number. The margin is for other applications' writes, and for the data that the copy stores
+/// between two rounds of measurement.
 const COPY_MARGIN_PART: u64 = 8;
 
 /// The name under which a server reports whether a change of placement would fit into the sibling's
@@ -181,7 +183,8 @@ impl<'h> KeySpaces<'h> {
     /// Returns the key spaces of a server that has measured `holdings` under these settings.
     #[must_use]
     pub fn new(settings: &Settings, holdings: &'h Holdings) -> Self {
-        // Pauses do not matter here, so any time will do.
+        // The time only decides which evictions are paused. Pauses do not matter here, so any time
+        // will do.
         let mut evicting_pools = settings.rules(0).pools;
         evicting_pools.retain(|pool| pool.rule.policy.evicts());
         let spaces = Self { holdings, evicting_pools, all: Data::default(), caches: None };
@@ -257,9 +260,9 @@ impl<'h> KeySpaces<'h> {
                 self.all.kept_len(len_of).saturating_sub(held) + len_of(originals.evictable);
             let room_len = space.len_max.saturating_sub(others_len);
 
-            // Another application stays within its quota as long as the free space is at least a
-            // third of what it holds. An application that is already over its quota must not
-            // prevent every rewind.
+            // Leave enough space for the other applications: each stays within its quota as long as
+            // the free space is at least a third of what it holds. Ignore any that is already over
+            // its quota, because it must not prevent every rewind.
             let needs = neighbours.iter().map(|data| data.kept_len(len_of).div_ceil(3));
             let needed_len = needs.filter(|len| *len <= room_len).max().unwrap_or(0);
             let share_len = client_memory::quota_limit(room_len, needed_len);
@@ -374,7 +377,8 @@ mod tests {
             let entry = Application { rule, ..Application::new(1, kind, vec![database]) };
             (format!("app{database}"), entry)
         };
-        // Databases 0 and 1 keep their keys, 2 and 3 are caches, and so are the plain ones from 4 on.
+        // Databases 0 and 1 keep their keys. Databases 2 and 3 are caches, and so are the shared
+        // databases from 4 on.
         let kinds = [Kind::Queue, Kind::Store, Kind::Cache, Kind::Cache];
         let settings = Settings {
             cluster: Rule { len_max: 0, policy: Kind::Cache.policy() },

@@ -110,7 +110,8 @@ pub fn finish_closing(settings: &mut Settings, confirmed_revision: u64) -> Resul
     if settings.site.is_open() {
         return Err(Error::SiteOpened);
     }
-    // The fence accounts for one more revision. Reopening and closing the site again would add two.
+    // Allow one more revision, which raising the fence has added. Reopening and closing the site
+    // again would have added two.
     if settings.revision <= confirmed_revision + 1 {
         settings.site = Site::Closed;
     }

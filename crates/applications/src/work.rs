@@ -13,11 +13,14 @@
 //! another step nor write another key. The steps then start again from the first, unless the swap
 //! is already done.
 //!
-//! A sibling is never overwritten. It has its own quota (R123), and does not count against its
-//! application's quota. If a closing fails, one write both reopens the application and ends the
-//! work. Otherwise a repeated request would swap in an outdated copy. The settings can be changed
-//! even while a server's memory is full, so a sibling that has filled the memory does not keep its
-//! application closed.
+//! A *sibling* is the closed application that a rewind or a change of placement fills, and then
+//! swaps with the original. A sibling is never overwritten. It has its own quota (R123), and does
+//! not count against its application's quota.
+//!
+//! If a closing fails, one write both reopens the application and ends the work. Otherwise a
+//! repeated request would swap in an outdated copy. The settings can be changed even while a
+//! server's memory is full, so a sibling that has filled the memory does not keep its application
+//! closed.
 //!
 //! Backups and restore points contain no unfinished sibling and no work. They mark a half-restored
 //! application, which is restored only with `--accept-risks`.
@@ -203,8 +206,8 @@ fn check_may_begin(settings: &mut Settings, name: &str, task: &Task) -> Result<(
     if entry.stage == Stage::Adding {
         return Err(Error::HalfAdded(name.to_owned()));
     }
-    // Without a common rule, the rules of the individual databases would move to the partner along
-    // with the databases.
+    // Refuse an application without a common rule, because the rules of its individual databases
+    // would move to the partner along with the databases.
     if entry.rule.is_none() && !matches!(task, Task::Restore(_)) {
         return Err(Error::NoCommonRule(name.to_owned()));
     }

@@ -1,11 +1,13 @@
-//! Stores lists, hashes, sets, sorted sets and streams as records: a head, and the pages of two
-//! trees (R52).
+//! Stores lists, hashes, sets, sorted sets and streams as records (R52). Each collection has a
+//! *head*, which is the record under its key, and the *pages* of two trees.
 //!
 //! A command opens its collections in the [`Database`], reads and changes their trees, and saves
 //! them. If any page could not be read, nothing is saved, and the command replies with that error.
 //! So a command saves only after it has made all its changes.
 //!
-//! Deleting or replacing a collection touches only the head. The sweep finds the pages (R54).
+//! Deleting or replacing a collection touches only the head. The *sweep*, a background task, later
+//! finds and deletes the pages (R54). It finds them through the collection's *anchor*, a record
+//! that names the key that owns the pages.
 
 use record_names::{Cut, FieldExpiry, Name, NameBuffer, PagesId, Subtree, is_head, token_of};
 
@@ -24,8 +26,8 @@ pub use crate::tree::{Head, Kind};
 /// whole leaf.
 pub const LEAF_LEN_MAX: usize = 1024;
 
-/// A removal of at least this many whole pages leaves them to the sweep. Their tombstones would
-/// take 100 KB.
+/// A removal of at least this many whole pages leaves their deletion to the sweep, because their
+/// tombstones would take 100 KB.
 pub const CUT_COUNT_MIN: u16 = 1024;
 
 /// When a collection loses its last page, it leaves its old pages to the sweep if there are more
@@ -323,7 +325,8 @@ impl<'k> Database<'k> {
     /// Like `save`, without moving the collection. The collection must not be used afterwards.
     pub(crate) fn save_in_place(&self, collection: &mut Collection<'_>) -> Outcome<()> {
         self.access.check()?;
-        // A copied collection has stored its pages already, and must not change them.
+        // Skip this for a copied collection, which has no `opened_count`: it has stored its pages
+        // already, and must not change them.
         if collection.opened_count.is_some() {
             if !collection.pages.has_changed.get() && !collection.has_new_meta {
                 return Ok(());
@@ -429,7 +432,8 @@ impl<'k> Database<'k> {
         let Some(old_id) = collection.id else { return self.save(collection) };
         let id = if is_moved && is_there(&old_id) { old_id } else { self.copy_pages(&collection)? };
         collection.id = Some(id);
-        // A script may lack the permission for the new key. The anchor must then keep its owner.
+        // Save the head first, because a script may lack the permission for the new key. The anchor
+        // must then keep its owner.
         self.save(collection)?;
         self.access.keyspace.borrow_mut().put(&id.anchor(), Some((to.to_vec(), None)))
     }

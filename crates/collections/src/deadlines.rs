@@ -7,9 +7,10 @@
 //! | 0, the deadline in 6 bytes, the [hashed] field | none |
 //! | 1, the hashed field | the deadline |
 //!
-//! An expired field stays in both trees until a write or the sweep removes it, and reads skip it.
-//! Expired fields come first in the second tree, so one search counts them. While the head says
-//! that no field has expired, reads of values skip the second tree.
+//! An expired field stays in both trees until a write or the background sweep removes it, and reads
+//! skip it. Expired fields come first in the second tree, so one search counts them. While the head
+//! (the record under the hash's key) says that no field has expired, reads of values skip the
+//! second tree.
 
 use record_names::FieldExpiry;
 

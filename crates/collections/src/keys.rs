@@ -40,8 +40,8 @@ pub trait Keys {
     /// Announces that the running command now needs `len` bytes of memory.
     fn reserve_for_command(&mut self, len: usize) -> Outcome<()>;
 
-    /// Receives the facts about the collection whose head was put last that subscribers and blocked
-    /// clients may need.
+    /// Reports the effects of saving the collection whose head was put last. Subscribers and
+    /// blocked clients may need to hear of them.
     fn note_saved(&mut self, saved: Saved);
 }
 
@@ -74,7 +74,8 @@ pub struct Settings {
     pub leaf_len_max: usize,
     /// The chunk size in bytes for a string that moves into pages (R91).
     pub chunk_len: u16,
-    /// A removal of at least this many whole pages leaves them to the sweep (R64).
+    /// A removal of at least this many whole pages leaves their deletion to the background sweep
+    /// (R64).
     pub cut_count_min: u16,
 }
 

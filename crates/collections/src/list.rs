@@ -140,8 +140,8 @@ impl<'d> List<'d> {
         if old_count > 0 && !has_space {
             self.collection.flush_buffer(end);
         }
-        // Buffering pays only for a list with pages, because any other list is one record anyway.
-        // Large elements would be written twice.
+        // Buffering saves writes only for a list with pages, because any other list is one record
+        // anyway. Large elements are not buffered, because they would be written twice.
         let is_worth = self.collection.main.has_pages() && self.fit(elements.len(), 2 * len);
         if old_count > 0 && has_space || is_worth {
             self.collection.pages.has_changed.set(true);

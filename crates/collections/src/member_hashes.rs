@@ -1,7 +1,7 @@
 //! Computes the hashes by which members are ordered: the first bytes of their MD5.
 //!
 //! Small Redis hashes usually hold objects such as jobs and sessions, which all have the same few
-//! field names. So each thread caches the hashes of short members of small collections.
+//! field names. So each thread caches the MD5 of short members, if their collection is small.
 
 use std::cell::Cell;
 use std::hash::BuildHasher as _;

@@ -23,8 +23,8 @@ use super::member_hashes::{cached_hash_of, hash_of};
 use super::scores::{decode, stored};
 use super::tree::{End, Key, Order, Seeker, Tree};
 
-/// The length of an order that is a hash or a sequence number. The order also serves as a scan
-/// cursor, so it must fit into a float.
+/// The length in bytes of an order that is a hash or a sequence number. The order also serves as a
+/// scan cursor, so it must fit into a float.
 pub const ORDER_LEN: usize = 6;
 
 /// The maximum number of members in a compact hash or set.
@@ -230,7 +230,7 @@ impl<'d> Collection<'d> {
             return self.set_meta(&LARGE);
         }
         let mut entries = Vec::new();
-        // Expired fields move too, because the second tree still has them.
+        // Move expired fields too, because the second tree still lists them.
         self.main.each(ALL, Order::Ascending, |key, value| {
             let (member, value) = self.member_in(key, value);
             entries.push((self.hashed_key_of(member), value.to_vec()));

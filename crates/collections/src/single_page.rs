@@ -4,14 +4,15 @@
 //! again. After the move, a new deadline writes only the head. `record_names/single_page.rs`
 //! describes the format.
 //!
-//! Any other change replaces the head, and leaves the page to the sweep (R54).
+//! Any other change replaces the head. The background sweep then deletes the page (R54).
 
 use record_names::SinglePage;
 
 use crate::failure::Outcome;
 use crate::keys::Keys;
 
-/// A string of up to this many bytes stays one record, which fills about one block of the disk.
+/// A string of up to this many bytes stays one record when its deadline changes. Such a record
+/// fills about one block of the disk.
 pub const RENEWED_LEN_MAX: u16 = 4096;
 
 /// A string longer than this also stays one record, because its page must fit into an atomic batch.
@@ -25,8 +26,8 @@ pub fn store(
     expires_at_ms: Option<u64>,
 ) -> Outcome<()> {
     let page = SinglePage { id: keys.new_pages_id(name), len: string.len() };
-    // Write the head last. If a script runs out of time before that, no head names the page, and
-    // the page is dropped.
+    // Write the head last. If a script runs out of time before that, no head refers to the page,
+    // and the page is dropped.
     keys.put(&page.name(), Some((SinglePage::page_of(string), None)))?;
     if !mutant!("a string's page without an anchor") {
         keys.put(&page.id.anchor(), Some((name.to_vec(), None)))?;

@@ -3,7 +3,8 @@
 use crate::members::{ORDER_LEN, parts};
 use crate::tree::{Head, Kind};
 
-/// The length of the order of a score, or of an integer in a compact set.
+/// The length in bytes of a key's sorting prefix, if that prefix is a score or an integer in a
+/// compact set.
 const NUMBER_LEN: usize = 8;
 
 /// A collection that has elements, but no pages, buffers or expiring fields.

@@ -1,16 +1,16 @@
 //! Memory that a thread reuses from one command to the next, so that a typical command allocates
 //! only the records that it writes.
 //!
-//! A thread has one list of *spares* for each of four uses: leaves, inner nodes, the pages of an
-//! open collection, and plain bytes. All four together stay below 40 KiB. A spare's old content is
-//! never read again.
+//! Such a reusable allocation is a *spare*. A thread has one list of spares for each of four uses:
+//! leaves, inner nodes, the pages of an open collection, and plain bytes. All four together stay
+//! below 40 KiB. A spare's old content is never read again.
 
 use std::cell::RefCell;
 use std::ops::{Deref, DerefMut};
 use std::thread::LocalKey;
 
-/// The maximum number of spares for each use. A new score changes three leaves, and a move between
-/// two lists opens four buffers.
+/// The maximum number of spares for each use. Four are enough for typical commands: a new score
+/// changes three leaves, and a move between two lists opens four buffers.
 const SPARE_COUNT_MAX: usize = 4;
 
 /// The maximum size of a spare in bytes. This is enough for a leaf that is about to be split.

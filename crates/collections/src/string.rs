@@ -6,8 +6,8 @@
 //!
 //! A chunk of zeros has no entry, and a `SET` makes the string one record again. Commands without a
 //! range get the whole string, as do the line protocol, exports and backups. Like any string, a
-//! string in pages may not begin with the reserved bytes (R51), or its backup could not be
-//! restored.
+//! string in pages must not begin with the reserved bytes (R51), because its backup could not be
+//! restored otherwise.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -22,8 +22,8 @@ use crate::source::DAMAGED;
 use crate::tree::StoredHead;
 use crate::value::PresentValue;
 
-/// The size of a chunk, which fills a leaf. Each field of a `BITFIELD` may lie in another chunk,
-/// and a Bloom filter sets up to 20 fields at once.
+/// The size of a chunk in bytes. One chunk fills a leaf. Chunks are small because each field of a
+/// `BITFIELD` may lie in a different chunk, and a Bloom filter sets up to 20 fields at once.
 pub const CHUNK_LEN: u16 = 1000;
 
 /// An edited string of up to this many bytes stays one record. A dense HyperLogLog is within this
@@ -148,8 +148,8 @@ impl<'k> Database<'k> {
         Ok(string)
     }
 
-    /// Returns a key's value and its expiry time. A string in a single page counts as plain, so an
-    /// edit divides it into new pages and never changes that single page.
+    /// Returns a key's value and its expiry time. A string in a single page is returned as `Plain`.
+    /// So an edit divides the string into new pages, and never changes that single page.
     fn find_string(&self, key: &[u8]) -> Outcome<(Stored<'_>, Option<u64>)> {
         let mut found = (Stored::Nothing, None);
         let mut page = None;

@@ -6,10 +6,10 @@
 //! | 1 | something was refused, not found, or failed, and changed nothing |
 //! | 2 | wrong usage; for `cluster health`: some slots are not served |
 //! | 3 | a write may or may not have taken effect |
-//! | 130 | ended by Ctrl-C: by the signal, which shells report as 130. The outcome is reported first, as far as it is known |
+//! | 130 | ended by Ctrl-C. The program first reports the outcome as far as it is known, and then terminates by the signal, which shells report as 130 |
 //!
-//! When several commands run, the worst outcome determines the exit code, which is the largest
-//! code.
+//! When several commands run, the program exits with the largest of their codes, which is that of
+//! the worst outcome.
 
 use std::fmt::Display;
 use std::io::{self, Write as _};

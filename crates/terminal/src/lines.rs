@@ -66,8 +66,8 @@ pub fn is_utf_16(first_line: &[u8]) -> bool {
     )
 }
 
-/// Returns whether a line is in fact several lines that end in CR alone. The sign is a word after a
-/// CR for which `is_verb` holds.
+/// Returns whether a line is in fact several lines that end in CR alone. That is assumed if a CR is
+/// followed by a word for which `is_verb` holds.
 pub fn is_ended_by_cr(line: &[u8], is_verb: impl Fn(&[u8]) -> bool) -> bool {
     let first_word = |part: &[u8]| part.split(|&byte| byte == b' ').next().is_some_and(&is_verb);
     line.contains(&b'\r') && line.split(|&byte| byte == b'\r').skip(1).any(first_word)
@@ -88,7 +88,7 @@ impl LineCount {
         self.count = self.count.saturating_add(1);
     }
 
-    /// Returns a note saying that these lines have `what`, if any were counted.
+    /// If any lines were counted, returns a note such as "line 3 has `what`".
     pub fn note(&self, what: &str) -> Option<String> {
         (self.count > 0).then(|| format!("{self} {what}"))
     }

@@ -4,7 +4,7 @@
 //! | when | effect of Ctrl-C |
 //! |---|---|
 //! | a line is being typed at the prompt | the line editor handles it as a key |
-//! | a request waits | gives up the request; a second one before that is done ends the program |
+//! | a request waits | cancels the request; a second Ctrl-C during the cancellation ends the program |
 //! | otherwise | ends the program |
 //!
 //! The program then terminates *by the signal*. Shells report this as status 130, and also break
@@ -25,7 +25,7 @@ use signal_hook::low_level::emulate_default_handler;
 #[derive(Clone, Debug, Default)]
 pub struct Signals {
     interrupt: Interrupt,
-    /// True while no request is waiting.
+    /// True while no request is waiting. A signal then ends the program at once.
     is_at_rest: Arc<AtomicBool>,
     /// The number of the last signal that arrived.
     signal: Arc<AtomicUsize>,
@@ -56,8 +56,8 @@ impl Signals {
     fn of(interrupt: Interrupt, signals: impl IntoIterator<Item = i32>) -> io::Result<Self> {
         let own = Self { interrupt, is_at_rest: Arc::new(true.into()), signal: Arc::default() };
         for signal in signals {
-            // The handlers must be registered in this order, so that the first signal does not end
-            // the program.
+            // Handlers run in the order of their registration. The one that sets the interrupt flag
+            // must come last, or the first signal would find the flag set and end the program.
             flag::register_conditional_default(signal, Arc::clone(&own.is_at_rest))?;
             flag::register_conditional_default(signal, own.interrupt.flag())?;
             let number = usize::try_from(signal).map_err(io::Error::other)?;

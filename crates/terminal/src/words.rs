@@ -7,10 +7,13 @@
 //! | `"two words"`, `'two words'` | a word with a space in it |
 //! | `"\n \r \0 \xHH \\ \""` | LF, CR, NUL, any byte, a backslash, a quotation mark |
 //!
-//! A word ends at a space. The *rest* of a line is used unchanged, including spaces, so that a value need not be quoted. Only a
-//! rest that begins with a quotation mark is read as a quoted word, and nothing may follow the closing `"`. A `'` can also be an
-//! apostrophe: if it is not closed at the end of the word or of the rest, it is text (`'tis`, `rock 'n' roll`). Errors name the
-//! column, counted in characters from 1.
+//! A word ends at a space. The *rest* of a line is used unchanged, including spaces, so that a
+//! value need not be quoted. Only a rest that begins with a quotation mark is read as a quoted
+//! word, and nothing may follow the closing `"`.
+//!
+//! A `'` can also be an apostrophe. It counts as text unless the closing `'` stands at the end of
+//! the word or of the rest (`'tis`, `rock 'n' roll`). Errors name the column, counted in characters
+//! from 1.
 
 use std::borrow::Cow;
 
@@ -29,8 +32,8 @@ const UNKNOWN_ESCAPE: &str = r#"unknown escape; known are \n \r \0 \xHH \\ \""#;
 const TRAILING: &str = r#"text after the closing quotation mark; inside a word it is written \""#;
 
 impl WordError {
-    /// Shifts the error's position by `offset` bytes, for use with the longer text that the parsed
-    /// text was part of.
+    /// Shifts the error's position by `offset` bytes. Use this if the parsed text begins at
+    /// `offset` in a longer text.
     #[must_use]
     pub fn moved_by(self, offset: usize) -> Self {
         Self { offset: self.offset.saturating_add(offset), ..self }

@@ -132,7 +132,8 @@ fn a_database_with_keys_is_never_given_up_r126() {
     site.filled.clear();
     site.change(set, "a", with_count(1)).unwrap();
 
-    // A connection writes before its server has closed the connection.
+    // Simulate a connection that writes to a given-up database before its server has closed the
+    // connection.
     let release: Change = |settings, name, _, it| release_reserved(settings, name, &[17, 18], it);
     site.filled = vec![18];
     site.change(release, "a", Options::default()).unwrap();
@@ -196,7 +197,7 @@ fn a_database_with_indexes_is_neither_given_up_nor_given_to_another_r126() {
     site.indexed = vec![19];
     assert_eq!(site.change(set, "a", with_count(1)), has_indexes);
 
-    // A connection creates an index before its server has closed the connection.
+    // Simulate a connection that creates an index before its server has closed the connection.
     site.indexed.clear();
     site.change(set, "a", with_count(1)).unwrap();
     site.indexed = vec![19];

@@ -129,8 +129,8 @@ pub struct Application {
     /// name (R158).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub libraries: Option<String>,
-    /// If this is a sibling, the application for which a command created it. Cleared when an
-    /// operator opens the sibling.
+    /// If this application is a sibling (the closed copy that a rewind or a change of placement
+    /// fills), the name of its original. Cleared when an operator opens the sibling.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sibling_of: Option<String>,
     /// The task that an operator's command is performing on the application (R160).

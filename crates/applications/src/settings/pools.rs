@@ -19,9 +19,9 @@ use record_names::STORED_DATABASE_COUNT;
 use crate::settings::application::Application;
 use crate::settings::stored::Settings;
 
-/// How long a server may evict according to the settings that it has read, counted from before that
-/// read. A change that [protects](Settings::protects_more_than) keys is acknowledged only after
-/// this time (R93).
+/// How long a server may evict according to the settings that it has read. The time counts from
+/// just before that read. So a change that [protects](Settings::protects_more_than) keys is
+/// acknowledged only after this time (R93).
 pub const LEASE: Duration = Duration::from_secs(1);
 
 impl Settings {

@@ -30,8 +30,8 @@ pub struct Settings {
     /// For individual stored databases, the time before which nothing is evicted from them.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub pauses: BTreeMap<u8, u64>,
-    /// Whether a change has protected keys from eviction, and nobody has waited out the
-    /// [`LEASE`](crate::LEASE) since.
+    /// Whether a change has protected keys from eviction, and nobody has waited for the
+    /// [`LEASE`](crate::LEASE) to expire since. Until then, a server may still evict those keys.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_lease_open: bool,
     /// The databases with their own channels: their clients' messages reach only clients of the

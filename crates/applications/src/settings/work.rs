@@ -89,7 +89,7 @@ impl Task {
     }
 }
 
-/// The last completed step of a task that must not be repeated.
+/// How far a task has progressed. Only the steps that must not be repeated are recorded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Milestone {

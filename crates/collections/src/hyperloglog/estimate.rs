@@ -70,7 +70,8 @@ fn tau(share: f64) -> f64 {
     sum / 3.0
 }
 
-/// Adds terms to `sum` until they no longer change it, which also holds once it is infinite.
+/// Adds terms to `sum` until they no longer change it. So the loop also ends if the sum becomes
+/// infinite.
 fn series(mut sum: f64, mut term: impl FnMut(i32) -> f64) -> f64 {
     for k in 1..=f64::MAX_EXP {
         let next = sum + term(k);

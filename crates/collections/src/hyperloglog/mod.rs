@@ -93,7 +93,7 @@ impl HyperLogLog {
         [start, &[0; 3], &(self.cache | STALE).to_le_bytes(), body].concat()
     }
 
-    /// Returns the count that Redis has left in an imported value, unless it is stale.
+    /// Returns the count that Redis cached in an imported value, unless that count is stale.
     pub fn cached_count(&self) -> Option<i64> {
         self.cache.try_into().ok()
     }

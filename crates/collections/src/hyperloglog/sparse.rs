@@ -19,7 +19,7 @@ const VALUE_MAX: u8 = 32;
 const VALUE_COUNT_MAX: usize = 4;
 const SHORT_ZERO_COUNT_MAX: usize = 64;
 
-/// How often a change tries to join two runs, beginning with the run before it.
+/// How many times a change tries to join two runs. It begins with the run before the changed one.
 const JOIN_TRY_COUNT: usize = 5;
 
 /// The error when a change needs the dense encoding.

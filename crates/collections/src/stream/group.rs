@@ -177,7 +177,7 @@ impl Stream<'_> {
         self.trees.second.find(&group.key(CONSUMER, name)).1.map(|it| Consumer::parse(name, &it))
     }
 
-    /// Notes that a consumer is seen now, without receiving a new pending entry. Creates the
+    /// Records that a consumer was seen at `now_ms` but received no new pending entry. Creates the
     /// consumer if it is new.
     pub fn see_consumer(&mut self, group: &Group, name: &[u8], now_ms: u64) -> Outcome<()> {
         let active_at_ms = self.consumer(group, name).and_then(|old| old.active_at_ms);

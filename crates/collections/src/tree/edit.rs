@@ -32,7 +32,8 @@ struct Replaced<'n> {
 struct Dropped {
     subtrees: SmallVec<Subtree, 2>,
     page_count: usize,
-    /// The pages' numbers. They are collected only while there are too few to leave to the sweep.
+    /// The pages' numbers. They are collected only while the pages are few enough to be deleted at
+    /// once, instead of by the background sweep.
     pages: SmallVec<u64, 2>,
 }
 
@@ -344,7 +345,8 @@ impl Tree<'_> {
         }
     }
 
-    /// Deletes the dropped pages if they are few. Otherwise leaves them to the sweep (R64).
+    /// Deletes the dropped pages if they are few. Otherwise leaves their deletion to the background
+    /// sweep (R64).
     fn free(&self, Dropped { subtrees, page_count, pages }: Dropped) {
         if page_count < self.pages.cut_count_min.get() {
             pages.into_iter().for_each(|page| self.pages.free(page));

@@ -31,7 +31,7 @@ pub enum Kind {
     SortedSet = 4,
     /// A stream.
     Stream = 5,
-    /// A large string that has been edited, or has got a new expiry (R91).
+    /// A large string that has been edited, or whose expiry has changed (R91).
     String = PAGED_STRING as isize,
 }
 

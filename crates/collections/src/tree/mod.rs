@@ -60,7 +60,7 @@ pub(crate) use shared_node::SharedNode;
 use node::Node;
 
 /// A series of searches in key order reads ahead if it looks for more than one in this many
-/// entries. It then needs a good part of all leaves.
+/// entries, because it then needs a large part of all leaves.
 const DENSE_SHARE: usize = 32;
 
 /// The number of levels in a tree with millions of entries.

@@ -26,9 +26,9 @@ use super::shared_node::SharedNode;
 /// An inner node can hold at least this many children, however long their keys are.
 const CHILD_COUNT_MIN: usize = 4;
 
-/// An inner node whose entries are longer than `CHILD_LEN` still holds as many children, as long as
-/// it grows by at most the factor `STRETCH_MAX`. Otherwise long keys, such as those of pending
-/// entries, would double a tree's height.
+/// Lets an inner node with long keys exceed its maximum size. The node may hold as many children as
+/// would fit at `CHILD_LEN` bytes each, but may grow by at most the factor `STRETCH_MAX`. Otherwise
+/// long keys, such as those of pending entries, would double a tree's height.
 const CHILD_LEN: usize = 20;
 const STRETCH_MAX: usize = 4;
 
@@ -39,7 +39,7 @@ const CHILD_VALUE_LEN_MAX: usize = 20;
 /// entries are shorter.
 const USUAL_ENTRY_LEN: usize = 4;
 
-/// The maximum number of entries for which memory is allocated on such an estimate.
+/// The maximum number of entries for which memory is allocated on the basis of that estimate.
 const GUESSED_COUNT_MAX: usize = 128;
 
 /// A leaf in memory has spare capacity for this many more bytes, so that the next edit need not
@@ -236,7 +236,7 @@ impl Node {
 
     /// Records the offsets of a leaf's entries. Returns `None` if the last entry is truncated.
     fn note_entries(&mut self, entries: &[u8]) -> Option<()> {
-        // A local vector stays in registers.
+        // Work on a local vector, which can stay in registers.
         let mut ends = std::mem::take(&mut self.ends);
         let mut rest = entries;
         while !rest.is_empty() {
@@ -437,7 +437,8 @@ impl Node {
         let mut rest = self.bytes.get(self.offset_of(index)..).unwrap_or_default();
         let key_len = take_len(&mut rest).unwrap_or(0);
         let _value_len = take_len(&mut rest);
-        // Most keys differ within their prefixes, where a call of `memcmp` would not pay.
+        // Compare the prefixes first. Most keys differ there, and comparing two numbers is cheaper
+        // than calling `memcmp`.
         let by_prefix = prefix_of(rest, key_len).cmp(&prefix);
         by_prefix.then_with(|| rest.get(..key_len).unwrap_or_default().cmp(key))
     }

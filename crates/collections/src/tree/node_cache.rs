@@ -84,7 +84,8 @@ mod tests {
 
     #[test]
     fn a_page_is_decoded_again_only_when_its_bytes_have_changed() {
-        // No other test's page has this place for long, so one of a few tries finds it unchanged.
+        // Try a few times, because another test's page may briefly take this page's place in the
+        // cache.
         let parse = |count: u8| NodeCache::parse(PagesId(7), 1, &[1, 0, 2, 9, count]).unwrap();
         assert!((0..9).any(|_| std::ptr::eq(&*parse(5), &*parse(5))));
         assert_eq!([parse(5).count(), parse(6).count(), parse(5).count()], [5, 6, 5]);

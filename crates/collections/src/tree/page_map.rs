@@ -1,5 +1,5 @@
-//! A map by page number that is quick for few pages. Most commands use the pages of one to three
-//! paths, and a hash table would cost them more to set up and to drop than to search.
+//! A map keyed by page number that is fast for a few pages. Most commands use only the pages of one
+//! to three paths. For so few, creating and dropping a hash table would cost more than searching.
 
 use foldhash::HashMap;
 

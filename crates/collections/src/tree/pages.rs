@@ -47,8 +47,9 @@ const REPORTED_STEP_LEN: usize = 2048;
 /// The memory overhead of a page, besides its entries.
 const PAGE_HEAD_LEN: usize = 64;
 
-/// A *short* leaf is limited to half the usual size, but only once it has more than this many
-/// entries. So long entries do not need more pages, each of which takes memory.
+/// If a collection has *short* leaves, a leaf with more than this many entries is limited to half
+/// the usual size. Leaves with fewer entries keep the full size. Otherwise long entries would need
+/// more pages, and each page takes memory.
 const SHORT_LEAF_COUNT_MIN: usize = 10;
 
 thread_local! {
@@ -67,8 +68,8 @@ pub(crate) struct Pages<'s> {
 pub(crate) struct PagesState {
     /// The id of the stored pages, if there are any.
     id: Option<PagesId>,
-    /// The maximum size of a leaf in bytes. An inner node gets a quarter of that, because its
-    /// counts change so often.
+    /// The maximum size of a leaf in bytes. An inner node is limited to a quarter of that, because
+    /// it is rewritten whenever one of its counts changes.
     pub(crate) leaf_len_max: usize,
     /// Whether leaves outside the head are short, so that a change writes less.
     has_short_leaves: bool,
@@ -80,8 +81,8 @@ pub(crate) struct PagesState {
     pub(crate) count: Cell<u64>,
     /// Whether a tree was changed, perhaps only in its root.
     pub(crate) has_changed: Cell<bool>,
-    /// A removal of at least this many whole pages detaches them, and leaves them to the sweep
-    /// (R64).
+    /// A removal of at least this many whole pages only detaches them. The background sweep deletes
+    /// them later (R64).
     pub(crate) cut_count_min: Cell<usize>,
     pub(crate) cut_off: RefCell<Vec<Subtree>>,
     in_memory: RefCell<PageMap<Page>>,
@@ -238,7 +239,7 @@ impl<'s> Pages<'s> {
         if let Some(page) = self.in_memory.borrow().get(child.page) {
             let node = page.node().filter(|node| is_below(node)).cloned();
             if node.is_none() {
-                // Two parents name this page.
+                // The page is deleted or on another level, so two parents must refer to it.
                 self.source.note_damage();
             }
             return node;

@@ -12,8 +12,8 @@ use super::{Order, Tree, part_of};
 /// The maximum bytes that a command may collect for its reply or its result.
 pub(crate) const RESULT_LEN_MAX: usize = 512 << 20;
 
-/// Once a result exceeds this length and seems likely to become too long, its full size is measured
-/// before it grows further.
+/// If a result exceeds this many bytes and seems likely to become too long, its full size is
+/// measured before any more is collected.
 const MEASURED_LEN_MIN: usize = 16 << 20;
 
 /// The minimum overhead of an entry in a reply, besides its own bytes.

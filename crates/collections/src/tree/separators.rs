@@ -1,8 +1,8 @@
 //! Keeps removed keys out of inner nodes.
 //!
 //! The *separator* before a child is a prefix of the child's first key, and may be the whole key.
-//! So where the members of a sorted set have equal scores, separators contain bytes of members. An
-//! ordinary removal leaves separators unchanged, so a removed member would stay in a live page,
+//! So if members of a sorted set have equal scores, separators contain bytes of those members. An
+//! ordinary removal leaves separators unchanged. A removed member would then stay in a live page,
 //! where no compaction erases it (R187).
 //!
 //! The removals in this file replace such a separator with a prefix of the child's new first key.

@@ -28,7 +28,7 @@ fn without_a_majority_nothing_is_told_and_decisions_resume_with_it_r32() {
         bench.wait(2 * SECOND);
         bench.register(bench.leader().unwrap(), 2);
         bench.wait(Duration::ZERO);
-        // A registration is answered with the rejoin grace and the map.
+        // A registration is answered with two messages: the rejoin grace period and the map.
         was_silent && told_count(&bench) == 2
     });
 }

@@ -91,7 +91,8 @@ fn a_removed_node_ends_also_if_it_was_away_and_a_spare_takes_its_vote() {
     bench.machine(2).node = None;
     bench.wait(2 * SECOND);
     assert_eq!((bench.remove(0, id), bench.voters(0)), (DONE, vec!["n0", "n1", "n3"]));
-    // The removed node has never heard of the next leader.
+    // Stop the leader, so that the removed node must learn of its removal from a follower. It has
+    // never heard of the next leader.
     bench.machine(0).node = None;
     bench.start(2);
     bench.wait(SECOND);

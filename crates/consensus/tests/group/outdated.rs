@@ -117,7 +117,7 @@ fn a_leader_stops_for_an_older_server_of_an_outdated_cluster_only_r155() {
         (Level(7), 1, Level::BASE, true),
         (Level(7), 1, Level(7), true),
         (Level(7), 1, Level::OLDEST, true),
-        // A server that the map does not list has no role.
+        // Server 9 is not in the map, so it has no role, and the leader does not stop for it.
         (Level(7), 9, Level(7), false),
         (Level::OLDEST, 1, Level(7), false),
         (Level::OLDEST, 1, Level::OLDEST, false),
