@@ -82,8 +82,8 @@ pub struct World {
     pub is_reading: bool,
     /// The clients' requests and replies.
     pub history: History,
-    /// The number of attempts of each client in each slot that are unanswered, including those that
-    /// never will be.
+    /// For each client and slot, the number of unanswered attempts, including those that will never
+    /// be answered.
     pub unanswered: BTreeMap<(usize, SlotId), u32>,
     /// Every attempt of a client.
     pub attempts: Vec<Attempt>,
@@ -97,9 +97,9 @@ pub struct World {
     pub truth: Vec<SlotTruth>,
     /// The records that each slot has acknowledged before their sync.
     pub promises: Vec<Promises>,
-    /// The checker's knowledge of old and forged copies.
+    /// The checker's knowledge of copies that were restored from old disk images, or forged.
     pub forks: Forks,
-    /// The values that must survive old images and forgeries.
+    /// The values that must survive when copies are restored from old disk images, or forged.
     pub losses: Losses,
     /// The keys whose values a server has logged as possibly deleted (R81).
     pub doubtful_keys: BTreeSet<(SlotId, Bytes)>,
@@ -123,9 +123,9 @@ pub struct World {
     pub feeds: Feeds,
     /// The recorder, and the work in progress for it.
     pub recording: Recording,
-    /// The writers of the load.
+    /// The writers that generate background load.
     pub crowd: Crowd,
-    /// The restarts.
+    /// The state of the rolling restarts.
     pub restarter: Restarter,
     /// The probes that measure outages.
     pub probes: Probes,
@@ -133,9 +133,9 @@ pub struct World {
     pub violation: Option<Violation>,
     /// Counts for the report.
     pub tally: Report,
-    /// Steps of state machines.
+    /// The number of steps that state machines have taken.
     pub steps: u64,
-    /// Changes of slots' epochs.
+    /// The number of times that a slot's epoch has changed.
     pub changes: u64,
     /// When the faults ended.
     pub healed_at: Nanos,
@@ -339,7 +339,8 @@ impl World {
         match *what {
             What::Beat { .. } | What::Permitted { .. } => 0,
             What::Deliver { conn, .. } if self.net.conns[conn].purpose == Purpose::Heartbeats => 0,
-            // Clients wait in the inbox, and threads that sleep at the lock go first.
+            // Clients' requests wait one nanosecond longer, because in a real server they wait in
+            // the inbox, and threads that sleep at the lock go first.
             What::Request { .. } | What::Turn { .. } if until >= self.now => until + 1,
             _ => until,
         }

@@ -1,4 +1,5 @@
-//! Prints the tables for the coordinator and the ring.
+//! Prints the `scale` example's tables about the coordinator and the ring: message counts, balance,
+//! and the time to restore lost copies.
 
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ const KEY_COUNT: u64 = 10_000_000;
 /// The number of joins and leaves for each row of the table.
 const STEP_COUNT: usize = 200;
 
-/// The bytes of all copies that each server holds before one is lost.
+/// The bytes that each server holds, counting all its copies, before one server is lost.
 const HELD_LEN: u64 = 24 << 30;
 
 /// How long a server's messages to the coordinator are counted.
@@ -24,7 +25,8 @@ pub fn told(args: &Args) {
     say("| servers | told are 3 and the asker | told are all |");
     say("|---|---|---|");
     for count in args.counts() {
-        // Telling all servers takes minutes in a large cluster, mostly to set the cluster up.
+        // Telling all servers takes minutes in a large cluster, mostly to set the cluster up. So
+        // above 100 servers the table shows the server count instead of a measurement.
         let all = (count <= 100).then(|| arbiter::told(count, None).to_string());
         let (few, all) = (arbiter::told(count, Some(3)), all.unwrap_or_else(|| count.to_string()));
         say(&format!("| {count} | {few} | {all} |"));

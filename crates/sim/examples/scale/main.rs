@@ -103,7 +103,7 @@ impl Args {
         if self.quick { (full / 10).max(1) } else { full }
     }
 
-    /// Works through jobs on all threads, and returns the results in the jobs' order.
+    /// Runs `work` on each job, using all threads, and returns the results in the order of `jobs`.
     pub fn each<J: Sync, R: Send>(&self, jobs: &[J], work: impl Fn(&J) -> R + Sync) -> Vec<R> {
         let threads = match self.threads {
             0 => std::thread::available_parallelism().map_or(1, usize::from),

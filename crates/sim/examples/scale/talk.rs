@@ -1,4 +1,5 @@
-//! Prints the tables for gossip.
+//! Prints the `scale` example's tables about gossip: how fast news spreads, what it costs, and how
+//! often it is wrong.
 
 use std::time::Duration;
 
@@ -25,7 +26,8 @@ pub fn spread(args: &Args) {
     let jobs: Vec<_> =
         args.counts().into_iter().flat_map(|count| [0, 50].map(|lost| (count, lost))).collect();
     let rows = args.each(&jobs, |(count, lost)| {
-        // A thousand servers take a tenth of a second for each change.
+        // Large clusters get fewer trials, because simulating one change on a thousand servers
+        // takes a tenth of a second.
         let trial_count =
             args.share(if *count >= 300 { SPREAD_TRIAL_COUNT / 5 } else { SPREAD_TRIAL_COUNT });
         let times = measure::spread(*count, trial_count, *lost, args.seed);

@@ -50,7 +50,8 @@ use clap::Parser;
 use args::{Args, Command};
 use sim::{check, check::history, measure, plan, pool, report, run};
 
-/// Whether all promises held. An error means that the command could not be executed.
+/// Holds `true` if no check found a violation. An error means that the command could not be
+/// executed.
 pub type Outcome = Result<bool, String>;
 
 fn main() -> ExitCode {

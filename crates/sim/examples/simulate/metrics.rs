@@ -4,7 +4,8 @@
 use crate::measure::{Strike, measure};
 use crate::{Outcome, pool, say};
 
-/// Measures each kind of fault in `runs` runs, a thread for each kind.
+/// Simulates each kind of fault `runs` times, with one thread for each kind, and prints the
+/// results.
 pub fn run(runs: u64) -> Outcome {
     let strikes = [Strike::Primary, Strike::Backup, Strike::Pause];
     let mut is_whole = true;

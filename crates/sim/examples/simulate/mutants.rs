@@ -1,7 +1,8 @@
 //! Plants each defect in turn, and counts the seeds until one fails: the proof that the simulator can find it.
 //!
 //! Each defect is tried on one thread, starting with the first seed, so the output does not depend
-//! on the threads. The seed that finds a defect must pass without it, or else it proves nothing.
+//! on the threads. The seed that finds a defect must pass without the defect, or else its failure
+//! proves nothing.
 
 use std::time::Duration;
 

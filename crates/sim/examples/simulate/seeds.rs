@@ -67,7 +67,8 @@ pub fn plan(seed: u64, args: &Args) -> Plan {
     let plan = if args.has_relaxed && !plan.has_relaxed { plan.relaxed() } else { plan };
     let plan =
         if args.has_recorder && plan.recorder.is_none() { plan.with_recorder() } else { plan };
-    // No comparison may raise a false alarm. Searches for planted defects get no extra comparisons.
+    // Every seventh seed also compares copies, to check that comparisons raise no false alarm.
+    // Searches for planted defects get no extra comparisons.
     let compares = args.mutant.is_none() && args.command.is_none() && seed % 7 == 6;
     Plan { has_comparisons: plan.has_comparisons || compares, ..plan }
 }
@@ -100,8 +101,8 @@ fn plan_of_mode(seed: u64, args: &Args) -> Plan {
         Storage::Model => Under::Model,
         Storage::Bitcask => Under::Engine,
     };
-    // Other defects are planted without transactions, zones and restarts, so that their seeds stay
-    // valid when those features change.
+    // Unless a flag or the defect asks for them, defects are planted without transactions, zones
+    // and restarts. So the seeds that find the defects stay valid when those features change.
     let is_planting = args.mutant.is_some() || args.command.is_some();
     let plan = match (args.is_elastic, args.has_group) {
         (true, _) => Plan::elastic(seed),
@@ -168,7 +169,7 @@ fn seeds(args: &Args) -> Result<Vec<u64>, String> {
         (Some(seed), _) => vec![seed],
         (None, Some(count)) => {
             let draw = std::env::var("RINGCASK_SEED_BASE").ok().and_then(|text| text.parse().ok());
-            // Far from the small numbers that everybody tries.
+            // Fresh seeds start far above the small numbers, which have been tried often.
             let first = draw
                 .map_or_else(fastrand::Rng::new, fastrand::Rng::with_seed)
                 .u64(1 << 32..1 << 62);
@@ -251,8 +252,8 @@ struct Sum {
     runs: u64,
     violations: u64,
     all: Report,
-    /// Real and virtual time of the runs that passed. Failed runs are left out, because they run
-    /// twice.
+    /// The real time, and in `lived` the virtual time, of the runs that passed. Failed runs are
+    /// left out, because they are run a second time with a trace.
     real: Duration,
     lived: u64,
     /// The failing seeds, grouped by the violation's message without its numbers.
@@ -329,7 +330,7 @@ impl Sum {
 /// Returns the start of a violation's message, with a placeholder for each word that has digits and
 /// so differs from seed to seed.
 pub fn kind_of(what: &str) -> String {
-    /// Enough to tell kinds apart.
+    /// The number of characters kept, which is enough to tell kinds of violation apart.
     const LEN_MAX: usize = 90;
     let words = what.lines().next().unwrap_or_default().split_whitespace();
     let is_rule = |word: &str| word.starts_with('R') && word.ends_with(':');

@@ -1,4 +1,4 @@
-//! Runs seeds that nobody has tried in every mode of the simulator, and all seeds that ever failed.
+//! Runs every mode of the simulator with new random seeds, and replays all seeds that ever failed.
 
 use clap::{ArgAction, CommandFactory, Parser, ValueEnum};
 
@@ -33,7 +33,8 @@ const MODES: [(&str, u64); 24] = [
     ("--relaxed --history", 200),
 ];
 
-/// The short test runs one in this many of the new seeds, which fits the time of `.ci/run`.
+/// The short test divides each mode's number of new seeds by this, to fit the time limit of
+/// `.ci/run`.
 const SHORT_DIVISOR: u64 = 5;
 
 /// Runs every mode with its number of seeds divided by `divisor`.

@@ -1,8 +1,8 @@
 //! Checks the rules for writes that are answered before they are synced (R137 to R146).
 //!
-//! A record is *promised* as soon as its primary's reply point passes it. Later the record is
-//! either committed or *lost*. It is lost if a primary's commit point passes it although it was
-//! never published.
+//! A primary's *reply point* is the lsn up to which it answers writes. A record is *promised* as
+//! soon as the reply point passes it. Later the record is either committed or *lost*. It is lost if
+//! a primary's commit point passes it although it was never published.
 //!
 //! | rule | what must hold | when |
 //! |---|---|---|
@@ -31,12 +31,12 @@ use crate::workloads::transactions::is_ledger;
 use crate::world::World;
 use crate::{tell, words};
 
-/// A slot may lose the writes of two syncs, each of which covers at most this much time. The value
-/// allows for clocks that are 1 % slow.
+/// The longest time whose writes one sync may cover. A slot may lose the writes of two such syncs.
+/// The value allows for clocks that are 1 % slow.
 const STRETCH_MAX: Nanos = 102 * MS;
 const STRETCH_COUNT_MAX: usize = 2;
 
-/// The promises of one slot.
+/// The promised records of one slot, and what the checks need to know about their fate.
 #[derive(Debug, Default)]
 pub struct Promises {
     /// The records that are neither committed nor lost yet, by their lsns.
@@ -54,7 +54,7 @@ pub struct Promises {
     recipients: Vec<(Lsn, Recipient)>,
 }
 
-/// The records of one lsn that a reply point has passed.
+/// A promise: the records that share one lsn, which a reply point has passed.
 #[derive(Debug)]
 struct Promise {
     records: Vec<Record>,
@@ -112,8 +112,8 @@ impl Promises {
         self.lost.contains(&lsn)
     }
 
-    /// Returns whether there is nothing to update for a primary that has this commit point and no
-    /// early replies.
+    /// Returns whether a primary with this commit point and no early replies leaves the promises
+    /// unchanged, so that the checks can be skipped.
     fn is_idle(&self, commit: Lsn) -> bool {
         self.open.is_empty() && self.listing.is_none() && commit <= self.settled_upto
     }
@@ -250,7 +250,8 @@ impl World {
 
     /// Adds the records that a primary's reply point has passed.
     fn add_promises(&mut self, node: usize, slot: SlotId, upto: Lsn, members: &[ServerId]) {
-        // A replaced primary has no lease, so its reply point promises nothing.
+        // Only records above all earlier promises and commit points are new. A replaced primary has
+        // no lease, so its reply point promises nothing.
         let promises = self.promises(slot);
         let above = promises.open.keys().next_back().copied().unwrap_or(promises.settled_upto);
         if upto <= above || self.forks.is_forked(slot) {
@@ -272,7 +273,8 @@ impl World {
         self.risk_strike_after_early_reply(slot);
     }
 
-    /// Returns why a primary must not answer before these records of one lsn are committed.
+    /// Returns the violated rule, if the primary must not answer these records of one lsn before
+    /// they are committed.
     fn objection_to_promise(
         &self,
         node: usize,
@@ -361,7 +363,7 @@ impl World {
         }
     }
 
-    /// Checks that the members which a decision adds have all promised records. Call it before the
+    /// Checks that each member that a decision adds holds every promised record. Call it before the
     /// decision is applied to the ECS's map.
     pub fn check_new_members(&mut self, entry: &Entry) {
         let complaint = entry.delta.slots.iter().find_map(|(slot, new)| {

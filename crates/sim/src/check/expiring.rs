@@ -64,7 +64,8 @@ mod tests {
     use super::super::samples::parse;
     use super::*;
 
-    /// Returns what is said of a value put from 1 to 2 that ends at 50, and these reads.
+    /// Returns the checker's verdict on `reads`, after a put that runs from time 1 to 2 and whose
+    /// value expires at 50.
     fn said(reads: &str) -> Result<(), String> {
         let history = parse(&format!("0 m0-0 put a 1 2 ok stored 1.1\n{reads}"));
         let mut operations = history.operations().to_vec();

@@ -1,5 +1,5 @@
-//! A client that scans a pinned database whose slot has tiny parts, and reads each page from a
-//! random copy (R108).
+//! A client that scans a pinned database, and reads each page from a random copy (R108). The
+//! storage engine divides the keys of the database's slot into *parts*, which are tiny here.
 //!
 //! Keys are put and deleted meanwhile, so the copies split and join their parts at different times.
 //! A scan must return each key that had the same record at every copy that the scan has read.

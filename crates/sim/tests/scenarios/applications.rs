@@ -20,7 +20,8 @@ const FOUND: &[(&str, u64, &[&str])] = &[
     ("a server behind the fence admitted", 54, STRAY_REQUEST),
 ];
 
-/// The defect that `tests/machine` of the crate `cluster` finds, because seeds find it too rarely.
+/// A defect that seeds find too rarely. The tests in `tests/machine` of the crate `cluster` find it
+/// instead.
 const FOUND_BY_HAND: &str = "a learner that has not read the settings again";
 
 /// The rules that a request can break after its application has been removed or closed.

@@ -1,4 +1,4 @@
-//! Cleared keys never come back (R50).
+//! Tests that the keys of a cleared slot never come back (R50).
 
 use cluster::Planted;
 use sim::plan::Plan;

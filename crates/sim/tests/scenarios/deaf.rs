@@ -11,8 +11,8 @@ use sim::world::World;
 
 /// When the partition begins. By then the cluster has formed.
 const DEAF_FROM: Nanos = 5 * SECOND;
-/// The time after which no slot may still wait for the isolated server. It is before that server
-/// would count as stalled.
+/// How long after the partition begins no slot may still wait for the isolated server. This is
+/// shorter than the time after which that server would count as stalled.
 const REMOVED_AFTER: Nanos = 2 * SECOND;
 /// How long the partition lasts.
 const DEAF_FOR: Nanos = 10 * SECOND;
@@ -34,13 +34,13 @@ enum Ill {
 /// What happened to the slots of a server that was isolated for a while.
 #[derive(Clone, Copy, Debug, Default)]
 struct Found {
-    /// The other servers' ideal memberships in slots whose ideal members include the isolated
-    /// server.
+    /// How many memberships the other servers should have, counted over the slots whose ideal
+    /// members include the isolated server.
     all: usize,
     /// How many of those memberships were lost.
     lost: usize,
-    /// The slots of other primaries in which the isolated server is still a member, so that they
-    /// wait for it.
+    /// The number of slots of other primaries in which the isolated server is still a member, so
+    /// that they wait for it.
     held: usize,
 }
 

@@ -1,9 +1,9 @@
 //! Tests recovery from disk loss. Servers are lost with their disks while data moves, including all
 //! members of some slots. The operator then recovers those slots from what other disks have.
 //!
-//! The surviving copies define what must exist afterwards. The copy with the latest commit point is
-//! right up to that point, and above it every record that any copy has counts. This then becomes
-//! the ground truth for all the usual checks.
+//! The surviving copies define what must exist afterwards. Up to the latest commit point of any
+//! copy, that copy is authoritative. Above that point, every record on any copy counts. The result
+//! becomes the ground truth for all the usual checks.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ use sim::queue::{MS, Nanos, SECOND};
 use sim::recording::RecorderPlan;
 use sim::world::World;
 
-/// When the cluster has formed.
+/// A time by which the cluster has formed.
 const FORMED_AT: Nanos = 4 * SECOND;
 /// How long the operator takes to notice the loss.
 const SEEN_AFTER: Nanos = 6 * SECOND;
@@ -113,8 +113,8 @@ fn lose_disks_of_slot(world: &mut World, rng: &mut fastrand::Rng) {
         if members.contains(&world.servers[node].id) {
             lose_disk(world, node);
         } else if rng.u8(0..4) == 0 {
-            // The records that the server has published above its commit point are pending after
-            // the restart.
+            // Restart some survivors too, so that the records that they have published above their
+            // commit points become pending again.
             world.crash(node, Crash::Kill, Some(100 * MS));
         }
     }

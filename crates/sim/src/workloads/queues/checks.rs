@@ -7,9 +7,10 @@
 //! | R56 | a subscriber gets a publisher's messages once, in order, and only those of committed writes |
 //! | R56 | a subscriber gets all messages published after it subscribed, or is disconnected |
 //!
-//! A client may stay blocked for 100 ms while a job is available, or for 14 s if hints are lost.
-//! The clients themselves check that a scan returns every element that stays, and that a rank reads
-//! at most 12 pages (R52). Each seed with lists runs these clients too. Their servers do not crash.
+//! A client may stay blocked for 100 ms while a job is available, or for 14 s if hints are lost. A
+//! *hint* is the message that tells other servers to wake a key's blocked clients. The clients
+//! themselves check that a scan returns every element that is not removed, and that a rank reads at
+//! most 12 pages (R52). Each seed with lists runs these clients too. Their servers do not crash.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -38,7 +39,7 @@ struct Received {
 /// What a blocked client waits for.
 #[derive(Debug)]
 pub struct Wish {
-    /// Lists, the stream, or the stream and a consumer group.
+    /// The awaited names: one or more lists, the stream alone, or the stream and a consumer group.
     pub keys: Vec<&'static str>,
     /// For a reader of the stream, the stream's length when the reader first slept.
     pub entry_count: Option<usize>,
@@ -117,7 +118,8 @@ impl Log {
         self.wishes.insert(client, Wish { keys, entry_count: None, is_asleep: false, since: None });
     }
 
-    /// Returns whether a job may be on its way to a client.
+    /// Returns whether a blocked client is awake and trying its command, so that a job may be on
+    /// its way to that client.
     pub fn has_open_try(&self) -> bool {
         self.wishes.values().any(|wish| !wish.is_asleep)
     }

@@ -13,7 +13,8 @@ use crate::queue::{MS, Nanos, SECOND};
 
 pub type Client = fn(&mut Connection<'_>);
 
-/// A rank in [`MEMBER_COUNT`] members takes two walks from the root, and there are 60 leaves.
+/// The most pages that `ZRANK` may read. Finding a rank among [`MEMBER_COUNT`] members takes two
+/// walks down from the root, whereas counting would read up to 60 leaves.
 const RANK_PAGE_COUNT_MAX: usize = 12;
 const MEMBER_COUNT: usize = 120;
 
@@ -33,7 +34,7 @@ pub fn draw(rng: &mut Rng) -> Vec<Client> {
     kinds.into_iter().flat_map(|(client, counts)| vec![client; rng.usize(counts)]).collect()
 }
 
-/// Draws workers, and adds a producer who first pins their database.
+/// Draws workers, and adds a producer that first pins their database.
 pub fn draw_for_change_of_placement(rng: &mut Rng) -> Vec<Client> {
     let mut all = vec![work as Client; rng.usize(1..=6)];
     all.push(pin_and_produce);
@@ -91,7 +92,7 @@ impl Connection<'_> {
 fn produce(client: &mut Connection<'_>) {
     for round in 0.. {
         if client.draw(3) == 0 {
-            // These entries share one hint.
+            // Add several entries in one transaction, so that they share one wake-up hint.
             client.ask(&["MULTI"]);
             for _ in 0..=client.draw(4) >> client.draw(3) {
                 client.ask(&["XADD", STREAM, "0-*", "field", "value"]);
@@ -204,7 +205,7 @@ fn subscribe(client: &mut Connection<'_>) {
 /// Scans a sorted set while it removes members that it has seen, and asks for a rank.
 fn scan(client: &mut Connection<'_>) {
     client.host.pause(BEGIN_AT);
-    // A long member keeps the set from being returned whole.
+    // The first member is long, so that `ZSCAN` returns the set in pages and not all at once.
     let all: Vec<_> =
         (0..MEMBER_COUNT).map(|it| format!("{it:0>len$}", len = [65, 8][it.min(1)])).collect();
     let pairs = all.iter().flat_map(|member| ["1", member]);

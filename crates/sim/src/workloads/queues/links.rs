@@ -10,7 +10,8 @@ use resp::Arg;
 use super::{Happening, SERVER_COUNT, State, World};
 use crate::queue::{MS, Nanos, SECOND};
 
-/// How long a publisher waits for a server, and how often a silent server is probed.
+/// How long a publisher waits for a server's answer. `PROBE_EVERY` is how often a server that has
+/// not answered is probed.
 pub const ANSWER_WAIT_MAX: Nanos = SECOND;
 const PROBE_EVERY: Nanos = 200 * MS;
 
@@ -76,8 +77,8 @@ impl redis::Peers for Peers {
 }
 
 impl State {
-    /// Sends a broadcast after the earlier ones. If it is awaited, returns a flag that is set when
-    /// it ends.
+    /// Sends a broadcast to one server, behind the earlier ones on that link. If the sender waits
+    /// for the answer, returns a flag that is set when the answer arrives or the link fails.
     fn send(
         &mut self,
         (from, to): (usize, usize),

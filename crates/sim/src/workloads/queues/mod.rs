@@ -17,8 +17,8 @@
 //! | `checks` | the checks that span all clients |
 //! | `costs` | tests that count the tries of many idle clients |
 //!
-//! In half of the seeds, requests and broadcasts have message faults (*message faults*): they are
-//! late, refused or lost.
+//! In half of the seeds, requests and broadcasts suffer *message faults*: they are late, refused or
+//! lost.
 //!
 //! **Owns** its clients, their servers and a model of the store.
 //!
@@ -69,7 +69,7 @@ enum Happening {
     Wake,
     /// A broadcast arrives, or its answer.
     Letter(Letter),
-    /// The servers probe the silent ones, to learn whether they are back.
+    /// Each server probes the servers that have stopped answering, to learn whether they are back.
     Probe,
 }
 
@@ -152,7 +152,8 @@ pub fn run(seed: u64) -> Result<(usize, usize), String> {
     fastrand::seed(seed);
     let mut rng = Rng::with_seed(seed);
     let (message_fault_rate, all) = ([0, 0, 20, 150][rng.usize(..4)], clients::draw(&mut rng));
-    // At a single server, no other server's worker makes up for a lost wake-up.
+    // In a third of the seeds all clients use one server, where no other server's worker can hide a
+    // lost wake-up.
     let used_server_count = [1, SERVER_COUNT, SERVER_COUNT][rng.usize(..3)];
     run_clients(rng, message_fault_rate, used_server_count, all)
 }
@@ -199,13 +200,15 @@ fn run_clients(
         let world = Arc::clone(&world);
         Coroutine::new(move |turns, ()| {
             client(&mut Connection::open(&world, number, turns));
-            // The client's last step may have woken others.
+            // The client's last step may have woken others. Raising the counter gives them another
+            // turn.
             world.state().counter += 1;
         })
     };
     let mut running: Vec<Coroutine<(), (), ()>> = all.into_iter().enumerate().map(start).collect();
     while world.happen() < end || world.state().log.has_open_try() {
-        // One client's step may end the wait of another.
+        // One client's step may end the wait of another, so resume all clients until none schedules
+        // anything new.
         let (mut seen, counter) = (None, || Some(world.state().counter));
         while seen != counter() {
             seen = counter();

@@ -33,7 +33,7 @@ pub struct Store {
 }
 
 impl Store {
-    /// Executes a request, and returns its reply in its envelope.
+    /// Executes a request, and returns its reply, wrapped together with the request's notices.
     pub fn execute(&mut self, request: &Request<'_>) -> Vec<u8> {
         let mut reply = Vec::new();
         self.page_count = 0;

@@ -1,4 +1,5 @@
-//! Blocked clients and subscribers get what they are promised, unless a defect is planted.
+//! Tests that blocked clients get their jobs and subscribers their messages, and that the checks
+//! find each planted defect.
 
 use cluster::Planted;
 

@@ -69,7 +69,7 @@ mod tests {
     use super::super::{BEGIN_AT, SERVER_COUNT, run_clients};
     use crate::queue::MS;
 
-    /// Asserts that no seed fails, and that some do with the defect.
+    /// Asserts that no seed fails without the defect, and that some seed fails with it.
     fn assert_caught(defect: &'static str, clients: &[Client]) {
         let failure =
             |seed| run_clients(Rng::with_seed(seed), 0, SERVER_COUNT, clients.to_vec()).err();

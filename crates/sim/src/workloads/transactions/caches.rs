@@ -1,11 +1,14 @@
-//! Eviction and clients' caches beside the transactions, and what must hold of them (R93, R95).
+//! Adds eviction and client-side caching to the transactions workload, and checks both (R93, R95).
 //!
-//! Database 0 has `noeviction` of its own, and the cluster's limit is one byte. So the shipped planner
-//! evicts from database 1 all the time, until an operator protects that too.
+//! Database 0 has its own policy, `noeviction`, and the cluster's data limit is one byte. So the
+//! production planner evicts from database 1 all the time, until an operator protects that database
+//! too. The checks are:
 //!
-//! * Each tombstone has a deleter, or an eviction of just the version before it.
-//! * No eviction takes a key of database 0, or any key after the operator has got the reply.
-//! * A subscriber that stays connected hears of each change, and ends without a stale value.
+//! * Each tombstone was written by a delete, or by an eviction that chose exactly the version
+//!   before the tombstone.
+//! * No key of database 0 is evicted, and no key at all after the operator has received the reply.
+//! * A subscriber that stays connected hears of each change, and its cache holds no stale value at
+//!   the end.
 
 use std::sync::Arc;
 
@@ -31,13 +34,14 @@ impl Plan {
         Self { has_caches: true, ..Self::with_events(seed) }
     }
 
-    /// Returns whether anybody wants keyspace notifications. Caches need none.
+    /// Returns whether keyspace notifications are switched on. Client-side caches work without
+    /// them, so half of the seeds with caches have none.
     pub fn has_notifications(&self) -> bool {
         !self.has_caches || self.seed % 4 >= 2
     }
 
-    /// Returns when the operator's protection of the cache is committed. The reply comes a lease
-    /// later. The real engine has another clock, so it goes without.
+    /// Returns when the operator's setting that protects database 1 is committed. The operator gets
+    /// the reply one lease later. Returns `None` on the real engine, which has a different clock.
     pub(super) fn protected_at_ms(&self) -> Option<u64> {
         let at = FAULTS_FROM + self.rng(93).u64(..=self.faulty_for * 2);
         (self.storage == Under::Model).then_some(at / MS)
@@ -53,16 +57,16 @@ impl Plan {
     }
 }
 
-/// A run of an eviction that has deleted its key.
+/// An eviction that has deleted its key, as the log records it.
 #[derive(Clone, Copy, Debug)]
 pub struct Evicted {
     pub key: usize,
-    /// The run whose value was chosen.
+    /// The run that wrote the value which was chosen for eviction.
     pub chosen_run: usize,
     pub at_ms: u64,
 }
 
-/// The shipped eviction of one key, whose runs are logged.
+/// Wraps the production eviction of one key, and logs each run that deletes the key.
 #[derive(Debug)]
 struct Logged {
     eviction: Eviction,
@@ -90,9 +94,10 @@ impl Compute for Logged {
 /// What a subscriber's cache knows of one key.
 #[derive(Debug, Default)]
 pub struct CachedKey {
-    /// The newest record when it first read the key.
+    /// The lsn of the key's newest record when the subscriber first read the key.
     first: Option<Lsn>,
-    /// The record that it has now, if it has one.
+    /// The cached version, or `None` after an invalidation. The inner `None` means that the key had
+    /// no record.
     held: Option<Option<Lsn>>,
     heard_count: usize,
 }
@@ -109,7 +114,8 @@ fn database_of(name: &[u8]) -> u8 {
 }
 
 impl World {
-    /// Makes a server's round of eviction, with the committed values of its slots as the sample.
+    /// Runs one round of eviction at a server. The sample is the committed values of the slots that
+    /// the server leads.
     pub fn evict_keys(&mut self, node: usize, rng: &mut Rng) {
         let id = self.servers[node].id;
         let mut report = Report { server: id.0, ..Report::default() };
@@ -145,7 +151,8 @@ impl World {
         }
     }
 
-    /// Sends an eviction to a server. Now and then its thread stands still for longer than the lease.
+    /// Sends an eviction to a server. Now and then the eviction is delayed beyond its lease, as if
+    /// its thread had paused.
     fn send_eviction(&mut self, node: usize, victim: Sampled, rng: &mut Rng) {
         let workload = Arc::clone(&self.transactions.workload);
         let key = workload.keys.iter().position(|(_, name)| **name == *victim.key).unwrap();
@@ -181,7 +188,7 @@ impl World {
         }
     }
 
-    /// Has a subscriber read the keys that its cache lacks.
+    /// Makes a subscriber read the keys that its cache lacks.
     pub fn fill_cache(&mut self, subscription: usize) {
         for (slot, name) in self.transactions.keys() {
             let newest = self.truth[usize::from(slot.index())].newest(name);
@@ -191,8 +198,8 @@ impl World {
         }
     }
 
-    /// Returns how often a key's value has changed after a record. A value that has expired needs no
-    /// tombstone, so that is no change.
+    /// Returns how often a key's value has changed after the lsn `after`. A tombstone that follows
+    /// an expiring value does not count, because an expired value needs no tombstone.
     fn change_count(&self, (slot, name): &(SlotId, Bytes), after: Option<Lsn>) -> usize {
         let mut before = None;
         let mut count = 0;
@@ -206,7 +213,8 @@ impl World {
         count
     }
 
-    /// Returns what a connected subscriber's cache has missed. That may still come.
+    /// Describes a change that a connected subscriber's cache has missed, if there is one. The
+    /// invalidation may still arrive later.
     pub(super) fn stale_value_in(&self, subscription: &Subscription) -> Option<String> {
         let is_stale = |key: &(SlotId, Bytes)| {
             subscription.cache.get(&key.1).is_some_and(|cached| {
@@ -219,7 +227,7 @@ impl World {
     }
 }
 
-/// Returns the letters that the operator switches on.
+/// Returns the classes of keyspace events that the operator switches on.
 pub fn letters_of(plan: &Plan) -> Classes {
     match (plan.has_notifications(), plan.has_caches) {
         (true, false) => Classes::of(*b"Eg$x"),

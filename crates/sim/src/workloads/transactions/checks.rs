@@ -1,4 +1,8 @@
-//! Compares what connections were told with the committed records.
+//! Checks the transactions workload: compares the replies that clients received with the committed
+//! records.
+//!
+//! A *run* is one execution of a request, and a request may need several. A run *counts*, or is
+//! *effective*, if a value that it wrote is committed or a client has its reply.
 //!
 //! | rule | what must hold |
 //! |---|---|
@@ -10,10 +14,12 @@
 //! | R47 | a reply is lost only with a time limit, or by a stated exception |
 //! | R41, R43, R54 | soon after the faults no lock, vote, commit record or garbage is left |
 //!
-//! A value that has expired counts as the same version, which may be seen with or without it,
-//! unless it was renewed. All clocks are equal, so then nobody may see it without.
-//! Transactions join slots, so nothing is demanded once any slot has lost its last copy, or that of
-//! a vote or a commit record.
+//! An expired value counts as the same version as before its expiry, so a reader may find that
+//! version present or absent. The exception is a value that a later run renewed: all clocks are
+//! equal, so no reader may find that value absent.
+//!
+//! Transactions span slots. So nothing is checked once any slot has lost its last copy, or the last
+//! copy of a vote or a commit record.
 
 use std::collections::BTreeMap;
 
@@ -28,31 +34,36 @@ use crate::check::serial::{self, Transaction};
 use crate::queue::{MS, Nanos, SECOND};
 use crate::world::World;
 
-/// How long locks and votes may remain when the cluster is whole, and how long commit records may.
+/// How long locks and votes may remain after the cluster has fully recovered. `RECORDS_FOR_MAX` is
+/// the same limit for commit records.
 const LOCKED_FOR_MAX: Nanos = 2 * SECOND;
 const RECORDS_FOR_MAX: Nanos = 4 * SECOND;
 
-/// How long the sweep may take then. It skips a key whose lock was abandoned, which may last 30 s.
+/// How long unreachable pages may remain after the cluster has fully recovered. The sweep that
+/// deletes them skips a locked key, and an abandoned lock may last 30 s.
 const GARBAGE_FOR_MAX: Nanos = 35 * SECOND;
 
-/// No router gives a request up sooner.
+/// The shortest time for which a router retries a request before it gives up.
 const TRIED_FOR_MIN: Nanos = 2_400 * MS;
 
-/// A state of a key, from its first record on. Repairs may write it again (R20).
+/// One state of a key. `lsn` belongs to the first record with that state, because repairs may write
+/// the state again (R20).
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Version {
     lsn: Lsn,
-    /// The run that has written it. `None`: it has no value.
+    /// The run that wrote this version, or `None` if the key has no value.
     pub run: Option<usize>,
     expires_at_ms: Option<u64>,
-    /// Whether the run that has replaced it found it live.
+    /// Whether the run that replaced this version found it unexpired. If so, no reader may have
+    /// seen it expire.
     was_renewed: bool,
 }
 
-/// What connections were told and what is committed, in a cluster or at a standalone server.
+/// The input of the checks: the clients' replies and the committed records, of a cluster or a
+/// standalone server.
 pub(crate) struct Evidence<'a> {
     pub transactions: &'a Transactions,
-    /// One for each slot of the ring.
+    /// The committed records of each slot of the ring.
     pub truth: &'a [SlotTruth],
     pub has_lists: bool,
     pub now: Nanos,
@@ -64,7 +75,7 @@ pub(super) struct Facts<'a> {
     pub runs: &'a [Run],
     /// The versions of each key.
     pub versions: Vec<Vec<Version>>,
-    /// The sendings of each request.
+    /// For each request, every time that it was sent.
     pub sent: Vec<Vec<&'a Sent>>,
 }
 
@@ -88,7 +99,7 @@ impl Version {
 }
 
 impl Sent {
-    /// Returns when its client learned that it was executed.
+    /// Returns when the client learned that the request was executed, if it did.
     pub(super) fn done_at(&self) -> Option<Nanos> {
         let (at, reply) = self.reply.as_ref()?;
         (!matches!(reply, Reply::Refused(_) | Reply::Unknown)).then_some(*at)
@@ -109,7 +120,8 @@ impl Facts<'_> {
         format!("request {request}, {:?}{told}", self.evidence.transactions.requests[request])
     }
 
-    /// Returns the run of each request that has written a value or whose reply a client has.
+    /// Maps each request to its effective run: the run that has written a committed value, or whose
+    /// reply a client has. Fails if a request has two such runs.
     fn effective_runs(&self) -> Result<BTreeMap<usize, usize>, String> {
         let written = self.versions.iter().flatten().filter_map(|version| version.run);
         let replied = self.sent.iter().flatten().filter_map(|sent| match &sent.reply {
@@ -117,7 +129,8 @@ impl Facts<'_> {
             _ => None,
         });
         let mut effective = BTreeMap::new();
-        // If one member of a group counts, all do.
+        // A group commits as a whole, so if one member's run is effective, the runs of all members
+        // are.
         let with_group = |run: usize| self.runs[run].group.iter().copied().chain([run]);
         for run in written.chain(replied).flat_map(with_group) {
             let request = self.runs[run].request;
@@ -129,11 +142,12 @@ impl Facts<'_> {
         Ok(effective)
     }
 
-    /// Marks the versions that these runs have found live and replaced.
+    /// Sets `was_renewed` on each version that an effective run found unexpired and then replaced.
     fn note_renewals(&mut self, effective: impl Iterator<Item = usize>) {
         for run in effective.map(|number| &self.runs[number]) {
             for seen in run.reads.iter().filter(|seen| seen.is_live && seen.is_stored()) {
-                // A long attempt may delete an expired value that it has not read (R61).
+                // A long attempt may delete an expired value that it has not read (R61). So a
+                // delete counts as a renewal only if the run has read the value.
                 let is_replaced = run.puts.contains(&seen.key)
                     || run.delete == Some(seen.key) && seen.value.is_some();
                 if is_replaced && let Some(number) = self.number_of(seen, 0) {
@@ -143,7 +157,8 @@ impl Facts<'_> {
         }
     }
 
-    /// Returns the number of the version that a run has seen by `at`.
+    /// Returns the index of the version that a read has seen, or `None` if the read contradicts the
+    /// committed records. `at` is the latest time at which the read can have happened.
     pub(super) fn number_of(&self, seen: &Seen, at: Nanos) -> Option<usize> {
         let versions = &self.versions[seen.key];
         let number = versions.partition_point(|version| version.lsn <= seen.lsn) - 1;
@@ -154,14 +169,15 @@ impl Facts<'_> {
         is_right.then_some(number)
     }
 
-    /// Returns the tombstone that follows what a run has read and deleted.
+    /// Returns the tombstone that a run's delete has produced: the version after the one that the
+    /// run read, if that version has no value.
     fn tombstone_of(&self, run: &Run) -> Option<serial::Version> {
         let key = run.delete?;
         let number = self.number_of(run.reads.iter().find(|seen| seen.key == key)?, 0)? + 1;
         self.versions[key].get(number)?.run.is_none().then_some((key, number))
     }
 
-    /// Adds the reads and writes of a run that has taken effect.
+    /// Adds the reads and writes of an effective run to the transaction `to`.
     fn add_run(&self, number: usize, to: &mut Transaction) -> Result<(), String> {
         let run = &self.runs[number];
         for seen in run.reads.iter().chain(&run.listed) {
@@ -183,12 +199,14 @@ impl Facts<'_> {
         }
     }
 
-    /// Adds what a get has found. Of a missing value it does not tell the version.
+    /// Adds the read of a get to the transaction `to`. A reply without a value names no version, so
+    /// it only gives an upper bound for the version that was read.
     fn add_get(&self, sent: &Sent, to: &mut Transaction) -> Result<(), String> {
         let key = self.evidence.transactions.requests[sent.request].keys[0];
         match &sent.reply {
             Some((at, Reply::Value(Some((value, lsn))))) => {
-                // Only the state machine's reply has the lsn.
+                // Only the state machine's reply carries the lsn. For other replies, find the lsn
+                // by the value.
                 let value = Some(run_in(value));
                 let written = self.versions[key].iter().find(|version| version.run == value);
                 let lsn =
@@ -205,7 +223,8 @@ impl Facts<'_> {
         Ok(())
     }
 
-    /// Returns whether a command for lists, or a `SET` whose deadline has passed, has had a run that leaves only a tombstone.
+    /// Returns whether the request has had a run that leaves only a tombstone. A list command can
+    /// do so, and so can a `SET` whose expiry has passed.
     fn may_have_deleted(&self, request: usize) -> bool {
         let is_it = |run: &Run| {
             run.request == request && run.puts.is_empty() && self.tombstone_of(run).is_some()
@@ -214,7 +233,8 @@ impl Facts<'_> {
         matches!(kind, Kind::List | Kind::Change) && self.runs.iter().any(is_it)
     }
 
-    /// Returns what a request has done. It is empty if it has done nothing.
+    /// Returns a request's reads and writes, for the serializability check. Both are empty if the
+    /// request had no effect.
     fn transaction(&self, request: usize, run: Option<usize>) -> Result<Transaction, String> {
         let sent = &self.sent[request];
         for sent in sent {
@@ -248,7 +268,8 @@ impl Facts<'_> {
         Ok(it)
     }
 
-    /// Returns the writer of a tombstone that no known run has written: a delete whose reply is lost.
+    /// Returns a transaction that explains a tombstone which no effective run has written: an
+    /// eviction, or a delete whose reply was lost. Fails if there is none.
     fn unknown_deleter(
         &self,
         at @ (key, number): serial::Version,
@@ -258,7 +279,8 @@ impl Facts<'_> {
             return Err(format!("R67: key {key} has the value of run {run}, which was replaced"));
         }
         if self.versions[key][number - 1].expires_at_ms.is_some() {
-            // A repair writes an expired value again as a tombstone, also under a lock (R20).
+            // This tombstone needs no deleter: a repair rewrites an expired value as a tombstone,
+            // even under a lock (R20).
             return Ok(Transaction::default());
         }
         let may_be_it = |run: &&Run| {
@@ -336,7 +358,7 @@ impl Evidence<'_> {
     }
 }
 
-/// Returns whether a key is that of a vote or a commit record.
+/// Returns whether a key belongs to the *ledger*: the votes and commit records of transactions.
 pub(crate) fn is_ledger(key: &[u8]) -> bool {
     matches!(key.strip_prefix(&PREFIX), Some([b'v' | b'c', ..]))
 }
@@ -348,12 +370,13 @@ impl World {
             && !self.truth.iter().any(|it| it.is_excused || it.was_recovered())
     }
 
-    /// Takes note of a record that can no longer be read, if it is a vote or a commit record.
+    /// Remembers where a record has become unreadable, if the record is a vote or a commit record.
     pub fn note_damage(&mut self, node: usize, slot: SlotId, key: &[u8]) {
         self.transactions.damaged_ledger = is_ledger(key).then_some((node, slot));
     }
 
-    /// Looks whether that record is now its slot's only copy. A later write may hide the loss.
+    /// Sets `has_lost_ledger` if a damaged vote or commit record is now on its slot's only member.
+    /// This cannot wait for the final checks, because a later write may hide the loss.
     pub fn watch_damaged_ledger(&mut self) {
         if self.plan.has_rot && self.plan.has_transactions {
             self.transactions.has_lost_ledger |= self.ecs.map.slots().any(|(slot, listed)| {
@@ -368,7 +391,7 @@ impl World {
             self.ecs.map.slot(slot).members().eq([host.id]) && host.disk.is_damaged(slot);
     }
 
-    /// Looks whether a script's reply is lost although it had to be kept (R47).
+    /// Checks that a script's reply is not lost in a case where the cluster must keep it (R47).
     pub(super) fn check_kept_reply(&mut self, id: usize, reply: &Reply) {
         let sent = &self.transactions.sent[id];
         let request = &self.transactions.requests[sent.request];
@@ -385,12 +408,14 @@ impl World {
         }
     }
 
-    /// Returns whether transactions have left nothing behind. Call it when the cluster is whole.
+    /// Returns whether no lock, vote, commit record or unreachable page is left, and reports a
+    /// violation if one stays too long. Call it once the cluster has fully recovered.
     pub fn are_transactions_settled(&mut self) -> bool {
         if !self.are_transactions_checked() {
             return true;
         }
-        // A server that is still stuck cannot know that its locks have ended.
+        // A server whose state machine is still stuck in a step cannot know that its locks have
+        // ended, so wait for it.
         if self.servers.iter().any(|host| host.locked_until > self.now) {
             return false;
         }

@@ -1,4 +1,4 @@
-//! Words the workload's requests as real commands, and gives them to a shipped [`Pipeline`].
+//! Turns the workload's requests into real commands, and passes them to a production [`Pipeline`].
 
 use std::sync::{Arc, Mutex};
 
@@ -15,9 +15,10 @@ use super::lists;
 use super::workload::{Kind, Request, Workload};
 use crate::plan::Plan;
 
-/// The beginning of the scripts that use undeclared keys. Their arguments are the count of all keys,
-/// the database and name of each, and what follows the key in a `SET`. They often name the first key,
-/// so that a server predicts it, and is often wrong.
+/// The common start of the scripts that use undeclared keys. Their arguments are the number of
+/// keys, then each key's database and name, then the arguments that follow the key in a `SET`. The
+/// scripts often choose the first key, so that a server learns to predict that key, and its
+/// prediction is often wrong.
 const FIND_NAMED: &str = "local number = tonumber(redis.call('GET', KEYS[1]) or 0)
     local database, key = unpack(ARGV, 2 + (number % 7 < 3 and 0 or number % ARGV[1]) * 2)
     local function set(key) return redis.call('SET', key, unpack(ARGV, 2 + ARGV[1] * 2)) end ";
@@ -32,7 +33,8 @@ const FOLLOW: &str = "if number % 5 < 2 then set(KEYS[1]) end
 const MAYBE: &str = "local number = tonumber(redis.call('GET', KEYS[1]) or 0)
     if (number + ARGV[1]) % 3 > 0 then return redis.call('SET', KEYS[1], unpack(ARGV)) end";
 
-/// All thresholds that were drawn so far. A job needs them for ever.
+/// Every distinct budget drawn so far. A job needs a `'static` budget, so each is leaked once and
+/// then reused.
 static BUDGETS: Mutex<Vec<&'static Budget>> = Mutex::new(Vec::new());
 
 /// A command, and the database of its keys.
@@ -42,10 +44,11 @@ pub struct Command {
     pub words: Vec<String>,
 }
 
-/// A request as a connection's thread gets it.
+/// A drawn request, as it is handed to a connection's thread.
 #[derive(Clone, Debug)]
 pub struct Drawn {
-    /// Its place among all that were sent, and the number of its request.
+    /// `id` is the index in `Transactions::sent`, and `number` the index in
+    /// `Transactions::requests`.
     pub id: usize,
     pub number: usize,
     pub request: Request,
@@ -53,7 +56,7 @@ pub struct Drawn {
     pub may_join: bool,
 }
 
-/// Returns the context of a request that arrives now. Its client has the request's number.
+/// Returns the context of a request that arrives now. The client id is set to the request's number.
 pub fn context_of(number: usize, pinned: Pinned) -> CallContext {
     let mut cx = lists::context_with_cuts();
     cx.now_ms = wall_clock::now_ms();
@@ -61,16 +64,17 @@ pub fn context_of(number: usize, pinned: Pinned) -> CallContext {
     redis::simulation::with_client(cx, number as i64)
 }
 
-/// Returns the thresholds of a request. Often they are so tiny that a few keys or pages take several
-/// waves, count as long, are staged, vote in parts, or leave their group.
+/// Returns the thresholds that choose a request's execution path. They are often tiny, so that a
+/// few keys or pages are enough to be fetched in several waves, count as long, be staged, vote in
+/// parts, or leave their group.
 pub fn budget_of(number: usize, request: &Request, plan: &Plan) -> &'static Budget {
     let mut budget = Budget::USUAL;
-    // The processor's real time must decide nothing.
+    // Lift the limits on CPU time, because real time must not influence a simulated run.
     budget.read.script_time = Allowance::NOT_LONG.script_time;
     budget.short_write.script_time = Allowance::NOT_LONG.script_time;
     budget.first_path = if request.is_apart { ExecutionPath::Batch } else { ExecutionPath::Read };
 
-    // The pieces of a batch.
+    // Shrink the pieces in which a batch reads and writes.
     if plan.drill.is_some() {
         budget = Budget {
             piece_count: 2,
@@ -93,7 +97,7 @@ pub fn budget_of(number: usize, request: &Request, plan: &Plan) -> &'static Budg
         budget.commit_count = 1;
     }
 
-    // The limits of a group that it leads.
+    // Shrink the limits of any group that this request leads.
     let (record_count, len) = if plan.has_lists { (30, 2000) } else { (3, 45) };
     match number % 7 {
         0 => budget.shared.record_count = record_count,
@@ -105,7 +109,7 @@ pub fn budget_of(number: usize, request: &Request, plan: &Plan) -> &'static Budg
     intern(budget)
 }
 
-/// Returns whether a request's votes have a part for each key or page (R110).
+/// Returns whether a request's votes are split into one part for each key or page (R110).
 pub fn has_parts(number: usize, plan: &Plan) -> bool {
     plan.has_placement_changes && number % 3 < 2
 }
@@ -119,7 +123,8 @@ fn intern(budget: Budget) -> &'static Budget {
 }
 
 impl Workload {
-    /// Returns the command of this name for some keys of one database, which follow the name.
+    /// Returns the command `name` with `keys` as its first arguments, followed by `rest`. The keys
+    /// must be in one database.
     pub fn command(&self, name: &str, keys: &[usize], rest: Vec<String>) -> Command {
         let named = keys.iter().map(|key| self.key_of(*key).1);
         let words = [name.to_owned()].into_iter().chain(named).chain(rest).collect();
@@ -132,14 +137,16 @@ impl Workload {
         command
     }
 
-    /// Returns the commands of a request for strings. The value that they write is its number.
+    /// Returns the commands of a request on strings. The value that they write is the request's
+    /// number.
     pub fn commands_of(&self, number: usize, request: &Request, now_ms: u64) -> Vec<Command> {
         let Request { kind, ref keys, expires_at_ms, .. } = *request;
         let (&first, others) = keys.split_first().unwrap();
         let (&last, earlier) = keys.split_last().unwrap();
         let has_one_database = keys.iter().all(|key| self.key_of(*key).0 == self.key_of(first).0);
 
-        // What follows the key in a `SET`. A deadline that has passed would make that a delete.
+        // Build the arguments that follow the key in a `SET`. Most use a relative expiry, because
+        // an absolute one that has passed would turn the `SET` into a delete.
         let value =
             if kind == Kind::Put { self.log_put(number, first) } else { number.to_string() };
         let expiry = expires_at_ms.map(|at_ms| match kind {
@@ -189,7 +196,7 @@ impl Workload {
         }
     }
 
-    /// Returns the shipped request of a command, or of a `MULTI` of several.
+    /// Parses one command, or a `MULTI` of several, into a production request.
     pub fn parse<'c>(&self, commands: &'c [Command], mut cx: CallContext) -> redis::Request<'c> {
         cx.numbering = self.numbering;
         let args_of = |it: &'c Command| {
@@ -226,7 +233,8 @@ impl Workload {
     ) where
         C: for<'a> Client<Job<'a>> + for<'a> Client<MultiKeyJob<'a>>,
     {
-        // A group knows only the id of its leader, as a Redis command knows only its router's.
+        // A request with its own id runs outside groups. A group would carry only its leader's id,
+        // just as a Redis command carries only its router's.
         if drawn[0].request.own_id.is_some()
             && !cluster::is_planted("a request with an id of its own in a group")
         {
@@ -237,7 +245,8 @@ impl Workload {
         for Drawn { number, request, budget, may_join, .. } in drawn {
             let cx = context_of(*number, host.permits().placements().pinned());
             let mut job = Job::with_budget(host, budget, None, self.parse(&request.commands, cx));
-            // Some requests come before their server has read the setting.
+            // One request in 16 stays synced, as if it arrived before its server had read which
+            // databases are relaxed.
             if number % 16 != 15 {
                 job.relax_in(self.relaxed);
             }

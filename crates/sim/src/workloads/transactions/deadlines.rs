@@ -1,4 +1,4 @@
-//! Lets deadlines fall inside commits (R76).
+//! Makes values expire while a commit is in progress (R76).
 //!
 //! All requests use the first key, and write values that expire while the next burst of requests
 //! is under way. So one request renews the value just before its deadline, and another reads it
@@ -14,10 +14,11 @@ use crate::standalone;
 /// The key that the requests share.
 const SHARED_KEY: usize = 0;
 
-/// The time between two bursts in a cluster. It is short, because only few renewals meet a read.
+/// The time between two bursts in a cluster. It is short, because a renewal rarely coincides with a
+/// read.
 const BURST_EVERY: Nanos = 100 * MS;
 
-/// Values expire so long after the beginning of a burst.
+/// How long after the start of a burst the values expire.
 const DEADLINE_AFTER_MS: u64 = 1;
 
 impl Plan {
@@ -37,7 +38,8 @@ pub(super) fn next_burst(now: Nanos, rng: &mut Rng) -> Nanos {
     (now / BURST_EVERY + 1) * BURST_EVERY + rng.u64(..2 * DEADLINE_AFTER_MS * MS)
 }
 
-/// Gives a drawn request its key and its deadline. Most become reads or renewals of one key.
+/// Points a drawn request at the shared key, and sets its expiry. Most requests become a read or a
+/// renewal of that key alone.
 pub(super) fn aim(request: &mut Request, now: Nanos, plan: &Plan, rng: &mut Rng) {
     match request.keys.iter().position(|key| *key == SHARED_KEY) {
         Some(index) => request.keys.swap(0, index),

@@ -1,11 +1,11 @@
-//! Drills: one connection sends given commands for lists, one after the other, and a given fault
-//! meets them. Tests repeat a drill with a crash at each of its steps.
+//! Drills are scripted runs: one connection sends fixed list commands one after the other, and a
+//! fixed fault strikes. Tests repeat a drill with a crash at each of its steps.
 //!
-//! Its thresholds are so small that a dozen elements are staged, and voted on in parts. The checks
-//! are those of drawn runs.
+//! A drill's thresholds are so small that a dozen elements are enough to be staged, and to be voted
+//! on in parts. The checks are the same as in random runs.
 //!
-//! Another drill works a queue off on full disks (R65). In a tenth of the drawn seeds, full disks
-//! have a reserve for that too.
+//! Another drill empties a queue while disks are full (R65). In a tenth of the random seeds too,
+//! full disks have a reserve for such pops.
 
 use std::collections::VecDeque;
 
@@ -16,29 +16,29 @@ use crate::plan::Plan;
 use crate::queue::{MS, Nanos};
 use crate::world::World;
 
-/// Longer than a failover takes.
+/// How long a crashed server stays down, which is longer than a failover takes.
 const DOWN_FOR: Nanos = 1_500 * MS;
 
-/// Most bytes of pages in a step: those of two to four.
+/// The most bytes of pages that one step carries, which is enough for two to four pages.
 pub(crate) const PIECE_LEN: usize = 400;
 
-/// Commands, and what goes wrong in a cluster.
+/// A drill: the commands to send, and the fault that strikes the cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Drill {
-    /// The name of each, the numbers of its keys, and its other words.
+    /// Each command's name, the numbers of its keys, and its other arguments.
     pub commands: VecDeque<(&'static str, Vec<usize>, String)>,
-    /// Who crashes when so many steps that write have arrived before this one.
+    /// Which server crashes, and how many writing steps pass before the one at which it crashes.
     pub crash: Option<(Victim, usize)>,
-    /// The first so many servers have full disks from the second command on.
+    /// How many servers, counted from the first, have full disks from the second command on.
     pub full_count: usize,
 }
 
-/// Who loses power at a step.
+/// Which server loses power at a transaction's step.
 #[derive(Clone, Copy, Debug)]
 pub enum Victim {
-    /// Its primary, while it executes the step.
+    /// The primary of the step's slot, while it executes the step.
     Primary,
-    /// The server that has sent it.
+    /// The server that sent the step.
     Coordinator,
     /// All servers.
     All,
@@ -55,7 +55,7 @@ impl Drill {
         Self { commands: commands.into(), ..Self::default() }
     }
 
-    /// Returns different elements, each of about a page.
+    /// Returns distinct elements, separated by spaces. Each fills about one page.
     pub fn elements(numbers: std::ops::Range<usize>) -> String {
         numbers.map(|number| format!("{number:-<40} ")).collect()
     }
@@ -99,7 +99,8 @@ impl Transactions {
 }
 
 impl World {
-    /// Counts a step that writes and has arrived at `primary`. Causes the drill's crash if it is due.
+    /// Counts a writing step that has arrived at `primary`, and causes the drill's crash if it is
+    /// due.
     pub(super) fn count_step_of_drill(&mut self, primary: usize) {
         let Some(drill) = &mut self.transactions.drill else { return };
         let Some((victim, left_count)) = drill.crash.take() else { return };

@@ -1,7 +1,9 @@
-//! The clocks and the watcher of the shipped code in a simulated cluster.
+//! Supplies the production code in a simulated cluster with clocks, and with the hooks that log its
+//! runs.
 //!
-//! A run at a primary is part of a step of the world, and takes no time. A connection's thread may
-//! *spend* time: its own clocks go on, and it pauses for as long before it next meets the world.
+//! A run at a primary is part of one step of the simulated world, and takes no time. A connection's
+//! thread may *spend* time: its own clocks advance at once, and it pauses for that long before it
+//! next interacts with the world.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -18,31 +20,34 @@ use super::workload::Workload;
 use crate::plan::{Plan, Under};
 use crate::queue::{MS, Nanos, SECOND};
 
-/// How long a long run takes at most. A few of them pass the time limit of a group.
+/// The longest duration of a long run. A few such runs together exceed the time limit of a group.
 const LONG_RUN_MAX: Nanos = 300 * MS;
 
-/// The engine goes by the real clock, so with it the servers live in 2100 and no kept reply expires.
+/// The start of simulated time on the real engine. The engine uses the real clock, so the servers
+/// run in the year 2100, and no kept reply expires.
 const ENGINE_EPOCH: Nanos = 4_102_444_800 * SECOND;
 
-/// What the thread of one connection knows of the time, and has noted of its batch.
+/// The state of one connection's thread: its view of the time, and its notes on its current batch.
 #[derive(Debug, Default)]
 pub struct ThreadNotes {
-    /// Its server's clock when its turn began, and the time that it has spent since.
+    /// `lease_now` is the server's clock when the thread's turn began. `spent` is the time that the
+    /// thread has spent since.
     pub lease_now: Cell<Time>,
     pub spent: Cell<Nanos>,
-    /// The present run of its batch, and the last one until another begins.
+    /// `running` is the batch's run in progress. `last_run` is the previous run, kept until another
+    /// begins.
     pub running: RefCell<BatchRun>,
     pub last_run: RefCell<Option<Rc<BatchRun>>>,
-    /// The end of the group that it has led, until the world has checked that.
+    /// How the last group that this thread led has ended, kept until the world has checked it.
     pub group_end: RefCell<Option<GroupEnd>>,
 }
 
 /// A run of a batch.
 #[derive(Debug, Default)]
 pub struct BatchRun {
-    /// The runs of its requests in the log.
+    /// The numbers, in the workload's log, of the runs of the batch's requests.
     pub numbers: Vec<usize>,
-    /// The keys that it has guessed, until they are validated (R60).
+    /// The keys that the run has read optimistically and that are not validated yet (R60).
     pub guessed: RefCell<BTreeSet<Bytes>>,
     pub is_group: bool,
 }
@@ -53,9 +58,9 @@ pub struct ClusterEnvironment {
     pub now: Cell<Nanos>,
     /// The thread whose turn it is.
     pub thread: RefCell<Option<Rc<ThreadNotes>>>,
-    /// Whether a parked thread has something new.
+    /// Whether a parked thread has been signalled since the last wake-up.
     pub has_unparked: Cell<bool>,
-    /// How many members the groups of several have run.
+    /// How many requests have run in groups of two or more.
     pub member_count: Cell<u64>,
     workload: Arc<Workload>,
     epoch: Nanos,
@@ -86,7 +91,8 @@ impl ClusterEnvironment {
 
 impl Environment for ClusterEnvironment {
     fn now(&self) -> Time {
-        // A server's clock may be 1 % slow, and must not fall back after the pause.
+        // Count only 98 % of the time spent: a server's clock may be 1 % slow, and must not step
+        // back after the thread's pause.
         let own = self.with_thread(|it| Time(it.lease_now.get().0 + it.spent.get() * 98 / 100));
         own.unwrap_or(Time(self.now.get()))
     }

@@ -1,9 +1,10 @@
-//! What must hold of keyspace notifications (R70, R71). The event of a run is its number.
+//! Checks keyspace notifications (R70, R71). Each event carries the number of the run that caused
+//! it.
 //!
 //! * An event is heard only after its commit, and once.
-//! * A subscriber that stays connected has the events of all requests that began after it
-//!   subscribed, those of each key in the order of its records.
-//! * A rolling restart disconnects no subscriber of a server that runs.
+//! * A subscriber that stays connected receives the events of all requests that began after it
+//!   subscribed. The events of each key arrive in the order of the key's records.
+//! * A rolling restart disconnects no subscriber of a server that keeps running.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,13 +29,14 @@ fn run_of(what: &[u8]) -> Option<usize> {
 }
 
 impl World {
-    /// Returns whether the plan has allowed a loss of data, after which nothing is promised.
+    /// Returns whether the faults have caused a permitted loss of data, after which events are not
+    /// checked.
     fn has_lost_data(&self) -> bool {
         let mut slots = self.truth.iter();
         self.transactions.has_lost_ledger || slots.any(|it| it.is_excused || it.was_recovered())
     }
 
-    /// Returns the first committed record in which a run has written a key.
+    /// Returns the lsn of the first committed record of `key` that `run` has written.
     fn lsn_of_run(&self, key: usize, run: usize) -> Option<Lsn> {
         let (slot, name) = &self.transactions.keys()[key];
         let mut records = self.truth[usize::from(slot.index())].records_of(name);
@@ -48,14 +50,16 @@ impl World {
         let Some(key) = keys.iter().position(|(_, name)| **name == *event.name) else { return };
         let Some(number) = run_of(event.what) else { return };
         let run = self.transactions.workload.runs.lock().unwrap()[number].clone();
-        // A later member of a group may have replaced the value.
+        // Runs in groups are skipped, because a later member of the group may have replaced the
+        // value.
         let is_stored = run.puts.contains(&key) && run.group.len() <= 1;
         if is_stored && self.lsn_of_run(key, number).is_none() && !self.has_lost_data() {
             self.fail(format!("R70: run {number} is announced, and not committed"));
         }
     }
 
-    /// Returns an event that a connected subscriber lacks. It may still come, or a gap may be found.
+    /// Describes an event that a connected subscriber lacks, if there is one. This is no violation
+    /// yet: the event may still arrive, or the server may find the gap.
     pub fn missing_event(&self) -> Option<String> {
         let in_force_at = self.feeds.in_force_at.filter(|_| !self.has_lost_data())?;
         let all = &self.transactions;
@@ -104,7 +108,8 @@ impl World {
         None
     }
 
-    /// Finds events out of order. A replaced primary may cause that just before its gap is found.
+    /// Describes a key whose events a subscriber has heard out of order. A replaced primary may
+    /// cause such disorder just before the gap in its events is found.
     fn disorder_in(&self, subscription: &Subscription) -> Option<String> {
         for (key, (_, name)) in self.transactions.keys().iter().enumerate() {
             let heard = subscription.heard.get(name).into_iter().flatten();
@@ -141,7 +146,8 @@ impl World {
                 return Some(format!("R71: key {key} expires more often than it can"));
             }
         }
-        // In its first second a process learns of the frames that it has missed.
+        // Without faults, a subscriber must never have to subscribe again. A process's first second
+        // is exempt, because it then learns of the frames that it has missed.
         let all = &self.feeds.subscriptions;
         let first =
             all.iter().find(|it| (it.node, it.boot) == (subscription.node, subscription.boot))?;

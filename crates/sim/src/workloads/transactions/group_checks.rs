@@ -1,4 +1,5 @@
-//! Checks the members of a group against each other, and the group as one transaction (R67).
+//! Checks groups, which are requests that share one commit (R67). The *members* of a group are
+//! checked against each other, and the whole group as one transaction.
 //!
 //! | within a group | as a whole |
 //! |---|---|
@@ -22,7 +23,7 @@ use crate::hosts::asks::Owner;
 use crate::queue::Nanos;
 use crate::world::World;
 
-/// The last change of each key: the run that has put a value, or `None` for a delete.
+/// The last change of each key: the run that put a value, or `None` for a delete.
 type Changes = BTreeMap<usize, Option<usize>>;
 
 fn add_changes(changes: &mut Changes, number: usize, run: &Run) {
@@ -30,12 +31,13 @@ fn add_changes(changes: &mut Changes, number: usize, run: &Run) {
     changes.extend(run.delete.map(|key| (key, None)));
 }
 
-/// Decides which reads belong to the batch that was open when they ran.
+/// Decides which reads count as members of the primary's batch that was open when they ran.
 ///
-/// A read whose reply no client has received does not, because its request may run again: as a
-/// repetition, or behind an earlier command of its pipeline that was sent back. A read that follows
-/// a member in its pipeline does, if it ran before the seal. The primary does not report such a
-/// read unless it has seen one of the batch's changes.
+/// A read is left out if no client has received its reply, because its request may run again: as a
+/// retry, or behind an earlier command of its pipeline that was sent back.
+///
+/// A read is added if it follows a member in its pipeline, and ran before the batch was sealed. The
+/// primary reports such a read only if the read has seen one of the batch's changes.
 pub(super) fn settle_reads_of_batches(runs: &mut [Run], sent: &[Sent]) {
     let replied: BTreeSet<_> = sent.iter().filter_map(replied_run).collect();
     let batches: BTreeSet<_> =
@@ -71,7 +73,8 @@ fn is_read(run: &Run) -> bool {
     !run.is_apart && run.puts.is_empty() && run.delete.is_none()
 }
 
-/// Returns whether a command is a member of the batch, or has read a version that the batch replaces.
+/// Returns whether a command ran before the batch at `lsn` was sealed: it is a member of the batch,
+/// or has read a version that the batch replaces.
 fn ran_before_seal(command: &Sent, runs: &[Run], members: &[usize], lsn: Lsn) -> bool {
     let members = || members.iter().map(|member| &runs[*member]);
     let is_replaced = |seen: &Seen| {
@@ -103,8 +106,8 @@ fn insert_reads<'s>(
 }
 
 impl Facts<'_> {
-    /// Returns the transaction of a run in a group. The first member's stands for the whole group,
-    /// and the others only follow it.
+    /// Returns the transaction of a run in a group. The first member's transaction stands for the
+    /// whole group. Those of the other members are empty, and ordered after it.
     pub(super) fn member_transaction(&self, number: usize) -> Result<Transaction, String> {
         let group = &self.runs[number].group;
         let requests: Vec<_> = group.iter().map(|member| self.runs[*member].request).collect();
@@ -140,7 +143,8 @@ impl Facts<'_> {
                     let is_deleted = versions.get(before + 1).is_some_and(|it| it.run.is_none());
                     is_deleted.then_some(before + 1)
                 }
-                // It had no value, or no member knows which tombstone is theirs.
+                // The key had no value before the group, or no member has read it, so the group's
+                // tombstone cannot be identified.
                 (None, _) => continue,
             };
             it.writes.push((key, written.ok_or(format!("R41: {group:?} has not written {key}"))?));
@@ -148,7 +152,8 @@ impl Facts<'_> {
         Ok(it)
     }
 
-    /// Checks what the members have seen of each other, and returns their changes.
+    /// Checks that each member has seen the changes of the earlier members. Returns the group's
+    /// last change of each key.
     fn check_members(&self, group: &[usize]) -> Result<Changes, String> {
         if !group.iter().filter_map(|run| self.runs[*run].shown_us).is_sorted_by(|a, b| a < b) {
             return Err("R67: time does not rise from member to member".into());
@@ -156,7 +161,8 @@ impl Facts<'_> {
         let mut changes = Changes::new();
         for &number in group {
             let run = &self.runs[number];
-            // Each simulated short write is forwarded, and a primary cannot know that a client has gone.
+            // Only runs in a batch are checked. Each simulated short write is forwarded, and a
+            // primary cannot know that a client has gone.
             if run.is_apart && self.evidence.transactions.requests[run.request].is_abandoned {
                 return Err(format!("R57: run {number} counts although its client has gone"));
             }
@@ -172,7 +178,7 @@ impl Facts<'_> {
         Ok(changes)
     }
 
-    /// Returns whether a member has seen the last of the earlier changes, if there is one.
+    /// Returns whether a member's read agrees with `changes`, which the earlier members have made.
     fn is_right(&self, seen: &Seen, changes: &Changes) -> bool {
         match changes.get(&seen.key) {
             None => seen.is_stored(),
@@ -195,8 +201,10 @@ impl Facts<'_> {
         self.number_of(self.stored_reads(group).find(|seen| seen.key == key)?, Nanos::MAX)
     }
 
-    /// Returns whether a member's delete may have become this tombstone, although nothing shows it:
-    /// its group has only deleted and was not answered, or has not read what it has replaced.
+    /// Returns whether a member's delete may have produced the tombstone `at`, although nothing
+    /// proves it. Either its group only deleted keys and was not answered, or the group did not
+    /// read the version that it replaced. `counts` tells whether the group is known to have taken
+    /// effect.
     pub(super) fn may_be_deleter(&self, run: &Run, at: serial::Version, counts: bool) -> bool {
         let (key, number) = at;
         let mut changes = Changes::new();
@@ -231,8 +239,9 @@ impl World {
         }
     }
 
-    /// Checks that no connection is sent away for a slot that only others need (R67). It looks at
-    /// commands for lists, which name all their keys. A group that is late gives up as a whole.
+    /// Checks that a group's member is not refused because of a failed slot that only other members
+    /// need (R67). Only list commands are checked, because they name all their keys. A group that
+    /// has run too long is exempt, because it gives up as a whole.
     pub(super) fn check_blame(&mut self, node: usize, end: &GroupEnd) {
         let age = self.servers[node].local(self.now).since(end.begun_at);
         if !self.plan.has_lists || end.was_refused_before || age >= Duration::from_secs(1) {

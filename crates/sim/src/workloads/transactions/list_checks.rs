@@ -1,4 +1,9 @@
-//! Compares the runs of list commands with a model, and the committed pages with their heads.
+//! Checks list commands: compares their runs with a model, and the committed pages with their
+//! heads.
+//!
+//! A list's *head* is the record under its key. Its *anchor* is a record that leads from its pages
+//! back to that key. The *sweep* deletes pages that no head reaches. A run *counts* if it has taken
+//! effect.
 //!
 //! | rule | what must hold |
 //! |---|---|
@@ -8,9 +13,10 @@
 //! | R52 | at the end each head has the model's elements, and an anchor that names it |
 //! | R54, R64 | each page is reached from one head, or has an anchor by which the sweep finds it |
 //!
-//! The model begins with the lists that the run's heads stood for. Those runs are strictly
-//! serializable, happen once, and have told their clients. So each `LRANGE` is a state that its list had
-//! at the time, and each pushed element is in one list or one reply, unless its list was deleted.
+//! For each run, the model starts from the lists whose heads the run has read. Other checks show
+//! that the runs which count are strictly serializable, happen once, and match their clients'
+//! replies. So each `LRANGE` returns a state that its list had at the time, and each pushed element
+//! is in one list or one reply, unless its list was deleted.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -31,7 +37,7 @@ use crate::workloads::client::slot_of;
 /// The most pages that a run may read in a server's state machine.
 const PAGE_COUNT_MAX: usize = 256;
 
-/// A key's value in the model. It has none if there are no elements.
+/// A key's value in the model. An empty list stands for an absent key.
 #[derive(Clone, Debug, Default)]
 struct List<'a> {
     elements: VecDeque<&'a str>,
@@ -56,7 +62,7 @@ fn write_all(elements: &VecDeque<&str>, out: &mut Writer<'_>) {
     elements.iter().for_each(|element| out.bulk(element));
 }
 
-/// Writes the string whose pieces a list has, or a null.
+/// Writes the concatenated pieces as one string, or a null if there are none.
 fn write_string(pieces: &VecDeque<&str>, out: &mut Writer<'_>) {
     if pieces.is_empty() { out.null() } else { out.bulk(String::from_iter(pieces.iter().copied())) }
 }
@@ -169,7 +175,7 @@ fn check_run<'a>(
     keys.dedup();
     let found = |key: &usize| match run.reads.iter().find(|it| it.key == *key && it.is_live) {
         None => Ok(List::default()),
-        // It has only asked whether there is a value.
+        // The run has only asked whether the key exists, so any non-empty list will do.
         Some(seen) if seen.value.is_none() => Ok(List { elements: [""].into(), has_expiry: false }),
         Some(seen) => written
             .get(&(seen.value.unwrap(), *key))
@@ -197,7 +203,7 @@ fn check_run<'a>(
     Ok(())
 }
 
-/// The committed records, and the pages that were read of them.
+/// A view of the committed records, which also collects the names of the pages that are read.
 struct Committed<'a>(&'a Evidence<'a>, Vec<Vec<u8>>);
 
 impl cluster::Records for Committed<'_> {
@@ -245,14 +251,16 @@ impl Evidence<'_> {
         pages.filter(|(name, _)| self.committed(name).is_some())
     }
 
-    /// Returns what the owner of these pages is, if they have an anchor. A cut has none that lives.
+    /// Returns the state of the collection that owns these pages, or `None` if they have no anchor.
+    /// A *cut*, which is a detached part of a collection, has no live owner.
     pub(super) fn owner_of(&self, id: PagesId) -> Option<Owner> {
         let head = self.committed(self.committed(&id.anchor())?.value.as_deref()?);
         let value = head.and_then(|head| head.value.as_deref());
         Some(Owner::of(id, value, head.and_then(|head| head.expires_at_ms), self.now / MS))
     }
 
-    /// Returns the committed pages to which cuts lead (R64).
+    /// Returns the committed pages that are reachable from cuts, the detached parts of collections
+    /// (R64).
     fn cut_pages(&self) -> Vec<Vec<u8>> {
         let value_of = |name: &[u8]| self.committed(name)?.value.as_deref();
         let anchors = self.pages().filter(|(name, id)| **name == *id.anchor());
@@ -271,7 +279,7 @@ impl Evidence<'_> {
         found
     }
 
-    /// Returns pages that the sweep must still take, now or when their head has expired.
+    /// Describes a page that the sweep must still delete, either now or when its head has expired.
     pub(super) fn garbage(&self) -> Option<String> {
         let is_garbage =
             |owner: &Owner| !matches!(owner, Owner::Live { until_ms: ENDLESS_TTL_MS.. });
@@ -282,7 +290,8 @@ impl Evidence<'_> {
         })
     }
 
-    /// Compares the runs that count with the model, and its lists with the committed ones.
+    /// Compares each run that has taken effect with the model, and then the model's final lists
+    /// with the committed ones.
     pub(super) fn check_lists(
         &self,
         runs: &[Run],

@@ -1,7 +1,8 @@
-//! Requests that list their database before their commands run (R193).
+//! Requests that list the keys of their database, as `KEYS` does, before their commands run (R193).
 //!
-//! The shipped coordinator locks the listing, and each slot's shipped primary says when its keys
-//! may be listed. What was listed counts as read, so the check of serializability covers it.
+//! The production coordinator takes the lock for the listing, and each slot's production primary
+//! says when its keys may be listed. The listed keys count as read, so the serializability check
+//! covers them.
 
 use cluster::coordinator::Settings;
 use cluster::{Entry, ListMark, ListState, SlotId};
@@ -11,10 +12,10 @@ use crate::plan::Plan;
 use crate::queue::{MS, SECOND};
 use crate::world::World;
 
-/// Every key of the workload contains this.
+/// The text that listings search for. Every key of the workload contains it.
 pub const NEEDLE: &[u8] = b"txn";
 
-/// The listing of a slot that has begun at an incarnation of its primary.
+/// A listing of one slot in progress, with the primary and the incarnation at which it began.
 #[derive(Clone, Copy, Debug)]
 pub struct SlotListing {
     node: usize,
@@ -22,7 +23,7 @@ pub struct SlotListing {
     mark: ListMark,
 }
 
-/// How far the listing of a slot has come.
+/// The result of one try to list a slot's keys.
 pub enum Listed {
     Keys(Vec<Seen>),
     Waits,
@@ -30,8 +31,9 @@ pub enum Listed {
 }
 
 impl Plan {
-    /// Returns the plan of a seed in which many requests list keys. It is short, and its faults
-    /// are dense. Half of the seeds have crowds.
+    /// Returns the plan of a seed in which many requests list keys. The run is short, and its
+    /// faults are dense. Half of the seeds have *crowds*: more connections, whose requests form
+    /// groups.
     pub fn with_listings(seed: u64) -> Self {
         let plan = Self::with_transactions(seed);
         let slots = plan.slots.min(8);
@@ -50,7 +52,8 @@ impl Plan {
 }
 
 impl World {
-    /// Begins to list a slot at the primary that a connection's server knows.
+    /// Begins to list a slot at its primary, according to the map of the server of connection
+    /// `index`.
     pub(super) fn begin_listing(&mut self, index: usize, slot: SlotId) -> Option<SlotListing> {
         let asker = self.servers[self.threads.node_of(index)].machine.as_ref()?;
         let node = self.node_of(asker.map().slot(slot).primary_id()?);

@@ -1,11 +1,12 @@
-//! The shipped commands for lists as a workload, with pages of 64 bytes (R52, R53).
+//! A workload of production list commands, with pages of 64 bytes (R52, R53).
 //!
-//! The checks of transactions apply to their heads.
+//! The transaction checks apply to each list's *head*, the record under its key.
 //!
 //! One seed in five has lists in place of scripts, on five keys of two databases. Three pages are
-//! enough to detach subtrees, and 1,000 bytes of changes for a rebuild (R64). One such seed in six
-//! has lists of over 256 pages. No garbage may be left 35 s after the cluster is whole, which
-//! allows 30 s for an abandoned lock. The other collections use the same tree.
+//! enough to detach subtrees, and 1,000 bytes of changes are enough for a rebuild (R64). One such
+//! seed in six has lists of over 256 pages. No unreachable page may be left 35 s after the cluster
+//! has fully recovered, which allows 30 s for an abandoned lock. The other collections use the same
+//! tree as lists.
 
 use cluster::{Bytes, SlotId};
 use fastrand::Rng;
@@ -14,17 +15,19 @@ use redis::CallContext;
 use super::workload::{Kind, Request, Workload};
 use crate::workloads::client::slot_of;
 
-/// An inner page then has four children, so that twenty elements make three levels.
+/// The size limit of a page. An inner page then has four children, so that twenty elements make
+/// three levels.
 const LEAF_LEN_MAX: usize = 64;
 
-/// A pop or a trim of so many pages cuts them off (R64).
+/// A pop or a trim that removes at least this many pages detaches them as a subtree (R64).
 const CUT_COUNT_MIN: u16 = 3;
 
-/// So many elements of [`LONG_LEN`] bytes take over 256 pages.
+/// The number of elements in a long push. At [`LONG_LEN`] bytes each, they take over 256 pages.
 const LONG_COUNT: usize = 200;
 const LONG_LEN: usize = 32;
 
-/// Returns two keys of different slots in database 0, and three in database 1 of which two share a tag.
+/// Returns five keys: two in database 0, in different slots, and three in database 1, of which two
+/// share a tag.
 pub fn draw_keys(slot_count: u16, rng: &mut Rng) -> Vec<(SlotId, Bytes)> {
     let place = |database, key: String| {
         let name = Bytes::from(record_names::of_key(database, key.as_bytes()));
@@ -46,12 +49,13 @@ pub fn context() -> CallContext {
     cx
 }
 
-/// Returns an element that no other request has. Those of one request have the same length.
+/// Returns an element that is unique to this request and index. All elements of one request have
+/// the same length.
 pub(super) fn element(request: usize, index: usize) -> String {
     format!("{:-<1$}", format!("{request}.{index}"), [8, 16, 24, 40, 80][request % 5])
 }
 
-/// Returns that context with a tiny limit for cuts.
+/// Returns the same as `context`, with a tiny threshold for detaching pages.
 pub fn context_with_cuts() -> CallContext {
     let mut cx = context();
     cx.cut_count_min = CUT_COUNT_MIN;
@@ -59,7 +63,7 @@ pub fn context_with_cuts() -> CallContext {
 }
 
 impl Workload {
-    /// Returns the request of a command for some lists, which follow its name.
+    /// Returns the request of the list command `name`, whose arguments are `keys` and then `rest`.
     pub fn list_request(&self, name: &str, keys: Vec<usize>, rest: Vec<String>) -> Request {
         Request {
             commands: [self.command(name, &keys, rest)].into(),
@@ -67,7 +71,8 @@ impl Workload {
         }
     }
 
-    /// Draws the request of this number, often for the key of the one before it.
+    /// Draws the list request with this number. It often uses the key of `before`, the previous
+    /// request of its pipeline.
     pub fn draw_for_lists(
         &self,
         (number, before): (usize, Option<&Request>),
@@ -109,7 +114,7 @@ impl Workload {
             _ => ("LRANGE", one, words(&["0", "-1"])),
         };
         let request = self.list_request(name, keys, rest);
-        // As in a `MULTI` with other keys.
+        // Some requests run as a batch, as they would in a `MULTI` with other keys.
         let is_apart = rng.u8(..if name == "LRANGE" { 2 } else { 16 }) == 0 && !request.is_simple();
         Request { is_apart, ..request }
     }

@@ -1,7 +1,7 @@
-//! Takes back the replies that built on writes which a relaxed database has lost (R140).
+//! Withdraws the replies that depended on writes which a relaxed database has lost (R140).
 //!
-//! Such a request then counts as one that was never answered. If it has left a committed record all
-//! the same, the checks find that it has read a version which no committed record has.
+//! The request of such a reply then counts as never answered. If the request has still left a
+//! committed record, the checks fail, because it has read a version that was never committed.
 
 use cluster::{Lsn, Owner, Reply, SlotId, Sweep};
 use record_names::PagesId;
@@ -12,7 +12,7 @@ use super::workload::{Seen, run_in};
 use crate::world::World;
 
 impl Transactions {
-    /// Takes back the replies to these requests.
+    /// Withdraws the replies to these requests.
     pub fn retract(&mut self, requests: &[usize]) {
         for sent in &mut self.sent {
             if requests.contains(&sent.request) && sent.done_at().is_some() {
@@ -21,7 +21,8 @@ impl Transactions {
         }
     }
 
-    /// Takes back the replies of the runs that have read a lost record, and of their groups.
+    /// Withdraws the reply of each run that has read a lost record, and the replies of the other
+    /// members of its group.
     pub fn retract_readers(&mut self, is_lost: impl Fn(SlotId, Lsn) -> bool) {
         let runs = self.workload.runs.lock().unwrap();
         let is_of_lost = |seen: &Seen| is_lost(self.workload.keys[seen.key].0, seen.lsn);
@@ -37,7 +38,8 @@ impl Transactions {
 }
 
 impl World {
-    /// Returns the requests that wait for an attempt: that of a try, or those of a batch.
+    /// Returns the requests that wait for an attempt: one request for a try, or all requests of the
+    /// batch for a step.
     pub fn requests_of_attempt(&self, attempt: usize) -> Vec<usize> {
         let all = &self.transactions;
         match self.threads.waiters.get(&attempt) {
@@ -50,8 +52,9 @@ impl World {
         }
     }
 
-    /// Checks that a sweep goes on only when its collection's end is committed. Otherwise it would
-    /// list the published pages, and miss the pending ones (R54).
+    /// Checks that a sweep continues only after the deletion or expiry of its collection is
+    /// committed. Otherwise the sweep would list the published pages, and miss the pending ones
+    /// (R54).
     pub fn check_early_sweep(&mut self, attempt: usize, reply: &Reply) {
         let is_sweep = matches!(self.threads.waiters.get(&attempt), Some((Waiter::Sweep(_), _)));
         if !is_sweep || !Sweep::is_done(reply) || !self.are_transactions_checked() {

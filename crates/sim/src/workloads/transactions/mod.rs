@@ -1,5 +1,5 @@
-//! Connections that send Redis's commands, `MULTI`s and scripts to any server, where the shipped path
-//! of requests executes them (R40 to R47, R66 to R68).
+//! The transactions workload: connections send Redis commands, `MULTI`s and scripts to any server,
+//! where the production request path executes them (R40 to R47, R66 to R68).
 //!
 //! | file | what |
 //! |---|---|
@@ -20,9 +20,12 @@
 //! | `sweeps` | the host of the sweep |
 //!
 //! Two seeds in five have transactions. Four connections use up to eight keys of up to four slots.
-//! With `--crowds`, seven connections at two servers form groups. All send their pipelines at about
-//! the same moments, so that few requests meet often. Beside the plan's faults they have *message
-//! faults*: a step or a try is lost or late, a coordinator vanishes, or a primary fails at a step.
+//! With `--crowds`, seven connections at two servers form groups. All connections send their
+//! pipelines at about the same times, so that even a few requests often conflict.
+//!
+//! Besides the plan's faults there are *message faults*: a step or a try is lost or late, a
+//! coordinator vanishes, or a primary fails at a step. A *try* is one sending of a single-slot
+//! request, and a *step* is what a transaction asks of one slot.
 //!
 //! **Owns** its connections and sweeps.
 //!
@@ -71,43 +74,44 @@ pub use workload::is_of_transactions;
 pub(crate) use workload::{Kind, Workload};
 use workload::{Request, run_in};
 
-/// Time between two moments at which connections send pipelines.
+/// The time between two bursts, in which the connections send their pipelines.
 const BURST_EVERY: Nanos = 250 * MS;
 
 /// The client ids of the line protocol begin here, above those of other workloads.
 const CLIENT_FIRST: u64 = 1 << 42;
 
-/// Every so many requests of a crowd, one is the try of a blocked client that goes while it waits.
+/// With crowds, one request in this many is the try of a blocked client that disconnects while it
+/// waits.
 const ABANDONED_EVERY: usize = 31;
 
-/// What happens at a server. It waits while that stands still.
+/// An event of this workload at a server. The event waits while that server is paused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Happening {
     /// The connection at this index is woken.
     Wake(usize),
-    /// An attempt has ended.
+    /// The attempt with this number has ended.
     Ended(usize),
-    /// The server at this place looks for pages to sweep.
+    /// The server at this index looks for pages to sweep.
     Sweep(usize),
 }
 
-/// A request as one connection has sent it.
+/// One sending of a request, with its reply. A request with its own id may be sent twice.
 #[derive(Debug)]
 struct Sent {
     request: usize,
     call: Nanos,
-    /// The earlier commands of its pipeline, which it must not overtake (R30).
+    /// The earlier commands of the same pipeline, which this request must not overtake (R30).
     follows: Vec<usize>,
     reply: Option<(Nanos, Reply)>,
-    /// The newest acknowledged lsn of its first key when it was answered.
+    /// The newest acknowledged lsn of the request's first key at the time of the reply.
     newest: Lsn,
     /// Whether the client was told that it may send its pipeline again (R31).
     may_repeat: bool,
-    /// Whether its reply may be lost, by the exceptions of R47.
+    /// Whether one of the exceptions of R47 applies, so that the reply may be lost.
     may_lose_reply: bool,
 }
 
-/// All that the connections have sent.
+/// The state of the workload: everything that the connections have sent, and the work in progress.
 #[derive(Debug)]
 pub struct Transactions {
     pub(crate) workload: Arc<Workload>,
@@ -119,16 +123,18 @@ pub struct Transactions {
     sweeps: BTreeMap<usize, Sweeping>,
     /// The last number given to a settlement or a sweep.
     counter: usize,
-    /// Message faults in a thousand occasions.
+    /// The chance of a message fault, per thousand.
     message_fault_rate: u32,
-    /// When the cluster was first whole after the faults.
+    /// When the cluster had first fully recovered from the faults.
     whole_at: Option<Nanos>,
-    /// The server and the slot with a damaged vote or commit record, and whether that was its last copy.
+    /// The server and the slot that have a damaged vote or commit record. `has_lost_ledger` is set
+    /// if that was the record's last copy.
     damaged_ledger: Option<(usize, SlotId)>,
     has_lost_ledger: bool,
     /// What is left of the plan's drill.
     drill: Option<drills::Drill>,
-    /// The outage that meets clients who wait for jobs, if those are the workload, and its beginning.
+    /// The planned outage, if the workload is that of `outages`. `outage_at` is when the outage
+    /// began.
     outage: Option<outages::Outage>,
     outage_at: Option<Nanos>,
     /// When each request id was first sent in a run with an outage.
@@ -147,8 +153,8 @@ impl Plan {
         Self { has_lists: true, ..Self::with_transactions(seed) }
     }
 
-    /// Returns the plan of a seed with crowds. It is short, and its requests and faults are dense.
-    /// A third has lists.
+    /// Returns the plan of a seed with crowds: more connections, whose requests form groups. The
+    /// run is short, and its requests and faults are dense. A third of these seeds have lists.
     pub fn with_crowds(seed: u64) -> Self {
         let plan = Self::with_transactions(seed);
         let slots = plan.slots.min(8);
@@ -168,7 +174,8 @@ impl Plan {
 impl Transactions {
     pub fn new(plan: &Plan) -> Self {
         let mut rng = plan.rng(22);
-        // Among the many slots of a standalone server, only the tagged keys of lists share one.
+        // A standalone server has many slots, so keys share one only if they have the same tag. The
+        // keys of lists include such a pair, so a standalone server uses them too.
         let has_tags = plan.has_lists || plan.is_standalone;
         let draw = if has_tags { Workload::of_lists } else { Workload::new };
         let mut workload = draw(plan.slots, &mut rng);
@@ -211,7 +218,8 @@ impl Transactions {
         self.counter
     }
 
-    /// Adds a request, with its commands unless it has them. Returns its number.
+    /// Adds a request, and builds its commands unless it is a list request, which has them already.
+    /// Returns the request's number.
     fn add(&mut self, mut request: Request, now: Nanos, plan: &Plan) -> usize {
         let number = self.requests.len();
         if request.kind != Kind::List {
@@ -223,9 +231,9 @@ impl Transactions {
         number
     }
 
-    /// Draws a request that follows another in its pipeline, or begins one.
+    /// Draws a request. `before` is the previous request of its pipeline, if there is one.
     fn draw(&mut self, before: Option<usize>, now: Nanos, plan: &Plan) -> Request {
-        // In a cluster the engine goes by the real clock.
+        // In a cluster the real engine uses the real clock, so values must not expire there.
         let has_expiry = plan.storage == Under::Model || plan.is_standalone;
         let before = before.map(|number| &self.requests[number]);
         if plan.has_lists {
@@ -241,8 +249,9 @@ impl Transactions {
             deadlines::aim(&mut request, now, plan, &mut self.rng);
         }
         if plan.is_standalone && !request.is_simple() {
-            // A standalone server needs no batch for several slots. In a quarter of its seeds many
-            // requests are long, so that they meet each other's locks.
+            // A standalone server needs no batch for several slots, so some requests are forced
+            // into one. In a quarter of its seeds many requests are long, so that they run into
+            // each other's locks.
             request.is_apart |= self.rng.u8(..3) == 0;
             request.is_slow |= plan.seed % 4 == 1 && self.rng.u8(..3) == 0;
         }
@@ -296,8 +305,8 @@ impl Transactions {
         drawn
     }
 
-    /// Notes the reply that a client has. `newest` is the lsn of the request's first key by then.
-    /// Returns whether a batch has executed it as its only request.
+    /// Records the reply that a client has received. `newest` is the newest lsn of the request's
+    /// first key at that time. Returns whether the request was executed alone in a batch.
     pub(crate) fn end_request(&mut self, id: usize, now: Nanos, reply: Reply, newest: Lsn) -> bool {
         let runs = self.workload.runs.lock().unwrap();
         let run = if let Reply::Updated { reply, .. } = &reply {
@@ -319,7 +328,7 @@ impl Transactions {
 }
 
 impl World {
-    /// Plans the first pipelines.
+    /// Schedules the first pipelines and sweeps.
     pub fn begin_transactions(&mut self) {
         if !self.plan.has_transactions {
             return;
@@ -337,7 +346,7 @@ impl World {
         }
     }
 
-    /// Lets something happen at a server.
+    /// Executes an event of this workload.
     pub fn happen_to_transactions(&mut self, happening: Happening) {
         match happening {
             Happening::Wake(index) => self.tick_connection(index),
@@ -346,7 +355,7 @@ impl World {
         }
     }
 
-    /// Returns whether there is a message fault now. It is `factor` times as likely as usual.
+    /// Draws whether a message fault strikes now. `factor` multiplies the usual chance.
     fn has_message_fault(&mut self, factor: u32) -> bool {
         let Transactions { rng, message_fault_rate, .. } = &mut self.transactions;
         rng.u32(..1000) < factor * *message_fault_rate && self.healed_at == 0

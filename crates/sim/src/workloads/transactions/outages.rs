@@ -1,4 +1,4 @@
-//! Workers wait for jobs while a part of the cluster is away for minutes (R57).
+//! A workload in which workers wait for jobs while a part of the cluster is down for minutes (R57).
 //!
 //! Two connections push jobs, and the others pop them with the time limits of blocked clients. The
 //! outage begins just when such a pop, or its commit, arrives at its primary. It is the only fault.
@@ -9,8 +9,9 @@
 //! | R24, R47 | no write is sent again once its slot may have forgotten the first try |
 //! | R24, R47 | a worker is answered by then, unless its own server stands still |
 //!
-//! The checks of lists apply too, so no pop is executed twice, and none that was refused. Each slot
-//! keeps only its newest request for longer than two minutes, as if it had thousands of clients.
+//! The checks of lists apply too, so no pop is executed twice, and no refused pop is executed at
+//! all. After two minutes each slot remembers only its newest request, as if it had thousands of
+//! clients.
 
 use cluster::coordinator::Settings;
 use cluster::{Config, Reply, SlotId};
@@ -28,50 +29,52 @@ use crate::world::World;
 /// The longest outage in which no job may be lost.
 pub const SHORT: Nanos = 90 * SECOND;
 
-/// An outage in which every slot that still takes writes forgets a request.
+/// An outage so long that every slot that still accepts writes forgets a request.
 pub const LONG: Nanos = 260 * SECOND;
 
-/// How long a slot remembers a request and its reply at least.
+/// The minimum time for which a slot remembers a request and its reply.
 const REMEMBERED_FOR: Nanos = 120 * SECOND;
 
-/// How long a request waits for a primary at most.
+/// The longest time for which a request waits for a primary.
 const BEFORE_FIRST_TRY_MAX: Nanos = 30 * SECOND;
 
-/// The first connections are producers.
+/// The number of connections, counted from the first, that push jobs.
 const PRODUCER_COUNT: usize = 2;
 
-/// The lists of jobs are the first so many keys.
+/// The number of keys, counted from the first, that are lists of jobs.
 const QUEUE_COUNT: usize = 2;
 
-/// The outage begins within this time, unless no pop writes.
+/// The outage begins within this time, provided that a pop writes something.
 const BEGINS_WITHIN: Nanos = 5 * SECOND;
 
-/// A part of the cluster that is away.
+/// An outage of a part of the cluster.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Outage {
-    /// Who is away.
+    /// Which machines are down.
     absent: Absent,
-    /// For how long.
+    /// How long the outage lasts.
     time: Nanos,
 }
 
-/// Who is away. A *pop* is the one with which the outage begins.
+/// Which machines an outage affects. "The pop" below is the request at whose arrival the outage
+/// begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Absent {
     /// The ECS and a replica of the pop's slot lose power. The pop stays pending.
     EcsAndReplica,
-    /// The ECS and the pop's primary lose power, while that executes it.
+    /// The ECS and the pop's primary lose power while the primary executes the pop.
     EcsAndPrimary,
-    /// The ECS and a replica stand still.
+    /// The ECS and a replica are paused.
     FrozenEcsAndReplica,
-    /// The worker's own server hears nobody, while the others go on.
+    /// The worker's own server is cut off, while the other servers keep running.
     WorkersServer,
     /// All machines but the worker's own server lose power.
     AllOthers,
 }
 
 impl World {
-    /// Returns the world of a seed with an outage of this length. In half of them requests form groups.
+    /// Returns the world of a seed with an outage of this length. In half of the seeds, requests
+    /// form groups.
     pub fn with_outage(seed: u64, time: Nanos) -> Self {
         let calm = Plan::calm(seed);
         let mut rng = calm.rng(83);
@@ -93,7 +96,8 @@ impl World {
             has_transactions: true,
             has_lists: true,
             has_crowds: rng.bool(),
-            // The cluster recovers by itself, before the end of the faults starts everybody.
+            // Leave the cluster time to recover by itself, before the end of the faults restarts
+            // every machine.
             faulty_for: BEGINS_WITHIN + time + 5 * SECOND,
             ..calm
         });
@@ -121,8 +125,8 @@ impl Transactions {
         Request { is_blocked: true, is_apart: self.rng.u8(..4) == 0, ..pop }
     }
 
-    /// Returns how long each waiting client took that was answered after the outage had begun, with
-    /// its reply.
+    /// Returns the waiting time and the reply of each blocked client that was answered after the
+    /// outage had begun.
     pub fn waits_in_outage(&self) -> impl Iterator<Item = (Nanos, &Reply)> {
         let pops = self.sent.iter().filter(|sent| self.requests[sent.request].is_blocked);
         pops.filter_map(|sent| {
@@ -133,7 +137,8 @@ impl Transactions {
 }
 
 impl World {
-    /// Begins the outage now and then, if this write is for a server with a waiting client.
+    /// Begins the outage, with a chance of one half, if this write comes from a server that has a
+    /// blocked client.
     pub(super) fn begin_outage_at_pop(&mut self, attempt: usize) {
         let Some(Outage { absent, time }) = self.transactions.outage else { return };
         let arrived = &self.attempts[attempt];
@@ -180,7 +185,7 @@ impl World {
         }
     }
 
-    /// Returns a member of a slot that is none of two servers.
+    /// Returns a member of a slot other than the two servers in `spared`.
     fn other_replica(&self, slot: SlotId, spared: [usize; 2]) -> usize {
         let is_member = |node: &usize| self.ecs.map.slot(slot).is_member(self.servers[*node].id);
         let mut others = (0..self.servers.len()).filter(|node| !spared.contains(node));
@@ -192,21 +197,22 @@ impl World {
         self.queue.push(self.now + time, What::EcsStart { boot: self.ecs.boot });
     }
 
-    /// Lets nothing pass between a server and all others.
+    /// Blocks all traffic between a server and all other machines for `time`.
     fn isolate_for(&mut self, node: usize, time: Nanos) {
         let others = self.parties().into_iter().filter(|other| *other != node);
         let ways: Vec<_> = others.flat_map(|other| [(node, other), (other, node)]).collect();
         for &(from, to) in &ways {
             self.net.block(from, to);
         }
-        // Its connections time out.
+        // The isolated server's connections time out.
         for conn in self.net.of(node) {
             self.queue.push(self.now + 10 * SECOND, What::GiveUp { conn, first: 0 });
         }
         self.phase(format!("s{} is cut off", node + 1), Active::Blocked(ways), time, time);
     }
 
-    /// Checks that a write which arrives is no repetition of one that its slot may have forgotten.
+    /// Checks that an arriving write is not a retry of a request that its slot may already have
+    /// forgotten.
     pub(super) fn check_repetition(&mut self, attempt: usize) {
         let arrived = &self.attempts[attempt];
         let Some(request) = arrived.request() else { return };
@@ -219,8 +225,8 @@ impl World {
         }
     }
 
-    /// Checks the reply to the request that was sent as `id` to the server `node`, if its client
-    /// waits for a job.
+    /// Checks the reply to a blocked client's pop, which was sent as `id` to the server `node`.
+    /// Other requests are ignored.
     pub(super) fn check_waiting_client(&mut self, node: usize, id: usize, reply: &Reply) {
         let Some(outage) = self.transactions.outage else { return };
         let sent = &self.transactions.sent[id];
@@ -237,8 +243,9 @@ impl World {
             ));
         }
         let ran_for = if has_stood_still { waited.saturating_sub(outage.time) } else { waited };
-        // The slot remembers from the first try on, which `check_repetition` measures. Before that
-        // the pop may have waited for a primary.
+        // The slot remembers a pop from its first try on, and `check_repetition` checks that time.
+        // The limit here is longer, because before its first try the pop may have waited for a
+        // primary.
         if ran_for >= BEFORE_FIRST_TRY_MAX + REMEMBERED_FOR {
             self.fail(format!("R24: pop {number} is sought after its slot could forget it"));
         }

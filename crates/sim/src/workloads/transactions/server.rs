@@ -1,4 +1,4 @@
-//! A simulated server as the shipped path of requests sees it, from a connection's thread.
+//! The simulated server that the production request path calls from a connection's thread.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -45,7 +45,7 @@ pub struct ServerState {
     rng: RefCell<Rng>,
 }
 
-/// The server of one thread.
+/// A server as one connection's thread sees it.
 pub struct ModelServer<'t> {
     /// The number of the connection, and its pipeline.
     index: usize,
@@ -56,7 +56,7 @@ pub struct ModelServer<'t> {
     yielder: &'t Yielder<Turn, Yielded>,
 }
 
-/// Takes the replies to a pipeline.
+/// The client's end of a pipeline, which receives the replies.
 pub struct Output<'t> {
     pub server: &'t ModelServer<'t>,
     pub answered_count: usize,
@@ -78,7 +78,8 @@ impl ServerState {
         }
     }
 
-    /// Takes over what the server's other threads have found out.
+    /// Copies the host's current map, disk state and health, as a real server's other threads would
+    /// publish them.
     pub fn follow(&self, host: &Host, now: Nanos) {
         let machine = host.machine.as_ref().unwrap();
         self.map.replace(machine.shared_map());
@@ -105,11 +106,12 @@ impl<'t> ModelServer<'t> {
         Arc::new(Self { index, drawn, state, notes, workload, yielder })
     }
 
-    /// Lets the world go on. It runs other requests on the same real thread, so nothing of a run
-    /// may stay with that.
+    /// Yields to the world. The world runs other requests on the same OS thread, so this run must
+    /// leave no thread-local state behind.
     fn suspend(&self, yielded: Yielded) {
         redis::suspend_scripts(|| {
-            // A script that is unwound must not get its time limit back, or the next would have it.
+            // Unwind inside this closure, so that the script's time limit is not restored.
+            // Otherwise the next script would inherit the limit.
             if records::held_time::in_the_present(|| self.yielder.suspend(yielded)) == Turn::Unwind
             {
                 resume_unwind(Box::new(()));
@@ -124,7 +126,7 @@ impl<'t> ModelServer<'t> {
         }
     }
 
-    /// Has the world call a function, and returns its result.
+    /// Makes the world call a function, and returns its result.
     fn call<T: 'static>(&self, call: impl FnOnce(&mut World, usize) -> T + 'static) -> T {
         self.pause(0);
         let index = self.index;
@@ -134,7 +136,7 @@ impl<'t> ModelServer<'t> {
         result.take().unwrap()
     }
 
-    /// Lists the workload's keys slot by slot. `None`: a slot has refused.
+    /// Lists the workload's keys slot by slot. Returns `None` if a slot refuses.
     fn list_keys(&self) -> Option<Vec<Seen>> {
         let slots: BTreeSet<_> = self.workload.keys.iter().map(|(slot, _)| *slot).collect();
         let mut all = Vec::new();
@@ -152,13 +154,13 @@ impl<'t> ModelServer<'t> {
         Some(all)
     }
 
-    /// Returns a time of up to 8 ms, which is mostly far shorter.
+    /// Draws a delay of up to 8 ms. Most delays are far shorter.
     fn draw_delay(&self) -> Nanos {
         let mut rng = self.state.rng.borrow_mut().fork();
         rng.u64(..8 * MS) >> rng.u8(..12)
     }
 
-    /// Returns the job that a server makes of a forwarded try.
+    /// Parses a forwarded try into a job, as the receiving server would.
     fn receive<'b>(&self, bytes: &'b [u8], drawn: &Drawn) -> (Job<'b>, Attempt) {
         let limits = resp::Limits { arg_count_max: bytes.len(), arg_len_max: bytes.len() };
         let mut args = Vec::new();
@@ -210,19 +212,22 @@ impl ServerView for ModelServer<'_> {
 
 impl RequestHost for ModelServer<'_> {
     fn park(&self, limit: Duration) {
-        // What the thread waits for may come during a pause, so it returns early after one.
+        // The awaited signal may arrive while the thread pauses for its spent time, so return after
+        // that pause instead of parking.
         if self.notes.spent.get() > 0 {
             return self.pause(0);
         }
         self.suspend(Yielded::Park(limit.as_nanos().try_into().unwrap_or(Nanos::MAX)));
     }
 
-    /// Each try travels in the form of a forwarded one, also within its server.
+    /// Sends tries to a server. Each try is encoded and parsed like a forwarded one, even if it
+    /// stays within its server.
     fn send_tries<R: AnyPath>(self: &Arc<Self>, to: ServerId, _: &Map, tries: Tries<'_, R>) {
-        // A get takes its time, so it could not keep its order with the reads that run at once.
+        // A simulated get takes time, so it could not keep its order with reads that run at once.
+        // If there is such a read, all tries at a replica run at once.
         let has_run = tries.iter().any(|(_, request, _)| request.route().access == Access::Inspect);
-        // Gets of different keys pass each other too. A real server reads them in order by its
-        // permit, and a primary without one runs them as updates.
+        // Simulated gets of different keys can overtake each other too, so they run the way they do
+        // in a real server: in order under a permit, or as updates at a primary without one.
         let keys = || tries.iter().map(|(_, request, _)| request.key());
         let has_several_keys = keys().any(|key| Some(key) != keys().next());
         let mut sent = Vec::new();

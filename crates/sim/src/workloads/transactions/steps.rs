@@ -1,5 +1,8 @@
-//! Carries the tries and steps of the connections' threads over the simulated network, and reads
-//! their servers' own copies for them.
+//! Carries the tries and steps of the connections' threads over the simulated network, and serves
+//! the threads' reads of their own server's copies.
+//!
+//! A *try* is one sending of a single-slot request, and a *step* is what a transaction asks of one
+//! slot. The network carries each as an *attempt*.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -24,16 +27,17 @@ use crate::queue::{MS, Nanos, SECOND, What};
 use crate::tell;
 use crate::world::World;
 
-/// The most time by which a message fault delays a step or a try.
+/// The longest time by which a message fault delays a step or a try.
 const LATE_MAX: Nanos = SECOND;
 
-/// Longer than a coordinator repeats its commit.
+/// How long a connection's steps get no answers after a fault. This is longer than a coordinator
+/// retries its commit.
 const DEAF_FOR: Nanos = 4_200 * MS;
 
 /// A try of the request that was sent as `id`.
 pub struct SentTry {
     pub id: usize,
-    /// The position of its outcome.
+    /// The index at which the try's outcome is stored for the waiting thread.
     pub position: usize,
     pub key: (SlotId, Bytes),
     pub work: TryWork,
@@ -44,11 +48,11 @@ pub struct SentTry {
 pub enum TryWork {
     /// An operation for a state machine.
     Ask(Ask),
-    /// A run on the server's own copy, if the request may be a read.
+    /// A run on the server's own copy. Holds `None` if the request cannot run as a read.
     Read(Option<Update>),
 }
 
-/// Who waits for an attempt.
+/// The receiver of an attempt's reply.
 #[derive(Debug)]
 pub enum Waiter {
     Try {
@@ -57,7 +61,8 @@ pub enum Waiter {
         is_forwarded: bool,
         repeated_reply: Option<&'static [u8]>,
     },
-    /// A step that reads these keys after this run of its batch.
+    /// A transaction's step. `keys` are the keys that it reads, and `run` is the batch's run before
+    /// it.
     Step {
         to: Recipient,
         keys: Vec<Bytes>,
@@ -67,7 +72,7 @@ pub enum Waiter {
     Sweep(usize),
 }
 
-/// The place of an outcome, and the server of the thread that waits for it.
+/// Where to store an outcome, and the server of the thread that waits for it.
 #[derive(Debug)]
 pub struct Recipient {
     node: usize,
@@ -75,7 +80,8 @@ pub struct Recipient {
     position: usize,
 }
 
-/// A round of a settlement under way.
+/// A round of a settlement in progress. A *settlement* sends the steps that remain after a
+/// transaction's batch has ended.
 #[derive(Debug)]
 pub struct Settling {
     settlement: Settlement,
@@ -85,7 +91,7 @@ pub struct Settling {
     replies: Vec<Reply>,
 }
 
-/// Returns the outcome of a try after its way back over a link.
+/// Encodes a try's reply as it would come back over a link between servers.
 fn over_link(reply: Reply, repeated_reply: Option<&'static [u8]>) -> OperationOutcome {
     let outcome = TryOutcome::Replied(reply);
     let mut bytes = Vec::new();
@@ -94,12 +100,13 @@ fn over_link(reply: Reply, repeated_reply: Option<&'static [u8]>) -> OperationOu
 }
 
 impl World {
-    /// Gives the reply of the attempt that is sent next to `waiter`.
+    /// Registers `waiter` to receive the reply of the next attempt that is sent.
     pub(super) fn await_next_attempt(&mut self, waiter: Waiter) {
         self.threads.waiters.insert(self.attempts.len(), (waiter, Reply::Unknown));
     }
 
-    /// An attempt from a server has ended.
+    /// Stores the reply of an attempt that the server `node` has sent, and schedules its delivery
+    /// there.
     pub fn note_end(&mut self, node: usize, attempt: usize, reply: Reply) {
         if let Some((_, arrived)) = self.threads.waiters.get_mut(&attempt) {
             *arrived = reply;
@@ -107,7 +114,7 @@ impl World {
         }
     }
 
-    /// Its server takes the reply.
+    /// Delivers the stored reply of an attempt to its waiter.
     pub(super) fn end_attempt(&mut self, attempt: usize) {
         match self.threads.waiters.remove(&attempt).unwrap() {
             (Waiter::Try { id, to, is_forwarded, repeated_reply }, reply) => {
@@ -115,7 +122,8 @@ impl World {
                     self.transactions.sent[id].may_lose_reply |=
                         !refusal.is_transient() && !refusal.needs_batch();
                 }
-                // The value of a get keeps its lsn, which a link would not carry.
+                // The reply of a get is not encoded, so that it keeps its lsn, which a link would
+                // not carry.
                 let has_link = is_forwarded && !matches!(reply, Reply::Value(_));
                 let outcome = if has_link {
                     over_link(reply, repeated_reply)
@@ -153,7 +161,7 @@ impl World {
         }
     }
 
-    /// Sends the tries of a connection to one server. They travel behind each other.
+    /// Sends the tries of a connection to one server. They arrive in order.
     pub(super) fn send_tries(
         &mut self,
         index: usize,
@@ -180,7 +188,8 @@ impl World {
                     continue;
                 }
             };
-            // Each try of a put has a value of its own, so that a second execution shows.
+            // Each try of a put gets a value of its own, so that the checks can detect a second
+            // execution.
             if let Ask::Put { value, .. }
             | Ask::TimedPut { value, .. }
             | Ask::BlindPut { value, .. } = &mut ask
@@ -206,7 +215,7 @@ impl World {
         }
     }
 
-    /// Runs a request at a replica, by the shipped way of a read (R87).
+    /// Runs a request at a replica, on the production execution path for reads (R87).
     fn run_read(
         &mut self,
         node: usize,
@@ -268,8 +277,9 @@ impl World {
         self.threads.connections[index].notes.last_run.borrow().clone()
     }
 
-    /// A key that was guessed to be absent may be absent in a later version when it is validated.
-    /// That is then the version which the run has read, and which the checks must place (R60).
+    /// Updates the logged reads of a run with the versions that its validation has found. A key
+    /// that was optimistically read as absent may be absent in a later version by then. The checks
+    /// must treat that later version as the one that the run has read (R60).
     fn note_validation(&self, run: Option<Rc<BatchRun>>, keys: &[Bytes], answer: Option<&Answer>) {
         let Some(Answer::Found(found, _) | Answer::Granted(found, ..)) = answer else { return };
         let Some(run) = run else { return };
@@ -288,7 +298,7 @@ impl World {
         }
     }
 
-    /// Returns whether a connection's thread ends here, in the middle of its batch.
+    /// Draws whether a connection's thread dies here, in the middle of its batch.
     fn vanishes(&mut self, index: usize) -> bool {
         let vanishes = self.has_message_fault(1) && self.transactions.rng.u8(..3) == 0;
         self.threads.connections[index].vanishes |= vanishes;
@@ -312,7 +322,9 @@ impl World {
             let recipient =
                 Recipient { node: from, outcomes: Arc::clone(&reply_to.batch), position };
 
-            // Few outages last until a group gives its commit up. This one may begin just behind it.
+            // Few outages last until a group gives up its commit. So now and then the connection
+            // gets no answers from its commit on. In half of these cases the commit is still
+            // delivered.
             let run = self.last_run_of(index);
             let is_group = run.as_ref().is_some_and(|run| run.is_group);
             let is_deaf = self.now < self.threads.connections[index].deaf_until;
@@ -362,7 +374,7 @@ impl World {
         }
     }
 
-    /// Sends a step on a way of its own, so that any two may pass each other.
+    /// Sends a step independently of all others, so that any two steps may overtake each other.
     fn send_step(
         &mut self,
         from: usize,
@@ -377,11 +389,12 @@ impl World {
         self.risk_message_fault(attempt, 1);
     }
 
-    /// Now and then cuts a primary off or ends it just when a step or a command for lists arrives that
-    /// writes. Drawn faults seldom meet the millisecond in which its record is pending.
+    /// Now and then isolates or crashes a primary just when a writing step or list command arrives.
+    /// Random faults seldom hit the millisecond in which that write's record is pending.
     pub fn strike_at_step(&mut self, attempt: usize) {
         if matches!(&self.attempts[attempt].ask, Ask::Step(step) if step.as_lock().is_some()) {
-            // A fault may hold a request up until after the healing. Its lock's time begins now.
+            // A fault may delay a lock request until after the faults have ended. The lock's
+            // lifetime begins only now, so restart the time limit for leftover locks.
             self.transactions.whole_at = None;
         }
         let writes = match &self.attempts[attempt].ask {
@@ -416,7 +429,7 @@ impl World {
         }
     }
 
-    /// A server sends a round of a settlement.
+    /// Sends one round of a settlement from the server `node`.
     pub fn settle(&mut self, node: usize, settlement: Settlement) {
         let (steps, number) = (settlement.steps(), self.transactions.next_number());
         let (boot, step_count, replies) = (self.servers[node].boot, steps.len(), Vec::new());

@@ -1,7 +1,9 @@
-//! The host of the shipped [`Sweep`], which does what `node`'s sweeper does in a real server (R54).
+//! Drives the production [`Sweep`], which deletes the pages of collections that no longer exist. In
+//! a real server, `node`'s sweeper drives it (R54).
 //!
-//! It is less careful where it may be: it also suspects live collections, its updates may be late, and
-//! two sweeps of one collection may overlap.
+//! This driver is less careful wherever that must be safe: it also tries to sweep live collections,
+//! its updates may be late, and two sweeps of one collection may overlap. A sweep starts from a
+//! collection's *anchor*, the record that leads from its pages back to its key.
 
 use std::sync::Arc;
 
@@ -17,7 +19,7 @@ use crate::hosts::asks::Owner;
 use crate::queue::{MS, Nanos, What};
 use crate::world::World;
 
-/// Time between two rounds of a server.
+/// The time between two rounds of sweeps at a server.
 const ROUND_EVERY: Nanos = 700 * MS;
 
 /// The sweep of one collection.
@@ -28,17 +30,17 @@ pub struct Sweeping {
     slot: SlotId,
     epoch: Epoch,
     anchor: Record,
-    /// Whether the anchor is taken for a cut (R64).
+    /// Whether the anchor is treated as that of a *cut*, a detached part of a collection (R64).
     is_cut: bool,
     /// The pages that are still to be deleted, once they are listed.
     pages: Option<Vec<Vec<u8>>>,
 }
 
-/// A sweep with the planted defect that it reads the anchor as it was listed.
+/// A sweep with a planted defect: it uses the anchor as it was listed, and does not read it again.
 #[derive(Debug)]
 struct Hasty(Sweep, Record);
 
-/// The records of a [`Hasty`].
+/// The records as a [`Hasty`] sees them, with the outdated anchor.
 struct Outdated<'a>(&'a mut dyn Records, &'a Record);
 
 impl Compute for Hasty {
@@ -79,7 +81,7 @@ impl Records for Outdated<'_> {
 }
 
 impl World {
-    /// Returns a slot's epoch if a server is its primary by its own map.
+    /// Returns a slot's epoch if the server's own map names it as the slot's primary.
     fn own_epoch(&self, node: usize, slot: SlotId) -> Option<Epoch> {
         let host = &self.servers[node];
         let members = host.machine.as_ref()?.map().slot(slot);
@@ -103,7 +105,8 @@ impl World {
             for anchor in self.list_pages(node, slot).filter(|it| *it.key == id_of(it).anchor()) {
                 let boot = self.servers[node].boot;
                 let attempt = self.attempts.len();
-                // The update for a collection must do no harm to a cut.
+                // A quarter of the cuts get the update meant for whole collections, which must do
+                // them no harm.
                 let is_cut = anchor.value.as_deref().and_then(Cut::parse).is_some()
                     && self.transactions.rng.u8(..4) > 0;
                 self.send_sweep(Sweeping { node, boot, slot, epoch, anchor, is_cut, pages: None });

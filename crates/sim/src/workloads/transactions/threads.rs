@@ -1,7 +1,8 @@
-//! Gives each pipeline a thread, which runs it through the shipped [`Pipeline`].
+//! Gives each pipeline a thread, which runs it through the production [`Pipeline`].
 //!
-//! A thread is a coroutine. It runs until it needs the world: then it hands over a function, which
-//! the world calls, or it pauses. So other requests and faults come between any two of its reads.
+//! A thread is a coroutine. It runs until it needs the simulated world. Then it either hands the
+//! world a function to call, or pauses. So other requests and faults can come between any two of
+//! its reads.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -26,7 +27,7 @@ use crate::world::World;
 
 const CONNECTION_COUNT: usize = 4;
 
-/// A crowd has so many connections, to two servers.
+/// The number of connections in a seed with crowds. They all connect to the first two servers.
 const CROWD_COUNT: usize = 7;
 
 /// Why a thread stops running.
@@ -51,16 +52,18 @@ struct Thread(Coroutine<Turn, Yielded, ()>);
 #[derive(Debug, Default)]
 pub struct Connection {
     pub node: usize,
-    /// Its server's incarnation. `None` if it is closed.
+    /// The state of the server's incarnation that accepted the connection, or `None` if the
+    /// connection is closed.
     server: Option<Rc<ServerState>>,
-    /// Its present pipeline among all that were sent. Empty while it is idle.
+    /// The current pipeline, as a range of `Transactions::sent`. Empty while the connection is
+    /// idle.
     pub pipeline: Range<usize>,
     pub notes: Rc<ThreadNotes>,
-    /// Whether its thread ends at once, as by a panic.
+    /// Whether the connection's thread is to end at once, as if it had panicked.
     pub vanishes: bool,
-    /// Until then its steps get no answers.
+    /// The time until which the connection's steps get no answers.
     pub deaf_until: Nanos,
-    /// `None` while it runs, too.
+    /// The suspended thread. `None` while the connection is idle, and while the thread runs.
     thread: Option<Thread>,
     is_parked: bool,
     wake_at: Nanos,
@@ -72,7 +75,7 @@ pub struct Threads {
     pub(super) connections: [Connection; CROWD_COUNT],
     /// The attempts under way, with their replies once these have arrived.
     pub(super) waiters: BTreeMap<usize, (Waiter, Reply)>,
-    /// By the number of each incarnation.
+    /// The state of each server's incarnation, by the incarnation's number.
     servers: BTreeMap<u64, Rc<ServerState>>,
     environment: Rc<ClusterEnvironment>,
 }
@@ -102,7 +105,7 @@ impl Threads {
         }
     }
 
-    /// Gives the shipped code the world's clock, until the result is dropped.
+    /// Makes the production code use the simulated clock, until the result is dropped.
     pub fn enter(&self, now: Nanos) -> Entered {
         self.environment.now.set(now);
         simulation::enter(self.environment.clone())
@@ -113,7 +116,7 @@ impl Threads {
         self.connections.iter().all(|connection| connection.pipeline.is_empty())
     }
 
-    /// Returns whether a server owes replies to them.
+    /// Returns whether a server still owes a reply to any of these connections.
     pub fn are_busy_at(&self, node: usize) -> bool {
         self.connections.iter().any(|it| it.node == node && !it.pipeline.is_empty())
     }
@@ -164,7 +167,7 @@ impl World {
         self.wake_connection(index, (self.now / every + 1) * every + offset);
     }
 
-    /// A connection's time has come: it sends a pipeline, or goes on with one.
+    /// Wakes a connection, which sends a new pipeline or continues its current one.
     pub(super) fn tick_connection(&mut self, index: usize) {
         let connection = &mut self.threads.connections[index];
         if self.now < connection.wake_at {
@@ -182,7 +185,8 @@ impl World {
         }
     }
 
-    /// Returns a connection's server. If it has none, it tries one that must know transactions.
+    /// Returns a connection's server. A closed connection first tries a random server, which must
+    /// support transactions.
     fn connect_to_any(&mut self, index: usize) -> Option<Rc<ServerState>> {
         let Threads { connections, servers, .. } = &mut self.threads;
         let connection = &mut connections[index];
@@ -218,7 +222,8 @@ impl World {
         connection.notes = Rc::default();
         let notes = Rc::clone(&connection.notes);
         let workload = Arc::clone(&self.transactions.workload);
-        // The pages of a few dozen elements need a claim of memory.
+        // Often set a small memory quota, so that the pages of a few dozen elements already need a
+        // claim of memory.
         let quota_len =
             if self.plan.has_lists || drawn[0].id.is_multiple_of(4) { 1024 } else { usize::MAX };
         let work = Box::new(move |yielder: &_| {
@@ -240,7 +245,7 @@ impl World {
         let notes = Rc::clone(notes);
         let environment = Rc::clone(&self.threads.environment);
         while self.is_alive(node, server.boot) && !self.threads.connections[index].vanishes {
-            // Show the thread its server as it is now.
+            // Update the thread's view of its server.
             server.follow(&self.servers[node], self.now);
             notes.lease_now.set(self.servers[node].local(self.now));
             environment.thread.replace(Some(Rc::clone(&notes)));
@@ -280,7 +285,8 @@ impl World {
             connection.server = None;
             let node = connection.node;
             tell!(self, "the thread of c{index} vanishes");
-            // It may have led a group, whose members then have no outcome.
+            // The thread may have led a group, whose members then get no outcome. So the server's
+            // other connections may lose their replies.
             let others = self.threads.connections.iter().filter(|it| it.node == node);
             for id in others.filter(|_| self.plan.has_crowds).flat_map(|it| it.pipeline.clone()) {
                 self.transactions.sent[id].may_lose_reply = true;
@@ -293,7 +299,8 @@ impl World {
     pub(super) fn note_reply(&mut self, index: usize, id: usize, reply: Reply, may_repeat: bool) {
         let pipeline = self.threads.pipeline_of(index);
         let all = &mut self.transactions;
-        // A later write of the slot makes a primary forget an earlier one that has left no reply.
+        // In a pipeline an unknown outcome is allowed: a later write to the slot makes the primary
+        // forget an earlier write that has stored no reply.
         all.sent[id].may_lose_reply |= pipeline.len() > 1 && reply == Reply::Unknown;
         if may_repeat && matches!(reply, Reply::Refused(refusal) if refusal.is_transient()) {
             all.allow_repeat(pipeline);

@@ -1,8 +1,8 @@
-//! Watches each run of a shipped request, and logs what it reads and writes.
+//! Watches each run of a production request, and logs what it reads and writes.
 //!
-//! The run's number is appended to each value or head that it writes, and taken off again for the
-//! next command. Pages are stored as they are. The number also takes the place of the run's reply
-//! and of its events. The real reply is in the log.
+//! The run's number is appended to each value or collection head that the run writes, and is
+//! removed again when a later command reads it. Pages are stored unchanged. The number also
+//! replaces the run's reply and its events. The real reply is kept in the log.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -20,19 +20,21 @@ use redis::{Notices, RESULT_GONE, Tally};
 use super::listings::NEEDLE;
 use super::workload::{Kind, MARK_LEN, Request, Run, Seen, Workload, run_in};
 
-/// This is added to a run's number in its reply. The replies that follow from a change are smaller.
+/// Added to a run's number to form its reply. This keeps it apart from the small numbers that a
+/// server derives from a change as its reply.
 const REPLY_FIRST: usize = 100;
 
-/// The records of a run, and what it does with them.
+/// Wraps the records of one run, and notes what the run reads and writes.
 struct Watched<'a> {
     records: &'a mut dyn Records,
     workload: &'a Workload,
     run: Run,
     changes: Vec<(SlotId, Vec<u8>, NewState)>,
     announcements: Vec<(SlotId, Announcement)>,
-    /// Whether the run counts for nothing.
+    /// Whether the run has failed or was aborted, so that its changes are discarded.
     has_failed: bool,
-    /// A panic below the run. It waits for the run's end, because Lua would take it for an error.
+    /// A panic from the underlying records. It is resumed after the run has ended, because Lua
+    /// would treat it as an error.
     panic: Option<Box<dyn Any + Send>>,
 }
 
@@ -42,8 +44,9 @@ pub(super) fn run_of_reply(reply: &[u8]) -> Option<usize> {
     str::from_utf8(digits).ok()?.parse::<usize>().ok()?.checked_sub(REPLY_FIRST)
 }
 
-/// Returns a client's reply as the checks take it: the number of a run, the value that a permit has
-/// read, or only that the request was executed. A Redis client learns no lsn.
+/// Converts a client's reply into the form that the checks use: the number of a run, a value that
+/// was read under a permit, or only the fact that the request was executed. A Redis client learns
+/// no lsn, so lsns are zero.
 pub fn decode(reply: Reply) -> Reply {
     let Reply::Updated { reply: bytes, has_written } = &reply else { return reply };
     let (_, bytes) = Tally::split_off(bytes);
@@ -104,8 +107,8 @@ impl Workload {
         watched.end(&request)
     }
 
-    /// Notes that the runs with these replies belong together, and returns how many they are. If the
-    /// group's run has failed half way, the last replies are missing or those of an earlier one.
+    /// Logs the runs with these replies as one group, and returns how many there are. If the group
+    /// failed half way, its last replies are missing or come from an earlier run, and are skipped.
     pub fn log_group(&self, replies: Vec<&[u8]>) -> usize {
         let is_new = |number: &usize| self.runs.lock().unwrap()[*number].group.is_empty();
         let numbers: Vec<_> = replies.into_iter().filter_map(run_of_reply).filter(is_new).collect();
@@ -136,7 +139,8 @@ impl Watched<'_> {
         self.workload.keys.iter().position(|(_, key)| **key == *name).unwrap()
     }
 
-    /// Notes what a key has. A run may first ask whether it has a value, and then read that.
+    /// Logs a read of a key. A run may first ask whether the key exists and later read its value,
+    /// so both are merged into one entry.
     fn note(&mut self, seen: Seen) {
         match self.run.reads.iter_mut().find(|known| known.key == seen.key) {
             Some(known) => known.value = known.value.or(seen.value),
@@ -158,13 +162,15 @@ impl Watched<'_> {
                 listed.retain(|seen| workload.key_of(seen.key).0 == database);
                 self.run.listed = listed;
             }
-            // The router tries again, as after the error of a real listing.
+            // A slot has refused. End the run, so that the router tries again as it does after a
+            // real listing fails.
             None if asked.is_ok() => _ = self.exit(Exit::Held),
             None => {}
         }
     }
 
-    /// Uses the records for something that may wait or fail.
+    /// Calls `work` on the underlying records, which may wait or fail. Notes a failure, and holds
+    /// back a panic until the run ends.
     fn guarded<T>(
         &mut self,
         work: impl FnOnce(&mut dyn Records) -> Result<T, Refusal>,
@@ -177,7 +183,8 @@ impl Watched<'_> {
         result
     }
 
-    /// Logs the run, and gives its changes to the records. Returns its number and its reply.
+    /// Logs the run, and writes its changes to the underlying records. Returns the run's number and
+    /// its reply.
     fn end(mut self, request: &Request) -> (usize, Vec<u8>) {
         if self.has_failed {
             return (self.workload.log(self.run), Vec::new());
@@ -196,7 +203,7 @@ impl Watched<'_> {
         let is_announced = self.workload.unannounced != Some(self.run.request);
         let number = self.workload.log(self.run);
 
-        // Mark the values and the events.
+        // Put the run's number into its values and events.
         for (slot, name, mut state) in self.changes {
             if let NewState::Value { value, .. } = &mut state
                 && !is_page(&name)
@@ -210,14 +217,16 @@ impl Watched<'_> {
             self.records.announce(slot, Announcement { events, ..announced });
         }
 
-        // A reply that is a number is kept in another way (R47).
+        // Alternate between integer and string replies, because a slot keeps an integer reply in a
+        // different way (R47).
         let sign = if number.is_multiple_of(2) { ':' } else { '+' };
         (number, format!("{sign}{}\r\n", REPLY_FIRST + number).into_bytes())
     }
 }
 
-/// Returns one event with a run's number for each key that it has set or deleted. Those for caches
-/// stay, and so does that of a `SET`, whose client may not learn the number.
+/// Replaces a run's events by one event, carrying the run's number, for each key that the run has
+/// set or deleted. Events for client-side caches are kept. So is the event of a plain `SET`, whose
+/// client may not learn the run's number.
 fn mark_events(announced: &Events, run: usize, kind: Kind) -> Events {
     let mut events = Events::default();
     let mut marked = Vec::new();
@@ -239,7 +248,7 @@ fn mark_events(announced: &Events, run: usize, kind: Kind) -> Events {
 
 impl Records for Watched<'_> {
     fn read(&mut self, slot: SlotId, name: &[u8], look: Look<'_>) -> Result<(), Refusal> {
-        // The clock stands at the time of the run.
+        // The clock is frozen at the time of the run.
         let now_ms = wall_clock::now_ms();
         let mut head = None;
         let has_lsns = cluster::is_planted("a page newer than its head refused");

@@ -1,8 +1,9 @@
-//! What connections ask for: commands, scripts and transactions over a few keys of a few slots.
+//! The requests of the transactions workload: commands, scripts and transactions over a few keys of
+//! a few slots.
 //!
-//! Each run of a request is logged with what it has read and written. Its number in that log is both
-//! its reply and the mark of each value that it writes. So the committed records say which runs took
-//! effect.
+//! Each run of a request is logged with what it has read and written. The run's number in that log
+//! is its reply, and is also appended to each value that it writes, as a *mark*. So the committed
+//! records show which runs took effect.
 
 use std::sync::{Arc, Mutex};
 
@@ -15,7 +16,7 @@ use super::commands::Command;
 use super::lists;
 use crate::workloads::client::slot_of;
 
-/// The digits of a run's number behind a value or a head.
+/// The number of digits in the mark at the end of a value or a collection's head.
 pub const MARK_LEN: usize = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +31,7 @@ pub enum Kind {
     Snapshot,
     /// Asks whether its keys have values.
     Exists,
-    /// Reads its key, and the one that the value names.
+    /// Reads its key, and then the key that the value selects.
     Peek,
     /// Reads and writes its keys.
     Transfer,
@@ -42,7 +43,8 @@ pub enum Kind {
     Maybe,
     /// Deletes its first key and writes the others.
     Move,
-    /// Reads its key and writes the one that the value names, now and then its own too.
+    /// Reads its key, and writes the key that the value selects. Now and then it writes its own key
+    /// too.
     Follow,
     /// A command for lists.
     List,
@@ -56,27 +58,29 @@ const KINDS: [Kind; 18] = {
     ]
 };
 
-/// A request. One with an id of its own is sent twice.
+/// A request of the workload. A request with an id of its own is sent twice.
 #[derive(Clone, Debug)]
 pub struct Request {
     pub kind: Kind,
-    /// The keys that it names, by their numbers.
+    /// The keys that the request names, as indexes into `Workload::keys`.
     pub keys: Vec<usize>,
-    /// Its Redis command, or those of its `MULTI`.
+    /// The request's Redis command, or the commands of its `MULTI`.
     pub commands: Arc<[Command]>,
-    /// Whether it asks for more time.
+    /// Whether the request exceeds the time limit of a short request.
     pub is_slow: bool,
-    /// Its id, if it is a `txn` of the line protocol.
+    /// The request's id, if it is a `txn` of the line protocol.
     pub own_id: Option<(u64, u64)>,
-    /// When the values that it writes expire. Most count that time from their run, so a bit later.
+    /// When the written values expire. Most commands send a time to live, which counts from their
+    /// run, so their values expire a little later.
     pub expires_at_ms: Option<u64>,
-    /// Whether it is a batch although its keys may have one slot.
+    /// Whether the request must run as a batch, even if all its keys are in one slot.
     pub is_apart: bool,
-    /// Whether it is the try of a blocked client that has gone, so that no group may execute it.
+    /// Whether this is the try of a blocked client that has disconnected, so that no group may
+    /// execute it.
     pub is_abandoned: bool,
-    /// Whether it is the pop of a client that waits for a job (R57).
+    /// Whether this is the pop of a blocked client that waits for a job (R57).
     pub is_blocked: bool,
-    /// Whether each of its runs begins with a listing of its first key's database (R193).
+    /// Whether each run of the request first lists the keys of its first key's database (R193).
     pub has_listing: bool,
 }
 
@@ -86,12 +90,13 @@ pub struct Seen {
     pub key: usize,
     pub lsn: Lsn,
     pub is_live: bool,
-    /// The value, if it was read.
+    /// The number of the run that wrote the value, if the value was read.
     pub value: Option<usize>,
 }
 
 impl Seen {
-    /// Returns `false` if it is the change of an earlier member of the run's group.
+    /// Returns whether the read saw a stored record, and not the change of an earlier member of the
+    /// run's group.
     pub fn is_stored(&self) -> bool {
         self.lsn != Lsn(u64::MAX)
     }
@@ -102,19 +107,21 @@ impl Seen {
 pub struct Run {
     pub request: usize,
     pub reads: Vec<Seen>,
-    /// The keys that its listing has found or missed.
+    /// What the run's listing saw of each key, whether present or absent.
     pub listed: Vec<Seen>,
     pub puts: Vec<usize>,
-    /// The key that it deletes, which it has read.
+    /// The key that the run deletes. The run has read that key first.
     pub delete: Option<usize>,
-    /// Its real reply, the pages that it has read, and whether a batch has run it.
+    /// The run's real reply. `page_count` counts the pages that it read, and `is_apart` tells
+    /// whether it ran in a batch.
     pub reply: Vec<u8>,
     pub page_count: usize,
     pub is_apart: bool,
-    /// The runs of all members in their order, if it has stayed in a group, and the time it shows.
+    /// The runs of all members of this run's group, in order, or empty outside a group. `shown_us`
+    /// is the time that the run has shown to its client.
     pub group: Vec<usize>,
     pub shown_us: Option<u64>,
-    /// The lsn of the batch that it has shared at a primary (R197).
+    /// The lsn of the primary's batch that this run shared with others (R197).
     pub batch_lsn: Option<Lsn>,
 }
 
@@ -122,19 +129,20 @@ pub struct Run {
 #[derive(Default)]
 pub struct Workload {
     pub keys: Vec<(SlotId, Bytes)>,
-    /// That of an application, if some keys lie in a database that no plain connection can select.
+    /// The connections' numbering of databases. It is an application's numbering if some keys are
+    /// in a database that clients without an application cannot select.
     pub numbering: Numbering,
     pub runs: Mutex<Vec<Run>>,
     /// The numbers of the requests that make a list long.
     pub long_pushes: Vec<usize>,
-    /// Whether the keys of lists have strings instead.
+    /// Whether strings replace the lists, on the same keys.
     pub has_strings: bool,
     /// The requests by their numbers, for the threads that run them.
     pub requests: Mutex<Vec<Request>>,
     /// The scripts that the servers know.
     pub shared: redis::Shared,
-    /// Whether runs announce their changes, and the request that does not, as if its server had
-    /// missed the setting.
+    /// Whether runs emit keyspace events. `unannounced` is one request that emits none, as if its
+    /// server had missed the setting.
     pub has_events: bool,
     pub unannounced: Option<usize>,
     pub relaxed: eviction::Databases,
@@ -143,14 +151,14 @@ pub struct Workload {
     pub listed: Mutex<Option<Vec<Seen>>>,
 }
 
-/// Each try would tell the whole log.
+/// Omits all fields. Otherwise the trace of each try would print the whole log.
 impl std::fmt::Debug for Workload {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Workload").finish_non_exhaustive()
     }
 }
 
-/// Returns whether a key is one of this workload.
+/// Returns whether a key belongs to this workload.
 pub fn is_of_transactions(key: &[u8]) -> bool {
     record_names::key_in(key).is_some_and(|(_, key)| key.starts_with(b"txn"))
 }
@@ -181,7 +189,8 @@ impl Workload {
         }
     }
 
-    /// Moves some keys into database 1. The first two slots have both databases, and each other one.
+    /// Moves some keys into database 1. The first two slots get keys of both databases, and each
+    /// further slot has keys of only one.
     pub fn add_second_database(&mut self) {
         for (index, (_, key)) in self.keys.iter_mut().enumerate() {
             if matches!(index, 1 | 3 | 6 | 7) {
@@ -226,14 +235,15 @@ impl Workload {
         runs.len() - 1
     }
 
-    /// Logs a put that no function executes, and returns its value.
+    /// Logs a run for a plain put, which has no update function that could be watched. Returns the
+    /// value to put.
     pub fn log_put(&self, request: usize, key: usize) -> String {
         let run = self.log(Run { request, puts: vec![key], ..Run::default() });
         format!("{request}{run:0MARK_LEN$}")
     }
 
-    /// Draws a request, often of the kind or for the first key of the one before it. It has no
-    /// commands yet.
+    /// Draws a request without its commands. It often has the same kind or first key as `before`,
+    /// the previous request of its pipeline.
     pub fn draw(&self, before: Option<&Request>, rng: &mut Rng) -> Request {
         let kind =
             before.filter(|_| rng.bool()).map_or(KINDS[rng.usize(..KINDS.len())], |it| it.kind);
@@ -244,7 +254,8 @@ impl Workload {
         }
         let has_undeclared = matches!(kind, Kind::Peek | Kind::Follow);
         if has_undeclared && rng.bool() {
-            // A server predicts undeclared keys by the calls that have declared the same.
+            // Often declare the same key, because a server predicts undeclared keys from earlier
+            // calls that declared the same keys.
             keys[0] = self.keys.len() - 1;
         }
         let has_one = kind.is_simple() || has_undeclared;
@@ -270,7 +281,8 @@ impl Workload {
 }
 
 impl Kind {
-    /// Returns whether it is a script or a transaction that may write.
+    /// Returns whether a request of this kind may begin with a listing: it is a script or a
+    /// transaction that may write.
     pub(super) fn may_list(self) -> bool {
         matches!(self, Self::Transfer | Self::Copy | Self::Maybe | Self::Move | Self::Follow)
     }
@@ -296,12 +308,12 @@ impl Request {
         }
     }
 
-    /// Returns the name of its first command.
+    /// Returns the name of the request's first command.
     pub fn name(&self) -> &str {
         &self.commands[0].words[0]
     }
 
-    /// Returns whether it is one command that needs only its key's own record.
+    /// Returns whether the request is a single command that needs only its key's own record.
     pub fn is_simple(&self) -> bool {
         match self.kind {
             Kind::List => {
@@ -311,7 +323,8 @@ impl Request {
         }
     }
 
-    /// Returns whether a repetition needs its reply, which does not follow from its change (R47).
+    /// Returns whether the slot must keep the request's reply for a retry, because the reply cannot
+    /// be derived from the change (R47).
     pub fn keeps_reply(&self) -> bool {
         match self.kind {
             Kind::List => {
