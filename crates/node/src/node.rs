@@ -54,7 +54,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// Returns the slot of a key.
+    /// Returns the slot of a key's token.
     pub fn slot_of(&self, token: Token) -> SlotId {
         self.shape.slot_of(token)
     }

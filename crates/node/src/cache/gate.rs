@@ -11,17 +11,19 @@ use eviction::{Admissions, Databases};
 use crate::clock;
 use crate::node::Node;
 
-/// How long writes wait while eviction is behind: about a round.
+/// The longest wait of a write to a *slowed* database, whose eviction is behind: about one round of
+/// eviction.
 const SLOWED_MAX: Duration = Duration::from_millis(100);
 
-/// How long writes wait for space. Space comes back after a seal, a merge and a sweep, which take a
-/// few seconds together, and several times as long on a busy computer.
+/// The longest wait of a write to a *stopped* database, which needs free space first. Space comes
+/// back after a seal, a merge and a sweep, which take a few seconds together, and several times as
+/// long on a busy computer.
 const STOPPED_MAX: Duration = Duration::from_secs(30);
 
 const CHECK_EVERY: Duration = Duration::from_millis(10);
 
-/// The keydir grows by fewer bytes than this in a nanosecond, because each new key is also written
-/// to a data file.
+/// An upper bound for the bytes by which the keydir grows in a nanosecond. Growth is this slow
+/// because each new key is also written to a data file.
 const GROWTH_LEN_PER_NS: u64 = 2;
 
 /// The last round's [`Admissions`], stored as atomics that all threads read. They say which
@@ -35,9 +37,10 @@ pub(super) struct Gate {
     watched: AtomicU64,
     /// Writes to watched databases wait while the keys take more memory than this.
     crowded_memory_len: AtomicU64,
-    /// The keys cannot reach `crowded_memory_len` before this [`Time`].
+    /// The keys cannot reach `crowded_memory_len` before this [`Time`], so their memory need not be
+    /// measured until then.
     uncrowded_until: AtomicU64,
-    /// The bytes that writes to the watched databases may take in this round.
+    /// The round's *credit*: the bytes that writes to the watched databases may take in this round.
     credit_len: AtomicU64,
     /// The bytes that writes to the watched databases have taken in this round.
     spent_len: AtomicU64,
@@ -87,7 +90,8 @@ impl Node {
     pub fn admission_wait(&self, database: u8) -> Option<Duration> {
         let gate = &self.cache.gate;
         let has = |databases: &AtomicU64| Databases(databases.load(Relaxed)).has(database);
-        // A store counts as full until memory is next measured, even if its keys have shrunk.
+        // Ask the store too: it counts as full until memory is next measured, even if its keys have
+        // shrunk.
         let is_crowded = || self.store.is_memory_full() || self.are_keys_crowded();
         if has(&gate.stopped) || has(&gate.watched) && is_crowded() {
             return Some(STOPPED_MAX);
@@ -109,9 +113,9 @@ impl Node {
         false
     }
 
-    /// Waits until eviction has made space in a database. If the round's credit is used up, it also
-    /// waits for the next round. It returns early when the server stops, and at the latest after
-    /// `STOPPED_MAX`, or after `SLOWED_MAX` if the database is only slowed.
+    /// Waits until eviction has made space in a database. If the round's credit is used up, the
+    /// wait also lasts until the next round. It ends early when the server stops. It ends at the
+    /// latest after `STOPPED_MAX`, or after `SLOWED_MAX` if the database is only slowed.
     #[cold]
     pub fn await_admission(&self, database: u8) {
         let gate = &self.cache.gate;

@@ -30,7 +30,8 @@ impl Node {
         Databases(self.cache.relaxed.load(Relaxed))
     }
 
-    /// Sets the databases that a history leaves out, so that their new pages are marked (R131).
+    /// Sets the databases that a history (a continuous backup) leaves out. Their new pages are
+    /// marked as cache data, so that the history can leave those out too (R131).
     pub fn set_disposable_databases(&self, databases: Databases) {
         self.cache.disposable.store(databases.0, Relaxed);
     }
@@ -46,7 +47,10 @@ impl Node {
 
     /// Waits until the writes that this server has answered early are committed, at most for
     /// `limit`. Returns the slots that this server leads, with their terms, or `None` if the time
-    /// ran out. A new primary first reconciles a slot, which commits its predecessor's early replies.
+    /// ran out.
+    ///
+    /// It also waits until all these slots can be read. A new primary reconciles a slot before
+    /// that, which commits its predecessor's early replies.
     pub fn await_early_replies(&self, limit: Duration) -> Option<Vec<(SlotId, Epoch)>> {
         let begun_at = clock::now();
         let mut open: Vec<_> = self.inspect(|core| core.machine().early_reply_points().collect());

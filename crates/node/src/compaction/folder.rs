@@ -1,4 +1,5 @@
-//! Finds the files in a server's folder that a merge does not free.
+//! Finds the files in a server's folder whose old data a compaction cannot remove: hard-linked data
+//! files, and files that were set aside.
 
 use std::fs::{self, DirEntry};
 use std::os::unix::fs::MetadataExt as _;

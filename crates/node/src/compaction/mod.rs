@@ -1,6 +1,6 @@
 //! Compaction: on an operator's request, removes from this server's files everything that was
 //! deleted, replaced or expired before the request (R187). Data that a guarantee still depends on
-//! is never removed early. The compaction waits until it is no longer needed (R188).
+//! is never removed early. Instead the compaction waits until that data is no longer needed (R188).
 //!
 //! | file | what it does |
 //! |---|---|
@@ -140,7 +140,7 @@ impl Node {
         progress.ended_count < progress.requested_count
     }
 
-    /// Returns whether the last compaction has left anything behind.
+    /// Returns whether the last compaction has reported a problem, so that old data may be left.
     pub fn has_compaction_failed(&self) -> bool {
         !self.compactions.progress().problems.is_empty()
     }

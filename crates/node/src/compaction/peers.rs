@@ -1,5 +1,5 @@
 //! The questions that a compaction broadcasts to the other servers, and their answers. They need
-//! format level 10.
+//! format level 10. A *token* here identifies the asking compaction.
 //!
 //! | words | the receiver |
 //! |---|---|
@@ -32,13 +32,14 @@ const FLOORS: &[u8] = b"floors";
 /// Identifies the compaction that asks: its server, and a random number.
 pub(super) type Token = (ServerId, u64);
 
-/// For each slot of this primary, a mark that is used to decide when the commit point covers all
-/// writes acknowledged before a compaction asked.
+/// The state with which a primary decides when each slot's commit point covers all writes that were
+/// acknowledged before a compaction asked.
 #[derive(Debug, Default)]
 pub(super) struct CommitMarks {
     /// The last token of each server.
     tokens: BTreeMap<ServerId, u64>,
-    /// The mark of each slot. Every mark was taken after all of `tokens` had arrived.
+    /// For each slot, a note of the writes that must be committed before its commit point is
+    /// reported. Every such mark was taken after all of `tokens` had arrived.
     marks: BTreeMap<SlotId, ListMark>,
 }
 
@@ -46,7 +47,8 @@ pub(super) fn request_compactions(node: &Arc<Node>) {
     node.ask_others(&[COMPACT, START]);
 }
 
-/// Asks all primaries, including this server, to raise their tombstone floors soon.
+/// Asks all primaries, including this server, to raise their tombstone floors soon. A floor is the
+/// lsn below which a slot may forget its tombstones.
 pub(super) fn hurry_floors(node: &Arc<Node>) {
     node.with_core(Core::hurry_floors);
     node.ask_others(&[COMPACT, FLOORS]);

@@ -43,10 +43,12 @@ const SWEEP_STALL_MAX: Duration = Duration::from_mins(10);
 /// The longest wait for expiry. A stored reply expires in three minutes, unless a clock is wrong.
 const EXPIRY_WAIT_MAX: Duration = Duration::from_mins(10);
 
-/// How many anchors are read between two pauses. The pauses keep the reads at the sweeper's rate.
+/// How many anchors (the records that name the owner of a set of pages) are read between two
+/// pauses. The pauses keep the reads at the sweeper's rate.
 const ANCHOR_COUNT: u32 = 64;
 
-/// Rewriting hard-linked files may take at most half of the free space outside the reserve.
+/// The free space outside the reserve is divided by this number: rewriting hard-linked files may
+/// take at most half of that space.
 const LINKED_FREE_PART: u64 = 2;
 
 /// One compaction. A method returns `None` if it was interrupted because the server is stopping.

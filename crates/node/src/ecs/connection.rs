@@ -6,10 +6,11 @@
 //! ```
 //!
 //! The search is stepped under the state machine's lock, so no message of a former leader is
-//! handled after a change of leader (R35). Reads and writes continue without the ECS (P4). A server
-//! that has a map ignores the ECS of another cluster. It stops only if its own ECS is a single
-//! node, and most of the given addresses belong to another cluster (R84). A server without a map
-//! stops if most nodes belong to another cluster.
+//! handled after a change of leader (R35). Reads and writes continue without the ECS (P4).
+//!
+//! A server that has a map ignores the ECS of another cluster. Such a server stops only if its own
+//! ECS is a single node while most of the given addresses belong to another cluster (R84). A server
+//! without a map stops if most nodes belong to another cluster.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -95,7 +96,7 @@ struct OpenLink {
     level: Option<Level>,
 }
 
-/// Work that the search leaves until the state machine's lock is released.
+/// Actions of the search that must wait until the state machine's lock is released.
 enum Deferred {
     Dial(LinkId, String),
     Close(OpenLink),

@@ -1,5 +1,5 @@
 //! Infers the layout of a standalone server's folder from its keys: the number of slots, and which
-//! databases are pinned.
+//! databases are pinned (kept in one slot).
 //!
 //! The folder may be a copy of the folder of a server in a cluster, without the map. That cluster
 //! may have had fewer slots, or pinned databases (R105). A server that assumed otherwise would list
@@ -46,7 +46,8 @@ impl Default for Layout {
 
 impl Layout {
     /// Returns the layout of a store. A database with both pinned and spread keys is treated as
-    /// pinned, unless it is in `unpinned`. An empty database is pinned if it is in `noted`.
+    /// pinned, unless it is in `unpinned`. An empty database has no keys to judge by, and is pinned
+    /// if it is in `noted`.
     #[must_use]
     pub fn of(store: &Store, noted: Pinned, unpinned: &[u8]) -> Self {
         let mut layout = Self { slot_count: slot_count_of(store), ..Self::default() };
@@ -73,7 +74,7 @@ impl Layout {
         layout
     }
 
-    /// Returns the welcome that an ECS would send for this layout.
+    /// Returns the welcome (the cluster's basic parameters) that an ECS would send for this layout.
     pub(crate) fn welcome(self) -> Welcome {
         Welcome { slot_count: self.slot_count, ..standalone::welcome() }
     }
@@ -115,7 +116,7 @@ fn fits(store: &Store, ring: &Ring) -> bool {
     })
 }
 
-/// Returns whether a slot holds a key of `database` with the placement `form`. Pending records are
+/// Returns whether a slot holds a key of `database` with the given placement. Pending records are
 /// included, because the server commits them at its start.
 fn has_key(store: &Store, slot: SlotId, database: u8, placement: Placement) -> bool {
     let is_wanted = |name: &[u8]| database_and_placement(name) == Some((database, placement));

@@ -21,8 +21,9 @@ use crate::ecs::welcome::{dial, is_before_groups, send_opening};
 use crate::peer::dialer::refusal_line;
 use crate::storage::metadata::{Metadata, MetadataError};
 
-/// Returns the format level that a node must support to lead a server with this map. An outdated
-/// map needs a node of this version, because only such a node keeps an outdated cluster waiting.
+/// Returns the format level that a node must support to lead a server with this map. If the map's
+/// level is outdated, the node must be of this version, because only such a node makes the outdated
+/// cluster wait.
 pub(crate) fn lowest_ecs_level(map: &Map) -> Level {
     if map.is_outdated() { Level::OWN } else { map.level().max(Level::OLDEST) }
 }

@@ -23,7 +23,7 @@ type Reasons = BTreeMap<String, (String, Instant)>;
 #[derive(Debug, Default)]
 pub(crate) struct EcsOutage {
     last_logged: Mutex<Reasons>,
-    /// Whether the last attempt was refused.
+    /// Whether the last attempt was refused, in which case the next attempt waits longer.
     is_refused: AtomicBool,
 }
 

@@ -15,7 +15,8 @@ use serde::{Deserialize, Serialize};
 /// The subfolder that holds all files until the data folder is promoted.
 pub const STANDBY_NAME: &str = "standby";
 
-/// The store's file that a promotion moves into the data folder last.
+/// The store's file that a promotion moves into the data folder last, so its presence shows that
+/// the promotion is complete.
 pub const MANIFEST_NAME: &str = "MANIFEST";
 
 /// The file that holds the [`Promotion`].
@@ -49,7 +50,8 @@ impl Promotion {
     }
 }
 
-/// Returns whether a data folder follows a history, or its promotion is unfinished.
+/// Returns whether a data folder is still a standby: it follows a history, or its promotion is
+/// unfinished.
 #[must_use]
 pub fn is_standby(dir: &Path) -> bool {
     dir.join(STANDBY_NAME).is_dir() && !dir.join(MANIFEST_NAME).exists()

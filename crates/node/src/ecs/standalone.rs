@@ -19,7 +19,7 @@ use record_names::Pinned;
 
 pub use super::layout::Layout;
 
-/// The only connection.
+/// The id of the coordinator's only connection, which leads to this server.
 const ME: ConnectionId = ConnectionId(1);
 
 /// How long tombstones are kept. Tombstones exist for servers that return after an absence, and a
@@ -75,8 +75,8 @@ pub fn welcome() -> Welcome {
 
 /// Returns the settings of a standalone server.
 pub fn config(config: Config) -> Config {
-    // If a record is written and not synced yet, `UnsyncedReplies` holds back all replies that
-    // depend on it.
+    // The state machine may treat a written record as durable, because `UnsyncedReplies` holds back
+    // all replies that depend on the record until it is synced.
     Config {
         tombstone_age: TOMBSTONE_AGE,
         is_durable_when_written: true,

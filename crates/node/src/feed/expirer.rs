@@ -3,8 +3,8 @@
 //! would count against a data limit (R93).
 //!
 //! One thread visits the slots that this server leads, and finds expired values in the keydir. The
-//! result is only a hint: each [`Expiry`] checks again under the lock. Any values that are left are
-//! found in the next round.
+//! result is only a hint: each [`Expiry`] checks again under the state machine's lock. Any values
+//! that are left are found in the next round.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +28,8 @@ const ROUND_PAUSE: Duration = Duration::from_millis(250);
 /// names.
 const LISTED_COUNT_MAX: usize = 1 << 17;
 
-/// About this many keys share a step and a sync. They hold the lock for a few milliseconds.
+/// The approximate number of keys that share one step of the state machine, and one sync. Such a
+/// step holds the lock for a few milliseconds.
 const STEP_COUNT: usize = 2048;
 
 impl Program for Expiry {
@@ -105,7 +106,8 @@ impl Expirer<'_> {
         while !batch.wait(ROUND_PAUSE) {
             self.pause(Duration::ZERO)?;
         }
-        // Tombstones must not take the space that merges need (R8).
+        // If free space is scarce, pause, because tombstones must not take the space that merges
+        // need (R8).
         let store = &self.node.store;
         self.pause(if store.is_scarce() { sweep_pause(store, key_count) } else { Duration::ZERO })
     }

@@ -30,11 +30,12 @@ use crate::node::Node;
 /// This server's subscribers to keyspace events.
 pub trait Subscribers: fmt::Debug + Send + Sync {
     /// Disconnects the subscribers that are affected by gaps in `events`. Then delivers the events
-    /// on the kinds of channels that the setting's `letters` enable. Never blocks.
+    /// on the kinds of channels that `letters` enables; those are the flags of the notification
+    /// setting. Never blocks.
     fn deliver(&self, events: &Events, letters: Classes);
 
-    /// Disconnects the subscribers, because events may have been lost. `letters` are the setting's
-    /// letters.
+    /// Disconnects the subscribers, because events may have been lost. `letters` are the flags of
+    /// the notification setting.
     fn disconnect(&self, letters: Classes);
 
     /// Disconnects the clients with caches, because they no longer get invalidations.
@@ -89,9 +90,11 @@ impl Node {
     ///
     /// While subscribers get any class, the update produces all classes, and the primary keeps
     /// those that are on at the commit. So a class that is switched on meanwhile leaves no gap
-    /// (R70). `new` is produced only while it is on, because it costs a read of each key. So
-    /// switching it on can leave a gap in that class (R164). The class for clients' caches is also
-    /// produced only while it is on.
+    /// (R70).
+    ///
+    /// Two classes are produced only while they are on. One is `new`, because it costs a read of
+    /// each key, so switching it on can leave a gap in that class (R164). The other is the class
+    /// for clients' caches.
     #[inline]
     pub(crate) fn classes_to_announce(&self) -> Classes {
         let on = self.event_classes();

@@ -163,7 +163,8 @@ impl Node {
         if self.apply_setting(&mut feed, setting)
             && let Err(error) = self.store_setting(setting)
         {
-            // After a restart, this server learns the setting from the other servers again.
+            // A warning is enough: after a restart, this server learns the setting from the other
+            // servers again.
             log::warn!("cannot store the setting of keyspace notifications: {error}");
         }
     }

@@ -1,5 +1,6 @@
-//! Reads pages and votes from the storage engine for a recorder (R129, R130, R132). The state
-//! machine leaves these jobs to its host, because disk reads must not hold its lock.
+//! Reads records from the storage engine for a recorder, which writes a continuous backup (R129,
+//! R130, R132). It asks for *pages* of a slot's records, and for the changes of open votes. The
+//! state machine leaves these jobs to its host, because disk reads must not hold its lock.
 
 use bitcask::{Chosen, Store, Wanted};
 use cluster::history::{
@@ -14,7 +15,7 @@ use crate::storage::conversions::{engine_slot, record};
 /// many, plus one atomic batch.
 const PAGE_LEN_MAX: usize = 4 << 20;
 
-/// A history request whose work under locks is done. At most the disk reads remain.
+/// A history request for which everything that needs a lock is done. At most the disk reads remain.
 #[derive(Debug)]
 pub struct Prepared(Rest);
 
@@ -105,8 +106,9 @@ fn choose(
                 parts = None;
                 break;
             };
-            // Only an increment depends on tombstones. A base does not, because the increments
-            // contain every delete since the base began.
+            // An increment (the changes up to a restore point) is unusable if tombstones that it
+            // needs are already forgotten. A base (a full copy) needs no tombstones, because the
+            // increments contain every delete since the base began.
             if moment.is_some() && is_below_floor(above, chosen.tombstone_floor) {
                 return Err(ChainEnd::BelowFloor(slot));
             }

@@ -1,6 +1,6 @@
 //! Detects a stalled accept loop. A server that takes no new connections looks healthy to its
-//! peers, but clients cannot reach it. It must stop renewing leases, so that other servers take
-//! over (R16: a server sends lease renewals only while it accepts connections).
+//! peers, but clients cannot reach it. Such a server must stop renewing leases, so that other
+//! servers take over (R16: a server sends lease renewals only while it accepts connections).
 
 use std::sync::Arc;
 

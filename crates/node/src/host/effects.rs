@@ -34,7 +34,7 @@ pub(super) struct Effects {
     pub(super) senders: SmallVec<net::Sender, 2>,
     /// Whether scripts wait in the state machine for their turn to run.
     pub(super) wants_turn: bool,
-    /// The position up to which records need a sync, if any do.
+    /// The position in this server's sequence of writes up to which records need a sync, if any do.
     pub(super) unsynced: Option<u64>,
     /// How soon this step's records need their sync. Only a cluster sets it.
     pub(super) urgency: Option<Urgency>,
@@ -61,7 +61,7 @@ pub(super) struct RareEffects {
     pub(super) closes: Vec<net::Sender>,
     /// The version of the new map, if this step has put one in force.
     pub(super) version: Option<Version>,
-    /// The obstacle, if the server has given up its attempt to leave the ring.
+    /// What prevents the server from leaving the ring, if it has given up the attempt.
     pub(super) leave_obstacle: Option<cluster::LeaveObstacle>,
     /// Why the server must stop, if it must.
     pub(super) stop: Option<StopReason>,
@@ -138,7 +138,7 @@ impl Node {
             self.dial_heartbeats(link, address);
         }
         for ticket in effects.pages.drain(..) {
-            // If this fails, the process is ending.
+            // The send fails only if the process is ending, so the error is ignored.
             self.host.pages.send(ticket).unwrap_or_default();
         }
         if effects.must_set_aside {

@@ -1,8 +1,9 @@
 //! The queue of clients' operations that wait for the state machine. It lets a connection's thread
 //! go back to its socket instead of blocking on the state machine's lock.
 //!
-//! A thread that finds the state machine locked leaves its batch here. The next thread that takes
-//! the lock submits the waiting batches in their order of arrival (`submit.rs`).
+//! A thread that finds the state machine locked leaves its *batch*, the operations that it submits
+//! together, in this queue. The next thread that takes the lock submits the waiting batches in
+//! their order of arrival (`submit.rs`).
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering, fence};
@@ -38,7 +39,7 @@ pub(super) struct Inbox {
     helper: Sender<()>,
     /// Whether writes wait for the end of a sync.
     is_paused: AtomicBool,
-    /// Whether the state machine has scripts that wait for a turn.
+    /// Whether the state machine has scripts that wait for their turn to run.
     wants_turn: AtomicBool,
 }
 

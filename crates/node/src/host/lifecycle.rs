@@ -28,8 +28,8 @@ const STOP_CHECK_EVERY: Duration = Duration::from_millis(10);
 pub enum End {
     /// The state machine decided so.
     StateMachine(StopReason),
-    /// The server cannot leave the ring, and has begun to give up its roles (R149). Another `End`
-    /// follows.
+    /// The server cannot leave the ring. It has begun to hand over its roles instead (R149), so
+    /// another `End` follows.
     Staying(LeaveObstacle),
     /// The node of the ECS at this address runs an older program, at a format level that this
     /// version cannot serve (R155).
@@ -109,7 +109,7 @@ impl Node {
 
     /// Reports to the process that this server must stop.
     pub(crate) fn report_end(&self, end: End) {
-        // If this fails, the process is ending.
+        // The send fails only if the process is ending, so the error is ignored.
         self.host.ends.send(end).unwrap_or_default();
     }
 

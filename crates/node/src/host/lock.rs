@@ -18,8 +18,9 @@ const TRY_COUNT: u32 = 100;
 /// Spin-loop hints between two attempts, because each attempt slows the lock's holder.
 const PAUSE_COUNT: u32 = 10;
 
-/// How often a thread that can wait yields the processor before it sleeps. On busy processors each
-/// yield costs a whole time slice, and only a thread that sleeps gets a turn between long holds.
+/// How often a thread that can wait yields the processor before it sleeps. The count is low because
+/// on busy processors each yield costs a whole time slice, and only a sleeping thread gets the lock
+/// between long holds.
 const YIELD_COUNT: u32 = 3;
 
 /// A thread yields one more time for each this many operations in its batch, because it must copy
@@ -27,8 +28,8 @@ const YIELD_COUNT: u32 = 3;
 /// and make the slowest writes several times slower.
 const OPERATIONS_PER_YIELD: u32 = 16;
 
-/// Pause between two checks whether the sleeping threads with priority have taken the lock: about
-/// the time that a thread needs to wake.
+/// The pause between two checks whether the sleeping threads with priority (`turns.rs`) have taken
+/// the lock: about the time that a thread needs to wake.
 const PRIORITY_PAUSE: Duration = Duration::from_micros(50);
 
 impl Node {

@@ -49,7 +49,7 @@ pub(crate) struct Core {
     /// The connections to the ECS.
     pub(crate) ecs: EcsConnections,
     /// The sequence number of the last set of unanimously suspected servers that the state machine
-    /// was given.
+    /// was given. An older set that arrives late is dropped.
     pub(crate) unanimous_suspects: HighestSeen,
 
     pub(super) machine: Server,
@@ -63,7 +63,8 @@ pub(crate) struct Core {
     standalone_ecs: Option<StandaloneEcs>,
     unsynced_replies: Option<Arc<UnsyncedReplies>>,
     sync: SyncPolicy,
-    /// The position up to which the state machine knows records to be durable.
+    /// The position up to which the state machine knows records to be durable. A *position* counts
+    /// the records and commit points that this server has appended.
     durable_position: u64,
     /// The positions that become durable only through a sync, whatever the sync policy, in
     /// ascending order.
@@ -243,8 +244,8 @@ impl Core {
     /// that remain to be executed.
     pub(super) fn end(&mut self) -> Effects {
         self.seal_due_batches();
-        // Write the staged records. If any were lost, each reply of this turn becomes *unknown*, or
-        // a refusal if it reports no write.
+        // Write the records that are staged in memory. If any were lost, each reply of this turn
+        // becomes *unknown*, or a refusal if it reports no write.
         self.storage.flush();
         if self.storage.take_loss() && !mutant!("a write acknowledged that found no room") {
             self.machine.lose_events();
@@ -257,7 +258,8 @@ impl Core {
                 .as_ref()
                 .is_some_and(|it| !it.is_synced(self.storage.position()))
             {
-                // The sync that this turn's replies would wait for will not come.
+                // Withdraw this turn's replies, because the sync that they would wait for will not
+                // come.
                 self.effects.answers.give_up();
             }
             self.machine.lose_events();
@@ -298,7 +300,8 @@ impl Core {
         std::mem::take(&mut self.effects)
     }
 
-    /// Tells the state machine to append the open batches that gain nothing by waiting (R197).
+    /// Tells the state machine to append each open batch of writes that would gain nothing by
+    /// waiting for more writes (R197).
     #[inline]
     fn seal_due_batches(&mut self) {
         // Sealing can let waiting writes begin, which open further batches.
@@ -395,8 +398,8 @@ impl Core {
 
     /// Gives the state machine some operations in one step.
     pub(super) fn submit(&mut self, Queued { batch, indexes, operations, .. }: Queued) {
-        // These operations must not overtake a script that has to run again. In a cluster, their
-        // request ids prevent that.
+        // Refuse these operations, because they must not overtake a script that has to run again.
+        // In a cluster, their request ids prevent such overtaking.
         if batch.is_halted() && self.standalone_ecs.is_some() {
             for index in indexes {
                 self.effects.answers.push(
@@ -445,14 +448,15 @@ impl Core {
                     self.effects.senders.push(sender);
                 }
             }
-            // The connection's session reports its end, and a new connection is made.
+            // The connection's session will report that it has ended, which leads to a new
+            // connection.
             Action::CloseEcs => self.effects.rare().closes.extend(self.ecs.abandon_leader()),
-            // A standalone server derives its map from the folder.
+            // A standalone server stores no map, because it derives its map from the folder.
             Action::PersistMap(delta) if self.standalone_ecs.is_some() => {
                 self.follow_ups.push(Event::MapPersisted(delta.to));
             }
             Action::PersistMap(delta) => {
-                // If this fails, the process is ending.
+                // The send fails only if the process is ending, so the error is ignored.
                 self.map_changes.send(delta).unwrap_or_default();
             }
             Action::Settle(settlement) => self.effects.settlements.push(settlement),
@@ -488,7 +492,8 @@ impl Core {
     }
 
     fn reply(&mut self, op: OpId, reply: Reply) {
-        // Reads of values were noted when they happened.
+        // A value needs no check here, because `note_value_read` has checked its slot when it was
+        // read.
         self.effects.has_unsynced_outcome |= !matches!(reply, Reply::Value(_));
         self.ops.end(op, OperationOutcome::Replied(reply), &mut self.effects.answers);
     }

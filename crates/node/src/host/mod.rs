@@ -51,7 +51,7 @@ use crate::host::placement_watch::PlacementWatch;
 use crate::host::turns::Turns;
 use crate::node::Node;
 
-/// A borrowed map. Borrowing leaves the reference count alone, which all processors would contend
+/// A borrowed map. Borrowing does not touch the reference count, which all processors would contend
 /// for.
 pub type BorrowedMap = arc_swap::Guard<Arc<Map>>;
 
@@ -107,7 +107,7 @@ impl Node {
         self.host.map.load_full()
     }
 
-    /// Like [`map`](Self::map), for the path of every request.
+    /// Like [`map`](Self::map), but cheaper, for code that runs for every request.
     pub(crate) fn borrow_map(&self) -> BorrowedMap {
         self.host.map.load()
     }

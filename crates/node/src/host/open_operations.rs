@@ -160,7 +160,8 @@ impl OpenOperations {
         self.open_count += count;
         let at = self.free_places.pop().unwrap_or_else(|| {
             self.places.push(Place::default());
-            // The limits on connections and queues keep the table far smaller than this.
+            // The conversion cannot fail: the limits on connections and queues keep the table far
+            // smaller than `u32::MAX`.
             u32::try_from(self.places.len() - 1).unwrap_or(u32::MAX)
         });
         assert!(at >> PLACE_BITS == 0, "there are fewer batches than places");

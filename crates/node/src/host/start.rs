@@ -109,10 +109,10 @@ impl Start {
         Ok(None)
     }
 
-    /// Starts the server with its stored metadata. A standalone server has none.
+    /// Starts the server with its stored metadata, which is `None` for a standalone server.
     ///
     /// # Errors
-    /// [`MetadataError`], also if a thread cannot be started.
+    /// [`MetadataError`], which also reports a thread that cannot be started.
     pub fn run(
         self,
         metadata: Option<Metadata>,
@@ -220,10 +220,11 @@ impl Start {
         let is_founder = metadata.is_some() && !has_map;
         let mut is_complete = true;
         if let Some(metadata) = metadata {
-            // Damaged records are fetched from other members (R80). If it is unknown which records
-            // are damaged, this server's copies are compared with the other members' copies (R81).
-            // So after any damage the server counts as complete only if the map allows repairs, and
-            // each of its slots has another member that is not leaving.
+            // Decide whether the server's copies count as complete. Damaged records are fetched
+            // from other members (R80). If it is unknown which records are damaged, this server's
+            // copies are compared with the other members' copies (R81). So after any damage the
+            // copies count as complete only if the map allows repairs, and each slot has another
+            // member that is not leaving.
             let is_whole = recovery.damage.is_empty() && !self.store.damage_counts().has_unnamed;
             let server = ServerId(self.store.server_id());
             is_complete = metadata.is_complete()

@@ -20,7 +20,7 @@ use crate::storage::sync::SyncBy;
 
 impl Node {
     /// Runs `work` under the lock, and then executes the effects. The inbox is left to other
-    /// threads, because leases depend on the callers of this function.
+    /// threads, because the callers of this function handle leases and must not be delayed.
     pub(crate) fn run(self: &Arc<Self>, work: impl FnOnce(&mut Core)) {
         let effects = Self::step(self.lock(), work);
         self.host.inbox.wake_helper();
@@ -39,7 +39,7 @@ impl Node {
     /// wait for their commit (R170).
     pub(crate) fn hurry_syncs(&self) {
         self.with_core(|core| core.machine.hurry_syncs());
-        // The state machine acts on the request in its next step.
+        // Request a step soon, because the state machine acts on the request only in its next step.
         self.host.inbox.push_turn();
     }
 

@@ -8,7 +8,8 @@
 //!
 //! Many batches thus become one append, and a write does not wake its connection's thread a second
 //! time. A thread serves the inbox for at most [`ROUND_COUNT_MAX`] rounds or [`TURN_MAX`], because
-//! its own client or the next sync may be waiting for it. Then the helper thread continues.
+//! its own client or the next sync may be waiting for that thread. Then the helper thread
+//! continues.
 //!
 //! Writes that need a sync also wait in the inbox while this server syncs, at most until the next
 //! tick. They could not be durable before the next sync, so they lose no time, and they become one
@@ -48,20 +49,20 @@ impl Node {
 
     /// Submits operations to the state machine in order, or leaves them to the thread that holds
     /// its lock. Their outcomes go to `batch`. Writes that need no other server are executed
-    /// without a copy.
+    /// without copying their bytes.
     pub fn submit<'a>(
         self: &Arc<Self>,
         operations: impl ExactSizeIterator<Item = Operation<'a>> + Clone,
         batch: &Arc<Outcomes>,
     ) {
         let is_write = operations.clone().any(|operation| operation.needs_sync());
-        // Operations that must wait for other servers need a copy anyway. Make it before taking the
+        // Operations that wait for other servers must be copied anyway. Copy them before taking the
         // lock.
         let has_sole_copies = self.host.has_sole_copies.load(Ordering::Relaxed);
         let copied =
             if has_sole_copies { None } else { Some(Queued::copy(batch, operations.clone())) };
-        // Waiting for the lock is worthwhile only if it saves a copy that costs about as much as
-        // the work itself.
+        // Waiting for the lock is worthwhile only if it saves copying the operations, and if that
+        // copying would cost about as much as executing them.
         let is_quick =
             copied.is_none() && !operations.clone().next().is_some_and(|it| it.may_run_long());
         let core = if is_write && self.host.inbox.is_paused() {
@@ -78,7 +79,7 @@ impl Node {
             None => {
                 self.host.inbox.push(copied.unwrap_or_else(|| Queued::copy(batch, operations)));
                 if !is_write {
-                    // Reads do not wait for a sync.
+                    // Reads must not wait for a sync, so end the inbox's pause.
                     self.host.inbox.resume();
                 }
                 simulation::delay(Delay::Preemption);
@@ -86,7 +87,8 @@ impl Node {
             }
         };
         let effects = Self::step(core, |core| {
-            // The inbox may hold earlier operations of this connection.
+            // Submit the inbox's batches first, because they may include earlier operations of this
+            // connection.
             let is_next = self.host.inbox.deliver_some_to(core);
             // Commit the operations that need no copy. Submit the rest, or queue them behind the
             // batches that still wait.

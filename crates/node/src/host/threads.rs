@@ -67,7 +67,7 @@ impl Threads {
         all.spawn("tick", move |node, stopped| {
             ticker::run(node, accept_watch, &renewals, stopped)
         })?;
-        // A simulated server has no peers and no subscribers.
+        // A simulated server has no peers and no subscribers, so it runs without these threads.
         if !simulation::is_on() {
             all.spawn("heartbeats", |node, stopped| node.send_heartbeats(stopped))?;
             all.spawn("pages", move |node, stopped| read_pages(node, &page_tickets, stopped))?;

@@ -57,12 +57,13 @@ impl Ticker {
         let is_new_failure = has_failed && !self.was_failed;
         self.was_failed = has_failed;
         if is_new_failure {
-            // A sync or merge in the background may have found the failure.
+            // Record the failure here, because a sync or merge in the background may have been the
+            // first to find it.
             node.record_disk_failure();
         }
         let accepting = self.accept_watch.tick();
-        // During a slow sync, writes must still reach the state machine, which may have to refuse
-        // them.
+        // End the inbox's pause at each tick: during a slow sync, writes must still reach the state
+        // machine, which may have to refuse them.
         node.host.inbox.resume();
         // Step the state machine, and publish what other threads read without the lock.
         let mut is_registered = false;
@@ -87,7 +88,8 @@ impl Ticker {
         node.keep_locks();
         node.renew_waits();
         if self.has_unreported_loss && is_registered && !has_failed {
-            // The registration has reported to the ECS that records may be missing.
+            // The registration has told the ECS that records may be missing, so the note in the
+            // metadata can be cleared.
             match node.disk.clear_unreported_loss() {
                 Ok(()) => self.has_unreported_loss = false,
                 Err(error) => log::warn!("{error}"),

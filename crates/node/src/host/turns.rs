@@ -1,10 +1,10 @@
 //! Keeps threads from starving at the state machine's lock. Also counts how often the lock was
 //! held, which shows that the state machine is not stuck.
 //!
-//! A thread that has just released a lock usually takes it again before a sleeping one wakes. That
-//! is fast while holds are short. After a long hold, such as a script's, the threads that slept
-//! through it get *priority*. Otherwise clients could lock out the ticker and other servers'
-//! records indefinitely.
+//! A thread that has just released a lock usually takes it again before a sleeping thread wakes.
+//! That is fast while the lock is held only briefly. After a long hold, such as a script's, the
+//! threads that slept through it get *priority*. Otherwise clients could lock out the ticker and
+//! other servers' records indefinitely.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -20,7 +20,7 @@ const COUNT_BITS: u32 = 32;
 #[derive(Debug, Default)]
 pub(super) struct Turns {
     /// High bits: the sequence number of the last long hold that threads slept through. Low bits:
-    /// how many of the sleeping threads arrived after that hold.
+    /// the number of *latecomers*, the sleeping threads that arrived after that hold.
     latecomers: AtomicU64,
     /// How many threads slept through a long hold and are still asleep. Only the lock's holder
     /// changes this count.

@@ -8,8 +8,8 @@ use crate::metrics::slot_counts::SlotCounts;
 use crate::node::Node;
 use crate::{clock, wall_clock};
 
-/// The `info` fields that count the short writes which were handed over to a batch, each with the
-/// reasons that it counts.
+/// The `info` fields that count *exits*: short writes that had to be executed as a batch instead.
+/// Each field comes with the reasons that it counts.
 const EXITS: [(&str, &[Exit]); 6] = [
     ("exits_size", &[Exit::Size]),
     ("exits_time", &[Exit::Time]),

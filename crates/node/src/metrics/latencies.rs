@@ -18,7 +18,7 @@ const BOUNDS_US: [u32; 16] = [
 /// Number of buckets.
 const BUCKET_COUNT: usize = BOUNDS_US.len() + 1;
 
-/// The number of shards, as in `request_counts`.
+/// The number of shards. A connection's number selects its shard.
 const SHARE_COUNT: usize = 16;
 
 /// The histograms of all connections, sharded like the request counters.

@@ -35,7 +35,7 @@ impl Node {
         });
         let map = WholeMap { has_ecs, generation, ..WholeMap::new(self.welcome.cluster, &map) };
         out.extend_from_slice(b"map_success ");
-        // Our own types can always be written as JSON.
+        // Serializing these types cannot fail.
         out.extend_from_slice(&serde_json::to_vec(&map).unwrap_or_default());
         out.extend_from_slice(b"\r\n");
     }
@@ -45,8 +45,8 @@ impl Node {
         self.inspect(|core| core.machine().map().slots().next().map_or(0, |(_, slot)| slot.epoch.0))
     }
 
-    /// Returns the fewest replicas that any slot has in this server's map. A client of this server
-    /// may have written to any slot.
+    /// Returns the lowest number of replicas that any slot has in this server's map. The minimum
+    /// counts because a client of this server may have written to any slot.
     pub fn other_copy_count(&self) -> usize {
         let map = self.map();
         let counts = map.replica_sets().iter().map(|set| map.slot(set.newest).members().count());
@@ -69,7 +69,8 @@ impl Node {
         if is_alive { self.live_primaries() } else { self.all_primaries() }
     }
 
-    /// Returns the slots, of 4,096, whose status at this server satisfies `is_wanted`, in order.
+    /// Returns, in order, the indexes of those of the 4,096 slots whose status at this server
+    /// satisfies `is_wanted`.
     pub fn slots_where(&self, is_wanted: impl Fn(&SlotStatus) -> bool) -> Vec<u16> {
         self.inspect(|core| {
             let now = clock::now();
@@ -83,7 +84,7 @@ impl Node {
     pub fn write_copies(&self, out: &mut Vec<u8>) {
         let copies = self.inspect_stored(|machine, storage| machine.copies(storage));
         out.extend_from_slice(b"copies_success ");
-        // Our own types can always be written as JSON.
+        // Serializing these types cannot fail.
         out.extend_from_slice(&serde_json::to_vec(&copies).unwrap_or_default());
         out.extend_from_slice(b"\r\n");
     }
@@ -104,9 +105,9 @@ impl Node {
         primaries
     }
 
-    /// Returns how many copies the ring assigns to this server that it still lacks, and that a
-    /// running primary can supply. If this server replaces another, the copies that other servers
-    /// must make to replace that predecessor count too.
+    /// Returns the number of copies that this server is still waiting for. A copy counts if the
+    /// ring assigns it to this server, and a running primary can supply it. If this server replaces
+    /// another, the copies that other servers must make to replace that predecessor count too.
     pub fn awaited_copy_count(&self) -> usize {
         let map = self.map();
         let dead = self.dead_servers();

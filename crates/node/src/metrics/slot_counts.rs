@@ -1,6 +1,6 @@
 //! Counts the slots that this server holds and serves. Visiting every slot would hold the lock for
-//! too long. So one slot represents all quiet slots of its replica set, and only the busy slots are
-//! visited one by one (R98).
+//! too long. So only the busy slots are visited one by one. The other slots are *quiet*, and one of
+//! them represents all quiet slots that have the same members (R98).
 
 use cluster::{Role, Server, ServerId, SlotId};
 
@@ -31,11 +31,11 @@ impl SlotCounts {
             let can_read = machine.can_read(now, id);
             let can_write = machine.can_write(id);
             let is_available = match role {
-                // A primary that cannot read lacks the lease of some replica, whose
-                // acknowledgements will not come either.
+                // A primary must also be able to read. If it cannot, it lacks the lease of some
+                // replica, whose acknowledgements will not come either.
                 Role::Primary => can_write && can_read,
-                // A replica whose copy is marked as differing serves no reads, but accepts writes
-                // (R102).
+                // A replica judges by its own reads, unless its copy is marked as differing. Such a
+                // replica serves no reads, but accepts writes (R102).
                 Role::Backup if slot.marks.of(me).is_none() => can_read,
                 Role::Backup | Role::None | Role::Learner => {
                     slot.primary.is_some() && !slot.members().any(&is_dead)

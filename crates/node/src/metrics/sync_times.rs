@@ -48,7 +48,8 @@ enum Caller {
 struct Syncs {
     /// When the running calls began.
     running: Vec<Instant>,
-    /// The end time and duration of each call that was slower than all later ones.
+    /// The end time and duration of each call that was slower than all later ones. So the front is
+    /// always the slowest call that is still remembered.
     slowest: VecDeque<(Instant, Duration)>,
     /// The end time and duration of the most recent calls.
     recent: VecDeque<(Instant, Duration)>,

@@ -15,8 +15,8 @@ use crate::peer::heartbeats::HeartbeatSession;
 use crate::peer::replication::PeerSession;
 use crate::peer::step_link::StepSession;
 
-/// The minimum time between two warnings. A refused server dials again many times a second, and so
-/// does every server that still expects another server at this address.
+/// The minimum time between two warnings about refused servers. A refused server dials again many
+/// times a second, and so does every server that still expects a different server at this address.
 const WARNING_EVERY: Duration = Duration::from_secs(10);
 
 /// The kind of a connection, determined by its first line.

@@ -23,8 +23,8 @@ const REPLICATION_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a write of gossip may block.
 const GOSSIP_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a write of requests may block. The peer stops reading them while a write waits for
-/// credit or a slow disk.
+/// How long a write of requests may block. The peer stops reading requests while one of its writes
+/// waits for flow-control credit or a slow disk.
 const FORWARDING_WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The maximum bytes of records or requests that may be queued for a peer. Flow-control credit and
@@ -32,8 +32,9 @@ const FORWARDING_WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// is sent again on a new connection.
 const QUEUE_LEN_MAX: usize = 1 << 30;
 
-/// Beginning of the greeting that a server of the dialect `tum` sends on every connection, before
-/// it knows whether a client or a peer has connected.
+/// The start of the greeting that a server sends on every connection if it speaks `tum`, a dialect
+/// of the line protocol. The greeting is sent before the server knows whether a client or a peer
+/// has connected.
 pub(super) const TUM_GREETING: &[u8] = b"Connection to KVServer established";
 
 /// What a connection carries.
@@ -67,7 +68,8 @@ pub(super) enum DialFailure {
 
 impl Purpose {
     fn config(self) -> net::Config {
-        // An idle cluster keeps its connections. Missing answers show that a peer is gone.
+        // There is no idle timeout, so an idle cluster keeps its connections. Missing answers show
+        // that a peer is gone.
         let base = net::Config { idle_timeout: None, ..net::Config::default() };
         match self {
             Self::Replication | Self::Heartbeats => net::Config {
@@ -223,7 +225,7 @@ where
             Purpose::Replication | Purpose::Heartbeats | Purpose::Gossip => {
                 refusal_line(&refusal.to_string())
             }
-            // The other server would mistake the line for a request.
+            // Send nothing, because the other server would mistake the line for a request.
             Purpose::Requests | Purpose::Steps => Vec::new(),
         }
     }

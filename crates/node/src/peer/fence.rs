@@ -1,9 +1,9 @@
 //! Runs this server's side of the [fence](cluster::fence), which shuts out a server that has missed
 //! a change to the applications (R177).
 //!
-//! A server sends its *stamp*, the revision of the settings that it has confirmed and the fence
-//! that it knows, on each link for requests or steps. The stamp precedes the first request, and is
-//! sent again whenever it has changed. A stamp gets no reply.
+//! A server sends its *stamp* on each link for requests or steps. The stamp contains the revision
+//! of the settings that the server has confirmed, and the fence that it knows. The stamp precedes
+//! the first request, and is sent again whenever it has changed. A stamp gets no reply.
 
 use std::collections::BTreeSet;
 use std::sync::{MutexGuard, PoisonError};
@@ -19,7 +19,8 @@ use crate::node::Node;
 /// The name of the request that carries a stamp.
 const STAMP: &[u8] = b"stamp";
 
-/// The fence, and the connections that keep this server behind it.
+/// The fence, and the connections that keep this server *behind* it, which means shut out by the
+/// other servers.
 #[derive(Debug, Default)]
 pub(super) struct FenceState {
     fence: Fence,
@@ -117,9 +118,10 @@ impl Node {
         self.fence_state().outdated.insert(number);
     }
 
-    /// If the connection with this number keeps this server behind the fence, returns how long it
-    /// may keep retrying to learn the replies to its writes. None of its requests will ever be
-    /// admitted, and the other connections' requests are not admitted until it has ended.
+    /// Returns how long the connection with this number may keep retrying to learn the replies to
+    /// its writes, if that connection keeps this server behind the fence. The time is limited
+    /// because none of its requests will ever be admitted, and the other connections' requests are
+    /// not admitted until it has ended.
     pub(crate) fn search_max_behind_fence(&self, number: u64) -> Option<Duration> {
         let state = self.fence_state();
         let is_shut_out = state.fence.is_behind() && state.outdated.contains(&number);

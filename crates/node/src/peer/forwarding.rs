@@ -115,7 +115,8 @@ struct LinkState {
     sender: Option<Sender>,
     /// Requests that wait until the other server has accepted the connection.
     queued: Vec<u8>,
-    /// The last stamp that was sent (R177).
+    /// The last stamp (see `fence.rs`) that was sent on this link, so that only a changed stamp is
+    /// sent again (R177).
     stamp: Option<Stamp>,
     /// Where the replies go, in the order of the requests.
     waiting: VecDeque<ReplyTo>,
@@ -345,11 +346,11 @@ impl Node {
 #[derive(Debug)]
 struct LinkSession {
     link: Arc<Link>,
-    /// Whether the input may begin with the greeting that a server of the dialect `tum` sends on
-    /// every connection.
+    /// Whether the input may still begin with `TUM_GREETING`, which must be skipped.
     may_get_greeting: bool,
-    /// The link gets this sender only when the other server has accepted the connection. Another
-    /// program at that address could mistake lines in clients' values for requests.
+    /// The sender, which the link gets only when the other server has accepted the connection.
+    /// Nothing is sent earlier, because another program at that address could mistake lines in
+    /// clients' values for requests.
     withheld_sender: Option<Sender>,
 }
 

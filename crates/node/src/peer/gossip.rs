@@ -391,7 +391,7 @@ impl Node {
             .collect();
         drop(state);
         out.extend_from_slice(b"members_success ");
-        // Our own types can always be written as JSON.
+        // Serializing these types cannot fail.
         out.extend_from_slice(&serde_json::to_vec(&shown).unwrap_or_default());
         out.extend_from_slice(b"\r\n");
     }
@@ -405,8 +405,7 @@ pub(crate) struct GossipSession {
     /// `None` if lines are sent on another connection.
     connection_id: Option<u64>,
     sender: net::Sender,
-    /// Whether the next line may be the greeting that a server of the dialect `tum` sends on every
-    /// connection.
+    /// Whether the next line may be `TUM_GREETING`, which must be skipped.
     may_get_greeting: bool,
 }
 

@@ -7,7 +7,7 @@
 //! opened there:  that line ─▶ own terms ─▶ the peer's terms ─▶ heartbeats
 //! ```
 //!
-//! `HeartbeatHandshake` is the message that serves as a connection's handshake.
+//! The *terms* in this diagram are each side's `HeartbeatHandshake`.
 //!
 //! The thread that sends heartbeats is also a watchdog: it ends the process if the state machine's
 //! lock is never released.
@@ -209,8 +209,8 @@ impl HeartbeatSession {
                         self.node.peers.heartbeats.wake_ticker();
                     }
                 }
-                // A peer that refuses heartbeats refuses the data connection too, and the warning
-                // is logged for that connection.
+                // Log only at debug level: a peer that refuses heartbeats refuses the data
+                // connection too, and the warning is logged for that connection.
                 other => {
                     log::debug!("no heartbeats with server {}: {other:?}", self.link.peer());
                     return Next::Close;

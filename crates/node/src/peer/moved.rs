@@ -51,7 +51,8 @@ impl MovedPeers {
         resolve: impl FnOnce() -> Vec<SocketAddr>,
     ) {
         let mut state = self.state();
-        // Alternate between the two addresses, because it may be the resolver that is out of date.
+        // The looked-up address has failed too, so return to the map's address. It may be the
+        // resolver that is out of date.
         if failed != listed {
             state.moves.remove(&server);
             return;

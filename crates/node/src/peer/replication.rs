@@ -95,8 +95,7 @@ pub(crate) struct PeerSession {
     reader: Reader,
     /// The messages of one read. The memory is reused.
     messages: Vec<Message>,
-    /// Whether the next line may be the greeting that a server of the dialect `tum` sends on every
-    /// connection.
+    /// Whether the next line may be `TUM_GREETING`, which must be skipped.
     may_get_greeting: bool,
 }
 
@@ -118,7 +117,8 @@ impl PeerSession {
         // The connection is silent while clients write nothing, so it has no idle timeout. The
         // kernel's keepalive finds a peer that is gone.
         replies.limit_idle(None);
-        // Other servers' writes depend on these messages, so clients must not delay them.
+        // Exempt this connection from the clients' input budget: other servers' writes depend on
+        // these messages, so clients must not delay them.
         replies.exempt_input();
         let reader = Reader::new(LIMITS);
         Self { node, peer, link, reader, messages: Vec::new(), may_get_greeting: link.is_some() }

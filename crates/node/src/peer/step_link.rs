@@ -90,7 +90,8 @@ impl StepSession {
         replies.frame_by_session();
         replies.limit_idle(None);
         replies.limit_lines(REQUEST_LEN_MAX);
-        // Transactions hold their locks until these steps arrive, so clients must not delay them.
+        // Exempt this link from the clients' input budget: transactions hold their locks until
+        // these steps arrive, so clients must not delay them.
         replies.exempt_input();
         let sender = replies.sender();
         sender.queue(|out| out.extend_from_slice(b"+OK\r\n"));

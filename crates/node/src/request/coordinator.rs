@@ -5,8 +5,8 @@
 //! primaries (`steps.rs`), waits for their replies, and runs the requests. When a run needs a
 //! record that it lacks, the same thread drives the state machine from within the run.
 //!
-//! A run may wait for a listing. A listing waits for votes and pending records, which wait for no
-//! lock, so two such runs cannot deadlock (R88).
+//! A run may wait for a listing of keys. A listing waits only for votes and pending records, which
+//! wait for no lock, so two such runs cannot deadlock (R88).
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -46,7 +46,8 @@ pub(super) struct Coordinator<'a, H, R> {
     actions: Vec<TxnAction>,
     round: SentRound,
     wake_at: Time,
-    /// The position that must be synced before the client learns of the outcome.
+    /// On a standalone server, the position in its writes that must be synced before the client
+    /// learns of the outcome.
     pub(super) unsynced: Option<u64>,
     request: PhantomData<R>,
 }
@@ -151,9 +152,10 @@ impl<'a, H: RequestHost, R: BatchRequest> Coordinator<'a, H, R> {
                 TxnAction::Settle(settlement) => host.settle(settlement),
                 TxnAction::WakeAt(at) => self.wake_at = at,
                 TxnAction::Claim(len) => {
-                    // On a standalone server, claiming memory first queues the replies that the
-                    // leader's connection holds back, which may wait for the leader's client. The
-                    // group's other connections must not wait for that client.
+                    // A shared group on a standalone server gets no claim. Claiming memory there
+                    // first queues the replies that the leader's connection holds back, which may
+                    // wait for the leader's client. The group's other connections must not wait for
+                    // that client.
                     let may_claim = !shared.routing.is_standalone || !self.batch.is_shared();
                     let is_claimed = may_claim && (self.raise_claim)(len);
                     self.events.push(if is_claimed {
@@ -193,8 +195,8 @@ impl<H: RequestHost, R: BatchRequest> RunHost for Coordinator<'_, H, R> {
         self.host.borrow_map().slot(slot).is_member(self.host.requests().routing.own)
     }
 
-    /// Does not wait for a sync: a page is valid only together with its head's version, and a step
-    /// reads that version too.
+    /// Reads this server's copy without waiting for a sync. That is safe because a page is valid
+    /// only together with its head's version, and a step reads that version too.
     fn read_copy(&mut self, slot: SlotId, read: &Read, check: CopyCheck) -> Option<Answer> {
         if check != CopyCheck::None && !self.has_copy(slot) {
             return None;

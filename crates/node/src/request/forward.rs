@@ -1,5 +1,5 @@
-//! Forwards tries whose primary is another server, and chooses their *lane*: the class of links
-//! that they share with similar requests.
+//! Forwards tries (single attempts to execute a request) whose primary is another server. Also
+//! chooses their *lane*: the class of links that they share with similar requests.
 //!
 //! The router has chosen the server. The front end encodes the requests, `peer/forwarding.rs`
 //! carries them, and the other server executes them in `local.rs`.

@@ -19,7 +19,7 @@ use crate::request::outcomes::{OperationOutcome, Outcomes};
 pub use crate::request::quota::RoundQuota;
 use crate::request::server::ServerView;
 
-/// How a request is tried.
+/// The parameters of one try of a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Attempt {
     /// Whether the request is executed in order with writes. Otherwise it is a read.
@@ -28,7 +28,7 @@ pub struct Attempt {
     pub request: Option<(u64, u64)>,
     /// Whether an earlier try may have been executed, or may still be.
     pub is_retry: bool,
-    /// Whether memory for large values is claimed.
+    /// Whether the connection has reserved (*claimed*) memory for large values.
     pub may_be_large: bool,
     /// Whether this is the first of the tries that a connection sends to this server together.
     pub is_first: bool,
@@ -72,7 +72,8 @@ pub trait LocalRequest {
         true
     }
 
-    /// Returns whether the request is a command that needs only the outline of its key's string.
+    /// Returns whether the request is a command that needs only the outline (the length and expiry)
+    /// of its key's string.
     fn needs_only_outline(&self) -> bool {
         false
     }
@@ -207,7 +208,8 @@ impl<'t, R> Tries<'t, R> {
                 is_update,
                 request,
                 is_retry,
-                // A small reply that was only postponed to this round has no claim.
+                // A small reply that was only postponed to this round does not count as having
+                // claimed memory.
                 may_be_large: claimed_len >= SMALL_REPLY_LEN,
                 is_first: position == 0,
                 quota: RoundQuota {
@@ -222,7 +224,7 @@ impl<'t, R> Tries<'t, R> {
 }
 
 impl Attempt {
-    /// Returns the task of a put that does not depend on the present value.
+    /// Returns the task of a put that does not depend on the key's current value.
     #[must_use]
     pub fn put<'a>(self, key: &'a [u8], value: &'a [u8], expires_at_ms: Option<u64>) -> Task<'a> {
         Task::Put(Write { expires_at_ms, ..self.write(key, value) })
@@ -240,13 +242,14 @@ impl Attempt {
     }
 }
 
-/// The front end of a connection.
+/// The front end of a connection, which receives the replies and provides memory for them.
 pub trait Client<R> {
-    /// Takes the reply to the next request. If `may_repeat` is set, the reply is a refusal after
+    /// Receives the reply to the next request. If `may_repeat` is set, the reply is a refusal after
     /// which the client may send its whole pipeline again.
     fn reply(&mut self, request: &R, reply: Reply, may_repeat: bool);
 
-    /// Holds the following replies back until this position is synced.
+    /// Holds the following replies back until a standalone server's writes are synced up to this
+    /// position.
     fn hold(&mut self, position: u64);
 
     /// Returns how many bytes the next round's replies may take without a claim.

@@ -162,8 +162,8 @@ fn await_replies(host: &impl RequestHost, mailbox: &Mailbox, request_count: usiz
     })
 }
 
-/// Marks the keys of the requests' footprints as in use, if the requests can run without a group.
-/// No key is copied.
+/// Marks the keys that the requests declare, or are predicted to use, as in use, if the requests
+/// can run without a group. No key is copied.
 fn try_ungrouped(
     shared: &RequestState,
     candidates: &Candidates,
@@ -219,8 +219,8 @@ fn lead_group<H: RequestHost, R: AnyPath>(
 }
 
 impl Node {
-    /// Returns the counts of groups, forwarded requests and runs, with their names in `info`. A
-    /// batch that short writes have shared at this primary counts as a group.
+    /// Returns the counts of groups, forwarded requests and runs, with their names in `info`. Short
+    /// writes that have shared one batch at this primary count as a group.
     pub(crate) fn group_counts(&self) -> [(&'static str, u64); 5] {
         let groups = &self.requests.groups;
         let batches = self.inspect(|core| core.machine().batch_counts());

@@ -1,4 +1,5 @@
-//! Lets a search read many slots at once, when their published keys are complete (R77, R176).
+//! Lets a search read many slots at once. It first waits until the slots are *complete*: reads see
+//! every acknowledged write (R77, R176).
 //!
 //! [`listing`](super::listing) returns a result for each slot, and drops those that it cannot
 //! confirm. A search has one result for all slots, so it is confirmed or repeated as a whole.
@@ -36,12 +37,14 @@ impl Node {
 
         let found = look(&slots, now_ms);
 
-        // A crash of a standalone server could undo what was seen in slots that are not synced.
+        // Wait for a sync if necessary, because a crash of a standalone server could undo what was
+        // seen in slots that are not synced.
         let position = self.inspect(Core::next_sync_position);
         let is_durable = self.is_synced(position)
             || slots.iter().all(|slot| self.is_slot_synced(slot))
             || self.await_sync(position);
-        // Only committed records are published, so the result is wrong only if a copy was dropped.
+        // Only committed records are published, so the result can be wrong only if this server has
+        // dropped a copy meanwhile. Unchanged epochs and primaries rule that out.
         let has_copies = self.inspect(|core| has_same_terms(&map, core.machine().map(), &slots));
         (is_durable && has_copies).then_some((slots, found))
     }

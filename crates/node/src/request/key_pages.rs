@@ -5,8 +5,9 @@
 //! come from its primary, which knows every acknowledged write.
 //!
 //! A slot of over 1,000 keys is returned in pages of about `COUNT` keys, because Lua's `unpack`
-//! cannot take a whole pinned database. A page holds at least 250 keys, since the first page in
-//! each part of the table sorts that part. A page scans at most 16 parts (R108).
+//! cannot take a whole pinned database. The keydir divides such a slot into *parts*. A page holds
+//! at least 250 keys, since the first page in each part must sort that part. A page scans at most
+//! 16 parts (R108).
 
 use std::ops::Range;
 
@@ -28,8 +29,8 @@ const CURSOR_BITS: u32 = 52;
 /// The cursor after the last key.
 pub const CURSOR_END: u64 = 1 << CURSOR_BITS;
 
-/// For more slots than this, one index look-up finds those that hold keys. That look-up costs about
-/// as much as visiting this many slots.
+/// The most slots that a query visits one by one. For more slots, one index look-up finds those
+/// that hold keys. That look-up costs about as much as visiting this many slots.
 const VISITED_COUNT_MAX: u32 = 32;
 
 /// A random key is chosen among this many samples, because some of them may have expired.
@@ -79,7 +80,8 @@ impl Search<'_> {
         let visit = |name: &[u8]| {
             let key = key_in(name);
             found.seen_count += 1;
-            // No request can read a key left over from its database's former placement (R106).
+            // Skip a key that is left over from its database's former placement, because no request
+            // can read it (R106).
             if self.needle.find(key).is_some() && !placements.is_left_over(name) {
                 put_bytes(key, &mut found.keys);
             }
@@ -95,8 +97,9 @@ impl Search<'_> {
         found
     }
 
-    /// Lists the wanted slots that are quiet, in order, until the query has enough keys. The result
-    /// omits all later slots.
+    /// Lists the wanted slots that are *quiet*, which means that they can be listed without
+    /// waiting. Goes through them in order until the query has enough keys. The result omits all
+    /// later slots.
     fn list_quiet(&self, wanted: &SlotSet) -> Listed<SlotKeys> {
         let mut last = None;
         let mut listed = self.node.list_quiet_slots(|quiet| {

@@ -1,6 +1,6 @@
 //! Makes sure that a list or count of keys misses no acknowledged write (R77). Keys are listed
-//! without the state machine's lock, so the state machine is asked before and after whether the
-//! slot's published keys (those that reads see) are complete.
+//! without the state machine's lock. So before and after the listing, the state machine is asked
+//! whether the keys that reads see in the slot are complete.
 
 use std::time::Duration;
 
@@ -24,8 +24,8 @@ pub struct Listed<T> {
 }
 
 impl Node {
-    /// Calls `list` with this primary's quiet slots, and returns its results for the slots that are
-    /// still quiet afterwards. Never waits (R98).
+    /// Calls `list` with this primary's *quiet* slots: those that can be listed without waiting.
+    /// Returns the results for the slots that are still quiet afterwards. Never waits (R98).
     pub(super) fn list_quiet_slots<T>(
         &self,
         list: impl FnOnce(&SlotSet) -> Vec<(SlotId, T)>,
@@ -40,7 +40,8 @@ impl Node {
         // it (R13).
         slots.intersect(&self.quiet_led_slots(version));
         if !self.is_synced(self.inspect(Core::next_sync_position)) {
-            // A crash of a standalone server could undo what was seen in slots that are not synced.
+            // Leave out the slots that are not synced, because a crash of a standalone server could
+            // undo what was seen there.
             slots = slots.iter().filter(|slot| self.is_slot_synced(*slot)).collect();
         }
         found.retain(|(slot, _)| slots.contains(*slot));

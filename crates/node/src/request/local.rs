@@ -1,4 +1,5 @@
-//! Executes tries at this server, for its own clients and for those of other servers alike.
+//! Executes tries (single attempts to execute a request) at this server, for its own clients and
+//! for those of other servers alike.
 //!
 //! ```text
 //! an update ─▶ are its values small, or is memory claimed? ─ yes ─▶ submit
@@ -73,12 +74,12 @@ impl Node {
                 ended.push((index, outcome));
                 continue;
             }
-            // A read at one of this server's replicas concerns another slot than the updates, so it
-            // has no order relative to them.
+            // Only an update ends the leading reads. A read at one of this server's replicas
+            // concerns a different slot than the updates, so it has no order relative to them.
             is_leading &= !attempt.is_update;
             let task = if attempt.is_update { Some(request.task(attempt)) } else { None };
             let len = match task {
-                // A blind put does not read the present value.
+                // A blind put does not read the key's current value.
                 Some(Task::Put(_) | Task::Timed { .. }) => 0,
                 Some(_) => self.fetch_short_values(request),
                 None => self.stored_len(request),
@@ -91,7 +92,8 @@ impl Node {
             } else if len.max(task.map_or(0, Task::value_len)) >= LARGE_REPLY_LEN
                 && !holds_memory(request, task, attempt, len, batch)
             {
-                // The router decides which writes after a refused write are still executed (R183).
+                // A refused write halts the round, because only the router may decide which later
+                // writes are still executed (R183).
                 *is_halted |= request.route().access == Access::Write;
                 ended.push((index, OperationOutcome::refused(Refusal::NoMemory)));
             } else if let Some(task) = task {

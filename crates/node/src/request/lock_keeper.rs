@@ -31,7 +31,7 @@ pub(super) struct KeptLocks(Arc<Mutex<Locks>>);
 struct Locks {
     /// The step that renews the locks.
     renewal: Option<Step>,
-    /// The step that renews the locks of a long attempt.
+    /// The step that renews the locks of a *long* attempt, which may keep its locks for longer.
     long_renewal: Option<Step>,
     /// The time from which the current run makes the attempt long, so that `long_renewal` is sent.
     long_from: Option<Time>,
@@ -74,8 +74,8 @@ impl KeptLocks {
         lock(&self.0).long_from.take().is_some()
     }
 
-    /// Tracks a transaction's locks by its actions. Copying all locks at each step would cost too
-    /// much for a run that waits for each key.
+    /// Updates the tracked locks from a transaction's actions. Copying all locks at each step would
+    /// cost too much for a run that waits for each key.
     pub(super) fn follow(&self, transaction: &Transaction, actions: &[TxnAction], now: Time) {
         let mut locks = lock(&self.0);
         locks.renewal = transaction.renewals().next().map(|(_, step)| step);

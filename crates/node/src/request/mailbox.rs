@@ -14,7 +14,8 @@ use crate::request::server::{RequestHost, wait_until};
 #[derive(Debug)]
 pub(super) struct GroupResult {
     pub(super) grouped: Grouped,
-    /// The position that must be synced before the client learns of the result.
+    /// On a standalone server, the position in its writes that must be synced before the client
+    /// learns of the result.
     pub(super) unsynced: Option<u64>,
 }
 

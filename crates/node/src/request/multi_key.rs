@@ -119,7 +119,8 @@ impl MultiKey<'_> {
     /// Executes the request, waits for its outcome, and appends its reply.
     pub fn answer(mut self, node: &Node, pipeline: &mut Pipeline, replies: &mut Replies) {
         if let Self::Snapshot(Snapshot { keys, .. }) = &mut self {
-            // Otherwise a short line could ask for one large value thousands of times.
+            // Remove duplicate keys. Otherwise a short line could ask for one large value thousands
+            // of times.
             let mut seen = BTreeSet::new();
             keys.retain(|key| seen.insert(key.clone()));
         }
@@ -275,7 +276,7 @@ fn read_pages(
     reply_len: usize,
 ) -> Result<Option<Vec<u8>>, Refusal> {
     let Some(string) = PagedString::parse(head) else { return Ok(None) };
-    // The string is copied into the reply.
+    // Reserve twice the string's length, because the string is copied into the reply.
     records.reserve(reply_len + 2 * string.layout.len)?;
     let mut outcome = Ok(());
     let value = string.read(&mut |id, numbers| {
@@ -394,7 +395,7 @@ impl<'a> MultiKeyJob<'a> {
             MultiKey::Get(key) => get(key, records).map(|found| reply = found),
             MultiKey::Snapshot(it) => read(it, records, &mut reply),
         };
-        // After an error the request is refused, whatever it replies.
+        // After an error the request is refused, so its reply does not matter.
         if ran.is_ok() { reply } else { Vec::new() }
     }
 
@@ -481,7 +482,7 @@ impl RoutedRequest for MultiKeyJob<'_> {
 }
 
 impl BatchRequest for MultiKeyJob<'_> {
-    /// A snapshot's reply is built in one piece, so its reads are limited.
+    /// Limits the bytes that the request reads, because a snapshot's reply is built in one piece.
     fn batch_budget(&self) -> Budget {
         Budget { has_read_limit: true, ..Budget::USUAL }
     }

@@ -7,7 +7,7 @@ use cluster::{Compute, Durability, SlotId, Update, Write};
 /// with one bit each.
 pub const BATCH_COUNT_MAX: usize = u128::BITS as usize;
 
-/// An update that still refers to the bytes that a client sent.
+/// An update that still borrows the bytes that a client sent.
 pub trait Program: Compute {
     /// Returns an owned copy, which can wait in a queue. `is_retry` becomes its
     /// [`Compute::is_retry`].
@@ -30,7 +30,7 @@ pub enum Task<'a> {
         write: Write<'a>,
         /// The time to live.
         ttl_ms: u64,
-        /// Whether the task is otherwise like a [`Put`](Self::Put), and not like a
+        /// Whether the task behaves like a [`Put`](Self::Put). Otherwise it behaves like a
         /// [`Write`](Self::Write).
         is_blind: bool,
     },
@@ -63,7 +63,7 @@ impl Task<'_> {
     }
 }
 
-/// An operation that refers to the bytes that a client sent. It is copied only if it must wait.
+/// An operation that borrows the bytes that a client sent. It is copied only if it must wait.
 #[derive(Clone, Copy, Debug)]
 pub struct Operation<'a> {
     /// The position of the operation's outcome in its batch.

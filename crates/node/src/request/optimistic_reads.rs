@@ -92,8 +92,8 @@ pub fn may_report_miss(records: &impl Published, slot: SlotId, key: &[u8]) -> bo
     deadline.is_some_and(|at_ms| at_ms <= now_ms && !has_just_expired(at_ms, now_ms))
 }
 
-/// Answers a read from records that may be old or incomplete. That is enough for a guess, which the
-/// transaction validates when it locks the key (R60).
+/// Answers a read from records that may be old or incomplete. That is enough for an optimistic
+/// read, which the transaction validates when it locks the key (R60).
 pub fn answer_unchecked(records: &impl Published, slot: SlotId, read: &Read) -> Option<Answer> {
     if let Some(len) = read.len_above_limit(|key| records.record_len(slot, key)) {
         return Some(Answer::Large(len));

@@ -1,5 +1,5 @@
-//! Answers the reads of one round in their order. A read that lacks a permit must wait for one, and
-//! later reads must not overtake it.
+//! Answers the reads of one round (the tries that a connection starts together) in their order. A
+//! read that lacks a permit must wait for one, and later reads must not overtake it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -124,8 +124,8 @@ impl Node {
         let Some(first_slot) = reads.first().map(WaitingRead::slot) else { return round.is_halted };
         let refusals = self.ask_for_permits(reads);
         for (position, (read, refusal)) in reads.iter().zip(refusals).enumerate() {
-            // The first of these reads has just failed, so skip the runs in its slot. They would
-            // only take the state machine's lock to ask for the permit again.
+            // The first of these reads has just failed, so do not retry the multi-record reads in
+            // its slot. They would only take the state machine's lock to ask for the permit again.
             let answer = if read.needs_run() && read.slot() == first_slot && !round.is_halted {
                 None
             } else {
@@ -211,7 +211,7 @@ impl Node {
     ) {
         let batch = Outcomes::unordered(gets.len());
         self.submit(gets.iter().map(|get| get.operation), &batch);
-        // A parked thread may wake early.
+        // Wait in a loop, because a parked thread may wake early.
         while !batch.wait(PERMIT_WAIT_MAX) && clock::now().since(begun_at) < PERMIT_WAIT_MAX {}
         batch.take(|index, outcome| {
             if !matches!(outcome, OperationOutcome::Replied(Reply::Value(_)))

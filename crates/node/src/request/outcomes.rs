@@ -65,8 +65,8 @@ pub(super) fn unpark(thread: &Thread) {
     simulation::signal(Signal::Unparked);
 }
 
-/// A callback that receives all outcomes, and the position that must be synced before a client
-/// learns of them.
+/// A callback that receives all outcomes. On a standalone server it also receives the position in
+/// the server's writes that must be synced before a client learns of them.
 type Then = Box<dyn FnOnce(Vec<OperationOutcome>, Option<u64>) + Send>;
 
 /// The outcomes of some operations, by their positions.
@@ -89,7 +89,8 @@ struct OutcomesState {
     then: Option<Then>,
     /// The memory of large values. It stays counted until all outcomes have arrived.
     held: Vec<HeldValue>,
-    /// The fence passes of another server's operations, kept until all outcomes have arrived.
+    /// The passes with which the fence has admitted another server's operations, kept until all
+    /// outcomes have arrived.
     passes: Vec<Pass>,
 }
 
@@ -149,7 +150,8 @@ impl Outcomes {
         self.lock().held.push(value);
     }
 
-    /// Keeps the pass of another server's operations until all outcomes have arrived (R179).
+    /// Keeps the pass with which the fence has admitted another server's operations, until all
+    /// outcomes have arrived (R179).
     pub fn keep_pass(&self, pass: Pass) {
         let mut state = self.lock();
         if state.left_count > 0 {
