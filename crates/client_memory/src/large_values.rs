@@ -1,5 +1,5 @@
-//! Admission control for large values: decides whether a value that exceeds its pool's limit still
-//! fits into the spare memory.
+//! Admission control for large values: decides whether a value still fits into the spare memory,
+//! although it exceeds the limit of its *pool*, the account for one kind of client memory.
 //!
 //! The pools' counts alone cannot decide that. The allocator keeps the memory of deleted keys and
 //! of finished scripts in fragments, which no large value can use. So the size of the process is
@@ -43,7 +43,7 @@ pub enum LargeValue {
 }
 
 impl LargeValue {
-    /// Returns the pool that has counted the value itself.
+    /// Returns the pool in which the value itself is already counted.
     fn pool(self) -> Pool {
         if matches!(self, Self::Received(_)) { Pool::Input } else { Pool::Runs }
     }
@@ -93,7 +93,7 @@ impl SpareMemory {
         let copy_count = if is_standalone { WRITE_FACTOR - 1 } else { WRITE_FACTOR };
         match value {
             LargeValue::Read(_) => value.needed_len(),
-            // The process already has the request's copy.
+            // One copy fewer is missing, because the request already holds one.
             LargeValue::Received(len) => len.saturating_mul(copy_count - 1),
             LargeValue::Rewritten(len) => len.saturating_mul(copy_count),
         }
@@ -204,7 +204,8 @@ mod tests {
             }
         }
 
-        // A held value may not have its copies yet when the process is measured for the next one.
+        // The held value's copies must count, because they may not exist yet when the process is
+        // measured for the next value.
         let held = spare.hold(LargeValue::Received(10 * MIB));
         assert!(held.is_some() && spare.hold(LargeValue::Read(15 * MIB)).is_some());
         assert!(spare.hold(LargeValue::Read(15 * MIB + 1)).is_none());
@@ -225,7 +226,8 @@ mod tests {
         at_limit.set_gauge(Unused(0));
         assert!(at_limit.hold(LargeValue::Read(RUN_LEN_MIN)).is_some());
         assert!(at_limit.hold(LargeValue::Received(2 * MIB)).is_some());
-        // The limit of all input covers this one, but does not know what the allocator keeps.
+        // This value is within the limit of all input, but is refused, because that limit ignores
+        // the memory that the allocator keeps.
         assert!(at_limit.hold(LargeValue::Received(2 * MIB + 1)).is_none());
     }
 

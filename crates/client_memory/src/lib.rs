@@ -25,11 +25,11 @@ pub use quota::quota_limit;
 /// The spare memory of this process.
 pub static SPARE: SpareMemory = SpareMemory::new();
 
-/// A run may always use this much memory, so that keys can be listed and deleted. The other pools
-/// leave it free.
+/// The pool `Runs` may always use this much memory, so that keys can be listed and deleted. The
+/// other pools leave it free.
 pub const RUN_LEN_MIN: usize = 4 << 20;
 
-/// Every pool except that of runs may always use the spare memory divided by this.
+/// Every pool except `Runs` may always use the spare memory divided by this.
 const LEAST_PART: usize = 24;
 
 /// Replies count for at most the spare memory divided by this, which is their pool's limit. Any
@@ -163,9 +163,9 @@ impl SpareMemory {
         }
     }
 
-    /// Returns the limit for all scripts' heaps, for a script whose heap is covered by its own
-    /// claim. The pool of runs is ignored, because the claim would otherwise use up the very memory
-    /// that it provides.
+    /// Returns the limit for all scripts' heaps, for a script that has claimed (reserved) the
+    /// memory for its own heap. The pool `Runs` is ignored, because the claim is counted there, and
+    /// would otherwise use up the very memory that it provides.
     #[must_use]
     pub fn left_for_claimed_script(&self) -> usize {
         let others = Pool::ALL.into_iter().filter(|it| ![Pool::Scripts, Pool::Runs].contains(it));
@@ -184,7 +184,8 @@ impl SpareMemory {
         let len = self.len.load(Relaxed);
         let needed_lens = others.map(|other| match other {
             Pool::Runs => self.held_len(other).max(RUN_LEN_MIN).saturating_mul(RUN_FACTOR),
-            // The other pools count the copies of their own input themselves.
+            // Only for replies and pushes is input counted with its copies. The other pools count
+            // the copies of their own input themselves.
             Pool::Input if matches!(pool, Pool::Replies | Pool::Pushes) => {
                 self.held_len(other).saturating_mul(INPUT_FACTOR)
             }

@@ -40,7 +40,7 @@ pub enum Signal {
     Unparked,
     /// Batches wait in the inbox.
     InboxFilled,
-    /// The helper thread must sync.
+    /// A sync has been handed to the helper thread.
     SyncPassed,
     /// A sync has ended or failed.
     SyncEnded,
@@ -92,7 +92,8 @@ pub trait Environment {
     fn now(&self) -> Time;
     /// Returns the time since 1970.
     fn time_of_day(&self) -> Duration;
-    /// Returns the first microsecond that the command `TIME` has not returned yet.
+    /// Returns the counter that holds the first microsecond which the command `TIME` has not
+    /// returned yet.
     fn unused_us(&self) -> &AtomicU64;
     /// Wakes all threads that wait for a signal.
     fn signal(&self, signal: Signal);

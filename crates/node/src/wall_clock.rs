@@ -21,7 +21,8 @@ static TRUSTED_MS: AtomicI64 = AtomicI64::new(UNKNOWN);
 /// Publishes the time that the servers agree on to all threads.
 pub fn set(agreed: AgreedTime) {
     if simulation::is_on() {
-        // Simulated servers run side by side in one process, and their clocks are right.
+        // Simulated servers share one process and so these statics. Their clocks are right, so
+        // nothing needs to be published.
         return;
     }
     MEDIAN_MS.store(agreed.median_ms.unwrap_or(UNKNOWN), Ordering::Relaxed);
@@ -64,13 +65,15 @@ pub fn now_us() -> u64 {
     let now = clock::now();
     match agreed.now_ms(now, own_us / 1000) {
         now_ms if now_ms == own_us / 1000 => own_us,
-        // The median is the monotonic clock with an offset of whole milliseconds.
+        // The median clock is the monotonic clock plus whole milliseconds, so take the microseconds
+        // from the monotonic clock.
         now_ms => now_ms.saturating_mul(1000).saturating_add(now.0 / 1000 % 1000),
     }
 }
 
 /// Calls `read` with [`now_ms`] frozen at `at_ms` for this thread. The store uses that clock, so
-/// values expire as of `at_ms`. Merges remove a value only a minute after it has expired.
+/// values expire as of `at_ms`. Values that have expired since then are still readable, because
+/// merges remove a value only a minute after its expiry.
 pub fn as_of<T>(at_ms: u64, read: impl FnOnce() -> T) -> T {
     held_time::as_of(at_ms, read)
 }

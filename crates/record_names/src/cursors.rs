@@ -1,4 +1,6 @@
-//! The cursors of `SCAN`. A cursor has the same meaning at every server, and after a restart.
+//! The cursors of `SCAN`. A cursor has the same meaning at every server, and after a restart. The
+//! keys of a large slot are ordered by their *scan hash*. The table gives each field's width in
+//! bits.
 //!
 //! ```text
 //! the start of a slot    | slot 12 | 0 |
@@ -18,7 +20,7 @@ use crate::token_of;
 /// The number of bits in a cursor.
 const CURSOR_BITS: u32 = 52;
 
-/// Selects the bits of a cursor that lie below the slot's bits on a full ring.
+/// The mask for the bits of a cursor below the slot's 12 bits, on a full ring of 4,096 slots.
 const INNER_MASK: u64 = (1 << 40) - 1;
 
 /// The last byte of a cursor that has a scan hash.
@@ -34,8 +36,8 @@ const SAVED_BITS: u32 = u8::BITS - SHORT_MARK.count_ones();
 /// which takes fewer than 8,000 values.
 pub const SLOT_KEY_COUNT_MAX: usize = 1000;
 
-/// The minimum number of keys in a page of a large slot, except in its last page. Each page
-/// examines thousands of keys.
+/// The minimum number of keys in a page of a large slot, except in its last page. Smaller pages
+/// would be wasteful, because each page examines thousands of keys.
 pub const PAGE_KEY_COUNT_MIN: usize = 250;
 
 /// The order in which a cluster scans the keys of a slot.

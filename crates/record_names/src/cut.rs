@@ -1,7 +1,8 @@
 //! Subtrees that were detached from a collection, and wait for the sweep to delete them (R64).
 //!
-//! Such a set of subtrees is a *cut*. It is stored as an anchor with its own id, which has no
-//! pages. Unlike the value of other anchors, its value is not a key's name:
+//! Such a set of subtrees is a *cut*. It is stored as an *anchor*, the kind of record by which the
+//! sweep finds pages. The cut's anchor has an id of its own, which has no pages. Unlike the value
+//! of other anchors, its value is not a key's name:
 //!
 //! ```text
 //! the reserved prefix 12 | p | id of the collection's pages 16 | { level 1 | page number 8 } …

@@ -7,7 +7,8 @@ use bitcask::reserved::PREFIX;
 use crate::varint::take_number;
 use crate::{FieldExpiry, PagesId};
 
-/// Returns the summary of a value, if the value is the head of a collection with an anchor.
+/// Returns the summary of a value, if the value is the head of a collection with an anchor (the
+/// record that names the owner of its pages).
 #[must_use]
 pub fn summarize_head(value: &[u8]) -> Option<HeadSummary> {
     let PagesId(id) = PagesId::in_head(value)?;

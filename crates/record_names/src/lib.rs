@@ -60,9 +60,10 @@ pub const DATABASE_COUNT: u8 = 16;
 /// The number of databases that servers store. Only applications use those from [`DATABASE_COUNT`]
 /// on (R120).
 ///
-/// Every set of databases is a mask of 64 bits. Between servers, a list by database has at least 16
-/// entries, and ends at the highest database in use. A forwarded request names only the pinned
-/// databases that it can reach, and a message without a mask reaches only databases 0 to 15.
+/// Every set of databases is a mask of 64 bits. When servers exchange a list with an entry for each
+/// database, it has at least 16 entries, and ends at the highest database in use. A forwarded
+/// request names only the pinned databases that it can reach, and a message without a mask reaches
+/// only databases 0 to 15.
 pub const STORED_DATABASE_COUNT: u8 = 64;
 
 /// Returns the name of a key in a spread database.
@@ -183,8 +184,8 @@ impl Deref for PageName {
     }
 }
 
-/// The second to last byte in the id of a cache's pages. The last byte is twice the database's
-/// number, and so is even. The ids of all other collections are odd.
+/// The second to last byte in the pages' id of a collection in a cache database. The last byte is
+/// twice the database's number, and so is even. The ids of all other collections are odd.
 const CACHE_MARK: u8 = 0xca;
 
 /// Identifies the pages of one collection. An id is never reused for another collection.
@@ -198,8 +199,8 @@ impl PagesId {
         Self(in_slot(token_of(owner).slot(), random).0)
     }
 
-    /// Returns this id marked as belonging to a cache database, so that a history leaves its pages
-    /// out. Such pages never pass to another database (R131).
+    /// Returns this id marked as belonging to a cache database, so that a history (a continuous
+    /// backup) leaves its pages out. Such pages never pass to another database (R131).
     #[must_use]
     pub fn of_cache(self, database: u8) -> Self {
         let mark = u16::from_be_bytes([CACHE_MARK, database << 1]);

@@ -1,7 +1,8 @@
 //! Translates between the numbers that a client uses for its databases and the stored ones (R121).
 //!
 //! Every application calls its databases 0, 1 and so on, wherever they are stored. A number is
-//! translated where it enters the server and where it leaves. All other code has stored numbers.
+//! translated where it enters the server and where it leaves. All other code uses the stored
+//! numbers.
 //!
 //! Numbers enter in `SELECT`, `MOVE`, `COPY`, `MULTI`, scripts and a migration's checkpoint. They
 //! leave in the channels of events, `INFO keyspace`, `CLIENT LIST`, `MONITOR` and `CACHE HOTKEYS`.

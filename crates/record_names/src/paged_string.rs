@@ -1,4 +1,4 @@
-//! Reads a string that lies in pages (R91), for code that runs no Redis commands.
+//! Reads a string that is stored in pages (R91), for code that runs no Redis commands.
 //!
 //! ```text
 //! head   | the reserved prefix 12 | 7 | id 16 | highest page number | number of pages | layout | root | empty root |
@@ -28,7 +28,7 @@ pub struct StringLayout {
     pub chunk_len: usize,
 }
 
-/// The head of a string that lies in pages.
+/// The head of a string that is stored in pages.
 #[derive(Clone, Copy, Debug)]
 pub struct PagedString<'h> {
     /// The string's length and chunks.

@@ -56,8 +56,8 @@ impl Pinned {
         }
     }
 
-    /// Returns a copy of the set that agrees with the placement in the stored name `name`. Under
-    /// that set, the key gets the same name again.
+    /// Returns a copy of the set in which the database of `name` has the placement that `name`
+    /// encodes. Under that set, the key gets the same name again.
     #[must_use]
     pub fn matching(self, name: &[u8]) -> Self {
         database_and_placement(name)

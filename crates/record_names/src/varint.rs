@@ -34,7 +34,8 @@ pub fn number_len(number: u64) -> usize {
 /// than ten bytes.
 #[inline(always)]
 pub fn take_number(bytes: &mut &[u8]) -> Option<u64> {
-    // Nearly all numbers in the nodes of a collection have one or two bytes.
+    // The fast paths cover one and two bytes, which is the length of nearly all numbers in the
+    // nodes of a collection.
     let (number, rest) = match **bytes {
         [low @ ..0x80, ref rest @ ..] => (low.into(), rest),
         [low, high @ ..0x80, ref rest @ ..] => (u64::from(low & 0x7f) | u64::from(high) << 7, rest),

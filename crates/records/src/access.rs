@@ -137,7 +137,7 @@ pub trait Records {
         self.exit(Exit::Size)
     }
 
-    /// Returns the limits on what the run may spend.
+    /// Returns the limits on the work that the run may do.
     fn allowance(&self) -> &Allowance {
         &Allowance::NOT_LONG
     }
@@ -151,8 +151,8 @@ pub trait Records {
 
     /// Locks the keys of a database that contain `needle`, including keys that do not exist yet,
     /// before they are listed or counted (R193). Returns the number of the attempt that holds the
-    /// lock, or `None` if the run takes no lock. A list that was made under another attempt's
-    /// number may be outdated.
+    /// lock, or `None` if the run takes no lock. A list of keys that was made under an earlier
+    /// attempt's number may be outdated.
     ///
     /// # Errors
     /// The reason why the run cannot continue.
@@ -169,7 +169,7 @@ pub trait Records {
         Err(if self.exit(why) { Refusal::Left(why) } else { Refusal::CrossSlot })
     }
 
-    /// Returns what blocked clients want of a key (R90).
+    /// Returns the conditions for which blocked clients wait on a key (R90).
     fn awaited(&self, _key: &[u8]) -> Vec<Bytes> {
         Vec::new()
     }

@@ -11,7 +11,7 @@ use crate::events::{Classes, Events, KeyEvent};
 /// The keyspace events that an update reports for its changes in one slot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Announcement {
-    /// The classes for which `events` is complete.
+    /// The classes of events for which `events` is complete.
     pub classes: Classes,
     /// The time of the update's run. The run has treated values that had expired by then as absent.
     pub now_ms: u64,
@@ -25,7 +25,7 @@ impl Announcement {
         Self { classes: Classes::ALL, now_ms, events: Events::default() }
     }
 
-    /// Adds the announcement of a group's next member.
+    /// Adds the announcement of the next request in the same group.
     pub fn append(&mut self, later: &Self) {
         self.classes.0 &= later.classes.0;
         self.events.append(&later.events);

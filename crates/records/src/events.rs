@@ -136,8 +136,8 @@ impl<'a> KeyEvent<'a> {
 pub struct Events {
     /// The encoded events, one after the other.
     pub bytes: Vec<u8>,
-    /// Whether arbitrary events may be missing. The remaining events are then useless, because all
-    /// subscribers are disconnected.
+    /// Whether events of any database and class may be missing. The remaining events are then
+    /// useless, because all subscribers are disconnected.
     pub has_gap: bool,
     /// The databases and classes whose events are missing, if all other events are complete. Only a
     /// primary records these gaps, never an update.
@@ -234,7 +234,8 @@ mod tests {
 
     #[test]
     fn events_past_their_limit_become_a_gap() {
-        // A class, `new` with its length, and four bytes for the length of the name.
+        // The event's overhead is 9 bytes: one for the class, four for `new` with its length, and
+        // four for the length of the name.
         let longest = vec![b'k'; Events::LEN_MAX - 9];
         for (name, has_gap) in [(longest.clone(), false), ([&longest[..], b"k"].concat(), true)] {
             let mut events = Events::default();

@@ -67,8 +67,8 @@ impl Gaps {
     }
 }
 
-/// Returns the database whose clients are notified of a change to the record `name`, which is a key
-/// or a clearing.
+/// Returns the database whose clients are notified of a change to the record `name`. That record is
+/// a key, or a *clearing*, which deletes a database's keys in a slot.
 pub(crate) fn database_of(name: &[u8]) -> Option<u8> {
     let database =
         record_names::key_in(name).map(|(database, _)| database).or(cleared_database(name));

@@ -57,8 +57,9 @@ pub struct Entry {
 
 impl Entry {
     /// Returns a key's version, given its newest record. The version of a key without a value is at
-    /// least the slot's `horizon`, because after a restart an old tombstone may take the place of a
-    /// newer one that has vanished (R45).
+    /// least the slot's `horizon`, the lsn below which records may have vanished. That is needed
+    /// because after a restart an old tombstone may take the place of a newer one that has vanished
+    /// (R45).
     pub fn version(newest: Option<Self>, horizon: impl FnOnce() -> Lsn) -> Lsn {
         match newest {
             Some(it) if it.is_live || mutant!("an old tombstone taken for the last") => it.lsn,

@@ -11,7 +11,7 @@ pub enum Refusal {
     WriteLock,
     /// The server is not on the ring, has no lease, or is not ready yet: try again.
     Stopped,
-    /// Too many writes are waiting for their commit or for credit: try again later.
+    /// Too many writes are waiting for their commit or for flow-control credit: try again later.
     Busy,
     /// The slot has fewer complete copies than a write needs.
     FewCopies,
@@ -32,8 +32,8 @@ pub enum Refusal {
     NeedsLocks,
     /// The update uses keys of several slots, and cannot be handed over to a batch.
     CrossSlot,
-    /// A key is held by long work that is making progress, or a drain waits for a merge: keep
-    /// trying until that ends.
+    /// A key is held by long work that is making progress, or a write that uses a full disk's
+    /// reserve waits for a merge: keep trying until that ends.
     Occupied,
     /// The update's keys and the values that it reads exceed 1 GiB.
     TooMuchUsed,

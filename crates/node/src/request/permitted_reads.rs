@@ -40,10 +40,12 @@ impl Node {
         now
     }
 
-    /// Reads a key without the state machine's lock, and calls `answer` with the result. Returns
-    /// `false` instead if the slot has no permit, the record exceeds `len_max` bytes or cannot be
-    /// read, the value has just expired, the key's database is closed or has another placement, or
-    /// a standalone server's sync of the slot fails or takes too long.
+    /// Reads a key without the state machine's lock, and calls `answer` with the result.
+    ///
+    /// Returns `false` instead if the slot has no permit, or if the record exceeds `len_max` bytes
+    /// or cannot be read. It also returns `false` if the value has just expired, if the key's
+    /// database is closed or has a different placement, or if a standalone server's sync of the
+    /// slot fails or takes too long.
     pub fn read_by_permit(
         &self,
         read: KeyRead<'_>,
@@ -63,10 +65,10 @@ impl Node {
         })
     }
 
-    /// Returns whether only the primary can answer a read. There are two cases. This server is a
-    /// replica, and its value of the key has just expired (R76). Or the key is pinned and this
-    /// server has no copy of it, which happens because `keyrange_read` names every server for
-    /// pinned keys (R105).
+    /// Returns whether only the primary can answer a read, which is so in two cases. In the first,
+    /// this server is a replica, and its value of the key has just expired (R76). In the second,
+    /// the key is pinned and this server has no copy of it. Such a read arrives here because
+    /// `keyrange_read` names every server for pinned keys (R105).
     pub fn must_ask_primary(&self, read: KeyRead<'_>) -> bool {
         let map = self.borrow_map();
         let slot = map.slot(read.slot);
@@ -114,7 +116,8 @@ impl Node {
         len_max: usize,
         answer: impl FnOnce(Option<Found<'_>>),
     ) -> bool {
-        // Read errors are left to the state machine.
+        // After a read error, return `false`, so that the state machine handles the read and its
+        // error.
         let found = self.by_permit(read, move || {
             let found = get(&self.store, extent, read.slot, read.key, len_max, buf).ok()?;
             if found.is_some() || self.may_report_miss(read) { Some(found) } else { None }
@@ -151,7 +154,8 @@ impl Node {
     /// Returns whether this server's copy of a key is a paged string (R91). This is only a hint,
     /// because the copy may be stale.
     pub fn has_paged_string(&self, slot: SlotId, key: &[u8]) -> bool {
-        // The head of such a string holds at most one leaf of its tree, so it is short.
+        // The head of a paged string holds at most one leaf of its tree, so a longer record cannot
+        // be one and need not be read.
         let len_max = CACHED_LEN_MAX + key.len();
         let mut buf = Vec::new();
         bitcask::counting_uses(false, || {

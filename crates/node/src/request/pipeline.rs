@@ -1,6 +1,6 @@
 //! Drives one connection's [`Router`], which decides where each request goes and when it is
-//! retried. A [`Pipeline`] executes the router's tries here or forwards them, waits for their
-//! outcomes, and gives the replies to the front end in order.
+//! retried. A [`Pipeline`] executes the router's *tries* (single attempts of a request) here or
+//! forwards them. It waits for their outcomes, and gives the replies to the front end in order.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,10 +37,11 @@ pub struct Pipeline<H: RequestHost = Node> {
     number: u64,
     router: Router,
     actions: Vec<RouterAction>,
-    /// The tries of the present round, in the order of their outcomes in `batch`.
+    /// The tries of the current round, in the order of their outcomes in `batch`.
     tries: Vec<Try>,
     batch: Arc<Outcomes>,
-    /// Whether the client's pipeline has had an effect that the router does not know of.
+    /// Whether the client's pipeline has had an effect that the router does not know of. If so, the
+    /// client must not be invited to repeat the pipeline.
     has_effect: bool,
     /// The guard for the keys of the last requests that ran without a group.
     keys: Option<KeysInUse>,
@@ -111,8 +112,8 @@ impl<H: RequestHost> Pipeline<H> {
         self.router.halt()
     }
 
-    /// Replaces the halt state, because a refused request is retried in parts, or a write has
-    /// failed outside the pipeline.
+    /// Sets which writes the pipeline refuses. Used when a refused request is retried in parts, or
+    /// a write has failed outside the pipeline.
     pub fn set_halt(&mut self, halt: Halt) {
         self.router.set_halt(halt);
     }
@@ -129,9 +130,9 @@ impl<H: RequestHost> Pipeline<H> {
     }
 
     /// Returns whether the last requests ran as one group, which saves a sync for each change of
-    /// slot or command (R68). If more of that pipeline follows, a cluster takes it in parts of up
-    /// to [`cluster::execution_paths::batch::MEMBER_COUNT_MAX`] requests. Always `false` on a
-    /// standalone server.
+    /// slot or command (R68). If the client's pipeline continues, a cluster then executes the rest
+    /// in parts of up to [`cluster::execution_paths::batch::MEMBER_COUNT_MAX`] requests. Always
+    /// `false` on a standalone server.
     #[must_use]
     pub fn is_grouped(&self) -> bool {
         self.is_grouped && !self.host.requests().routing.is_standalone
@@ -170,7 +171,8 @@ impl<H: RequestHost> Pipeline<H> {
         self.run_uncounted(requests, client);
     }
 
-    /// Counts a client's writes, so that the primaries of pinned slots can follow them (R196).
+    /// Counts a client's writes by slot, so that a pinned slot's primary role can move to the
+    /// server that receives its writes (R196).
     fn count_writes(&self, requests: &[impl AnyPath]) {
         let permits = self.host.permits();
         if permits.placements().pinned() == Pinned::NONE {
@@ -196,7 +198,8 @@ impl<H: RequestHost> Pipeline<H> {
         }
         self.tries.clear();
         if !self.router.is_idle() {
-            // The client is gone. Its requests are dropped, but their numbers stay used.
+            // The client is gone. A new router drops its requests, but keeps the request numbers,
+            // so that none is reused.
             self.router = Router::new(self.host.requests().routing, self.router.ids());
         }
         self.swap_memory(&mut spare);
@@ -241,7 +244,8 @@ impl<H: RequestHost> Pipeline<H> {
             if let Some(candidates) = needs.candidates {
                 map = self.group(&candidates, requests, client);
                 if self.keys.is_some() {
-                    // The requests go without a group, so no time has passed.
+                    // The requests run without a group, so no time has passed and `has_waited`
+                    // stays as it is.
                     continue;
                 }
             } else if let Some(len) = needs.claim_len {
@@ -371,7 +375,7 @@ impl<H: RequestHost> Pipeline<H> {
         requests: &[R],
         client: &mut impl Client<R>,
     ) -> BorrowedMap {
-        // Without tries, the router pauses before it tries again.
+        // If there are no tries, the router is pausing before a retry, so wait until `wake_at`.
         let is_complete =
             wait_until(&*self.host, wake_at, || !self.tries.is_empty() && self.batch.poll());
         let now = clock::now();

@@ -1,5 +1,6 @@
-//! Limits the memory that the replies of a round take (R78). A connection's *quota* is the number
-//! of bytes that its replies may take without a claim.
+//! Limits the memory that the replies of a *round* take: the requests that a connection starts
+//! together (R78). A connection's *quota* is the number of bytes that its replies may take without
+//! a *claim*, which reserves more memory.
 //!
 //! A round has up to 128 requests, and all their replies are in memory until it ends.
 //!

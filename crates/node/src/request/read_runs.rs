@@ -19,7 +19,8 @@ use crate::request::outcomes::OperationOutcome;
 use crate::request::steps::want_permits;
 use crate::simulation::{self, Delay};
 
-/// A read may use this many times its claim: for a value, a working copy, and the reply.
+/// A read may use this many times the memory that it has claimed: for a value, a working copy, and
+/// the reply.
 const CLAIMED_COPY_COUNT: usize = 3;
 
 /// Published records, as a read sees them.
@@ -83,7 +84,7 @@ impl Node {
     /// Runs a request as a read, with the permits that this server has. `buf` is memory for values.
     ///
     /// # Errors
-    /// `NotNow` if this server may not answer now, or needs a claim of memory first. `Left` if the
+    /// `NotNow` if this server may not answer now, or must claim memory first. `Left` if the
     /// request needs a batch.
     pub fn run_as_read(
         &self,
@@ -141,7 +142,8 @@ impl Node {
     /// Returns whether the declared keys can be read now, and without a further claim of memory.
     fn may_begin_read(&self, request: &impl LocalRequest, attempt: Attempt) -> bool {
         if request.is_plain_command() {
-            // The command's first read checks the permit and the length.
+            // Only the sync is checked here, because the command's first read checks the permit and
+            // the length.
             return self.is_slot_synced(request.route().slot);
         }
         let now = clock::now();

@@ -55,8 +55,8 @@ pub trait ServerView {
     fn well_at(&self) -> Time;
 }
 
-/// What a connection's thread asks its server to do. Nothing here waits for another server. The
-/// defaults are those of a cluster, where no reply is held back for a sync.
+/// The operations that a connection's thread asks of its server. No method waits for another
+/// server. The defaults are those of a cluster, where no reply is held back for a sync.
 pub trait RequestHost: ServerView {
     /// Parks this thread, at most for `limit`. It may wake early.
     fn park(&self, limit: Duration);
@@ -100,7 +100,8 @@ pub trait RequestHost: ServerView {
         0
     }
 
-    /// Returns whether replies that wait for this position may be sent.
+    /// Returns whether a standalone server's writes are synced up to this position, so that the
+    /// replies that wait for it may be sent.
     fn is_synced(&self, _position: u64) -> bool {
         true
     }

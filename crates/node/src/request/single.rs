@@ -1,4 +1,4 @@
-//! Executes one request in a batch of its own, without a copy of the request.
+//! Executes one request in a batch of its own. The batch borrows the request instead of copying it.
 
 use std::fmt;
 use std::rc::Rc;

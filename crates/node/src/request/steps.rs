@@ -88,7 +88,8 @@ impl SentRound {
         wake_at: Time,
         events: &mut Vec<TxnEvent>,
     ) -> Option<u64> {
-        // Without steps, the coordinator pauses before it tries again.
+        // If there are no steps, the coordinator is pausing before a retry, so wait until
+        // `wake_at`.
         let is_complete = wait_until(host, wake_at, || self.is_open() && self.batch.poll());
         events.reserve(self.ids.len());
         self.batch.take(|index, outcome| {
@@ -229,7 +230,8 @@ impl Node {
     /// Starts a settlement's rounds. This does not wait, so any thread may call it.
     pub(crate) fn settle(self: &Arc<Self>, settlement: Settlement) {
         let batch = send_in_background(self, settlement.steps(), &self.map());
-        // The node holds the batch, so a strong reference would keep both alive for ever.
+        // Use a weak reference: the node holds the batch, so a strong one would keep both alive for
+        // ever.
         let node = Arc::downgrade(self);
         batch.then(Box::new(move |outcomes, _| {
             let replies: Vec<_> = outcomes.into_iter().map(OperationOutcome::into_reply).collect();

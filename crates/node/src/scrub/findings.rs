@@ -19,7 +19,7 @@ const SHOWN_LEN_MAX: usize = 200;
 pub(super) struct DamageLog {
     repaired_count: u64,
     had_unnamed: bool,
-    /// When to check whether slots still wait for their comparison.
+    /// When to check next whether slots still wait for the comparison of their copies.
     check_at: Option<Instant>,
 }
 

@@ -1,5 +1,5 @@
 //! The scrub: reads all files of a server at a limited rate, so that damage is repaired while other
-//! copies are still intact (R82).
+//! copies are still intact (R82). One reading of all files is a *pass*.
 //!
 //! | file | what it does |
 //! |---|---|

@@ -1,7 +1,8 @@
 //! The thread `scrub`: reads the files that the schedule names, and logs damage meanwhile.
 //!
-//! A pass also rewrites the cluster's map from memory. A new folder's first pass begins after an
-//! hour. Damage that a read or a merge finds is handled without waiting for a pass.
+//! A *pass* reads all files once, and also rewrites the cluster's map from memory. A new folder's
+//! first pass begins after an hour. Damage that a read or a merge finds is handled without waiting
+//! for a pass.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -92,7 +93,8 @@ impl Scrubber<'_> {
 
     fn store_schedule(&mut self) {
         self.stored_at = Instant::now();
-        // Keep the old list while files await inspection. Otherwise they would count as undamaged.
+        // Keep the old list of damaged files while any file awaits inspection. Otherwise those
+        // files would be stored as undamaged.
         if !self.node.store.has_suspect_files() {
             self.schedule.damaged_files.clear();
         }
@@ -136,7 +138,8 @@ impl Scrubber<'_> {
             self.read_file(file)?;
             self.schedule.note_read(file.id);
             done_len += file.len;
-            // The file may have grown, or a merge may have removed it.
+            // Correct the progress to the planned length, because the file may have grown, or a
+            // merge may have removed it.
             node.scrub.progress().done_len = done_len;
         }
         Ok(())

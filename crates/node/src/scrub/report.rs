@@ -12,7 +12,7 @@ use crate::node::Node;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct VerifyReport {
-    /// A number that changes when the server restarts, which ends the check.
+    /// A number that changes when the server restarts, which ends the verification.
     pub run_id: u64,
     /// Whether the scrub is still reading, or a damaged file is still being inspected.
     pub is_reading: bool,

@@ -1,5 +1,5 @@
-//! Decides when a pass of the scrub begins, and which file it reads next. The schedule is stored,
-//! so that a server which restarts often still finishes its passes.
+//! Decides when a pass of the scrub (one reading of all files) begins, and which file it reads
+//! next. The schedule is stored, so that a server which restarts often still finishes its passes.
 //!
 //! The file `scrub` in the data folder has one checksummed line: `RCSCRUB1`, and the [`Schedule`]
 //! as JSON. If the file is missing or damaged, the schedule starts from scratch.

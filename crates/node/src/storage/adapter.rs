@@ -28,10 +28,10 @@
 //! regards them as appended, but not as durable. The storage accepts no more records until a retry
 //! has written them.
 //!
-//! **Failed disk.** After any other error the storage accepts nothing more (R3: after a failed sync
-//! the store refuses writes until a restart has read everything back), and the host reports the
-//! failure to the state machine. The same happens after the failure of a call that must be durable
-//! when it returns. The engine keeps a last mebibyte free for such calls.
+//! **Failed disk.** After any other error the storage accepts nothing more, and the host reports
+//! the failure to the state machine (R3: after a failed sync the store refuses writes until a
+//! restart has read everything back). The same happens when a call fails that must be durable when
+//! it returns. The engine keeps a last mebibyte free for such calls.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -68,15 +68,16 @@ const READ_LEN_KEPT: usize = 64 * 1024;
 pub struct NodeStorage {
     store: Store,
     slot_count: u16,
-    /// The staged records. They are in a cell, because reading pending records first writes the
-    /// staged ones.
+    /// The staged records. They are in a cell because reading pending records, through `&self`,
+    /// first writes the staged ones.
     stage: RefCell<Stage>,
-    /// Number of appended records and of commit points that must be stored.
+    /// The position counter: the number of appended records and of commit points that must be
+    /// stored.
     appended: u64,
-    /// Number of records that are committed as soon as they are written.
+    /// The number of *immediate commits*: records that are committed as soon as they are written.
     committed: u64,
-    /// How soon the appended records need their sync. Votes and resolutions may wait briefly, to
-    /// share one (R92). The host takes this value when it releases the lock.
+    /// How soon the appended records need their sync. Votes and resolutions may wait briefly, so
+    /// that they share one sync (R92). The host takes this value when it releases the lock.
     urgency: Option<Urgency>,
     unsynced_replies: Option<Arc<UnsyncedReplies>>,
     pending_pages: PendingPages,
@@ -163,8 +164,8 @@ impl NodeStorage {
     }
 
     /// Notes that a reply may reveal the state of a slot. After a failure of the disk no reply
-    /// waits for a sync, so this turn's replies must be withdrawn if the slot's last write is not
-    /// synced.
+    /// waits for a sync. So if the slot's last write is not synced, the replies made during this
+    /// hold of the lock must be withdrawn.
     pub(crate) fn note_read(&self, slot: SlotId) {
         if let Some(unsynced_replies) = &self.unsynced_replies
             && self.has_failed()
@@ -229,7 +230,8 @@ impl NodeStorage {
         }
     }
 
-    /// Checks the result of a call that must be durable when it returns.
+    /// Returns the value of a call that must be durable when it returns. Any error marks the
+    /// storage as failed.
     fn require<T>(&self, done: Result<T, Error>) -> Option<T> {
         self.stage.borrow_mut().check(done)
     }
@@ -289,7 +291,8 @@ impl Storage for NodeStorage {
     }
 
     fn is_empty(&self, slot: SlotId) -> bool {
-        // Other slots' records stay staged, because this is called for each slot's first record.
+        // Flush only this slot's immediate commits. Other slots' records stay staged, because this
+        // is called for each slot's first record.
         self.flush_commits_of(engine_slot(slot));
         let is_empty = self.store.slot_stats(engine_slot(slot)).is_none_or(|stats| {
             // Check the bytes, because the count of keys omits reserved keys.
@@ -355,7 +358,8 @@ impl Storage for NodeStorage {
 
     fn append_group(&mut self, slot: SlotId, records: &[Record]) -> Result<Position, Refused> {
         let mut stage = self.stage.borrow_mut();
-        // These records may build on staged commits, and must not survive if those are lost.
+        // Write the staged immediate commits first. These records may build on them, and must not
+        // survive if they are lost.
         stage.flush_commits(&self.store);
         stage.admit()?;
         // The state machine checks for free space before it accepts a put. Here a put is refused
@@ -786,7 +790,7 @@ mod tests {
         assert_eq!(storage.written(), storage.appended());
         store.sync().unwrap();
 
-        // A copy of the open folder has what a crash would leave.
+        // A copy of the open folder contains what a crash would leave.
         let image = tempfile::tempdir().unwrap();
         for entry in std::fs::read_dir(folder.path()).unwrap().map(Result::unwrap) {
             std::fs::copy(entry.path(), image.path().join(entry.file_name())).unwrap();

@@ -38,7 +38,8 @@ impl Node {
             }
             Err(error) => {
                 log::error!("cannot set the files aside, so the wrong copies stay: {error}");
-                // The next try uses a new folder. The links in this one would only take up space.
+                // Remove the unfinished folder. The next try uses a new one, so its links would
+                // only take up space.
                 std::fs::remove_dir_all(&folder).unwrap_or_default();
                 false
             }

@@ -1,10 +1,10 @@
 //! Keeps a damaged record from making a backup fail while a client downloads it (R80).
 //!
 //! Such a backup is read from a *held copy*: sealed files of the server's store that are held open.
-//! So the store has the same damage, and gets the record repaired from another member. The copy
-//! then takes the good record from the store. This fails if no member supplies the record in time,
-//! or if its key was written since the files were sealed. In the second case the next backup does
-//! not need the record.
+//! The store has the same damage as the copy, and gets the record repaired from another member. The
+//! copy then takes the good record from the store. This fails if no member supplies the record in
+//! time, or if its key was written since the files were sealed. In the second case the next backup
+//! does not need the record.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -42,8 +42,8 @@ impl Node {
         }
     }
 
-    /// Returns whether the store has damage that no member is expected to repair, or unnamed
-    /// damage: it cannot tell which records are affected (R81).
+    /// Returns whether the store has damage that no member is expected to repair, or damage whose
+    /// affected records are unknown (R81).
     fn has_lost_records(&self) -> bool {
         self.inspect_stored(|machine, storage| {
             let is_lost = |slot| !machine.awaits_repair(slot, storage);

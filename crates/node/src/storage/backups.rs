@@ -1,5 +1,5 @@
-//! Makes backups of a running server. A backup consists of the store's files, and a label that says
-//! which slots are complete in them.
+//! Makes backups of a running server. A backup consists of the store's files, and a *label*: a file
+//! that says which slots are complete in them.
 //!
 //! A cluster's backup must not split a transaction. So it is a [`Cut`]: a sequence of steps that a
 //! client executes at all servers together. A slot counts as complete only if it had no open vote
@@ -11,8 +11,8 @@
 //! a merge      └────── another try ─────┘
 //! ```
 //!
-//! Where it can, a backup uses a snapshot instead: the commit points of all
-//! slots at one instant (R128, R154).
+//! Where it can, a backup uses a snapshot instead of a pause of votes. A snapshot is the commit
+//! points of all slots at one instant (R128, R154). The diagram and the steps call it a *moment*.
 //!
 //! ```text
 //! prepare, or pull ─▶ the client takes a moment ─▶ at, or copies ─▶ link, or hold
@@ -86,7 +86,8 @@ struct Cutter {
     answers: Sender<Answer>,
 }
 
-/// The state of this server's copy of a slot at one point in time.
+/// The state of this server's copy of a slot at one point in time. Two such states are compared to
+/// see whether the copy was dropped, created or changed its epoch in between.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Standing {
     /// Changes when the store drops or creates the slot.
@@ -175,7 +176,8 @@ impl Cutter {
         }
         expect(&first_step, &["pause"])?;
         loop {
-            // While votes are paused, mark the slots, seal the files, and check the marks.
+            // While votes are paused, note which slots may be read and have no open vote (`mark`).
+            // Then seal the files, and check that those slots are still so.
             let pause = Pause::begin(node);
             self.next(CutProgress::Done, &["mark"])?;
             let began_at_ms = now_ms();
@@ -241,8 +243,9 @@ impl Cutter {
                 if !point.is_exact || before.generation != after.generation {
                     return false;
                 }
-                // A member holds everything that was committed in its epoch. A member that has
-                // joined since the snapshot may have received only newer records.
+                // A replica counts only if it was a member in the snapshot's epoch, and so holds
+                // everything that was committed then. A member that has joined since the snapshot
+                // may have received only newer records.
                 let was_member = before.read_epoch == Some(point.epoch) && before == after;
                 point.primary == self.node.id || counts_replicas && was_member
             });
@@ -267,8 +270,8 @@ impl Cutter {
         let committed = restore_point.committed.iter().map(|name| (name.number, name.run));
         let label = BackupLabel {
             committed_at_moment: Some(committed.collect()),
-            // An older program may split transactions, because it would also restore the pending
-            // records.
+            // Set for the sake of older programs: they would also restore the pending records, and
+            // so may split transactions.
             may_split_transactions: true,
             ..self.node.label(target, restore_point.at_ms, slots, Some(restore_point.placements))
         };

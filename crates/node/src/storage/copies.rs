@@ -62,8 +62,9 @@ pub fn settle(store: &Store, slot: SlotId) -> Result<BTreeSet<SlotId>> {
     Ok(missing.into_inner())
 }
 
-/// Applies those of a slot's open votes whose attempts were `committed` at a snapshot (R129). The
-/// store is opened at that snapshot's commit points, and its pending records are not published.
+/// Applies the changes of a slot's open votes whose attempts were `committed` at a snapshot (R129).
+/// The store must be opened at that snapshot's commit points, and its pending records are not
+/// published.
 ///
 /// # Errors
 /// A vote cannot be read, or its changes cannot be appended.
@@ -109,8 +110,8 @@ pub fn delete_left_overs(store: &Store, placements: Placements) -> Result<()> {
                     left_overs.map(|name| Write::delete(slot, lsn, name)).collect();
                 if !writes.is_empty() {
                     store.publish(store.append(&writes)?);
-                    // Otherwise the next recovery would find the deletes pending, and the keys
-                    // live.
+                    // Raise the commit point too. Otherwise the next recovery would find the
+                    // deletes pending, and the keys live.
                     store.set_commit_points(&[(slot, lsn)]);
                 }
             }

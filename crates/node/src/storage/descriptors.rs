@@ -51,7 +51,7 @@ pub fn connection_count_max(wanted: usize, dir: &Path, peer_count: usize) -> usi
 
 /// Returns how many of `limit` descriptors remain for clients: at least a quarter.
 fn left(limit: u64, file_count: u64, peer_count: u64) -> u64 {
-    // A store with many files will get more, so reserve half as many again.
+    // A store with many files will get more, so reserve descriptors for 50 % more files.
     let growing_count = (file_count / 2).max(NEW_FILE_COUNT);
     let own_count = file_count + growing_count + OTHER_FILE_COUNT + peer_count;
     limit.saturating_sub(own_count).max(limit / 4).max(1)

@@ -4,8 +4,9 @@
 //! The store itself checks the free space after every mebibyte that it appends. That is too late if
 //! another program fills the disk, and never happens while puts are refused. So a thread checks as
 //! well. The measured space decides whether puts are accepted, and is reported to the other servers
-//! and the ECS. The same thread logs what merges did, and when the disk is slow or the clock is
-//! wrong.
+//! and the ECS.
+//!
+//! The same thread logs what merges did, and warns when the disk is slow or the clock is wrong.
 
 use std::io;
 use std::path::{Path, PathBuf};

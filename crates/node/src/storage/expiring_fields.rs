@@ -10,7 +10,8 @@ use record_names::FieldExpiry;
 use crate::node::Node;
 use crate::storage::conversions::engine_slot;
 
-/// A longer record cannot be a head: a head's two roots have a few entries each, and no long value.
+/// The longest record that can be the head of a hash. A head's two roots have a few entries each,
+/// and no long value.
 const HEAD_LEN_MAX: u32 = 1 << 20;
 
 /// Removes the expired fields of hashes.
@@ -28,7 +29,8 @@ impl Node {
 }
 
 /// Returns the deadlines of a key's newest record, if it is a hash with expiring fields. Such a
-/// hash has an anchor, so no record is read in a slot without anchors.
+/// hash has an anchor, the record that names the owner of its pages. So no record needs to be read
+/// in a slot without anchors.
 pub(crate) fn field_expiry(store: &Store, slot: SlotId, name: &[u8]) -> Option<FieldExpiry> {
     let slot = engine_slot(slot);
     let may_be_head = store.has_anchors(slot)

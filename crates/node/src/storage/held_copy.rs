@@ -31,8 +31,8 @@ const SHARED_DATABASES: u64 = (1 << DATABASE_COUNT) - 1;
 #[derive(Debug)]
 pub struct HeldCopy {
     snapshot: Snapshot,
-    /// The committed attempts, if the copy is opened at the commit points that all slots had at one
-    /// instant (R128).
+    /// The transaction attempts that had committed, if the copy is opened at the commit points that
+    /// all slots had at one instant (R128).
     pub(super) committed: Option<Vec<Name>>,
     /// The time of the cut. Keys that expire later are in the copy.
     pub cut_at_ms: u64,
@@ -170,8 +170,8 @@ impl Selection {
     }
 }
 
-/// Returns whether a name belongs to an internal record, such as a clearing or a vote, which may
-/// affect any key.
+/// Returns whether a name belongs to an internal record, which may affect any key. Examples are a
+/// vote, and a *clearing*, which deletes a database's keys in a slot.
 fn is_internal(name: &[u8]) -> bool {
     record_names::users_key_in(name).is_none() && !record_names::is_page(name)
 }
@@ -265,7 +265,7 @@ impl Pass {
             let page = page.or_else(|| first_from(self.unread_slots.pop_first()?, 0));
             let Some(NamePage { slot, database, from }) = page else { return Ok(None) };
             let (mut names, next) = self.store.keys_from(database, slot, from, NAME_COUNT_MAX);
-            // A settled vote may have added keys of other passes.
+            // Drop the names that belong to other passes, which a settled vote may have added.
             names.retain(|name| self.selection.needs(name));
             self.unread_names = names.into_iter().map(|name| (slot, name)).collect();
             self.next_page = match next {

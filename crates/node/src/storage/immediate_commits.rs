@@ -28,7 +28,8 @@ const COUNT_MAX: usize = 256;
 /// The staged records.
 #[derive(Debug)]
 pub(crate) struct ImmediateCommits {
-    /// `None` at first and during a flush, because an empty placeholder would allocate.
+    /// The encoded records. `None` at first and during a flush, because an empty placeholder would
+    /// allocate.
     prepared: Option<Prepared>,
     /// A bit for each slot with staged records.
     slots: Box<[u64; WORD_COUNT]>,
@@ -47,7 +48,7 @@ impl ImmediateCommits {
     /// written now.
     ///
     /// # Errors
-    /// Like [`Store::prepare`]. Nothing was done.
+    /// The errors of [`Store::prepare`]. The record is then not staged.
     pub(crate) fn add(&mut self, store: &Store, write: &Write<'_>) -> Result<bool, Error> {
         let prepared = self.prepared.get_or_insert_with(Prepared::none);
         store.prepare_more(prepared, write)?;
@@ -107,11 +108,12 @@ impl ImmediateCommits {
     /// Writes the staged records and makes them visible.
     ///
     /// # Errors
-    /// Like [`Store::append`]. The replies become *unknown*.
+    /// The errors of [`Store::append`]. The replies of the staged writes then become *unknown*.
     pub(crate) fn flush(&mut self, store: &Store) -> Result<(), Error> {
         let Some(mut prepared) = self.prepared.take_if(|it| !it.is_empty()) else { return Ok(()) };
         self.slots.fill(0);
-        // Space was reserved when the records were staged.
+        // The records may use the disk's reserve, because they were accepted while there was free
+        // space.
         prepared.use_reserve();
         let written = store.append_prepared(prepared).map(|done| store.publish_committed(done));
         simulation::with(|it| it.note_append(written.as_ref().err()));
@@ -120,7 +122,8 @@ impl ImmediateCommits {
         Ok(())
     }
 
-    /// Returns whether staged records were lost in this turn under the lock.
+    /// Returns whether staged records were lost during the current hold of the state machine's
+    /// lock.
     pub(crate) fn is_lost(&self) -> bool {
         self.is_lost
     }

@@ -1,4 +1,5 @@
-//! The folder of a backup on the server's own disk: hard links of the store's files, and a label.
+//! The folder of a backup on the server's own disk: hard links of the store's files, and a *label*,
+//! the file that describes the backup.
 //!
 //! Linking reads no data, so the files are read and checked afterwards. A copy is renamed if it is
 //! damaged, or is part of an incomplete backup (R154).
@@ -77,7 +78,8 @@ impl LinkedCopy {
         };
         rename().map_err(|error| format!("cannot rename {}: {error}", self.folder.display()))?;
         if let Some(old_parent) = self.folder.parent().filter(|_| !self.had_parent) {
-            // This fails while the copy of another server on this machine is still there.
+            // Remove the parent folder that the backup created. This fails harmlessly while the
+            // copy of another server on this machine is still there.
             fs::remove_dir(old_parent).unwrap_or_default();
         }
         self.folder = to;

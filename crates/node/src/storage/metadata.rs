@@ -13,10 +13,10 @@
 //! the map already contains have no effect. A damaged last line is dropped, because the ECS sends
 //! that change again. Any other damage prevents the start.
 //!
-//! **Is the server's copy complete?** Yes, if it synced before each reply (`--sync always`), if it
-//! was shut down properly, or if the computer has not been restarted since, because written data
-//! survives the end of a process. Linux has an id for each boot. After a loss, `about` says so
-//! until the server has reported it to the ECS by registering.
+//! **Is the server's copy complete?** Yes, if it synced before each reply (`--sync always`), or if
+//! it was shut down properly. It is also complete if the computer has not been restarted since,
+//! because written data survives the end of a process. Linux's boot id shows that. After a loss,
+//! `about` records the loss until the server has reported it to the ECS by registering.
 //!
 //! **A full disk** prevents neither a start nor a new map: the store frees some of its reserve
 //! ([`with_freed_space`]). If the store has no reserve left, the log is rewritten in place, and a
@@ -298,8 +298,8 @@ impl Metadata {
         self.about.is_synced = is_synced;
         self.about.is_clean = false;
         match self.write_about() {
-            // The last run recorded a complete copy, and this run syncs before each reply, so the
-            // old file is still true.
+            // The start may continue on a full disk, because the old file is still true: the last
+            // run recorded a complete copy, and this run syncs before each reply.
             Err(error) if error.is_full() && is_synced && is_complete => {
                 log::warn!("{error}");
                 Ok(())
@@ -362,7 +362,7 @@ impl Metadata {
         let lines: Vec<_> = deltas.iter().map(|delta| json_of(&Guarded(delta))).collect();
         self.journal.append(&lines)?;
         for delta in deltas {
-            // The state machine also skips a change that does not fit.
+            // Skip a change that does not fit, as the state machine does.
             if let Err(error) = self.map.apply(delta) {
                 log::warn!("skipping a change of the map that does not fit: {error:?}");
             }
@@ -370,7 +370,7 @@ impl Metadata {
         if self.journal.is_long()
             && let Err(error) = self.journal.compact(&snapshot_of(&self.map))
         {
-            // The changes are durable in the log, and a long log does no harm.
+            // A warning is enough: the changes are durable in the log, and a long log does no harm.
             log::warn!("{error}");
         }
         Ok(())
@@ -424,7 +424,7 @@ pub(super) fn lock_metadata(metadata: &Mutex<Metadata>) -> MutexGuard<'_, Metada
 }
 
 fn json_of(value: &impl Serialize) -> String {
-    // Our own types can always be written as JSON.
+    // Serializing these types cannot fail.
     serde_json::to_string(value).unwrap_or_default()
 }
 
@@ -548,8 +548,8 @@ mod tests {
             read(emptied.path(), "log").is_empty() && log.len() > read(old.path(), "log").len()
         );
 
-        // The files before each step of `persist`, and of the new map after a long log, with the
-        // expected version.
+        // Build the files as a kill would leave them at each step of `persist` and of compacting
+        // the log, each with the expected version of the map.
         let mut states = vec![("nothing written", old, 3), ("the line written", appended, 4)];
         for len in [0, 1, map.len() / 2, map.len() - 1, map.len()] {
             let state = copied(states[1].1.path());

@@ -6,18 +6,18 @@
 //!
 //! A pass may use up to an eighth of the server's memory for keys, and less if the process is near
 //! its limit. Passes are planned from the records in the files, including dead ones. If there would
-//! be more than about 32 passes, each grows instead. The keys of a share that have pages follow in
-//! a second pass, because only their heads name the pages. A collection is never divided.
+//! be more than about 32 passes, the passes grow instead. In a share, the keys that have pages are
+//! read in a second pass, because only their heads name the pages. A collection is never divided.
 
 use std::collections::BTreeSet;
 
 use bitcask::{ScanHash, SlotId};
 
-/// A pass may take the memory of the server's own keys, divided by this.
+/// A pass may take at most the memory of the server's own keys, divided by this number.
 const MEMORY_PART: u64 = 8;
 
-/// A pass may take the process's headroom, divided by this. The rest allows for the spare capacity
-/// of the pass's tables, and for its lists of names.
+/// A pass may take at most the process's headroom, divided by this number. The rest allows for the
+/// spare capacity of the pass's tables, and for its lists of names.
 const HEADROOM_PART: u64 = 4;
 
 /// A pass may always take this many bytes, however few keys the server has.

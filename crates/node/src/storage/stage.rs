@@ -28,7 +28,8 @@ const SPACE_RETRY: Duration = Duration::from_millis(250);
 /// machine waits for the file, which applies back pressure to the servers that send the records.
 pub(super) const AWAITING_FILE_LEN_MAX: usize = 8 << 20;
 
-/// Most atomic batches have no more records than this: a head, and the pages of a few paths.
+/// The usual maximum of records in an atomic batch: a collection's head, and the pages on a few
+/// paths through its tree.
 pub(super) const USUAL_GROUP_COUNT: usize = 10;
 
 /// Staged records, and the errors so far.
@@ -41,14 +42,15 @@ pub(super) struct Stage {
     pub(super) len: usize,
     /// The buffer in which the last records were encoded, kept for reuse.
     pub(super) spare: Option<Prepared>,
-    /// How many positions the staged records and `points_to_persist` take.
+    /// How many positions are not written yet. Each staged record takes one, and so does each entry
+    /// of `points_to_persist`.
     pub(super) count: u64,
     /// If records wait for free space, the time of the next attempt.
     pub(super) retry_at: Option<cluster::Time>,
     /// Records that the state machine published while they waited for free space. The store
     /// publishes them once they are written.
     pub(super) published: Vec<(SlotId, Lsn, Bytes)>,
-    /// Raised commit points, to be noted after the records.
+    /// Raised commit points, which the store is given after the records are written.
     pub(super) points: BTreeMap<SlotId, Lsn>,
     /// Slots whose commit points must then be stored durably.
     pub(super) points_to_persist: Vec<SlotId>,
@@ -103,7 +105,8 @@ impl Stage {
     /// space are retried only when their retry is due. Records that need a new data file are
     /// written when that file is ready.
     pub(super) fn flush(&mut self, store: &Store) {
-        // Records that the state machine has published must become visible as soon as they can.
+        // Records may wait for a new file only if none is published yet, because published records
+        // must become visible as soon as they can.
         let may_stay = self.file_changer.is_some()
             && self.len <= AWAITING_FILE_LEN_MAX
             && self.published.is_empty();
@@ -119,8 +122,8 @@ impl Stage {
         self.flush_commits(store);
         if !self.records.is_empty() && !self.write(store, new_file) {
             if !self.is_waiting() {
-                // A record is written before it is published, so no commit point covers the
-                // unwritten records.
+                // The commit points may still be raised: a record is written before it is
+                // published, so none of them covers the unwritten records.
                 self.raise_commit_points(store);
             }
             return;
@@ -144,7 +147,8 @@ impl Stage {
             let is_persisted =
                 |(slot, _): &_| !self.is_standalone || store.commit_point(*slot).is_some();
             let points: SmallVec<_, USUAL_GROUP_COUNT> = points.filter(is_persisted).collect();
-            // The commit points may include records that a failed write has lost.
+            // After a failed write, do not store the commit points, because they may cover the lost
+            // records.
             if !self.has_failed {
                 store.set_commit_points(&points);
             }
@@ -278,8 +282,8 @@ impl Stage {
         self.records.retain(|staged| !slots.contains(&staged.slot));
         self.len = self.records.iter().map(|staged| staged.record.byte_len()).sum();
         if self.records.is_empty() {
-            // Otherwise only a write would end the wait for space, and no records are left to
-            // write.
+            // End the wait for space here. Otherwise only a write would end it, and no records are
+            // left to write.
             self.retry_at = None;
         }
         self.published.retain(|(slot, ..)| !slots.contains(slot));

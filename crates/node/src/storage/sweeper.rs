@@ -30,16 +30,18 @@ use crate::{clock, simulation, wall_clock};
 /// The pause between two rounds.
 const ROUND_PAUSE: Duration = Duration::from_secs(2);
 
-/// The pause for each anchor whose owner is known, which allows 100,000 a second.
+/// The pause for each anchor whose owner is known, which limits the rate to 100,000 anchors a
+/// second.
 const CHECK_PAUSE: Duration = Duration::from_micros(10);
 
-/// The pause for each live collection whose anchor and head were read, which allows 5,000 a second.
+/// The pause for each live collection whose anchor and head were read, which limits the rate to
+/// 5,000 collections a second.
 pub(crate) const READ_PAUSE: Duration = Duration::from_micros(200);
 
 /// The pause for walking over one part of a slot, which has up to 16,384 entries.
 const WALK_PAUSE: Duration = Duration::from_micros(500);
 
-/// The pause for each tombstone, which allows 50,000 a second.
+/// The pause for each tombstone, which limits the rate to 50,000 tombstones a second.
 const TOMBSTONE_PAUSE: Duration = Duration::from_micros(20);
 
 /// The pause for a tombstone when over half of the disk's reserve is used, so that merges get the
@@ -198,8 +200,8 @@ impl Sweeper<'_> {
     }
 
     fn round(&mut self) -> Option<()> {
-        // Delete the pages that trims have detached. Then check each suspect under the lock, and
-        // delete the pages of the collections that are really gone.
+        // Delete the pages that trims have detached. Then check under the lock each collection that
+        // seems to be gone, and delete its pages if it really is.
         for (slot, epoch, Garbage { suspects, cuts }) in self.scan_anchors()? {
             for id in cuts {
                 self.delete_cut(slot, id)?;
@@ -307,7 +309,7 @@ impl Sweeper<'_> {
                     garbage.suspects.push(id);
                     continue;
                 }
-                // The collection's readers report the damage.
+                // Ignore the error, because the collection's readers report the damage.
                 Err(_) => {}
             }
             self.pause(pause)?;
@@ -330,7 +332,7 @@ impl Sweeper<'_> {
         }
     }
 
-    /// Deletes the pages of collections whose deletion is committed, in one walk over the slot, and
+    /// Deletes the pages of collections whose deletion is committed, in one scan of the slot, and
     /// then their anchors. `gone` collects the pages that are listed and not deleted yet.
     fn delete_pages(
         &mut self,
@@ -355,8 +357,8 @@ impl Sweeper<'_> {
             self.pause_deleting(WALK_PAUSE)?;
         }
         drop(walk);
-        // Delete the anchors only if the epoch is unchanged. Otherwise the walk may have seen an
-        // incomplete copy.
+        // Delete the anchors only if the epoch is unchanged. Otherwise the listing of pages may
+        // have seen an incomplete copy.
         if self.own_epoch(slot) == Some(epoch) {
             self.execute(slot, gone.into_iter().map(|(id, it)| sweep_of(id, it, true)).collect())?;
         }

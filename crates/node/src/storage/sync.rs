@@ -1,6 +1,8 @@
 //! Group commit: lets many writes share one sync. This file decides which thread syncs the disk on
-//! behalf of all that wait, with `--sync always` or for a *forced* sync: a learner syncs its
-//! finished copy before it acknowledges it, whatever the policy (R20).
+//! behalf of all waiting threads.
+//!
+//! Syncs are needed with `--sync always`, and for *forced* syncs. Whatever the policy, a learner
+//! syncs its finished copy before it acknowledges that copy (R20).
 //!
 //! ```text
 //! a thread has appended ─▶ is a sync running? ─ no ──▶ it syncs, tells the state machine, and continues
@@ -20,9 +22,9 @@
 //! After a failed sync the storage takes no more writes (R3: the kernel may have dropped the data,
 //! and would report success next time).
 //!
-//! While a member's syncs take 1 ms or more, a resolution waits as long as a sync takes, 3 ms at
-//! most, and a read of its keys waits with it. A vote waits an eighth of that time, 1 ms at most.
-//! Any other record starts the sync at once (R92).
+//! While a member's syncs take 1 ms or more, a transaction's resolution is delayed for as long as a
+//! sync takes, 3 ms at most. A read of its keys waits with it. A vote is delayed for an eighth of a
+//! sync's time, 1 ms at most. Any other record starts the sync at once (R92).
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -36,7 +38,8 @@ use crate::host::machine::Core;
 use crate::node::Node;
 use crate::simulation::{self, Delay, Signal};
 
-/// After a sync that took this long, waking the helper thread costs nothing in comparison.
+/// After a sync that took this long, the helper thread does the next sync, because waking it costs
+/// nothing in comparison.
 const LONG_SYNC: Duration = Duration::from_millis(20);
 
 /// Pause before a sync is repeated that failed because the disk was full.
@@ -65,7 +68,8 @@ pub(super) struct Syncer {
 
 #[derive(Debug, Default)]
 struct State {
-    /// The position up to which threads wait for a sync.
+    /// The position up to which threads wait for a sync. A *position* counts what this server has
+    /// appended (see `adapter.rs`).
     wanted_position: u64,
     /// The position up to which everything is synced.
     synced_position: u64,
@@ -170,8 +174,8 @@ impl Node {
         // Record the progress, and hand the next sync to the helper.
         let mut state = self.disk.syncer.lock();
         if !is_disk_full {
-            // This also holds after a failure: the state machine gets the error, and nothing waits
-            // for another sync.
+            // Advance the position even after a failure: the state machine gets the error, and
+            // nothing waits for another sync.
             state.synced_position = state.synced_position.max(upto);
         }
         state.was_long = sync_time >= LONG_SYNC;

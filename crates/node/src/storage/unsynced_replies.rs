@@ -25,7 +25,8 @@ use crate::simulation::{self, Signal};
 /// How long a read waits for a sync: longer than a working disk takes.
 const READ_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// The waiting replies, ordered by position.
+/// The waiting replies, ordered by *position*: the count of writes that must be synced before each
+/// reply is sent.
 pub(crate) struct UnsyncedReplies {
     /// For each slot, the position after its last write.
     written: Vec<AtomicU64>,

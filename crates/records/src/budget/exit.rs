@@ -4,7 +4,7 @@
 /// than earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Exit {
-    /// The run would bring back a value that has expired meanwhile (R40).
+    /// The run would bring back a value that has expired since the run read it (R40).
     Expiry,
     /// The run would take away what a blocked client waits for (R90).
     Held,

@@ -15,7 +15,7 @@ pub use allowance::{Allowance, Spent};
 pub use exit::Exit;
 
 /// The maximum bytes of a transaction's keys and of the values that it reads, in a cluster. The
-/// coordinator keeps them all in memory. Pages do not count.
+/// coordinator keeps them all in memory. Pages of collections do not count.
 const USED_LEN_MAX: usize = 1 << 30;
 
 /// An execution path, from the cheapest to the most general.
@@ -34,25 +34,25 @@ pub enum ExecutionPath {
 pub struct Budget {
     /// The cheapest execution path that may be chosen. Only tests raise it.
     pub first_path: ExecutionPath,
-    /// What a read may spend without a claim of memory.
+    /// What a read may spend without claiming more memory.
     pub read: Allowance,
     /// What a short write may spend.
     pub short_write: Allowance,
     /// What a request may spend in a batch that it shares with others.
     pub shared: Allowance,
-    /// The maximum length of a reply in a shared batch. A longer reply needs a claim by its own
-    /// connection.
+    /// The maximum length of a reply in a shared batch. For a longer reply, the request's own
+    /// connection must claim memory.
     pub shared_reply_len: usize,
     /// When a batch's changes and replies reach this many bytes, the remaining requests go to the
     /// next batch.
     pub batch_len: usize,
     /// The maximum number of keys that one step reads.
     pub piece_count: usize,
-    /// The maximum bytes of pages in one step. If a slot has more changes, its new collections are
-    /// staged.
+    /// The maximum bytes of pages in one step. If a slot has more changes, the pages of its new
+    /// collections are *staged*: written ahead of the commit, in separate steps.
     pub piece_len: usize,
-    /// The maximum number of keys in the steps that are in flight together: a few milliseconds of a
-    /// server's lock.
+    /// The maximum number of keys in a *wave*, the steps that are in flight together. They take a
+    /// few milliseconds of a server's lock.
     pub wave_count: usize,
     /// The maximum bytes of the steps that are in flight together. A single step may be larger.
     pub wave_len: usize,
