@@ -19,8 +19,8 @@ use crate::wall_clock;
 /// fraction of a millisecond.
 const UPDATE_COUNT_MAX: usize = 256;
 
-/// The maximum number of keys that one wave evicts from a slot. The slot's other writes wait behind
-/// the wave.
+/// The maximum number of keys that one *wave*, the updates that are submitted together, evicts from
+/// a slot. The slot's other writes wait behind the wave.
 const WAVE_COUNT_MAX: usize = 8 * UPDATE_COUNT_MAX;
 
 /// How long a wave waits for its updates. A round may evict for only one second (R93), so an update
@@ -60,8 +60,8 @@ impl Node {
         // A tombstone is final, so use the clock of merges: a sudden jump forward must not make a
         // value look expired.
         let now_ms = wall_clock::merge_ms();
-        // An update reports only how many keys it has evicted, so each takes the keys of a single
-        // database.
+        // Each update takes the keys of a single database, because an update reports only how many
+        // keys it has evicted, and the counts are kept by database.
         let mut updates = Vec::new();
         for candidates in by_slot {
             let Some(slot) = candidates.first().and_then(|it| SlotId::new(it.slot)) else {

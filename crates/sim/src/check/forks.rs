@@ -1,5 +1,10 @@
-//! Checks the rules for disks that are rolled back to an old image, and for copies that change
-//! unnoticed (R100 to R103).
+//! Checks the rules for disks that are rolled back to an old *image* (a snapshot of the disk), and
+//! for *forged* copies, which change unnoticed (R100 to R103).
+//!
+//! The map's *marks* say how each copy of a slot compares with the primary's. A slot is *disputed*
+//! while a copy is marked as ahead or different. A copy is *good* if it has all committed records.
+//! It is *unverified* if damage may have removed unknown records, until it is compared with another
+//! copy.
 //!
 //! A slot *forks* when a primary that lacks committed records begins to serve it, or when a copy is
 //! forged. An image counts as forged if it has an uncommitted record that all members have since
@@ -16,10 +21,10 @@
 //! | a dispute lasts only if both sides took writes, a copy was forged, or the better one has holes | the operator looks |
 //! | the good history has won, unless an operator has discarded it | the end |
 //!
-//! The final check excuses one kind of loss. It concerns records that the old copy lacks and a good
-//! copy still has. If no good copy had stored a commit point for any of them, they could not be
-//! told from uncommitted leftovers. [`losses`](super::losses) checks that such records are set
-//! aside.
+//! The final check allows one kind of loss. It concerns records that the old copy lacks and a good
+//! copy still has. If no good copy had stored a commit point for any of these records, the cluster
+//! could not tell them from *leftovers*: records that were never committed.
+//! [`losses`](super::losses) checks that such records are set aside.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,7 +51,8 @@ pub struct Forks {
     /// For each server and slot: the commit point at which the server first reported its copy as
     /// behind since the last restore.
     reported_behind: BTreeMap<(usize, SlotId), Lsn>,
-    /// The last member of each slot whose removal a serving primary has requested, and in which epoch.
+    /// For each slot, the last member whose removal a serving primary has requested, and the epoch
+    /// of that request.
     removals: BTreeMap<SlotId, (Epoch, ServerId)>,
     /// The primaries that have begun their term with an unverified copy, and do not serve yet.
     pub(super) comparing: BTreeSet<(usize, SlotId)>,
@@ -64,16 +70,16 @@ pub struct Forks {
 struct Fork {
     /// Each key's newest committed record before the fork. Empty after a forgery.
     good: Vec<Record>,
-    /// The former members that had all records in `good`.
+    /// The *keepers*: the former members that had all records in `good`.
     keepers: Vec<usize>,
     /// The first committed record that the old copy lacked.
     first_lost: Lsn,
     is_forged: bool,
-    /// Whether the present primary has a history that lacks good records.
+    /// Whether the current primary's history lacks good records.
     is_old: bool,
-    /// The epoch in which the present primary's history began to serve.
+    /// The epoch in which the current primary's history began to serve.
     began_in: Epoch,
-    /// Whether the present history has appended a record since `began_in`, and whether it has
+    /// Whether the current history has appended a record since `began_in`, and whether it has
     /// committed one.
     has_appended: bool,
     has_committed: bool,
@@ -157,8 +163,8 @@ impl World {
                 self.note_leftovers(node, slot);
                 let disk = &self.servers[node].disk;
                 let mut commit = disk.commit_point(slot);
-                // The lsn that starts a term belongs to no record, and merges may have dropped the
-                // records before it.
+                // Use the newest held record instead: the lsn that starts a term belongs to no
+                // record, and merges may have dropped the records before it.
                 if commit.counter() == 0 {
                     let held = disk.records(slot, Lsn(0), commit);
                     commit = held.iter().map(|record| record.lsn).max().unwrap_or_default();
@@ -168,7 +174,8 @@ impl World {
         }
     }
 
-    /// Returns whether a server has the newest committed record of a slot, and of each of its keys.
+    /// Returns whether a server has a slot's last committed record, and the newest committed record
+    /// of each key.
     pub fn has_all_committed(&self, node: usize, slot: SlotId) -> bool {
         let truth = &self.truth[usize::from(slot.index())];
         let mut newest = truth.newest_records().chain(truth.last_committed());
@@ -199,7 +206,8 @@ impl World {
             let older = host.disk.records(slot, Lsn(record.lsn.0 - 1), term_start);
             older.iter().any(|held| held.key == record.key)
         };
-        // The commit point of an unverified primary rises before its comparison has ended.
+        // A record below the commit point may still be missing at an unverified primary, whose
+        // commit point rises before its comparison has ended.
         let may_lack =
             record.lsn > host.seen.commit(slot) || self.forks.comparing.contains(&(node, slot));
         !record.is_request_only()
@@ -281,7 +289,8 @@ impl World {
         let keepers: Vec<usize> = nodes.filter(|it| self.has_all_committed(*it, slot)).collect();
         let is_heard_out = |keeper: &usize| {
             let id = self.servers[*keeper].id;
-            // A restart cancels an operator's `leave`, and the primary may not know that yet.
+            // Look at both maps, because a restart cancels an operator's `leave`, and the primary
+            // may not know that yet.
             let is_leaving = [&self.ecs.map, &self.servers[node].map].iter().any(|map| {
                 map.known_servers()
                     .get(&id)
@@ -295,8 +304,8 @@ impl World {
         let grace = self.plan.settings.rejoin_grace.as_nanos() as Nanos * 98 / 100;
         let has_waited = self.now >= self.servers[node].started_at + grace;
         let is_alone = listed.backups.is_empty();
-        // A tombstone that damage hides from a replica counts as held, but no comparison has
-        // transferred it.
+        // After the comparison, a member with hidden damage is no good member. A tombstone that
+        // damage hides from it counts as held, but no comparison has transferred that tombstone.
         let machine = self.servers[node].machine.as_ref();
         let has_compared = machine.is_some_and(|machine| !machine.is_unverified(slot));
         let has_good_member = keepers.iter().map(|it| &self.servers[*it]).any(|host| {
@@ -308,7 +317,8 @@ impl World {
         }
 
         let truth = &self.truth[usize::from(slot.index())];
-        // The cluster asks only former members, not copies that it gave up earlier as surplus.
+        // Keep only the keepers that the map marks. The cluster asks only former members, not
+        // copies that it gave up earlier as surplus.
         let is_marked = |keeper: &usize| listed.marks.of(self.servers[*keeper].id).is_some();
         let fork = Fork {
             good: truth.newest_records().cloned().collect(),
@@ -316,7 +326,7 @@ impl World {
             first_lost: self.first_lost(slot, listed),
             is_old: true,
             began_in: listed.term,
-            // The step that starts a term can append records.
+            // The step that starts a term may already have appended records.
             has_appended: !self.servers[node].disk.pending(slot).is_empty(),
             ..Fork::default()
         };
@@ -335,17 +345,19 @@ impl World {
             nodes.filter(|it| listed.is_member(self.servers[*it].id)).collect();
         let records_of =
             |node: &usize| self.servers[*node].disk.records(slot, Lsn(0), Lsn(u64::MAX));
-        // The step that begins the term may already have appended new records.
+        // Ignore the records of the new term, which the step that begins it may already have
+        // appended.
         let lsns = members.iter().flat_map(records_of).map(|it| it.lsn);
         let log_end = lsns.filter(|lsn| *lsn < listed.term.lsn(0)).max().unwrap_or_default();
-        // Merges may have dropped the last records of a log.
+        // A record beyond the end of the logs is not always lost, because merges may have dropped
+        // the last records of a log.
         let is_lost =
             |record: &&Record| !members.iter().any(|it| self.really_has(*it, slot, record));
         let truth = &self.truth[usize::from(slot.index())];
         let beyond = truth.committed_above(log_end).find(is_lost);
         let within = || truth.newest_records().filter(is_lost).min_by_key(|record| record.lsn);
-        // A damaged replica's raised commit point can make it seem to have a record that is in no
-        // log.
+        // As a last resort, take the first record beyond the logs. A damaged replica's raised
+        // commit point can make it seem to have a record that is in no log.
         let unlogged = || truth.committed_above(log_end).next();
         beyond.or_else(within).or_else(unlogged).map(|record| record.lsn).unwrap_or_default()
     }
@@ -362,7 +374,8 @@ impl World {
             }
             self.losses.has_had_dispute |= new.marks.is_disputed();
             self.follow_wrong_copies(*slot, &old, new);
-            // The copy that takes over may be old too. It requests a new check of the other copies.
+            // Forget the earlier reports. The copy that takes over may be old too, so it requests a
+            // new check of the other copies.
             if new.marks.replaced_in > old.marks.replaced_in {
                 let is_asked_again = |node: usize| new.marks.of(self.servers[node].id).is_some();
                 self.forks
@@ -380,7 +393,8 @@ impl World {
         why: &str,
     ) -> Option<String> {
         let fork = self.forks.by_slot.get(&slot);
-        // Damage can destroy the last record at all members, while an absent copy still has it.
+        // A copy may rightly be ahead of a damaged primary: damage can destroy the last record at
+        // all members, while an absent copy still has it.
         let is_primary_damaged = || {
             let primary = self.servers.iter().position(|it| Some(it.id) == new.primary_id());
             primary.is_some_and(|node| {
@@ -431,18 +445,21 @@ impl World {
             let id = self.servers[node].id;
             let is_wrong = |listed: &Slot| listed.marks.state_of(id) == Some(CopyState::Wrong);
             if is_wrong(new) && !is_wrong(old) {
-                // Newer records of the old history make its copies look good.
+                // Decide whether the operator has given up good data. A member of the old history
+                // does not count as good, although its newer records may make it look so.
                 let fork = self.forks.by_slot.get(&slot);
                 let is_of_old_history = fork.is_some_and(|fork| fork.is_old) && new.is_member(id);
-                // A good copy may have joined the old history.
+                // A keeper counts as good even if it has joined the old history.
                 let is_keeper = fork.is_some_and(|fork| fork.keepers.contains(&node));
-                // If each side lacks some records, the cluster can only raise the alarm.
+                // If each side lacks some records, the cluster can only raise the alarm, so any
+                // choice gives up data.
                 let has_no_good_copy = fork.is_some_and(|fork| !self.has_witness(slot, fork));
                 if is_keeper || has_no_good_copy || !is_of_old_history && self.is_good(node, slot) {
                     self.forks.given_up.insert(slot);
                 }
                 if new.primary_id() == Some(id) && self.is_only_good_side(slot, new) {
                     // The operator has chosen to lose writes, although the slot had not forked.
+                    // Treat the slot as forged, so that the usual checks end.
                     self.note_forgery(slot);
                 }
                 if !self.servers[node].disk.is_empty(slot) {
@@ -474,8 +491,8 @@ impl World {
             let Some(mark) = ahead.find(is_whole) else { return false };
             let has_written = match self.forks.by_slot.get(slot) {
                 Some(fork) => fork.has_appended,
-                // The copy that is ahead may have uncommitted leftovers, which became suspect
-                // because of an old disk.
+                // Without a fork, the copy that is ahead may only have leftovers, which became
+                // suspect because of an old disk.
                 None => {
                     let truth = &self.truth[usize::from(slot.index())];
                     let primary =
@@ -484,7 +501,8 @@ impl World {
                         && primary.is_some_and(|node| self.has_all_committed(node, *slot))
                 }
             };
-            // The cluster has had no time yet to resolve a new mark.
+            // Skip a mark that is newer than the last inspection, because the cluster has had no
+            // time yet to resolve it.
             let has_lasted = listed.changed <= self.ecs.version_at_last_look;
             // A slot's only member waits for an operator if it restarts with an unverified copy
             // (R81).
@@ -508,7 +526,7 @@ impl World {
     }
 
     /// Returns whether a forked slot has lost its only member, and the map keeps a good copy for
-    /// `cluster recover`. Nobody serves the old history then, and health is red.
+    /// `cluster recover`. No server serves the old history then, and the cluster's health is red.
     fn awaits_recovery(&self, slot: SlotId, fork: &Fork) -> bool {
         let listed = self.ecs.map.slot(slot);
         let is_kept = |keeper: &usize| {

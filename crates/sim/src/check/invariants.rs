@@ -41,8 +41,8 @@ use crate::workloads::pairs::is_of_pair;
 use crate::workloads::transactions::is_of_transactions;
 use crate::world::World;
 
-/// Identifies a record within its slot. A record that only carries another record's request has
-/// that record's name.
+/// Identifies a record within its slot. A record that only carries the request id of another record
+/// has that record's name.
 type Name = (Lsn, Bytes);
 
 /// The ground truth about one slot.
@@ -55,10 +55,11 @@ pub struct SlotTruth {
     /// The values that a comparison has deleted with a tombstone that has the value's own lsn
     /// (R81).
     ended_by_comparison: BTreeSet<Name>,
-    /// Up to this lsn the copies may remember different requests, because an operator recovered the
-    /// slot.
+    /// The lsn at which an operator recovered the slot. Up to it, the copies may remember different
+    /// requests.
     recovered_at: Lsn,
-    /// Whether the slot's last complete copy was lost in a way that the plan allows.
+    /// Whether the slot's last complete copy was lost in a way that the plan allows. Such a slot is
+    /// *excused* from the checks that its data survives.
     pub is_excused: bool,
 }
 
@@ -73,7 +74,8 @@ impl SlotTruth {
         self.by_key.keys()
     }
 
-    /// Returns the committed lsns of a key, and those of the clearings that delete it.
+    /// Returns the committed lsns of a key, and those of the *clearings* that delete it together
+    /// with all other keys of its database in the slot.
     fn lsns(&self, key: &[u8]) -> impl Iterator<Item = &BTreeSet<Lsn>> {
         let clearings = self.by_key.get(CLEARING).filter(|_| is_cleared(key));
         self.by_key.get(key).into_iter().chain(clearings)
@@ -136,7 +138,8 @@ impl SlotTruth {
             true => self.named[*name].request == record.request,
             false => !(may_be_batched(&name.1) && may_be_batched(&record.key)),
         };
-        // Only the first name of an atomic batch can be of another kind.
+        // Two names are enough to look at, because only the first name of an atomic batch can be of
+        // another kind.
         let count = if record.is_request_only() { usize::MAX } else { 2 };
         let name = self.names_of(record.lsn).take(count).find(is_it).cloned();
         name.unwrap_or_else(|| (record.lsn, record.key.clone()))
@@ -152,9 +155,9 @@ impl SlotTruth {
     }
 
     /// Returns whether `record` is a tombstone with the same effect as a newer, committed record
-    /// that a merge may have dropped. A tombstone below `floor` is kept only while older values
-    /// exist (R5). So a restart may bring back an older tombstone, even one that was never
-    /// committed (R20).
+    /// that a merge may have dropped. Below `floor`, the slot's tombstone floor, a tombstone is
+    /// kept only while older values exist (R5). So a restart may bring back an older tombstone,
+    /// even one that was never committed (R20).
     fn is_uncovered_tombstone(&self, record: &Record, floor: Lsn, now_ms: u64) -> bool {
         if record.value.is_some() || is_clearing(&record.key) {
             return false;
@@ -212,7 +215,8 @@ fn slots_of(mut bits: u64) -> impl Iterator<Item = SlotId> {
 impl World {
     /// Records a violation; the first one ends the run.
     pub fn fail(&mut self, what: String) {
-        // After a deleted value has come back, the run only finishes its step.
+        // Ignore violations after a logged deleted value has come back. That is a known limit
+        // (R81), and the run then only finishes its step.
         if self.violation.is_none() && self.tally.revived == 0 {
             crate::tell!(self, "VIOLATION {what}");
             self.violation = Some(crate::report::Violation { at: self.now, what });
@@ -276,10 +280,11 @@ impl World {
         let truth = &mut self.truth[at(slot)];
         let name = truth.name_of(record);
         let known = truth.named.entry(name).or_insert_with(|| record.clone());
-        // A record's request may also be sent without the record. An expired value may have become
-        // a tombstone.
+        // The same name may come with other contents in two cases: a record's request may be sent
+        // without the record, and an expired value may have become a tombstone.
         let is_ended = record.value.is_none() && known.is_over(self.now / MS);
-        // A comparison transfers a tombstone and its request separately (R81).
+        // A tombstone may also lack its request, because a comparison of copies transfers the two
+        // separately (R81).
         let has_unnamed_damage = self.plan.has_rot || self.plan.has_images;
         let is_compared = has_unnamed_damage && record.value.is_none() && record.request.is_none();
         let is_same = known == record
@@ -311,13 +316,14 @@ impl World {
             let client = record.request.map_or(0, |request| request.client);
             let is_seen = host.disk.newest(slot, &record.key).is_some_and(|entry| entry.lsn == lsn)
                 || host.disk.request(slot, client).is_some_and(|entry| entry.lsn == lsn);
-            // A learner gets its primary's old tombstones before it gets the tombstone floor.
+            // A learner may publish such a tombstone, because it gets its primary's old tombstones
+            // before it gets the tombstone floor.
             let primary = self.servers.iter().find(|it| Some(it.id) == members.primary_id());
             let floor = primary.map(|it| it.disk.tombstone_floor(slot)).unwrap_or_default();
             let is_copied_tombstone = members.learner_id() == Some(host.id)
                 && self.truth[at(slot)].is_uncovered_tombstone(record, floor, self.now / MS);
-            // An old image can bring back an uncommitted leftover. No read sees the leftover while
-            // a pending record covers it (R14).
+            // An old disk image can bring back a record that was never committed. That is harmless
+            // while a pending record covers it, because no read sees it (R14).
             let is_covered = self.forks.has_lost_records
                 && host.disk.newest_of(slot, &record.key) > Some(lsn)
                 || self.is_overridden_by_comparison(node, slot, record);
@@ -337,7 +343,8 @@ impl World {
             return;
         }
         if self.plan.policy == Policy::Always {
-            // A removed member may have dropped its copy before the primary learns of the removal.
+            // Check only servers that the ECS still lists as members. A removed member may have
+            // dropped its copy before the primary learns of the removal.
             let now = self.ecs.map.slot(slot);
             let lacks = self.servers.iter().enumerate().position(|(index, other)| {
                 members.is_member(other.id)
@@ -375,7 +382,8 @@ impl World {
     fn check_commit(&mut self, node: usize, slot: SlotId) {
         let upto = self.servers[node].disk.commit_point(slot);
         let before = std::mem::replace(&mut self.servers[node].seen.commits[at(slot)], upto);
-        // The history that has replaced this copy's may have committed its own leftovers (R101).
+        // Skip a copy whose history was replaced, because the new history may have committed
+        // records that this one never did (R101).
         let listed = self.ecs.map.slot(slot);
         let is_replaced =
             upto < listed.marks.replaced_in.lsn(0) && !listed.is_member(self.servers[node].id);
@@ -390,8 +398,8 @@ impl World {
         let range = truth.committed.range((Lsn(above.0 + 1), Bytes::from([]))..);
         let names = range.take_while(|(lsn, _)| *lsn <= upto);
         let mut records = names.map(|name| &truth.named[name]);
-        // An old image that is also unverified serves nothing until a comparison has repaired it
-        // (R81).
+        // An old disk image that is also unverified may lack records, because it serves nothing
+        // until a comparison has repaired it (R81).
         let is_mended_later =
             |r: &Record| disk.has_unnamed_damage() && self.forks.may_have_lost(node, slot, r.lsn);
         let lacks = |r: &&Record| is_newest(r) && !self.has(node, slot, r) && !is_mended_later(r);
@@ -416,9 +424,9 @@ impl World {
     /// Returns whether a server has a committed record, has a newer record of the same key, or does
     /// not need the record.
     ///
-    /// Below the floor a tombstone may be gone, along with the values that it hid, and it is not
-    /// sent to servers that lack it. An older tombstone may still be in another file and become the
-    /// key's newest record after a restart. The key is absent either way.
+    /// Below the tombstone floor a tombstone may be gone, along with the values that it hid, and it
+    /// is not sent to servers that lack it. An older tombstone may still be in another file and
+    /// become the key's newest record after a restart. The key is absent either way.
     pub(super) fn has(&self, node: usize, slot: SlotId, record: &Record) -> bool {
         let (truth, disk) = (&self.truth[at(slot)], &self.servers[node].disk);
         if disk.holds(slot, record, false) {
@@ -445,9 +453,9 @@ impl World {
             || truth.is_uncovered_tombstone(record, floor, self.now / MS)
     }
 
-    /// Returns whether a record is an uncommitted leftover in an old image that is also unverified.
-    /// Before such a copy serves, its comparison fetches the record that overrode the leftover
-    /// (R81).
+    /// Returns whether a record is an uncommitted leftover in an old disk image whose copy is also
+    /// unverified. Before such a copy serves, its comparison fetches the record that overrode the
+    /// leftover (R81).
     fn is_overridden_by_comparison(&self, node: usize, slot: SlotId, record: &Record) -> bool {
         let machine = self.servers[node].machine.as_ref();
         self.forks.has_lost_records
@@ -558,7 +566,9 @@ impl World {
             let Some(primary) = new.primary_id() else { continue };
             let was_member = old.is_member(primary) || old.former.contains(&primary);
             let is_recovered = entry.why.starts_with("operator: recover");
-            // `check_marks` says when the other side of a dispute, or a tail, may take over.
+            // The other side of a dispute, or a copy with a tail (records beyond the primary's
+            // log), may take over without being a member. `check_marks` checks when that is
+            // allowed.
             let is_other_side = old.marks.of(primary).is_some_and(Mark::may_take_over);
             if old.epoch > Epoch(0) && !was_member && !is_recovered && !is_other_side {
                 wrong = Some(format!(
@@ -719,7 +729,8 @@ impl World {
 
     /// Returns why the cluster has not fully recovered yet, once all faults have ended.
     pub fn unfinished(&self) -> Option<String> {
-        // Requests to a slot that no server can serve keep their unknown outcome.
+        // Do not wait for a client whose slot no server can serve. Its request keeps its unknown
+        // outcome.
         let is_excused = |client: &Client| {
             let slot = client.key().map(|key| slot_of(key, self.plan.slots));
             slot.is_some_and(|slot| self.truth[at(slot)].is_excused)
@@ -766,8 +777,9 @@ impl World {
         let of_members = self.servers.iter().filter(is_member);
         let floor =
             of_members.map(|host| host.disk.tombstone_floor(slot)).max().unwrap_or_default();
-        // Below the floor, one member may have dropped a tombstone that another still has. A
-        // comparison with a forged copy leaves a tombstone where the other members have nothing.
+        // Compare tombstones only above the floor, and only without a fork. Below the floor, one
+        // member may have dropped a tombstone that another still has. A comparison with a forged
+        // copy leaves a tombstone where the other members have nothing.
         let has_all_tombstones = !self.forks.is_forked(slot);
         let must_be = |r: &&Record| !r.is_over(now_ms) || r.lsn >= floor && has_all_tombstones;
         for (node, host) in self.servers.iter().enumerate() {
@@ -793,7 +805,8 @@ impl World {
             if !a.iter().filter(must_be).map(what).eq(b.iter().filter(must_be).map(what)) {
                 return Some(format!("{} and s{} differ", words::name(first.id), node + 1));
             }
-            // Remembered requests from before an operator's recovery are not merged.
+            // Compare only the requests since an operator's recovery, because the recovery does not
+            // merge the earlier ones.
             let above = self.truth[at(slot)].recovered_at;
             let [a, b] = [first, host].map(|host| {
                 let mut entries = host.disk.requests(slot, above);

@@ -19,8 +19,8 @@
 //! with that value. No split is possible after the call of a write that never returns.
 //!
 //! **A limit.** The search has no limit of its own, so the register counts its steps and rejects
-//! all after [`STEP_COUNT_MAX`]. The search then unwinds, and the result is *undecided*, which is
-//! also an error.
+//! every step after [`STEP_COUNT_MAX`]. The search then unwinds, and the result is *undecided*,
+//! which is also an error.
 //!
 //! **Versions.** A conditional put names a version, and the history tells which value has that
 //! version. A value's version may rise without a write (R20). So such a put may fail although the
@@ -156,7 +156,7 @@ fn as_of(operation: &Operation, time: u64) -> Option<Operation> {
     match operation.call <= time {
         false => None,
         true if is_over => Some(operation.clone()),
-        // A get without a reply has no value yet, and so tells nothing.
+        // Leave out a get without a reply, because it has no value yet and so tells nothing.
         true if operation.op == Kind::Get => None,
         true => Some(Operation {
             ret: None,
@@ -362,7 +362,8 @@ mod tests {
 
     #[test]
     fn a_search_without_end_is_undecided_and_not_a_pass() {
-        // Forty writes at the same time, and reads that need one of their orders, but for the last.
+        // Forty concurrent writes, and reads that fit only one order of them. The last read fits no
+        // order.
         let mut steps: Vec<Timed> =
             (1..=40).map(|value| at(1, 1000, Step::Set(Before::Anything, value))).collect();
         for index in 0..40_u32 {

@@ -1,5 +1,8 @@
-//! Checks that no acknowledged value vanishes, even in a slot that has forked and to which the
-//! other checks no longer apply (R103).
+//! Checks that no acknowledged value vanishes, even in a slot that has forked (see `forks.rs`) and
+//! to which the other checks no longer apply (R103).
+//!
+//! A *set-aside folder* keeps a server's files for the operator before a copy is dropped. A copy's
+//! *tail* is its pending records beyond the end of a restarted primary's log.
 //!
 //! The checker tracks the last record that any server has written for each key, on either side of a
 //! fork. If that record is a committed value without an expiry, nobody has deleted or evicted the
@@ -12,10 +15,10 @@
 //! | a set-aside folder has each committed record of a copy's tail (R180) | the copy reports on itself |
 //! | no server sets files aside unless a disk has lost records, copies have differed, or a copy has had a tail | files are set aside |
 //!
-//! Two kinds of loss are exempt. The first is a value that a checked copy had only as a pending
-//! record before the end of the primary's log. The second is a loss that an operator has confirmed,
-//! by a recovery or by telling a good copy's server to leave. A key that a forgery removes is not
-//! tracked, because the fault itself deleted it.
+//! Two kinds of loss are exempt. The first is a value that a copy had only as a pending record
+//! outside its tail, when the copy was checked against the primary. The second is a loss that an
+//! operator has confirmed, by a recovery or by telling a good copy's server to leave. A key that a
+//! forgery removes is not tracked, because the fault itself deleted it.
 
 use std::collections::BTreeMap;
 
@@ -85,7 +88,8 @@ impl World {
         }
     }
 
-    /// Exempts the pending records of a checked copy, except those of its tail.
+    /// Exempts the pending records of a copy that is being checked against its primary, except
+    /// those of its tail.
     pub(super) fn note_leftovers(&mut self, node: usize, slot: SlotId) {
         let tail = self.tail_of(node, slot);
         for pending in self.servers[node].disk.pending(slot) {
@@ -164,7 +168,8 @@ impl World {
     /// selects.
     fn check_values(&mut self, slot: SlotId, counts: impl Fn(&Self, &Host) -> bool) {
         let truth = &self.truth[usize::from(slot.index())];
-        // An excused slot has no primary, so the health check fails.
+        // Skip a slot whose loss the plan allows. It has no primary, so the cluster already reports
+        // itself as unhealthy.
         if truth.is_excused || truth.was_recovered() {
             return;
         }

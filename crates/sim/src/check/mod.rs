@@ -149,7 +149,8 @@ mod tests {
         for (name, lines, _) in BAD {
             let history = history(lines);
             let is_caught = by_key(&history).values().any(|key| linear::check(key).is_err());
-            // What only versions, counters' sums or request numbers tell is no matter of a register.
+            // A plain register cannot show a violation that needs versions, counters' sums or
+            // request numbers.
             let needs_versions = name.starts_with("versions:");
             assert!(is_caught || needs_versions, "{name}");
         }

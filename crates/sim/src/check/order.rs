@@ -83,7 +83,7 @@ fn versions_fit_values(operations: &OfKey<'_>) -> Result<(), String> {
 fn versions_rise(operations: &OfKey<'_>) -> Result<(), String> {
     let mut returns: Vec<(u64, Lsn)> = Vec::new();
     for operation in operations.iter().filter(|o| o.status != Status::Info) {
-        // A failed condition shows the current version.
+        // Include failed operations, because a failed condition shows the current version.
         if let (Some(ret), Some(lsn)) = (operation.ret, operation.lsn()) {
             returns.push((ret, lsn));
         }

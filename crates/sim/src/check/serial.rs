@@ -22,16 +22,16 @@ pub struct Transaction {
     /// The return time, or `None` if the client got no reply.
     pub ret: Option<u64>,
     pub reads: Vec<Version>,
-    /// Reads that saw these versions or earlier ones.
+    /// Reads that saw these versions or earlier ones, so that only an upper bound is known.
     pub reads_upto: Vec<Version>,
     pub writes: Vec<Version>,
     /// The earlier transactions of the same connection, which this one must not overtake.
     pub follows: Vec<usize>,
 }
 
-/// Returns the predecessors of each node in the dependency graph. The transactions come first,
-/// followed by one node for each return, so that real-time order needs no edge for each pair of
-/// transactions.
+/// Returns the predecessors of each node in the dependency graph. The first nodes are the
+/// transactions. One node for each return follows, so that real-time order needs no edge for each
+/// pair of transactions.
 fn graph(all: &[Transaction]) -> Vec<Vec<usize>> {
     let numbered = || all.iter().enumerate();
     let writers: BTreeMap<Version, usize> =
@@ -84,8 +84,9 @@ pub fn check(all: &[Transaction]) -> Result<(), Vec<usize>> {
 mod tests {
     use super::*;
 
-    /// Reads a history such as `0-9 wa1 | 2-? ra0`: for each transaction its call and return, and then
-    /// what it reads (`r`), reads at most (`u`), writes (`w`) and follows (`f`).
+    /// Parses a history such as `0-9 wa1 | 2-? ra0`. Each transaction has its call and return
+    /// times, and then the versions that it reads (`r`), reads at most (`u`) and writes (`w`), and
+    /// the transactions that it follows (`f`).
     fn history(text: &str) -> Vec<Transaction> {
         let transaction = |text: &str| {
             let mut words = text.split_whitespace();

@@ -7,9 +7,9 @@
 //!   └─ nothing else goes wrong meanwhile ─────────────────────── NOTICED_MAX ─────────────────┘ looked at here
 //! ```
 //!
-//! A delay breaks no safety promise, and the cluster has recovered by the end of the run. So this
-//! file has its own check: if no other fault was active, no write may have waited for
-//! [`NOTICED_MAX`] while the slot's members are unchanged.
+//! A delay breaks no safety promise, and the cluster has recovered by the end of the run, so no
+//! other check notices a stall. This file therefore has its own check: if no other fault was
+//! active, no write may have waited for [`NOTICED_MAX`] while the slot's members are unchanged.
 
 use std::time::Duration;
 
@@ -83,7 +83,8 @@ impl World {
         if self.faults.is_over
             || !self.is_alive(node, boot)
             || !self.servers.iter().all(crate::hosts::node::Host::is_well)
-            // An unverified copy keeps its last other member (R81).
+            // Skip the check while a copy is unverified, because such a copy keeps its last other
+            // member even if that stalls (R81).
             || self.servers.iter().any(|host| host.disk.has_unnamed_damage())
             || !self.are_disks_fast()
         {
@@ -91,10 +92,10 @@ impl World {
         }
         let same =
             slots.into_iter().filter(|(slot, epoch)| self.ecs.map.slot(*slot).epoch == *epoch);
-        // Writes do not even reach a stuck state machine.
+        // A stuck state machine always counts as blocking, because writes do not even reach it.
         let is_blocked = |slot: &SlotId| kind == Kind::Stuck || self.waits(*slot);
-        // A member that has just restarted does not become the only member until the rejoin grace
-        // has passed (R100).
+        // Skip the slots whose other member has just restarted. It does not become the only member
+        // until the rejoin grace has passed (R100).
         let grace = self.plan.settings.rejoin_grace.as_nanos() as Nanos;
         let is_awaited = |slot: &SlotId| {
             let listed = self.ecs.map.slot(*slot);

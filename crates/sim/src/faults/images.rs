@@ -1,5 +1,5 @@
-//! Disks that are rolled back to an old image, and copies that change unnoticed (R99 to R103).
-//! `simulate --images` turns these faults on.
+//! Faults that roll a disk back to an old *image* (a snapshot of the disk), or change a copy
+//! unnoticed (R99 to R103). `simulate --images` turns these faults on.
 //!
 //! | fault | what happens |
 //! |---|---|
@@ -46,7 +46,8 @@ impl Image {
     /// Returns what a server's disk would hold after a power cut now.
     fn of(host: &Host, now: Nanos) -> Option<Self> {
         let disk = host.disk.model().filter(|disk| !disk.is_failed())?;
-        // The folder of a server that has never registered belongs to no cluster.
+        // Take no image of a server that has never registered, because its folder belongs to no
+        // cluster.
         if !host.map.known_servers().contains_key(&host.id) || host.owes {
             return None;
         }
@@ -66,7 +67,7 @@ impl Plan {
     pub fn with_images(seed: u64) -> Self {
         let plan = Self::new(seed);
         let weight = plan.kinds.iter().map(|(_, weight)| weight).sum::<u32>();
-        // These faults would destroy the last good copy.
+        // Leave out the faults that would destroy the last good copy.
         let is_kept = |(kind, _): &(Kind, u32)| !matches!(kind, Kind::Lose | Kind::Damage);
         let kinds = plan.kinds.iter().copied().filter(is_kept);
         let replica_count = plan.settings.replica_count.max(2);
@@ -87,7 +88,8 @@ impl World {
     /// Starts a random restore, cut or forgery at a server, or none. Then takes images of all
     /// disks.
     pub(super) fn strike_disk(&mut self, node: usize) {
-        // In a forked slot the committed records are unknown, so no copy is known to be good.
+        // Stop after the first fork. A forked slot's committed records are unknown, so no copy is
+        // known to be good.
         if self.forks.is_any_forked() {
             return;
         }
@@ -120,7 +122,7 @@ impl World {
         }
     }
 
-    /// Returns whether each slot has a good member besides this server.
+    /// Returns whether each slot has a member with all committed records besides this server.
     fn can_spare_disk(&self, node: usize) -> bool {
         let can_start = matches!(self.servers[node].state, State::Up | State::Down);
         can_start
@@ -146,8 +148,8 @@ impl World {
         }
     }
 
-    /// Cuts the power of all servers, and restores one or two. Any of them may start first, and
-    /// the last may come after the rejoin grace.
+    /// Cuts the power of all servers, and restores one or two of them from images. Any server may
+    /// start first, and the last may start after the rejoin grace has passed.
     fn restore_after_power_cut(&mut self, node: usize) {
         self.note("power cut".to_owned());
         let is_first = self.faults.rng.bool();

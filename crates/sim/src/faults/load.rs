@@ -36,9 +36,10 @@ const NEW_FILE_SYNC_COUNT: u64 = 5;
 #[derive(Debug, Default)]
 pub struct Crowd {
     value: Option<Bytes>,
-    /// The number of scripts that have run but whose time has not been charged yet.
+    /// The number of scripts that have run, but whose time has not been added to their server's
+    /// busy time yet.
     script_count: Arc<AtomicU64>,
-    /// Whether a write was sent while its slot lacked a member.
+    /// Whether a write was sent while its slot lacked a member. If so, the backlog is not checked.
     has_met_joins: bool,
     /// The number of writes that were not refused.
     pub done_count: u64,
@@ -101,12 +102,13 @@ impl World {
         self.crowd.done_count += u64::from(!matches!(reply, Reply::Refused(_)));
         self.queue.push(self.now + PAUSE, What::Bulk { writer });
         let strain = &self.plan.strain;
-        // A replica that joins under load is sent all pending records at once.
+        // Skip the check after a join, because a replica that joins under load is sent all pending
+        // records at once.
         let Some(bandwidth) = strain.bandwidth.filter(|_| !self.crowd.has_met_joins) else {
             return;
         };
-        // The send window covers one value's round trip. One more value may start, and each epoch
-        // may resend one.
+        // Allow a backlog of four values. The send window covers one value's round trip. One more
+        // value may start, and each epoch may resend one.
         let slowest_sync = strain.syncs.into_iter().max().unwrap_or(0);
         let backlog_max =
             4 * (strain.value_len as u64 * SECOND / bandwidth + slowest_sync) + SECOND;

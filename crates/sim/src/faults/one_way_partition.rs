@@ -1,6 +1,6 @@
-//! One-way partitions (*one-way partitions*) that strike just after a slot's hand-over. At first
-//! the new primary receives the other servers' messages, but they receive nothing from it or from
-//! the coordinator. Then the new primary receives nothing from them either.
+//! One-way partitions that strike just after a slot's hand-over. At first the new primary receives
+//! the other servers' messages, but they receive nothing from it or from the coordinator. Then the
+//! partition *closes*: the new primary receives nothing from them either.
 //!
 //! ```text
 //! logged: t is primary                          +30 … 100 ms                     +1.2 … 1.3 s
@@ -9,9 +9,9 @@
 //! ```
 //!
 //! The other servers do not learn of the hand-over. A replica keeps serving reads on a lease from
-//! the previous primary, which the new primary does not know about. The new primary has good reason
-//! to request that replica's removal, and may then take writes without it, but only after every
-//! such lease has expired (R21). Random partitions hardly ever line up like this.
+//! the previous primary, and the new primary does not know of that lease. The new primary has good
+//! reason to request that replica's removal. It may then take writes without the replica, but only
+//! after every such lease has expired (R21). Random partitions hardly ever line up like this.
 //!
 //! A one-way partition starts only when no other fault is active, because another fault would
 //! usually spoil it.

@@ -1,12 +1,12 @@
 //! The simulated operator: restarts servers that have failed, adds and removes servers, and takes
 //! lost servers off the ring.
 //!
-//! A cluster can depend on the operator for that last step. While the coordinator sees fewer than
-//! half of the servers, it changes nothing by itself, because it is probably the one that is cut
-//! off (`docs/internals/membership.md`). The operator knows which servers are gone for good, and
-//! removes them with `leave`. Each slot keeps its remaining members, and rebuilds its lost copies
-//! on other servers. The operator never forces the recovery of a slot whose last complete copy is
-//! gone.
+//! A cluster can depend on the operator to take lost servers off the ring. While the coordinator
+//! sees fewer than half of the servers, it changes nothing by itself, because the coordinator
+//! itself is probably cut off (`docs/internals/membership.md`). The operator knows which servers
+//! are gone for good, and removes them with `leave`. Each slot keeps its remaining members, and
+//! rebuilds its lost copies on other servers. The operator never forces the recovery of a slot
+//! whose last complete copy is gone.
 
 use cluster::coordinator::Command;
 use cluster::{ServerId, Standing};
@@ -31,8 +31,8 @@ impl World {
         };
         let map = &self.ecs.map;
         let on_ring = map.ring().servers();
-        // A write needs two copies while absent servers still count (R150). So the last server
-        // takes no writes until they have left too.
+        // If only one server remains, remove the absent servers too. A write needs two copies while
+        // they still count (R150), so the last server takes no writes until they have left.
         let is_alone = on_ring.iter().filter(|id| !is_gone(id)).count() < 2;
         let known = map.known_servers().iter();
         let away = known.filter(|(_, it)| is_alone && it.standing == Standing::Away);

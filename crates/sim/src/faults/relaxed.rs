@@ -63,7 +63,8 @@ impl Plan {
         let mut rng = self.rng(141);
         let times_ms = [[0, 0, 0], [0, 5, 40], [3, 5, 10], [10, 20, 40]][rng.usize(..4)];
         let drawn = [(); 3].map(|()| times_ms[rng.usize(..3)] * MS);
-        // A slow disk delays its server, which the checks of fault-free runs do not expect.
+        // Keep the sync times of a run without faults. A slow disk delays its server, which the
+        // checks of such runs do not expect.
         let syncs = if self.kinds.is_empty() { self.strain.syncs } else { drawn };
         let shared = Some(self.shared_database());
         Self {
@@ -90,9 +91,9 @@ impl Plan {
 }
 
 impl World {
-    /// Returns an attempt's durability. Workloads with real commands mark their own writes. The
-    /// third sequential client stands for the line protocol, whose writes always wait for their
-    /// sync.
+    /// Returns the durability of an attempt's write. Workloads with real commands mark their own
+    /// writes. The third sequential client stands for the line protocol, whose writes always wait
+    /// for their sync.
     pub fn durability_of(&self, owner: Owner, name: &[u8]) -> Durability {
         match owner {
             Owner::Client(2) => Durability::Synced,

@@ -102,7 +102,7 @@ impl Plan {
         }
     }
 
-    /// Returns this plan with restarts among its faults, if it has any for servers.
+    /// Returns this plan with restarts among its faults, if any of its faults affects servers.
     pub fn with_restarts(self) -> Self {
         if self.kinds.is_empty() || self.group.as_ref().is_some_and(|it| it.is_only_victim) {
             return self;
@@ -151,8 +151,8 @@ impl World {
 
     /// Sends SIGTERM to a server.
     pub fn terminate(&mut self, node: usize) {
-        // A watched stall, which must be the only fault, may have begun since the signal was
-        // scheduled.
+        // Send no signal during a watched stall, which must be the only fault. One may have begun
+        // since the signal was scheduled.
         let host = &self.servers[node];
         if host.machine.is_none() || host.stop.is_some() || !self.is_time_for_faults() {
             return;
@@ -182,7 +182,8 @@ impl World {
     pub fn begin_drain(&mut self, node: usize) {
         let stop = self.servers[node].stop.as_mut().expect("it was told to stop");
         stop.clients = Clients::Draining { since: self.now };
-        // Clients of the line protocol could not reach a primary that is draining.
+        // The server must have handed over its roles by now, because clients of the line protocol
+        // could not reach a primary that is draining.
         self.check_roles(node);
     }
 
@@ -222,7 +223,8 @@ impl World {
 
     /// Returns whether slots still take writes when one of their servers is down.
     fn has_spare_copy(&self) -> bool {
-        // The default minimum of two copies applies only where there are three.
+        // Without a setting, one copy is enough here, because the default minimum of two copies
+        // applies only where there are three.
         let min_copies = self.plan.settings.min_copies.unwrap_or(1);
         self.plan.servers.min(self.plan.settings.replica_count) > min_copies
     }

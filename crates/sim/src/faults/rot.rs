@@ -2,13 +2,14 @@
 //! it on.
 //!
 //! Each fault damages records at several of the slot's holders, and leaves one readable copy of
-//! each record at a member. When a server starts, some of its damaged records are hidden from it.
-//! Half of the seeds run no scrub before the faults end, so that reads, reports and copying find
-//! the damage first.
+//! each record at a member. When a server starts, some of its damaged records are *hidden*:
+//! recovery misses them, and the copy is *unverified* until it is compared with another. Half of
+//! the seeds run no scrub before the faults end, so that reads, reports and copying find the damage
+//! first.
 //!
-//! In the end every member must be able to read all its records. A slot is excused only if no server
-//! has a readable copy of some record any more, or if its only member's copy is unverified. If
-//! all copies are unverified, a deleted value may come back, but the log must name its key.
+//! In the end every member must be able to read all its records. A slot is exempt only if no server
+//! has a readable copy of some record any more, or if its only member's copy is unverified. If all
+//! copies are unverified, a deleted value may come back, but the log must name its key.
 
 use cluster::{Action, Bytes, Identity, Lsn, Notice, Record, Role, ServerId, SlotId};
 
@@ -23,7 +24,7 @@ impl Plan {
     pub fn with_rot(seed: u64) -> Self {
         let plan = Self::new(seed);
         let weight = plan.kinds.iter().map(|(_, weight)| weight).sum::<u32>();
-        // A permanently lost server would take readable copies with it.
+        // Lose no server permanently, because it would take readable copies with it.
         let kinds = plan.kinds.iter().copied().filter(|(kind, _)| *kind != Kind::Lose);
         let more =
             [(Kind::Damage, weight), (Kind::Kill, weight / 4), (Kind::PowerAll, weight / 16)];
@@ -56,7 +57,8 @@ impl World {
     /// Damages some records of one slot. Each record stays readable on at least one member.
     pub(super) fn rot(&mut self) {
         let Some(slot) = SlotId::new(self.faults.rng.u16(0..self.plan.slots)) else { return };
-        // A surplus member may be removed before any server finds the damage.
+        // The readable copy must be at a member that stays. A surplus member may be removed before
+        // any server finds the damage.
         let stays = |id: &ServerId| self.ecs.map.ideal(slot).contains(id);
         let members: Vec<ServerId> = self.ecs.map.slot(slot).members().filter(stays).collect();
         for _ in 0..self.faults.rng.usize(1..=4) {
@@ -159,14 +161,16 @@ impl World {
         let mut unreadable = members.flat_map(|disk| disk.unreadable(slot));
         let is_lost = unreadable.any(|it| !sources.iter().any(|disk| disk.can_supply(slot, it)));
 
-        // An unverified copy without another member waits for an operator.
+        // A slot is also beyond repair if its only member's copy is unverified, because it then
+        // waits for an operator.
         let last = if listed.primary.is_some() {
             listed.members().collect()
         } else {
             listed.former.clone()
         };
         let is_unverified = |host: &Host| {
-            // An empty copy's damage is cleared without a comparison, but the ECS still waits.
+            // An empty copy counts too: its damage is cleared without a comparison, but the ECS
+            // still waits.
             let is_empty = host.disk.is_empty(slot) && host.disk.commit_point(slot) == Lsn(0);
             let is_given_up = listed.primary.is_none() && host.was_unverifiable && is_empty;
             last == [host.id] && (host.disk.has_unnamed_damage() || is_given_up)

@@ -59,7 +59,7 @@ pub struct Faults {
     pub leaving: BTreeSet<usize>,
     /// The one-way partition in progress.
     pub one_way_partition: Option<OneWayPartition>,
-    /// The stall that is being watched.
+    /// The stall that is being watched. No other fault starts meanwhile.
     pub watch: Option<Watch>,
     /// When a fault last followed an early reply.
     pub struck_at: Nanos,
@@ -350,9 +350,9 @@ impl World {
             && self.servers.iter().all(|host| host.is_well())
     }
 
-    /// Now and then cuts off one of a slot's holders just as the coordinator changes them. That
-    /// server keeps serving clients with its old map, while the others continue with the new one.
-    /// This is where other systems have lost most of their data.
+    /// Now and then cuts off one of a slot's holders just as the coordinator changes the slot's
+    /// holders. That server keeps serving clients with its old map, while the others continue with
+    /// the new one. This is where other systems have lost most of their data.
     pub fn strike_at_change(&mut self, entry: &Entry) {
         let is_time = self.is_time_for_faults();
         if !is_time || self.faults.rng.u8(0..100) >= self.plan.cut_percent {

@@ -7,7 +7,7 @@ use fastrand::Rng;
 
 use crate::queue::{MS, Nanos};
 
-/// The strain of a run.
+/// The conditions that slow a run down: its load, bandwidth and disk speeds.
 #[derive(Clone, Debug, Default)]
 pub struct Strain {
     /// Whether the run has no faults, so that no server may be accused and no outcome may be

@@ -60,11 +60,12 @@ pub struct Attempt {
     pub durability: Durability,
     /// When the request was sent.
     pub sent_at: Nanos,
-    /// The newest acknowledged lsn of the key when the request arrived.
+    /// The newest acknowledged lsn of the key when the request arrived. A read must return nothing
+    /// older.
     pub floor: Option<Lsn>,
     /// The request does not arrive before this time.
     pub held_until: Nanos,
-    /// The attempt that follows this one on the same link.
+    /// The attempt that follows this one on the same link, and is delivered only after it.
     next: Option<usize>,
     /// The reply, once the server has made one.
     pub reply: Option<Reply>,
@@ -120,8 +121,8 @@ impl World {
                 ClientAction::AskMap { server } => {
                     let node = self.servers.iter().position(|host| host.id == server);
                     let at = self.now + 2 * self.net.delay();
-                    // A client that learns nothing new must not flood the simulation with requests
-                    // for the map.
+                    // Limit the rate of maps, so that a client that learns nothing new does not
+                    // flood the simulation with requests for the map.
                     let told_at = self.told_at.entry(client).or_default();
                     let at = at.max(*told_at + MAP_EVERY);
                     *told_at = at;
@@ -303,7 +304,8 @@ impl World {
         self.check_outcome(attempt, &reply);
         self.note_early_reply(attempt, &reply);
         self.attempts[attempt].reply = Some(reply);
-        // A link's thread answers one read before it begins the next.
+        // Deliver the next attempt only now, because a link's thread answers one read before it
+        // begins the next.
         if self.attempts[attempt].ask == Ask::Get {
             self.send_next(attempt);
         }
@@ -334,7 +336,8 @@ impl World {
             Owner::Client(client) => {
                 let slot = self.attempts[attempt].slot;
                 *self.unanswered.entry((client, slot)).or_default() -= 1;
-                // A client that got no definite reply will retry with the same request number.
+                // The slot may forget the request only after a definite reply. Otherwise the client
+                // will retry with the same request number.
                 if !matches!(reply, Reply::Unknown | Reply::Refused(_)) {
                     self.forget_client(client, slot);
                 }

@@ -12,9 +12,9 @@
 //! really synced.
 //!
 //! A merge may at any time remove a record that a newer, durable record of its key has replaced, or
-//! a tombstone below the floor. This exposes a wrong floor, or a commit point that runs ahead. The
-//! last record of a client's request is never merged away. A crash brings back the first removed
-//! tombstone of each key.
+//! a tombstone below the slot's tombstone floor. This exposes a wrong floor, or a commit point that
+//! runs ahead. The last record of a client's request is never merged away. A crash brings back the
+//! first removed tombstone of each key.
 //!
 //! Records may be damaged, as the `damage` module describes (R4). An expired value becomes a
 //! tombstone at the first merge that the `expiry` module allows.
@@ -57,8 +57,8 @@ pub struct Step {
     pub appends: Vec<(SlotId, Record)>,
     /// The published records.
     pub publishes: Vec<(SlotId, Record)>,
-    /// The values that a comparison has deleted with a tombstone that has the value's own lsn
-    /// (R81).
+    /// The values that a comparison of copies has deleted, with a tombstone that has the value's
+    /// own lsn (R81).
     pub ended: Vec<(SlotId, Record)>,
     /// The changed slots, as a bit set.
     pub touched: u64,
@@ -102,8 +102,8 @@ pub trait Disk: Storage + std::fmt::Debug {
     fn fail(&mut self);
     /// Returns whether a write or sync failed.
     fn is_failed(&self) -> bool;
-    /// Hands everything before `position` to the kernel. After the first call, the model stages
-    /// appended records until the next call.
+    /// Hands everything before `position` to the kernel. A *position* counts the appends so far.
+    /// After the first call, the model stages appended records until the next call.
     fn write(&mut self, _: Position) {}
     /// Returns whether a record is appended and not written, so that a kill would drop it.
     fn is_staged(&self, _: SlotId, _: &Record) -> bool {
@@ -198,8 +198,8 @@ struct Slot {
     pending: BTreeSet<Name>,
     newest: BTreeMap<Bytes, Lsn>,
     requests: BTreeMap<u64, RequestEntry>,
-    /// Request-only records whose name is already used by another request of their atomic batch.
-    /// They are never pending.
+    /// Records that only carry a request id, and whose name is already used by another request of
+    /// their atomic batch. They are never pending.
     further_requests: Vec<Held>,
     commit: Lsn,
     kept: Lsn,
@@ -210,7 +210,8 @@ struct Slot {
     floor: Lsn,
     request_floor: Lsn,
     damage: Damage,
-    /// The first tombstone of each key that was removed in this incarnation.
+    /// The first tombstone of each key that was removed in this incarnation. A crash brings these
+    /// back.
     gone: BTreeMap<Bytes, Record>,
     /// The slot's records in a recorder's snapshot.
     restore_point: Option<KeptSlot>,
@@ -433,8 +434,8 @@ impl Disk for SimStorage {
     fn newest_of(&self, slot: SlotId, key: &[u8]) -> Option<Lsn> {
         let s = self.get(slot)?;
         let held = s.held.keys().rev().find(|(_, k)| **k == *key).map(|(lsn, _)| *lsn);
-        // As in `holds`, a hidden record counts until the copy is compared. The copy serves nothing
-        // before then (R81).
+        // As in `holds`, a record that recovery has missed counts until the copy is compared. The
+        // copy serves nothing before then (R81).
         held.max(s.damage.newest_hidden(key))
     }
 
@@ -483,7 +484,7 @@ impl Disk for SimStorage {
 }
 
 impl Slot {
-    /// Whether merges must keep the record for its request id.
+    /// Returns whether merges must keep the record for its request id.
     fn is_needed_for_request(&self, record: &Record) -> bool {
         let entry = record.request.and_then(|r| self.requests.get(&r.client));
         entry.is_some_and(|entry| entry.lsn == record.lsn)
@@ -572,7 +573,7 @@ impl Slot {
                 self.gone.insert(key.clone(), record.clone());
             }
             if self.is_needed_for_request(&record) {
-                // The engine keeps the request without the key.
+                // Keep the record without its key, as the engine keeps the request id.
                 record.key = first(record.lsn).1;
                 record.value = None;
                 if !self.keep_further_request(position, &record) {
@@ -737,7 +738,8 @@ impl Storage for SimStorage {
         self.append_group(slot, std::slice::from_ref(record))
     }
 
-    /// The records share one position, so a crash keeps all of them or none.
+    /// Appends an atomic batch. Its records share one position, so a crash keeps all of them or
+    /// none.
     fn append_group(&mut self, slot: SlotId, records: &[Record]) -> Result<Position, Refused> {
         if self.failed {
             return Err(Refused::Failed);

@@ -22,8 +22,8 @@ fn a_crash_at_any_step_of_a_staged_change_leaves_the_old_or_the_new_list_r63() {
     }
 }
 
-/// Returns whether full disks refuse a producer, accept all of a worker's commands, and are sent
-/// nothing that they cannot store.
+/// Returns whether a cluster with `full_count` full disks refuses a push, accepts all of a worker's
+/// pops and moves, and sends no disk more than it can store.
 fn is_worked_off(full_count: usize) -> bool {
     let mut commands = VecDeque::from([
         ("RPUSH", vec![0], Drill::elements(0..8)),

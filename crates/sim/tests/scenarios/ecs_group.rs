@@ -1,5 +1,5 @@
 //! Tests that clusters with a replicated ECS keep their promises, and that each planted defect of
-//! the ECS is found. The table is what `simulate mutants --ecs` prints.
+//! the ECS is found. `simulate mutants --ecs` prints the table `FOUND_BY`.
 
 use cluster::{GROUP_MUTANTS, Planted};
 use sim::plan::Plan;

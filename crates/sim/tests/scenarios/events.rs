@@ -1,4 +1,4 @@
-//! A subscriber gets every keyspace notification, or is disconnected (R70).
+//! Tests that a subscriber gets every keyspace notification, or is disconnected (R70).
 
 use cluster::{FEED_MUTANTS, Planted};
 use sim::plan::Plan;

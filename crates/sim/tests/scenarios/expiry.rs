@@ -1,4 +1,4 @@
-//! No value is seen to expire and then renewed, unless a defect is planted (R76).
+//! Tests that no value is seen to expire and is then renewed, unless a defect is planted (R76).
 
 use cluster::txn::FIRST_VOTE;
 use cluster::{EXPIRY_MUTANTS, Lsn, Planted, Record, SlotId, Storage as _};

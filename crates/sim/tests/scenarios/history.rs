@@ -1,4 +1,5 @@
-//! A recorder keeps a history under all faults, and through a rebalance (R128 to R135).
+//! Tests that a recorder keeps a correct history (a continuous backup) under all faults, and
+//! through a rebalance (R128 to R135).
 
 use std::time::Duration;
 
@@ -124,9 +125,9 @@ fn the_newest_moment_is_at_most_20_seconds_old_through_a_rebalance_that_never_en
     assert!(world.changes > 10_000 && world.tally.chain_ends == 0, "{:?}", world.tally);
 }
 
-/// Restarts the second server from an old image while the ECS still sees the first. The first
-/// server fails before the two have met, so the image serves their slots. Returns the first
-/// violation.
+/// Restarts the second server from an old disk image while the ECS still sees the first server. The
+/// first server fails before the two have met, so the old copy serves their slots. Returns the
+/// first violation.
 fn serve_from_image_after_witness_fails(seed: u64) -> Option<String> {
     let calm = Plan::calm(seed);
     let rejoin_grace = Duration::from_millis(1_500);
@@ -140,7 +141,8 @@ fn serve_from_image_after_witness_fails(seed: u64) -> Option<String> {
     image.crash(Crash::Power);
     world.live_until(6 * SECOND);
 
-    // Only the slots of these two servers have no good member then.
+    // Keep the two servers apart. Only the slots that they share then have no member with all
+    // records.
     world.net.block(0, 1);
     world.net.block(1, 0);
     world.crash(1, Crash::Power, Some(MS));

@@ -1,5 +1,9 @@
-//! Tests that an old image, a cut file or a forged copy never wins unnoticed, unless a defect is
-//! planted (R99 to R103).
+//! Tests that an old disk image, a truncated file or a forged copy never replaces good data
+//! unnoticed, unless a defect is planted (R99 to R103).
+//!
+//! A copy is *unfinished* if its image was taken while the slot was being copied. It is
+//! *unverified* if damage may have removed unknown records. It is *ahead* if it has committed
+//! records that the primary lacks. *Leftovers* are records that were never committed.
 
 mod tails;
 
@@ -29,7 +33,8 @@ fn old_images_and_cut_files_lose_nothing_or_raise_an_alarm_r101() {
     let rare = [
         // An image from the middle of a catch-up restarts before it has met any peer.
         57,
-        // An unfinished primary gives way, and has the last write as a pending record.
+        // An unfinished primary hands the slot to a better copy, and has the last write as a
+        // pending record.
         161,
         // An unfinished and unverified primary has an old replica, and a whole copy is ahead.
         4567,
@@ -37,9 +42,10 @@ fn old_images_and_cut_files_lose_nothing_or_raise_an_alarm_r101() {
         1_259_680_311_200_210_728,
         // A server restarts during a dispute, with leftovers in another slot.
         1_259_680_311_200_211_279,
-        // The copy that is ahead of the earlier point is away.
+        // Of two copies that are ahead, the one that is ahead of the earlier point is offline.
         1_259_680_311_200_214_318,
-        // An image gives way while the only copy of its history's last write is away.
+        // An old image hands the slot over while the only copy of its history's last write is
+        // offline.
         3_810_880_815_028_118_837,
         // An unfinished primary serves after a leave, takes a write, and restarts.
         4_394_884_496_179_554_218,
@@ -47,7 +53,7 @@ fn old_images_and_cut_files_lose_nothing_or_raise_an_alarm_r101() {
         4_394_884_496_179_556_408,
         // A discarded primary has two successors with holes, and the worse one takes over.
         2_384_448_980_335_198_178,
-        // Two copies are ahead, of different points.
+        // Two copies are ahead, each of a different point in the primary's history.
         307,
         // An old primary has a replica that is an image from the middle of a copy.
         4_433_703_395_810_435_133,

@@ -1,4 +1,5 @@
-//! Requests that list keys and write are strictly serializable, unless a defect is planted (R193).
+//! Tests that requests which list keys and write are strictly serializable, unless a defect is
+//! planted (R193).
 
 use cluster::{LISTING_MUTANTS, Planted};
 use sim::plan::Plan;

@@ -11,8 +11,8 @@
 //! * **The ECS's nodes:** the seeds in `sim/tests/scenarios/ecs_group.rs`.
 //! * **Founding, and lost folders:** `crates/consensus/tests/group/founding.rs`, and tests of one
 //!   state machine; simulated clusters begin founded.
-//! * **Expiry:** `simulate --deadlines mutants`; the simulator has no hashes, so also
-//!   `cluster/tests/machine/expiry.rs` and `redis/src/requests/watch_tests.rs`.
+//! * **Expiry:** `simulate --deadlines mutants`. The simulator has no hashes, so other defects are
+//!   found by `cluster/tests/machine/expiry.rs` and `redis/src/requests/watch_tests.rs`.
 //! * **Repairs and comparisons:** the seeds in `sim/tests/scenarios/rot.rs`, and
 //!   `cluster/tests/machine/repairs.rs`.
 //! * **Old images, and copies that differ:** the seeds in `sim/tests/scenarios/images.rs`, which
@@ -26,10 +26,10 @@
 //!   mutants` searches whole clusters for them.
 //! * **Listings:** the seeds in `sim/tests/scenarios/listings.rs`, and
 //!   `cluster/tests/machine/commits/listings.rs`.
-//! * **Pinned databases:** the seeds in `sim/tests/scenarios/placements.rs`. No transaction meets a
-//!   change of placement there, so also `cluster/tests/machine/votes.rs`. Two defects that few
-//!   seeds find are in `sweeps.rs` and `large_transactions.rs` beside it, and one is in
-//!   `cluster/tests/coordinator/placements.rs`.
+//! * **Pinned databases:** the seeds in `sim/tests/scenarios/placements.rs`. No transaction
+//!   overlaps a change of placement there, so `cluster/tests/machine/votes.rs` covers that case.
+//!   Two defects that few seeds find are in `sweeps.rs` and `large_transactions.rs` beside it, and
+//!   one is in `cluster/tests/coordinator/placements.rs`.
 //! * **Preferred primaries:** `sim/tests/scenarios/preferred_primaries.rs`, without faults.
 //! * **Relaxed databases:** the seeds in `sim/tests/scenarios/relaxed.rs`; two defects that few
 //!   seeds find, and the limits of R143, are in `cluster/tests/machine/commits/early_replies.rs`.
@@ -45,8 +45,9 @@
 //! * **Rules that whole clusters rarely exercise:** tests of one state machine, in
 //!   `crates/cluster/tests/machine`.
 //!
-//! A few defects are in the simulator's own hosts, such as a socket that skips a slow subscriber,
-//! and `tests/` checks the real hosts. Some violations of the rules are not planted:
+//! A few defects are planted in the simulator's own hosts, such as a socket that skips a slow
+//! subscriber, and `tests/` checks the real hosts. The following violations of the rules are not
+//! planted, for the reasons given:
 //!
 //! * **Epoch unchecked in lease renewals:** they carry a map version instead, which has defects of
 //!   its own.

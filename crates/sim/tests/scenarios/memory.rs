@@ -23,7 +23,8 @@ const KEY_LEN: usize = 500;
 /// The allocator's usual overhead on the keys, in percent.
 const USUAL_WASTE: u64 = 20;
 
-/// A request that counts as a drain, and yet adds its key.
+/// A request that adds a key, although it is marked as a *drain*, which a full server still
+/// accepts.
 #[derive(Debug)]
 struct AddingDrain;
 
@@ -132,7 +133,8 @@ fn fill_drain_and_empty() {
     assert!(key_count > 300, "{key_count}");
     assert!(site.fill(drain) > 0);
     site.delete_all();
-    // This is far less than one age of tombstones, which lasts 60 s.
+    // Writes must resume within 15 s, which is far less than the 60 s for which tombstones are
+    // normally kept at least.
     site.live_for(15 * SECOND);
     assert!(site.fill(put) > 0, "writes resume");
     assert_eq!(site.world.ecs.map.version(), version, "nobody is removed");
@@ -143,15 +145,15 @@ fn end_each_slot_with_a_delete() {
     let slot_count = site.world.plan.slots;
     let numbers = 0..site.fill(put);
     let by_slot: BTreeMap<_, _> = numbers.map(|it| (slot_of(&key(it), slot_count), it)).collect();
-    // With these keys the servers stay full after the deletes.
+    // Add more keys, so that the servers stay full after the deletes.
     site.fill(drain);
     for number in by_slot.values() {
         assert!(!site.is_refused(*number, || Ask::Delete { request: None }));
     }
     site.live_for(20 * SECOND);
     for (slot, number) in by_slot {
-        // A tombstone below the floor only waits for a merge, and a few tombstones do not justify
-        // one.
+        // Check only that the tombstone is below the floor. It may still exist, because a few
+        // tombstones do not justify a merge.
         let disk = &site.world.servers[0].disk;
         let lsn = disk.newest(slot, &key(number)).map(|entry| entry.lsn);
         assert!(lsn < Some(disk.tombstone_floor(slot)), "the floor stays at {lsn:?}");

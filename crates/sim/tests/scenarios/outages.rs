@@ -6,7 +6,7 @@ use sim::queue::{Nanos, SECOND};
 use sim::workloads::transactions::outages::{LONG, SHORT};
 use sim::world::World;
 
-/// Two seeds for each kind of outage.
+/// The seeds to run: two for each kind of outage.
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=10;
 
 /// The outcomes of the pops that took over half a minute.
@@ -53,11 +53,12 @@ fn no_pop_is_executed_twice_in_a_longer_outage_r24() {
     assert!(complaint.contains("R24"), "{complaint}");
 }
 
-/// The worker's own server is the paused replica. The reply to the worker's only try waits there.
+/// The worker's own server is the paused replica, so the reply to the worker's only try waits
+/// there.
 #[test]
 fn a_worker_gets_its_job_after_its_own_server_has_stood_still_for_two_minutes_r57() {
-    // Every fifth seed pauses a replica, and in one in fifty of those the replica has such a
-    // worker.
+    // Search for such a seed. Every fifth seed pauses a replica, and in one in fifty of those the
+    // replica has such a worker.
     let has_served = |seed| run([seed], 122 * SECOND).unwrap().served_count >= 1;
     assert!((237..1500).step_by(5).any(has_served));
 }

@@ -81,7 +81,7 @@ fn every_planted_defect_of_changes_of_placement_is_found() {
         }
         let _planted = Planted::new(name);
         let is_found = |seed| run::run(&Plan::with_placements(seed)).violation.is_some();
-        // The rarest is found by seed 195, and by about one in two hundred.
+        // The rarest defect is found by seed 195, and by about one seed in two hundred.
         assert!((195..2000).any(is_found), "{name}");
     }
 }

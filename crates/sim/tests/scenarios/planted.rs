@@ -2,8 +2,8 @@
 //! that the simulator can fail. Defects that seeds find too rarely have scripted tests in
 //! `tests/machine`.
 //!
-//! The table is what `simulate mutants` prints. If the simulator's random draws change, other seeds
-//! find the defects, and that command gives the new table.
+//! `simulate mutants` prints the table `FOUND_BY`. If the simulator's random draws change, other
+//! seeds find the defects, and that command gives the new table.
 
 use cluster::{MUTANTS, Planted};
 use sim::plan::Plan;
@@ -147,7 +147,7 @@ const FOUND_BY_HAND: &[&str] = &[
 /// a seed does.
 const SEED_COUNT: u64 = 100;
 
-/// Returns what is wrong with a planted defect's line of the table.
+/// Returns what is wrong with a planted defect's row in `FOUND_BY`, if anything.
 fn complaint(name: &'static str, rule: &str) -> Option<String> {
     let seed = FOUND_BY.iter().find(|(found, _)| *found == name).map(|(_, seed)| *seed);
     let Some(seed) = seed else { return Some(format!("no seed finds {name:?}")) };

@@ -23,7 +23,7 @@ const FOUND: &[(&str, u64, &str)] = &[
 ];
 
 /// The defects that `cluster/tests/machine/commits/early_replies.rs` finds, because few seeds do.
-/// The last needs a recorder, so it also has a test of its own here.
+/// The last defect needs a recorder, so it also has a test of its own here.
 const FOUND_BY_HAND: &[&str] = &[
     "a write reported on an earlier connection",
     "a learner promoted by the commit point",
@@ -43,7 +43,7 @@ fn is_found(name: &'static str, first: u64, words: &str) -> bool {
 #[test]
 fn only_a_power_cut_takes_back_a_relaxed_write_r140() {
     let mut sum = Report::default();
-    // The last two lose a write whose request number is packed with its reply (R47).
+    // The last two seeds lose a write whose request number is packed with its reply (R47).
     for seed in (1..=30).chain([260, 360]) {
         let report = run_told(&Plan::with_relaxed(seed));
         assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
@@ -86,7 +86,7 @@ fn a_moment_has_every_write_that_was_answered_before_it_r146() {
     assert!(violations.any(|violation| violation.what.starts_with("R146")));
 }
 
-/// The ring has so few slots that one server has none.
+/// In this seed the ring has so few slots that one server has none.
 #[test]
 fn a_server_without_a_token_does_not_count_as_remaining_r149() {
     let report = run_told(&Plan::with_relaxed(322));

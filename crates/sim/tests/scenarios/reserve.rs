@@ -1,5 +1,6 @@
-//! Tests that a large collection can be swept (R54) or drained (R65) on a full disk, even when
-//! merges come late.
+//! Tests that a large collection can be swept (its pages deleted, R54) or drained (popped, R65) on
+//! a full disk, even when merges come late. Both write into the *reserve*, the free space that a
+//! full disk keeps.
 //!
 //! The engine and the sweep's pauses are the production ones. The disk and the time are simulated.
 
@@ -10,7 +11,7 @@ use bitcask::{Config, Error, Lsn, Share, SimDisk, SlotId, Store, SyncPolicy, Wri
 use cluster::Planted;
 use record_names::PagesId;
 
-/// So many pages that their tombstones are larger than the reserve.
+/// The number of pages, chosen so that their tombstones are larger than the reserve.
 const PAGE_COUNT: u64 = 200_000;
 const RESERVE_LEN: u64 = 8 << 20;
 const MERGE_EVERY: Duration = Duration::from_secs(60);
@@ -122,8 +123,8 @@ impl Backlog {
     }
 }
 
-/// Returns whether the whole queue can be popped, which writes twice the reserve, and puts are then
-/// accepted again.
+/// Returns whether the whole queue can be popped, and puts are then accepted again. The pops write
+/// twice as much as the reserve holds.
 fn is_backlog_worked_off() -> bool {
     let mut backlog = Backlog::new();
     let is_popped = (0..backlog.page_count).all(|number| {

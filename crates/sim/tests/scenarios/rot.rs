@@ -21,8 +21,9 @@ fn bits_that_flip_in_several_copies_lose_no_record_r80() {
         assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
         excused_count += u64::from(report.excused > 0);
     }
-    // Most excused seeds have a slot whose only member starts with unnamed damage, and waits for an
-    // operator. A third of all seeds do, so the limit is three standard deviations above the mean.
+    // A slot is *excused* from the checks if the plan allows its loss. Mostly its only member has
+    // started with damage of unknown extent, and waits for an operator. That happens in a third of
+    // all seeds, so the limit is three standard deviations above the mean.
     assert!(excused_count <= 22, "{excused_count} seeds have an excused slot");
 }
 

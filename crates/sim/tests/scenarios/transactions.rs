@@ -1,4 +1,5 @@
-//! Transactions and lists keep their promises in whole clusters, unless a defect is planted.
+//! Tests that transactions and lists keep their promises in whole clusters, unless a defect is
+//! planted.
 
 use cluster::{COLLECTION_MUTANTS, GROUP_COMMIT_MUTANTS, Planted, TRANSACTION_MUTANTS};
 use sim::plan::{Kind, Plan, Under};
@@ -126,7 +127,8 @@ fn strings_keep_their_values_through_new_deadlines_unless_a_defect_is_planted_r9
         let report = run::run_told(&Plan { storage, ..Plan::with_strings(index) });
         assert!(report.violation.is_none(), "plan {index}: {:?}", report.violation);
     }
-    // With tiny thresholds, the move into a page must not send a command behind its pipeline.
+    // With tiny thresholds, moving a string into a page must not make its command run after later
+    // commands of its pipeline.
     let report = run::run_told(&Plan { has_lists: true, ..Plan::standalone(1_000_063) });
     assert!(report.violation.is_none(), "{:?}", report.violation);
     for (name, first) in FOUND_BY_STRINGS {
@@ -198,7 +200,8 @@ fn each_member_of_a_group_is_strictly_serializable_and_happens_once_whatever_fai
 
 #[test]
 fn every_planted_defect_of_group_commit_is_found_r67() {
-    // Too few seeds have an outage of 4 s right after a group's commit.
+    // One defect is left to a test of a single state machine, because too few seeds have an outage
+    // of 4 s right after a group's commit.
     let rare = "TRYAGAIN after a group has written";
     assert!(include_str!("../../../cluster/tests/machine/group_commit.rs").contains(rare));
     for (name, _) in GROUP_COMMIT_MUTANTS.iter().filter(|(name, _)| *name != rare) {

@@ -1,4 +1,4 @@
-//! A cluster survives the loss of a whole zone (R59).
+//! Tests that a cluster survives the loss of a whole zone (R59).
 
 use cluster::Planted;
 use sim::faults::zones::ZonePlan;

@@ -149,7 +149,8 @@ impl SimStorage {
         self.get(slot).is_some_and(|s| s.is_current(&name) && !s.damage.unreadable.contains(&name))
     }
 
-    /// Flips a bit of a record, if the slot has a readable copy on disk. Returns whether it has.
+    /// Flips a bit of a record, if the slot has a readable copy of it on disk. Returns whether it
+    /// did.
     pub fn flip(&mut self, slot: SlotId, record: &Record) -> bool {
         let is_there = self.readable(slot).into_iter().any(|held| name(held) == name(record));
         if is_there {
@@ -174,7 +175,7 @@ impl SimStorage {
     pub fn forge(&mut self, slot: SlotId) -> Option<Bytes> {
         let commit = self.get(slot)?.kept;
         let is_fit = |record: &&Record| {
-            // A value that expires would soon be gone from all copies.
+            // Skip values that expire, because they would soon be gone from all copies anyway.
             record.lsn <= commit && record.value.is_some() && record.expires_at_ms.is_none()
         };
         let fit = self.readable(slot).into_iter().filter(is_fit).map(|record| record.key.clone());
@@ -229,7 +230,8 @@ impl SimStorage {
         let s = self.at_mut(slot);
         s.damage.remove(&name);
         let is_pending = s.pending.contains(&name);
-        // The engine stores a request separately from its record.
+        // Keep the old record's request id, because the engine stores a request separately from its
+        // record.
         let request = s.held.get(&name).and_then(|twin| twin.record.request).or(record.request);
         s.held.insert(
             name.clone(),
@@ -253,7 +255,8 @@ impl SimStorage {
     pub(super) fn end_unnamed_damage(&mut self) {
         self.has_unnamed_damage = false;
         self.has_damaged_end = false;
-        // The engine makes all these changes durable before it removes the damaged file.
+        // Nothing can be undone any more, because the engine makes all these changes durable before
+        // it removes the damaged file.
         self.undos.clear();
         self.slots.iter_mut().flatten().for_each(|s| s.damage.hidden.clear());
     }

@@ -1,5 +1,6 @@
-//! Tests a server that starts on its own and lacks only the last writes, whose commit point no
-//! other disk has (R180, R181).
+//! Tests a server that starts on its own from a disk image that lacks only the last writes. The
+//! other copies have these writes as a *tail*: pending records whose commit point no disk has
+//! (R180, R181).
 
 use std::time::Duration;
 
@@ -99,9 +100,9 @@ fn the_last_write_that_an_image_lacks_is_set_aside_if_the_image_takes_writes_r18
     assert!(outcomes(Some(1)).iter().any(is_found));
 }
 
-/// Cuts the first server off, and kills all three before it is removed, so the others have writes
-/// that were never acknowledged. They return one after the other, while the first serves on its
-/// own.
+/// Cuts the first server off, and kills all three before it is removed, so the other two have
+/// writes that were never acknowledged. Those two return one after the other, while the first
+/// serves on its own.
 fn crash_with_unknown_writes(seed: u64) -> World {
     let calm = Plan::calm(seed);
     let rejoin_grace = Duration::from_millis(1_500);
