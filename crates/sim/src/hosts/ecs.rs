@@ -97,8 +97,8 @@ impl World {
         let at = ecs.machine.as_ref().map(|m| m.map().version());
         assert_eq!(at, Some(ecs.map.version()), "the coordinator's log gives another map");
         if ecs.rng.u8(0..4) == 0 && !ecs.log.is_empty() {
-            // A crash between the snapshot and the log's truncation leaves entries that the
-            // snapshot covers.
+            // Now and then write a snapshot, and sometimes keep the log. A crash between the
+            // snapshot and the log's truncation leaves entries that the snapshot covers.
             ecs.snapshot = Some(ecs.machine.as_ref().unwrap().snapshot());
             if ecs.rng.bool() {
                 ecs.log.clear();
@@ -146,8 +146,8 @@ impl World {
         }
     }
 
-    /// Replaces the slot loads in a server's request with those of the plan's tide, if the plan has
-    /// one.
+    /// Replaces the slot loads in a server's request with the plan's *tide*, a load that rises and
+    /// falls, if the plan has one.
     fn flooded(&self, event: Event) -> Event {
         match event {
             Event::Received(

@@ -11,15 +11,16 @@
 //! rotations are frequent. A process often dies in the middle of such work, at any disk operation.
 //! A failed sync is a real EIO, which poisons the store.
 //!
-//! This file also checks the storage's guarantees at every publish, read and restart. Bytes are
-//! read back as they were written. A durable record, or a newer one of its key, survives a crash,
-//! and so does a commit point that had to be kept. A batch that was committed at once survives
-//! whole or not at all.
+//! This file also checks the storage's guarantees at every publish, read and restart. For that it
+//! keeps a *ledger* of all records that were appended or recovered. Bytes are read back as they
+//! were written. A durable record, or a newer one of its key, survives a crash, and so does a
+//! commit point that had to be kept. A batch that was committed at once survives whole or not at
+//! all.
 //!
-//! Three things are left out. The disk never runs out of space, because files this small are full
-//! long before the engine checks the free space; puts are refused here instead, as in the model.
-//! Values do not expire, because the engine's clock is not the simulator's, so clients set no
-//! expiry. Records are never damaged, which the engine's own tests cover.
+//! Three things are left out. First, the disk never runs out of space, because files this small are
+//! full long before the engine checks the free space. Puts are refused here instead, as in the
+//! model. Second, clients set no expiry, because the engine's clock is not the simulator's. Third,
+//! records are never damaged; the engine's own tests cover that.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -40,8 +41,8 @@ use node::{NodeStorage, engine_slot as id};
 use crate::hosts::disk::{Crash, Disk, Step, record_of};
 use crate::workloads::clearings::is_cleared;
 
-/// A record in the ledger, with the position before which it was appended. Position 0 means that
-/// recovery found it.
+/// A record in the ledger. `position` counts the appends up to this one, and is 0 if recovery found
+/// the record.
 #[derive(Debug)]
 struct Noted {
     position: u64,
@@ -154,17 +155,18 @@ impl EngineStorage {
 
     /// Adds a record to the ledger that was committed as soon as it was written.
     fn note_committed(&mut self, slot: SlotId, record: Record) {
-        // The record has no position of its own. The sync of the next position includes it.
+        // The record has no position of its own, so it gets the next position, whose sync includes
+        // it.
         self.note(slot, &record, self.appended().0 + 1, false);
         self.step.publishes.push((slot, record));
     }
 
     /// Opens the store for a new incarnation, and fills the ledger with its records.
     fn open(&mut self) {
-        // The store draws its id from the thread's generator.
+        // Seed the thread's generator, because the store draws its id from it.
         let seed = self.rng.u64(..);
         fastrand::seed(seed);
-        // Half of the incarnations have tables that split into tiny parts (R108).
+        // In half of the incarnations, the keydir's tables split into tiny parts (R108).
         bitcask::limit_parts(if seed.is_multiple_of(2) { 4 } else { usize::MAX });
         let disk = Arc::new(self.world.folder("/store"));
         let opened = Store::open_on(disk, config(&mut self.rng));
@@ -260,7 +262,8 @@ impl EngineStorage {
     /// Checks that each batch has survived a crash whole or not at all.
     fn check_batches(&self) {
         for batch in &self.batches {
-            // Below the floor, a key may be missing because its tombstone was merged away.
+            // Skip the records below the tombstone floor, where a key may be missing because its
+            // tombstone was merged away.
             let known = batch.iter().filter(|(slot, (lsn, _))| *lsn >= self.tombstone_floor(*slot));
             let (kept, lost): (Vec<_>, Vec<_>) =
                 known.partition(|(slot, (lsn, key))| self.newest_of(*slot, key) >= Some(*lsn));
@@ -313,8 +316,8 @@ impl Disk for EngineStorage {
     fn fail(&mut self) {
         self.failed = true;
         if self.store().durable() < self.store().appended() {
-            // The next disk operation belongs to the sync, unless the only unsynced data is a
-            // commit point that has since been persisted.
+            // Make the next disk operation fail. It belongs to the sync, unless the only unsynced
+            // data is a commit point that has since been persisted.
             let at = self.world.op_count() + 1;
             self.world.fail(Fault::lasting(at, FaultKind::Eio));
             let is_told = self.store().sync().is_err();
@@ -586,7 +589,7 @@ impl Storage for EngineStorage {
         self.adapter().appended()
     }
 
-    /// The disk of this store has no reserve.
+    /// Accepts no drains when the disk is full, because this disk has no reserve.
     fn drain_len(&self) -> Option<u64> {
         if self.full { None } else { self.adapter().drain_len() }
     }

@@ -2,8 +2,9 @@
 //! server (R70, R71).
 //!
 //! Each server has one subscriber, which subscribes again as soon as it is disconnected. An
-//! operator turns notifications on, before or during the faults. Frames keep their order on a link.
-//! They are lost in partitions and sometimes at random, and some arrive very late.
+//! operator turns notifications on, before or during the faults. The *frames* that carry events
+//! between servers keep their order on a link. They are lost in partitions and sometimes at random,
+//! and some arrive very late.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -45,7 +46,7 @@ pub struct Feeds {
     asked_at: Nanos,
     asked_node: usize,
     pub in_force_at: Option<Nanos>,
-    /// How many messages in a thousand are lost. As many again are late.
+    /// How many messages in a thousand are lost. The same number are late.
     message_fault_rate: u32,
     /// The maximum extra delay of the feed's messages, compared with other messages.
     jitter: Nanos,

@@ -41,7 +41,8 @@ pub struct Beats {
     /// A period in which the state machine waits for a series of syncs, and the duration of each
     /// sync.
     pub locked_syncs: Option<(Range<Nanos>, Nanos)>,
-    /// The end time and duration of each sync that was slower than all later ones.
+    /// The end time and duration of each sync that was slower than all later ones. So the first
+    /// recent entry is the slowest recent sync.
     slowest: Vec<(Nanos, Nanos)>,
     /// The clocks that the server uses.
     pub agreed: AgreedTime,
@@ -49,7 +50,8 @@ pub struct Beats {
     pub wrong_by_ms: i64,
     /// The time since which the server's merges have trusted a clock.
     trusting_since: Option<Nanos>,
-    /// Whether the server had to trust a wrong clock, because it had no peers.
+    /// Whether the server had to trust a wrong clock, because it had no peers. Its merges may then
+    /// run ahead.
     was_misled: bool,
     /// The peers whose heartbeats the state machine has received.
     heard: BTreeSet<cluster::ServerId>,

@@ -88,7 +88,8 @@ impl World {
             return;
         }
         let len_max = host.disk.keys_len() * host.rng.u64(135..=190) / 100;
-        // No rule can save a process whose limit falls so suddenly.
+        // Exceeding this limit does not fail the run, because no rule can save a process whose
+        // limit falls so suddenly.
         host.memory = Some(Memory { is_fatal: false, ..Memory::new(len_max, 10) });
         let what = format!("memory of s{} is full, or soon", node + 1);
         self.phase(what, Active::FullMemory(node), 300 * MS, 10 * SECOND);

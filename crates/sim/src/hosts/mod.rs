@@ -12,7 +12,8 @@
 //! | `asks`, `connection` | its connections with clients |
 //! | `ecs`, `group/` | a bare coordinator, or the nodes of a replicated ECS |
 //!
-//! The following production code also makes decisions, but is not simulated:
+//! The following production code also makes decisions, but is not simulated. Each item names the
+//! decision, its code, and the tests that cover it instead:
 //!
 //! * When writes wait in the inbox for a sync, when a sync begins (R92), and how a server orders
 //!   the attempts that it receives. Code: `node/src/host`, `storage/sync.rs`, `request/local.rs`

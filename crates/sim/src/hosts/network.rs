@@ -291,8 +291,9 @@ impl Network {
                 true => now + self.rng.u64(0..=5 * MS),
                 false => now + self.rng.u64(0..=later),
             };
-            // A coordinator's thread reads all messages before it reports the break. A server's
-            // writer may notice the break first.
+            // Decide whether the break is reported after the last message. A coordinator's thread
+            // reads all messages before it reports the break, but a server's writer may notice the
+            // break first.
             let is_ordered = self.conns[conn].session.is_none() || self.rng.u8(0..10) < 7;
             let at = if is_ordered { learns_at.max(drained_at) } else { learns_at };
             queue.push(at, What::Closed { conn, end });

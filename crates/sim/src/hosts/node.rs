@@ -78,14 +78,16 @@ pub struct Host {
     /// Whether an earlier incarnation lost records that it may have acknowledged, and the
     /// coordinator has not been told yet.
     pub owes: bool,
-    /// Whether the server has ever started with unnamed damage in a slot that had no other member.
+    /// Whether the server has ever started with damage of unknown extent in a slot that had no
+    /// other member to compare with.
     pub was_unverifiable: bool,
     is_complete: bool,
-    /// The copies that were unfinished at the last start, as stored in the server's folder.
+    /// The copies whose transfer was unfinished at the last start, as stored in the server's
+    /// folder.
     pub unfinished: Vec<cluster::UnfinishedCopy>,
-    /// Old images of the disk.
+    /// Old snapshots of the disk, to which a fault may roll it back.
     pub images: Vec<Image>,
-    /// An image that was taken while the server was copying a slot.
+    /// A snapshot of the disk that was taken while the server was copying a slot.
     pub image_of_copy: Option<Image>,
     /// When the process started.
     pub started_at: Nanos,
@@ -307,7 +309,7 @@ impl World {
         let policy = self.plan.policy;
         let host = &mut self.servers[node];
         let Some(machine) = host.machine.take() else { return };
-        // After a failed sync the page cache cannot be trusted.
+        // After a failed sync the page cache cannot be trusted, so treat any crash as a power cut.
         let crash = if host.disk.is_failed() { Crash::Power } else { crash };
         tell!(self, "s{} ends: {crash:?}", node + 1);
         self.note_end_for_chains(node);
@@ -496,8 +498,8 @@ impl World {
                 let mut takes = host.sync_takes(least);
                 if host.rng.u8(0..100) < late_map_percent {
                     let late = host.rng.u64(50 * MS..=900 * MS);
-                    // The delay ends with the other faults, because the cluster cannot recover
-                    // while it lasts.
+                    // No map is late after the faults have ended, because the cluster cannot
+                    // recover while maps are late.
                     takes += if self.faults.is_over { 0 } else { late };
                 }
                 host.persisted_at = host.persisted_at.max(now + takes);
@@ -530,8 +532,8 @@ impl World {
         let again = self.servers[node].rng.u64(100 * MS..=3 * SECOND);
         match reason {
             StopReason::Superseded => self.crash(node, Crash::Kill, Some(again)),
-            // An operator restarts the server. After a failed sync the page cache cannot be
-            // trusted.
+            // An operator restarts the server. Treat that as a power cut, because after a failed
+            // sync the page cache cannot be trusted.
             StopReason::Failed => self.crash(node, Crash::Power, Some(again)),
             StopReason::Asked => self.begin_drain(node),
             StopReason::OldCluster => {

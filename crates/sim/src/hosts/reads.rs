@@ -90,7 +90,8 @@ impl World {
     /// Schedules the next step of a read under a permit. The thread reads the value in one step,
     /// and replies in another.
     fn go_on_with(&mut self, node: usize, boot: u32, index: usize) {
-        // The step usually follows at once. The point is to test that the two steps are separate.
+        // The next step often follows at once, because the point is only to test that the two steps
+        // are separate.
         let takes = match self.servers[node].rng.bool() {
             true => 0,
             false => self.read_takes(node),

@@ -1,12 +1,12 @@
-//! The model's reserve, from which a full disk still accepts some writes (R65). Merges reclaim all
-//! of it every few seconds.
+//! The model's *reserve*: free space from which a full disk still accepts some writes (R65). Merges
+//! reclaim all of it every few seconds.
 
 use cluster::Record;
 
-/// The quota for drains, which is enough for a few moves between lists.
+/// The bytes that *drains*, such as pops, may use. They are enough for a few moves between lists.
 const DRAINS_LEN: u64 = 5_000;
 
-/// The quota for records that another server relies on.
+/// The bytes that may be used for records that another server relies on.
 const PROMISED_LEN: u64 = DRAINS_LEN * 3 / 2;
 
 /// The time between two merges. It is shorter than the time for which a drain is retried.

@@ -1,11 +1,11 @@
 //! Wraps a server's storage during one step of its state machine, and detects changes that a reader
 //! with a permit must not see.
 //!
-//! Such readers take no lock, so they may read between any two operations of a step, where the
-//! simulation has no event. While a permit is valid, a replica must not publish a record whose key
-//! the permit covers (R14), and the slot must not be dropped. At a primary a value may change
-//! during a read, because no client has been told of the new value yet. But a page must not change
-//! together with another record (R53).
+//! Such readers take no lock, so they may read between any two operations of a step. The simulation
+//! has no event there, so each operation is checked instead. While a permit is valid, a replica
+//! must not publish a record whose key the permit covers (R14), and the slot must not be dropped.
+//! At a primary a value may change during a read, because no client has been told of the new value
+//! yet. But a page must not change together with another record (R53).
 
 use std::sync::Arc;
 

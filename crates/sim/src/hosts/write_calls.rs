@@ -21,7 +21,8 @@ impl World {
     pub(super) fn write_and_sync(&mut self, node: usize) {
         let host = &mut self.servers[node];
         if host.machine.as_ref().is_some_and(Server::has_due_batch) {
-            // A real host may give its state machine further operations first.
+            // Sometimes delay the sealing, because a real host may give its state machine further
+            // operations first.
             let at = self.now + if host.rng.bool() { 0 } else { host.rng.u64(..MS / 2) };
             self.queue.push(at, What::SealDue { node, boot: host.boot });
         }

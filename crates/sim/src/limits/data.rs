@@ -1,8 +1,8 @@
 //! The data of the eviction simulation: it runs Redis's commands on a real engine, and
 //! independently recounts the live bytes.
 //!
-//! All copies are equal, so one store stands for them. The recount does not use the engine's
-//! ledger. It reads each changed key in full, and adds up the records that this read needs.
+//! All copies are equal, so one store stands for them. The recount does not use the engine's own
+//! counts. It reads each changed key in full, and adds up the records that this read needs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -98,7 +98,8 @@ impl Data {
     pub fn execute(&mut self, line: &str) {
         let words: Vec<_> = line.split(' ').map(str::as_bytes).collect();
         self.run(&words);
-        // A command may change a page without writing the key's head record.
+        // Always recount the command's key, because a command may change a page without writing the
+        // key's head record.
         self.written_keys.push(words[1].to_vec());
         self.recount();
     }

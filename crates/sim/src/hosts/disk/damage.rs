@@ -126,8 +126,9 @@ impl SimStorage {
         }
     }
 
-    /// Returns whether hiding `record` has lost something: its key [misses](Self::misses) it, or it
-    /// is a tombstone above the floor, or a client's last request.
+    /// Returns whether hiding `record` has lost something. That is so if its key now reads
+    /// differently ([misses](Self::misses)), if it is a tombstone above the floor, or if it is a
+    /// client's last request.
     pub fn has_lost(&self, slot: SlotId, record: &Record) -> bool {
         let Some(s) = self.get(slot).filter(|s| s.damage.hides(record)) else { return false };
         if record.is_request_only() {

@@ -1,5 +1,6 @@
-//! The model's snapshots for a history's recorder. They stand in for the engine's kept entries and
-//! for `node`'s jobs (R129, R130).
+//! The model's snapshots for the recorder of a history (a continuous backup). They stand in for
+//! `node`'s jobs, and for the engine's *kept entries*: the old index entries that it keeps while a
+//! snapshot needs them (R129, R130).
 //!
 //! The model copies a slot's records when a snapshot begins. The engine keeps only the records that
 //! are replaced later, so only those count against the limit, and only those are read from the
@@ -15,7 +16,7 @@ use cluster::{Bytes, Record, SlotSet};
 
 use super::{Disk as _, KEY_HEAD_LEN, Name, SimStorage, Slot, name};
 
-/// The memory of a kept entry, as in the engine.
+/// The bytes of memory that a kept entry takes, as in the engine.
 const KEPT_ENTRY_LEN: usize = 128;
 
 /// A slot's state in a snapshot.
@@ -59,8 +60,9 @@ impl Slot {
         let kept = kept.filter(|kept| kept.range.above <= above && upto <= kept.range.upto);
         let is_exact = kept.is_some();
 
-        // The model's merges remove a value half a second after its expiry. The engine's merges
-        // wait longer than any snapshot lasts.
+        // Read a removed expired value from the snapshot's copy too. The model's merges remove a
+        // value half a second after its expiry, whereas the engine's merges wait longer than any
+        // snapshot lasts.
         let is_removed = |it: &Record| {
             let current = self.newest(&it.key);
             it.expires_at_ms.is_some() && current.is_none_or(|held| held.record.value.is_none())

@@ -60,7 +60,8 @@ impl World {
                 self.check_committed(&map);
             }
             Action::Object(_, _, why) => self.fail(format!("{name} objects: {why}")),
-            // A node that is paused during a write is right to warn about the slow write.
+            // Any other warning is a violation. Only the one about a slow write is allowed, because
+            // a node that is paused during a write is right to give it.
             Action::Warn(why) if !why.contains("a write takes too long") => {
                 self.fail(format!("{name} warns: {why}"))
             }
@@ -105,7 +106,8 @@ impl World {
             ));
         }
         let Some(state) = stored.state() else { return };
-        // The node may have stored that entries are committed, and died before it applied them.
+        // Catch up with the folder's decisions first. The node may have stored that entries are
+        // committed, and died before it applied them.
         while self.ecs.map.version() < state.map.version() {
             let next = self.ecs.map.version().next();
             let mut entries = lines.iter().flat_map(|line| decisions_in(line));

@@ -116,7 +116,8 @@ impl World {
     fn rebuild(&mut self) {
         let machines = self.servers.iter().filter_map(|host| host.machine.as_ref());
         let newest = machines.map(|machine| machine.newest_heard().version()).max();
-        // The checks cannot undo a decision that no server has received.
+        // Rebuild only if some server has the newest map, because the checks cannot undo a decision
+        // that no server has received.
         let is_possible = newest == Some(self.ecs.map.version()) && self.ecs.map.version().0 > 0;
         if !is_possible
             || self.group().generation > 0
@@ -129,7 +130,8 @@ impl World {
         (group.generation, group.removal) = (1, None);
         group.questions.clear();
         for node in 0..self.servers.len() {
-            // A server that has just started has no leader search yet.
+            // Also set the stored generation directly, because a server that has just started has
+            // no leader search yet.
             self.step_search(node, SearchEvent::Promise(1));
             self.servers[node].ecs_links.known.generation = 1;
         }

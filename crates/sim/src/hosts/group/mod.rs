@@ -34,7 +34,8 @@ use crate::queue::{MS, Nanos, SECOND, What};
 use crate::tell;
 use crate::world::World;
 
-/// The most machines in one group. As many again are reserved for the group that a rebuild creates.
+/// The most machines in one group. The same number are reserved for the group that a rebuild
+/// creates.
 pub const SIZE_MAX: usize = 5;
 
 /// The configuration of a run's replicated ECS.
@@ -145,7 +146,7 @@ impl Group {
         }
     }
 
-    /// Returns the machines of the present generation.
+    /// Returns the machines of the current generation.
     pub fn current(&self) -> std::ops::Range<usize> {
         self.generation * SIZE_MAX..self.generation * SIZE_MAX + self.plan.size
     }
@@ -201,7 +202,7 @@ impl World {
         self.queue.push(self.now + after, What::Group(happening));
     }
 
-    /// Founds the present generation from the committed map.
+    /// Founds the current generation from the committed map.
     pub fn begin_group(&mut self) {
         let (map, machines) = (self.ecs.map.clone(), self.group().current());
         self.group().found(machines.start, Some(map));
