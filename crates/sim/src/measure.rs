@@ -2,9 +2,9 @@
 //! and writes were unavailable.
 //!
 //! Every 10 ms a probe writes to each slot at its primary, and reads another key at every member.
-//! It uses the newest map of any running server. The read key is separate because a key with an
-//! uncommitted write is dirty: its replicas send readers to the primary. An outage is the longest
-//! gap between two replies to requests sent after the fault. The first gap starts at the fault.
+//! It uses the newest map of any running server. The read key is separate, because replicas send
+//! the readers of a key with an uncommitted write to the primary. An outage is the longest gap
+//! between two replies to requests sent after the fault. The first gap starts at the fault.
 
 use std::fmt;
 

@@ -184,14 +184,14 @@ pub struct Plan {
     pub has_reserves: bool,
     /// A fixed choice of list commands, instead of random ones.
     pub drill: Option<Drill>,
-    /// Whether the transactions' requests may form groups, and come from more connections at fewer
-    /// servers.
+    /// Whether the transactions come from *crowds*: more connections at fewer servers, whose
+    /// requests may form groups.
     pub has_crowds: bool,
     /// Whether some of the transactions' requests list their database's keys first.
     pub has_listings: bool,
     /// Whether bits flip in several copies at once.
     pub has_rot: bool,
-    /// Whether disks are restored from old images.
+    /// Whether disks are rolled back to old images (snapshots of the disk).
     pub has_images: bool,
     /// Whether servers compare their replicas with the primaries every few seconds, as after a scrub.
     pub has_comparisons: bool,
@@ -306,8 +306,7 @@ impl Plan {
     }
 
     /// Returns the plan of a seed: usually one with faults, sometimes one with only load. A third
-    /// have pipelines. Three fifths have transactions, and in one of those fifths the transactions
-    /// use lists.
+    /// of the plans have pipelines. Three fifths have transactions, and a third of those use lists.
     pub fn any(seed: u64) -> Self {
         match seed.is_multiple_of(20) {
             true => Self::loaded(seed),

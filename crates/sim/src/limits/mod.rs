@@ -1,10 +1,10 @@
 //! Simulates eviction, to check that `maxmemory` evicts only while the live data exceeds it, and
 //! that the limit holds (R93).
 //!
-//! Three to five servers run rounds of eviction with the production ledger, reports, planner and
-//! sampling. Clients keep the data a little below or above the limit, with strings and collections
-//! that they replace and trim. Slots move, servers fail and return, reports get lost, and each
-//! server's map lags.
+//! Three to five servers run rounds of eviction with the production byte counts, reports, planner
+//! and sampling. Clients keep the data a little below or above the limit, with strings and
+//! collections that they replace and trim. Slots move, servers fail and return, reports get lost,
+//! and each server's map lags.
 //!
 //! | checked against a recount | excused |
 //! |---|---|
@@ -53,7 +53,8 @@ struct Server {
     round_at: u64,
     is_refusing: bool,
     evicted_count: u64,
-    /// The slots of each server's last report, and their true bytes at that time.
+    /// For each sender, the slots of its last report to this server, and their true bytes at that
+    /// time.
     heard: BTreeMap<usize, (Vec<u16>, u64)>,
 }
 
@@ -97,7 +98,7 @@ fn slots_of(map: &Primaries, server: usize) -> impl Iterator<Item = u16> {
 
 /// Runs a seed. The error describes the broken promise.
 fn run(seed: u64) -> Result<Counts, String> {
-    // The ids of pages come from the thread's generator.
+    // Seed the thread's generator, because the ids of pages come from it.
     fastrand::seed(seed);
     let mut cluster = Cluster::new(seed);
     while cluster.now_ms < RUN_MS {
@@ -178,7 +179,7 @@ impl Cluster {
             }
             1 if are_all_well => self.servers[server].silent_until = until_ms,
             2..16 if self.is_up(server) => {
-                // A failover takes all slots of a server, and a move some of them.
+                // A failover takes all slots of a server, and a move takes some of them.
                 let from = (0..self.servers.len()).find(|it| !self.is_up(*it));
                 let from = from.unwrap_or_else(|| self.rng.usize(..self.servers.len()));
                 let count = if self.is_up(from) { self.rng.usize(1..5) } else { usize::MAX };
@@ -338,7 +339,8 @@ impl Cluster {
         let is_excused = self.unreachable_at.is_some_and(|at| at + WRITES_OF_MS >= self.now_ms);
         let Data { live_len, written_len, .. } = self.data;
         let recent_len = written_len - self.history[0].written_len;
-        // If nothing may be evicted, the data that was stored before the refusals stays.
+        // Allow the size at which all servers refused writes: if nothing may be evicted, the data
+        // that was stored before the refusals stays.
         let refused = self.history.iter().filter(|moment| moment.is_refused);
         let held_len = refused.map(|moment| moment.live_len).max().unwrap_or(0);
         if is_excused || live_len <= held_len.max(LIMIT_LEN * 11 / 10) + recent_len {

@@ -1,4 +1,4 @@
-//! Tests that the data limit keeps its promises, unless a defect is planted.
+//! Tests that the data limit holds and evicts no key without need, unless a defect is planted.
 
 use cluster::Planted;
 

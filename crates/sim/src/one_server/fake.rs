@@ -23,11 +23,12 @@ pub struct Fake {
     pub room: usize,
     /// Whether the disk is full except for its reserve.
     pub is_low: bool,
-    /// The bytes that the full disk has left for drains.
+    /// The bytes that the full disk has left for *drains*, such as pops.
     pub drain_len: Option<u64>,
     /// The calls that are durable when they return: each call's name and number of slots.
     pub calls: Vec<(&'static str, usize)>,
-    /// Request floors that were raised.
+    /// The request floors that were raised: the lsns below which slots may forget their remembered
+    /// requests.
     pub request_floors: Vec<(SlotId, Lsn)>,
 }
 

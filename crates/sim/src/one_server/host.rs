@@ -70,7 +70,7 @@ pub struct Host {
     pub peers_ahead: Duration,
     /// The bytes that the peers' lease renewals allow for drains, if the peers' disks are full.
     pub peers_drain_len: Option<u64>,
-    /// The copies that were unfinished at the last start.
+    /// The copies whose transfer was unfinished at the last start.
     unfinished: Vec<cluster::UnfinishedCopy>,
     version: u64,
     epochs: u64,
@@ -145,8 +145,8 @@ impl Host {
         });
     }
 
-    /// Restarts the server as if from an old image: the ECS answers its registration with these
-    /// slots.
+    /// Restarts the server as if from an old snapshot of its disk. The ECS answers its registration
+    /// with these slots.
     pub fn restart_as_image(&mut self, slots: Vec<(SlotId, Slot)>) {
         let position = self.storage.appended();
         self.storage.inner.synced(position);
@@ -161,7 +161,7 @@ impl Host {
         let present = self.machine.map();
         let mut map = Map::new(present.slot_count(), present.replica_count());
         map.apply(&Delta { level: from, ..present.since(Version(0)) }).unwrap();
-        // A version must change something.
+        // List one server again, because a new version of the map must change something.
         let listed = vec![(C, map.known_servers()[&C].clone())];
         let delta = self.delta(listed, slots);
         self.restart_on(map, delta);
@@ -187,7 +187,7 @@ impl Host {
     }
 
     /// Starts one of `server_count` servers. It is its slot's only holder, so that it has nothing
-    /// to request.
+    /// to request from the coordinator.
     pub fn among(server_count: usize) -> Self {
         let mut host = Self::new(vec![(slot(0), held(1, ME, &[], None))]);
         let others = (4..=server_count).map(|id| ServerId(id as u128));
@@ -363,7 +363,7 @@ impl Host {
         self.step(Event::Received(link, Message::Slot { slot: slot(0), epoch, body }));
     }
 
-    /// Delivers a lease renewal that echoes nothing.
+    /// Delivers a lease renewal that does not echo a message of this server.
     pub fn beacon(&mut self, link: Link) {
         self.beacon_with(link, None, &[]);
     }

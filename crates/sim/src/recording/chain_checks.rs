@@ -1,5 +1,9 @@
-//! Checks that a history's chain ends only for a valid reason, and that recording resumes after the
-//! faults.
+//! Checks that a history's *chain* (a base and its unbroken sequence of increments) ends only for a
+//! valid reason, and that recording resumes after the faults.
+//!
+//! The recorder's *position* in a slot is the lsn up to which it has saved the slot. A slot's
+//! *floor* is the lsn below which it may forget tombstones. Servers *hold* the floor at the
+//! position, so that the recorder misses no delete.
 //!
 //! | checked | rule |
 //! |---|---|
@@ -38,7 +42,7 @@ pub(super) struct Chains {
 }
 
 impl Chains {
-    /// Returns the highest floor that leaves a slot's chain whole.
+    /// Returns the highest floor that does not end a slot's chain.
     fn floor_max(&self, slot: SlotId) -> Lsn {
         Lsn(self.positions.get(usize::from(slot.index())).map_or(0, |position| position.0) + 1)
     }
@@ -73,7 +77,8 @@ impl World {
     pub fn note_end_for_chains(&mut self, node: usize) {
         let chains = &mut self.recording.chains;
         chains.holds.retain(|(of, _), _| *of != node);
-        // The ECS may still make the server a member of a slot that it was copying.
+        // Count the slots of which the server is only a learner too, because the ECS may still make
+        // it a member of a slot that it was copying.
         let id = self.servers[node].id;
         let held = self.ecs.map.slots().filter(|(_, slot)| slot.is_holder(id));
         chains.restarted.extend(held.map(|(slot, _)| slot));
@@ -88,8 +93,9 @@ impl World {
         len_max.is_some_and(|len_max| host.disk.tombstones_len() > len_max)
     }
 
-    /// Notes the floors that a server's step has raised above all earlier ones. Raising a floor
-    /// frees tombstones, so the tombstones from before the step count too.
+    /// Notes the floors that a server's step has raised above all earlier ones.
+    /// `had_many_tombstones` describes the state before the step, which counts too, because raising
+    /// a floor frees tombstones.
     pub fn watch_floors(&mut self, node: usize, had_many_tombstones: bool) {
         let Some(plan) = &self.plan.recorder else { return };
         let chains = &mut self.recording.chains;
@@ -109,7 +115,7 @@ impl World {
                 || had_many_tombstones
                 || disk.tombstones_len() > limits.tombstones_len_max;
             let hold_max = if lacks_space { limits.full_hold_max } else { limits.hold_max };
-            // The server's clock may be 1 % fast.
+            // Add a margin, because the server's clock may be 1 % fast.
             let lasts = |&(_, since): &(Lsn, Nanos)| {
                 (self.now - since) * 102 / 100 < hold_max.as_nanos() as Nanos
             };
@@ -141,7 +147,7 @@ impl World {
     /// Returns what the history still lacks. Call it once the cluster has recovered from the
     /// faults.
     pub fn missing_restore_point(&mut self) -> Option<String> {
-        // A snapshot needs all slots.
+        // Expect no restore point if a slot was lost, because a snapshot needs all slots.
         if self.plan.recorder.is_none() || self.truth.iter().any(|truth| truth.is_excused) {
             return None;
         }

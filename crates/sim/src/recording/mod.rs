@@ -11,10 +11,10 @@
 //! | `restore_point_checks` | the checks of the restore points in the folder |
 //! | `chain_checks` | why a chain may end, and that a new restore point follows the faults |
 //!
-//! Each restore point is restored from each of its bases, and compared with what was committed at
-//! its instant. No commit may wait over 50 ms for a snapshot. A chain may end only if the floor has
-//! passed the recorder's position (R132), or a slot may have lost records (R133). An eighth of the
-//! seeds run on the real engine.
+//! Each restore point is restored from each of its bases (full copies), and compared with what was
+//! committed at its instant. No commit may wait over 50 ms for a snapshot. A chain of increments
+//! may end only if a slot's tombstone floor has passed the lsn that the recorder has saved (R132),
+//! or a slot may have lost records (R133). An eighth of the seeds run on the real engine.
 //!
 //! In the scenario `history`, a server joins and leaves for a minute while syncs take 9 ms, and the
 //! newest restore point must stay younger than 20 s.
@@ -58,7 +58,7 @@ pub struct Recording {
     tasks: Vec<Option<Task>>,
     /// The snapshots that are being taken, by id.
     takings: BTreeMap<u64, Taking>,
-    /// The latest time until which each server may stay paused.
+    /// The latest time until which each server may stay paused for a snapshot.
     paused_until: BTreeMap<usize, Nanos>,
     restore_points: RestorePoints,
     chains: Chains,

@@ -28,12 +28,12 @@ pub struct RecorderPlan {
     pub fault_every: Option<Nanos>,
     /// Whether databases become caches, whose keys are left out, and stop being caches.
     pub has_caches: bool,
-    /// When the recorder goes away. It comes back after the faults, when the floors have passed its
-    /// positions.
+    /// When the recorder goes away. It comes back after the faults, when the slots' tombstone
+    /// floors have passed the lsns that it has saved.
     pub leaves_at: Option<Nanos>,
     /// Whether the clock that dates the restore points jumps.
     pub has_clock_jumps: bool,
-    /// Whether a cache evicts for lack of memory, so that the floors rise soon.
+    /// Whether a cache evicts for lack of memory, so that the tombstone floors rise soon.
     pub is_memory_short: bool,
 }
 
@@ -136,14 +136,15 @@ impl Plan {
             20..23 => Self { has_transactions: rng.bool(), ..Self::with_group(seed) },
             _ => Self::restarted(seed),
         };
-        // The checks of rolling restarts need a token for each server.
+        // Use few slots, except in runs with only restarts. Their checks need each server to own a
+        // part of the ring, which too few slots would prevent.
         if !plan.has_only_restarts() {
             plan.slots = plan.slots.min(one_of(&mut rng, &[2, 4, 4, 8]));
         }
         plan.settings.slot_count = plan.slots;
         plan.clients = plan.clients.min(3);
         if plan.has_images {
-            // Allow time for an image to be taken, get old, and serve.
+            // Allow time for a disk image to be taken, get old, and serve.
             plan.faulty_for = 10 * SECOND;
         } else {
             plan.faulty_for = plan.faulty_for.min(rng.u64(1..=5) * SECOND);
