@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::queue::Nanos;
 
-/// A broken promise or invariant.
+/// A violation of a promise or an invariant.
 #[derive(Clone, Debug)]
 pub struct Violation {
     /// When the violation was found.
@@ -31,7 +31,7 @@ pub struct Report {
     pub faults: Vec<String>,
     /// The lines of the trace that were kept.
     pub trace: Vec<String>,
-    /// The clients' history as JSON lines, if it was asked for.
+    /// The clients' history as JSON lines, if it was requested.
     pub history: String,
     /// Real time spent.
     pub real: Duration,
@@ -69,7 +69,7 @@ pub struct Report {
     pub late_requests: u64,
     /// Clients' attempts that succeeded.
     pub ok: u64,
-    /// Reads under permits, which bypassed the state machine.
+    /// Reads that were served under a permit, and so bypassed the state machine.
     pub permitted: u64,
     /// Commands of pipelines that were executed.
     pub routed: u64,
@@ -79,7 +79,7 @@ pub struct Report {
     pub members: u64,
     /// Writes that have shared a batch at their primary.
     pub shared_writes: u64,
-    /// Events that subscribers have heard.
+    /// Events that subscribers have received.
     pub events: u64,
     /// Keys that were evicted.
     pub evictions: u64,
@@ -88,29 +88,30 @@ pub struct Report {
     pub incomplete_restore_points: u64,
     /// How often a restore point was read from a base and compared with what was committed.
     pub restored_points: u64,
-    /// Chains of the history that have ended.
+    /// How often a chain of the history (a base and its increments) has ended.
     pub chain_ends: u64,
     /// Writes that were answered before their syncs.
     pub promises: u64,
     /// Writes that were answered before their syncs and then lost in a power cut.
     pub lost_promises: u64,
-    /// Attempts refused.
+    /// Clients' attempts that were refused.
     pub refused: u64,
-    /// Attempts that ended unknown or with a lost connection.
+    /// Clients' attempts that ended with an unknown outcome or a lost connection.
     pub unknown: u64,
-    /// Slots that lost their last complete copy as the plan allowed.
+    /// Slots that lost their last complete copy in a way that the plan allows.
     pub excused: u64,
-    /// Disks that were restored from images.
+    /// Disks that were restored from old images (snapshots of the disk).
     pub restores: u64,
     /// Restored disks whose image was taken in the middle of copying a slot.
     pub unfinished_restores: u64,
     /// Folders in which servers have set their files aside.
     pub folders_aside: u64,
-    /// Slots that an old copy has served.
+    /// Forked slots: those that were served from an outdated copy.
     pub forks: u64,
-    /// Forked slots whose lost records could not be told from uncommitted leftovers.
+    /// Forked slots whose lost records could not be distinguished from uncommitted leftovers.
     pub undecidable: u64,
-    /// Runs that ended because a deleted value came back, whose key the log had named (R81).
+    /// Runs that ended because a deleted value came back, after a server had logged that this key
+    /// might (R81).
     pub revived: u64,
     /// Operations begun while the faults lasted, and how many of them completed before the faults
     /// ended.

@@ -13,10 +13,11 @@ use crate::workloads::client::{Client, slot_of};
 use crate::workloads::queues;
 use crate::world::{READER_COUNT, World};
 
-/// The most events in a run. More than this means that the run is in an endless loop.
+/// The maximum number of events in a run. A run with more is in an endless loop.
 const HAPPENINGS_MAX: u64 = 50_000_000;
 
-/// How long after the faults a slot without a primary may still get one.
+/// How long after the faults a slot without a primary may still get one. After that, the slot may
+/// be *excused*: exempted from the checks, because its data was lost as the plan allows.
 const EXCUSE_AFTER: Nanos = 20 * SECOND;
 
 /// The minimum time allowed for the final read of all keys. Some of those reads are slow on
@@ -104,8 +105,8 @@ impl World {
         }
     }
 
-    /// Stops the clients from starting new operations, and begins to check periodically whether all
-    /// is done.
+    /// Stops the clients from starting new operations, and begins to check periodically whether the
+    /// run can end.
     pub fn stop_clients(&mut self) {
         self.clients.iter_mut().for_each(Client::stop);
         self.queue.push(self.now + 50 * MS, What::CheckDone);
@@ -117,8 +118,8 @@ impl World {
         if self.now > self.healed_at + EXCUSE_AFTER {
             self.excuse();
         }
-        // A slot that can no longer be copied occupies a learner's place now and then, which delays
-        // the other slots.
+        // Allow more time if a slot is excused. Such a slot can no longer be copied, but attempts
+        // to copy it occupy a learner's place now and then, which delays the other slots.
         let is_any_excused = self.truth.iter().any(|truth| truth.is_excused);
         let late = if is_any_excused { self.plan.heal_max } else { 0 };
         let missing_event = || if self.is_reading { self.missing_event() } else { None };
@@ -135,7 +136,7 @@ impl World {
         self.queue.push(self.now + 50 * MS, What::CheckDone);
     }
 
-    /// Marks the slots whose last complete copy was lost in a way that the plan allows.
+    /// Excuses the slots whose last complete copy was lost in a way that the plan allows.
     fn excuse(&mut self) {
         let is_lost = |id| {
             let host = self.servers.iter().find(|host| host.id == id);
@@ -157,7 +158,8 @@ impl World {
     /// Starts fresh clients that read every key once more.
     fn read_all(&mut self) {
         self.is_reading = true;
-        // A cluster that recovers just in time has kept its promise.
+        // Extend the deadline to leave time for the reads, because a cluster that recovers just in
+        // time has kept its promise.
         self.deadline = self.deadline.max(self.now + READING_TIME_MIN);
         self.retract_lost_replies();
         let mut keys = self.history.keys();
@@ -188,7 +190,8 @@ impl World {
         self.check_transactions();
         self.check_subscriptions();
         let has_queues = self.plan.has_lists && self.plan.drill.is_none() && !self.plan.has_crowds;
-        // The queues workload has its own model of the store, which has no relaxed databases.
+        // Skip the queues workload if a database is relaxed. The workload has its own model of the
+        // store, which does not support that.
         let has_queues = has_queues && !self.plan.has_relaxed;
         if self.violation.is_none() && self.plan.has_transactions && has_queues {
             let pins = self.plan.settings.pinned != record_names::Pinned::NONE;

@@ -1,8 +1,9 @@
-//! The host of the recorder: its process, its connections and its faults.
+//! Simulates the host of the recorder (the program that saves the store's history): its process,
+//! its connections and its faults.
 //!
 //! The recorder is killed, often between two changes to its folder, and its disk gets full. Its
-//! requests and their replies are delayed, lost and reordered. The servers' partitions do not
-//! affect the recorder, so it also hears from a primary that has been replaced.
+//! requests and their replies are delayed, lost and reordered. Network partitions between servers
+//! do not affect the recorder, so it can also hear from a primary that has been replaced.
 
 use cluster::Time;
 use cluster::history::{RecorderId, Reply, Request};
@@ -18,7 +19,7 @@ use crate::world::World;
 
 const HOUR_MS: i64 = 3_600_000;
 
-/// The time of day at the start, so that a clock can jump back.
+/// The time of day at the start. It is far above zero, so that a clock can jump back.
 const CLOCK_START_MS: i64 = 1_000 * HOUR_MS;
 
 /// The possible errors of a clock that jumps.
@@ -31,7 +32,7 @@ pub enum Happening {
     Start,
     /// The recorder's deadline may have come.
     Wake,
-    /// The answer at this index arrives.
+    /// The answer at this index of `RecorderHost::answers` arrives.
     Answer(usize),
     /// The recorder has a fault.
     Fault,
@@ -53,7 +54,8 @@ pub(super) struct RecorderHost {
     machine: Option<Recorder>,
     pub(super) boot: u32,
     pub(super) id: Option<RecorderId>,
-    /// The error in the times of restore points, which is added to [`CLOCK_START_MS`].
+    /// The current clock error. It is added to the times of restore points, as is
+    /// [`CLOCK_START_MS`].
     clock_error_ms: i64,
     pub(super) folder: MemoryFolder,
     answers: Vec<Option<Answer>>,
@@ -63,7 +65,7 @@ pub(super) struct RecorderHost {
     dies_after: Option<usize>,
     /// The time until which the recorder's disk is full.
     full_until: Nanos,
-    /// A bit for each database that is a cache now.
+    /// A bit for each database that is now a cache, and so is left out of the history.
     pub(super) left_out: u64,
     pub(super) is_away: bool,
 }

@@ -9,9 +9,10 @@
 //! | each restore point is found by its time, whatever the clock has shown (R136) | a file is finished |
 //! | no file is missing, and a restore point older than `keep` remains (R134) | files are deleted |
 //!
-//! A restore point's *instant* is when its taker sends the first release. The changes of an open
-//! vote count as committed if its home slot has the commit record. For a slot that an old image has
-//! served, the primary's records stand for the committed ones.
+//! A restore point's *instant* is when the server that takes the snapshot sends its first release,
+//! which ends a primary's pause. The changes of an open vote count as committed if the
+//! transaction's home slot has the commit record. If a slot has been served from an old disk image,
+//! its primary's records count as the committed ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -37,9 +38,9 @@ type Values = BTreeMap<(SlotId, Bytes), (Bytes, Option<u64>)>;
 struct Committed {
     at: Nanos,
     values: Values,
-    /// The slots with a copy that has changed unnoticed. Their contents are unknown.
+    /// The slots with a copy whose data was altered without detection. Their contents are unknown.
     forged: BTreeSet<SlotId>,
-    /// A relaxed write that was answered, and not committed yet.
+    /// A write to a relaxed database that was answered but not yet committed, if there is one.
     promised: Option<Record>,
 }
 
@@ -55,11 +56,11 @@ pub(super) struct Restorable {
 /// The checker's knowledge of the recorder's restore points.
 #[derive(Debug, Default)]
 pub(super) struct RestorePoints {
-    /// The id of the snapshot that the recorder last requested, and, once its instant has passed,
-    /// what was committed then.
+    /// The id of the snapshot that the recorder last requested. `asked` holds what was committed at
+    /// that snapshot's instant, once the instant has passed.
     asked_id: u64,
     asked: Option<Arc<Committed>>,
-    /// The data that each increment ending at a restore point must restore.
+    /// For each increment that ends at a restore point, the data that it must restore.
     expected: BTreeMap<FileName, Arc<Committed>>,
     /// The pairs of a base and an increment that have been checked.
     checked: BTreeSet<(FileName, FileName)>,
@@ -213,7 +214,8 @@ impl World {
         Ok(())
     }
 
-    /// Now and then reads a copy of the folder in which one file has not arrived.
+    /// Now and then checks a copy of the folder that lacks one file, as if the file had not arrived
+    /// yet.
     fn check_folder_with_gap(&mut self) -> Result<(), String> {
         let recording = &mut self.recording;
         if recording.rng.u8(..8) > 0 {
@@ -230,8 +232,8 @@ impl World {
             .check(&folder, &plan_of(&mut audit, restore_point)?)
     }
 
-    /// Checks the restore point that the recorder reports as restorable. If it has no file, the
-    /// previous restore point stands for it.
+    /// Checks the restore point that the recorder reports as restorable. If it has no file of its
+    /// own, the previous restore point must restore the same data.
     pub(super) fn check_restorable(&mut self) {
         self.tally.restore_points += 1;
         self.check_restore_point_without_file().unwrap_or_else(|text| self.fail(text));
@@ -252,7 +254,8 @@ impl World {
         asked.check(folder, &plan)
     }
 
-    /// Checks that the remaining files reach back as far as they must.
+    /// Checks, after a deletion, that the remaining files still cover the time that the recorder
+    /// must keep.
     pub(super) fn check_deletion(&mut self, is_unfinished: bool) {
         let recording = &mut self.recording;
         recording.restore_points.has_unfinished_deletion = is_unfinished;

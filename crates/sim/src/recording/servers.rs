@@ -1,10 +1,13 @@
-//! Handles the requests that a server gets from a recorder and from a snapshot's taker.
+//! Handles the requests that a server gets from a recorder, or from a *taker*: the server that
+//! coordinates a snapshot.
 //!
-//! As in a real server, the state machine admits a read, the storage chooses its entries a little
-//! later, and reads them later still. Writes and merges come between these steps.
+//! As in a real server, a read of the history has three steps: the state machine admits it, the
+//! storage chooses its entries a little later, and the entries are read later still. Writes and
+//! merges come between these steps.
 //!
-//! No commit may wait for a snapshot longer than the snapshot has requested (R128). A simulated
-//! server usually ticks half as often as a real one, so during a pause it ticks at the real rate.
+//! A snapshot may delay a commit only for the pause that it has requested (R128). A simulated
+//! server usually ticks half as often as a real one. To end the pause on time, it ticks at the real
+//! rate while it is paused.
 
 use cluster::history::{Answer, Job, Reply, Request, TakerEvent};
 use history::Ticket;
@@ -32,7 +35,7 @@ pub(super) enum Asker {
     Taker(u64),
 }
 
-/// What a server's host has to do.
+/// A piece of work that a server's host must do.
 #[derive(Debug)]
 pub(super) enum Work {
     Request(Asker, Request),
@@ -40,7 +43,7 @@ pub(super) enum Work {
     Job(Asker, Job),
     /// The reads of a page whose entries the engine has chosen.
     Reads(Asker, PreparedHistory),
-    /// The links for the snapshot with this id are open.
+    /// Begins to take the snapshot with this id, whose links are now open.
     BeginTaking(u64),
     Taker(u64, TakerEvent),
     TickOfPause,
@@ -124,7 +127,8 @@ impl World {
             Some(Answer::Now(reply)) => {
                 if let Some(pause_max) = pause_max.filter(|_| reply == Reply::Done) {
                     let until = self.recording.paused_until.entry(node).or_default();
-                    // The server measures the pause by its own clock, which may be 1 % slow.
+                    // Allow 1 % more, because the server measures the pause by its own clock, which
+                    // may be slow.
                     *until = (*until).max(self.now + pause_max * 100 / 99);
                     let at = self.now + self.recording.rng.u64(..TICK);
                     self.plan_work(at, node, Work::TickOfPause);
@@ -140,7 +144,8 @@ impl World {
 
     fn do_job(&mut self, node: usize, asker: Asker, job: Job) {
         let disk = &mut self.servers[node].disk;
-        // The engine's usual merges are too rare to coincide with a kept entry.
+        // Force a merge now and then. The engine's usual merges are too rare to coincide with a
+        // kept entry.
         if disk.engine().is_some() && self.recording.rng.u8(..8) == 0 {
             disk.merge();
         }

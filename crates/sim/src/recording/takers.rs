@@ -1,4 +1,5 @@
-//! The host of a snapshot's [`Taker`], with a link to each primary that it can reach (R128).
+//! Simulates the host of a [`Taker`], the state machine that takes a snapshot. It has a link to
+//! each primary that it can reach (R128).
 
 use std::collections::BTreeMap;
 
@@ -104,7 +105,7 @@ impl World {
         let node = taking.node;
         let deadline = taking.taker.as_ref().unwrap().deadline();
         if std::mem::replace(&mut taking.deadline, deadline) != deadline {
-            // The server's clock may be 1 % slow.
+            // Wait a little longer, because the server's clock may be 1 % slow.
             let wait = deadline.since(self.servers[node].local(self.now)).as_nanos() as Nanos;
             self.plan_work(
                 self.now + wait * 102 / 100 + 1,

@@ -1,6 +1,8 @@
-//! The standalone server's client connections. Each is a thread with a production [`Pipeline`].
+//! Simulates the standalone server's client connections. Each is a thread with a production
+//! [`Pipeline`].
 //!
-//! A process must execute every request until it has had a fault. It must always answer.
+//! A server process must answer every request. Until it has had a fault, it must also execute every
+//! request.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -21,7 +23,7 @@ const CONNECTION_COUNT: usize = 4;
 /// Connections send in bursts this far apart, so that even a few requests often overlap.
 pub(crate) const BURST_EVERY: Nanos = 20 * MS;
 
-/// Longer than all time limits of a pipeline together.
+/// How long to wait for a reply. It is longer than all timeouts of a pipeline together.
 const ANSWER_MAX: Nanos = 120 * SECOND;
 
 /// How often a client of the line protocol tries a refused put, and the pause between the attempts.
@@ -80,7 +82,7 @@ impl Clients {
         self.finished_count.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Waits until each connection has had its last reply.
+    /// Tells the connections to stop, and waits until each has received its last reply.
     pub fn finish(&self, world: &World) -> Result<(), String> {
         self.is_finishing.store(true, Ordering::Relaxed);
         let deadline = world.scheduler.now() + ANSWER_MAX;
@@ -94,7 +96,8 @@ impl Clients {
     }
 }
 
-/// Executes a put of the line protocol, which needs no router and says whether it replaces a value.
+/// Executes a put of the line protocol. Such a put bypasses the router, and its reply says whether
+/// it replaced a value.
 fn put_by_line(node: &Arc<Node>, put: &Drawn, output: &mut Output<'_>) {
     let workload = &output.world.workload;
     let (slot, key) = &workload.keys[put.request.keys[0]];
@@ -121,12 +124,14 @@ fn put_by_line(node: &Arc<Node>, put: &Drawn, output: &mut Output<'_>) {
     output.reply(put, reply, false);
 }
 
-/// Checks that a slot with an open vote has no permit for reads. Replies would show such a bug only
-/// in the short time between two of the transaction's resolutions.
+/// Checks that a slot with an open vote has no permit for reads. The check is direct, because
+/// replies would reveal such a bug only in the short time between two of the transaction's
+/// resolutions.
 fn check_permit(world: &World, node: &Node, drawn: &Drawn) {
     let (slot, key) = &world.workload.keys[drawn.request.keys[0]];
     let state = world.state();
-    // After a fault the ledger may have a vote whose append has failed.
+    // Skip the check after a fault, because the ledger may then contain a vote whose append has
+    // failed.
     let has_vote = !state.faults.has_begun && state.ledger.has_open_vote(*slot);
     drop(state);
     let read = KeyRead { slot: *slot, key, begun_at: node.now() };
@@ -140,9 +145,9 @@ fn check_permit(world: &World, node: &Node, drawn: &Drawn) {
 struct Output<'a> {
     world: &'a World,
     drawn: &'a [Drawn],
-    /// The position that must be synced before the held replies are sent.
+    /// The position in the server's log up to which it must sync before the held replies are sent.
     position: Option<u64>,
-    /// The held replies, and how many came before them.
+    /// The held replies. `sent_count` is the number of replies sent before them.
     replies: Vec<Reply>,
     sent_count: usize,
     /// Whether one of the sent replies was a failure, which may halt the pipeline (R183).
@@ -168,7 +173,8 @@ impl Output<'_> {
         world.tell(|| format!("request {number} is answered: {}", words::reply(&reply)));
         let mut state = world.state();
         if matches!(reply, Reply::Refused(_) | Reply::Unknown) {
-            // A request with its own id may arrive after a later request of the same client.
+            // A request with its own id may be refused, because it may arrive after a later request
+            // of the same client.
             let may_fail =
                 state.faults.has_begun || request.own_id.is_some() || request.is_abandoned;
             let is_halted = self.has_failure && reply == Reply::Refused(Refusal::AfterFailure);

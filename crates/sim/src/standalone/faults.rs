@@ -1,14 +1,15 @@
-//! The faults of a standalone server's process: at most one disk fault, and then a crash.
+//! Injects faults into a standalone server's process: at most one disk fault, and then a crash.
 //!
 //! A server without syncs promises only that writes survive a kill. So its disk may be full, but
 //! neither fails nor loses power.
 //!
-//! Four times in a seed the server is killed or loses power, often in the middle of a write. One
+//! In each run the server is killed or loses power four times, often in the middle of a write. One
 //! seed in five has `--sync never`. In half of the seeds, transactions of two keys count as large.
+//!
 //! Nothing that was acknowledged or read may be lost (R3), and no atomic batch may be torn (R25).
-//! After a start no vote may be open (R69), and new writes must have an epoch above all that have
-//! survived (R19). Every request is answered, and is executed unless the disk has failed or was
-//! full.
+//! After a start no vote may be open (R69), and new writes must have a higher epoch than all
+//! surviving records (R19). Every request must be answered. It must also be executed, unless the
+//! disk has failed or was full.
 
 use bitcask::{CrashMode, Fault, FaultKind, Store};
 
@@ -101,15 +102,15 @@ impl World {
     /// any.
     pub(super) fn crash(&self, store: &Store) {
         let mut rng = self.rng();
-        // After a failed sync the page cache cannot be trusted.
+        // Always cut the power after a failed sync, because the page cache cannot be trusted then.
         let has_failed = store.poison_cause().is_some();
         let loses_power = self.plan.policy == Policy::Always && (has_failed || rng.u8(..3) > 0);
         let mode = if loses_power { CrashMode::Any } else { CrashMode::Kept };
         self.crash_after(rng.u64(1..20), rng.u64(..PHASE_MAX), mode);
     }
 
-    /// Crashes the process after `op_count` disk operations, in the last of them, or else after
-    /// `time_max`.
+    /// Crashes the process during the `op_count`th disk operation from now, or after `time_max` if
+    /// that comes first.
     pub(super) fn crash_after(&self, op_count: u64, time_max: Nanos, mode: CrashMode) {
         let dies_at = self.disk.op_count() + op_count;
         self.disk.heal();

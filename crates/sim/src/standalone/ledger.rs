@@ -1,4 +1,5 @@
-//! The records that the server has given to its engine, and which of them have survived.
+//! The *ledger* tracks the records that the server has given to its engine, and which of them have
+//! survived a crash.
 //!
 //! ```text
 //! staged ──append──▶ written ──the next start finds it, or a newer one of its key──▶ survivor
@@ -10,7 +11,8 @@
 //! | R25 | an atomic batch survives whole or not at all |
 //! | R3 | each start finds the newest survivor of each key, as it was written |
 //!
-//! Whether a batch was allowed to be lost is decided at the end, when the replies are checked.
+//! Whether the loss of a batch was allowed is decided at the end of the run, when the replies are
+//! checked.
 
 use bitcask::{Error, Op, Store, Write};
 use cluster::txn::FIRST_VOTE;
@@ -48,7 +50,7 @@ pub(super) fn copy(writes: &[Write<'_>]) -> Batch {
     batch
 }
 
-/// Returns whether the store has a record, or has had it and replaced it.
+/// Returns whether the store contains a record, or has replaced it with a newer one.
 fn has_survived(store: &Store, slot: SlotId, record: &Record) -> bool {
     match store.entry(engine_slot(slot), &record.key) {
         Some(entry) => entry.lsn >= record.lsn,
@@ -66,7 +68,7 @@ impl Ledger {
         &self.survivors
     }
 
-    /// Returns the atomic batches that the present process has written.
+    /// Returns the atomic batches that the current process has written.
     #[cfg(test)]
     pub fn written(&self) -> &[Batch] {
         &self.written
@@ -96,7 +98,7 @@ impl Ledger {
     }
 
     /// Notes the result of appending the staged batches. After a transient error nothing was
-    /// written. After any other error, only the next start can tell.
+    /// written. After any other error, only the next start shows whether they were written.
     pub fn end_append(&mut self, error: Option<&Error>) {
         let staged = std::mem::take(&mut self.staged);
         if !error.is_some_and(Error::is_passing) {
@@ -135,7 +137,8 @@ impl Ledger {
     }
 }
 
-/// Checks that a read of a record's key finds what the record says.
+/// Checks that reading a record's key returns the record's value, or nothing if it is deleted or
+/// expired.
 fn check_stored(store: &Store, slot: SlotId, record: &Record, now_ms: u64) -> Result<(), String> {
     let mut buf = Vec::new();
     let found = store.get(engine_slot(slot), &record.key, &mut buf).map_err(|it| it.to_string())?;

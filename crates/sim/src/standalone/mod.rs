@@ -13,7 +13,8 @@
 //! | `faults` | what goes wrong with the disk, and how a process ends |
 //! | `ledger` | the records that were written, and what a restart must find of them |
 //!
-//! At the end the checks of transactions compare all replies with the records that have survived.
+//! At the end of a run, the transaction checker compares all replies with the records that have
+//! survived.
 //!
 //! **Owns** the server, its threads and its disk.
 //!
@@ -155,7 +156,7 @@ impl World {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns a generator for the caller's next draws.
+    /// Returns a new random generator, forked from the run's.
     fn rng(&self) -> Rng {
         self.state().rng.fork()
     }

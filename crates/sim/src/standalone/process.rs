@@ -1,4 +1,5 @@
-//! One process of the server: starts it as `kvserver` does, and is its [`Environment`].
+//! One process of the standalone server. It starts the server as `kvserver` does, and serves as its
+//! [`Environment`].
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -23,7 +24,7 @@ use crate::words;
 /// The data folder on the simulated disk.
 pub(super) const FOLDER: &str = "/store";
 
-/// The disk's reserve, which is enough for a few dozen records.
+/// The size of the disk's reserve, which is enough for a few dozen records.
 pub(super) const RESERVE_LEN: u64 = 2_000;
 
 #[derive(Clone)]
@@ -33,7 +34,7 @@ pub(super) struct Process {
     defect: Option<&'static str>,
 }
 
-/// A server that runs.
+/// A running server.
 pub(super) struct Started {
     store: Store,
     pub node: Arc<Node>,
@@ -115,8 +116,8 @@ impl Process {
     /// Serves clients until the process crashes.
     pub fn serve(&self) -> Result<(), String> {
         let Started { store, node, mut rng, _threads } = self.start()?;
-        // The sweeper's first round comes after two seconds, and tombstones may be dropped after
-        // fifteen.
+        // Sometimes stay idle first, so that background work happens: the sweeper's first round
+        // comes after two seconds, and tombstones may be dropped after fifteen.
         let idle_for = match rng.u8(..64) {
             0 => 20 * SECOND,
             1..24 if self.world.plan.has_lists => 1_950 * MS,
@@ -136,7 +137,7 @@ impl Process {
     }
 }
 
-/// Does the work of the engine's background threads, and of the one that watches the free space.
+/// Does the work of the engine's background threads, and of the thread that watches the free space.
 fn maintain(world: &World, store: &Store) {
     let mut rng = world.rng();
     loop {
@@ -171,7 +172,8 @@ impl Environment for Process {
         let process = self.clone();
         let seed = self.world.rng().u64(..);
         self.world.scheduler.spawn(move || {
-            // The ids of stores, clients and pages come from the thread's generator.
+            // Seed the thread's generator, because the ids of stores, clients and pages come from
+            // it.
             fastrand::seed(seed);
             let _planted = process.defect.map(Planted::new);
             let _entered = simulation::enter(Rc::new(process));

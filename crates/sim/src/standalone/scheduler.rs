@@ -39,7 +39,7 @@ struct Thread {
     awaited: Option<Signal>,
 }
 
-/// Unwinds the threads of a process that has ended.
+/// The panic payload that unwinds the threads of a process that has ended.
 struct Killed;
 
 impl Scheduler {

@@ -1,4 +1,4 @@
-//! A standalone server keeps its promises, unless a defect is planted.
+//! Tests that a standalone server keeps its promises, unless a defect is planted.
 
 use std::sync::Arc;
 
@@ -16,10 +16,10 @@ use crate::workloads::transactions::drills::{Drill, PIECE_LEN};
 /// Defects that few seeds find, each with a seed from `simulate --standalone mutants`.
 const RARE: &[(&str, u64)] = &[("an unreadable reply taken for none", 328)];
 
-/// The defect that needs a crash between a commit and its resolutions.
+/// The defect that shows only after a crash between a commit and its resolutions.
 const FOUND_BY_DRILL: &str = "a vote settled by its first part";
 
-/// The defect that needs a disk which fills up between two updates of one turn.
+/// The defect that shows only if the disk fills up between two updates of one turn.
 const FOUND_BY_HAND: &str = "an update built on a lost write";
 
 /// Asserts that some seed fails with the defect and passes without it.
@@ -86,8 +86,8 @@ fn every_planted_defect_of_a_standalone_server_is_found() {
     }
 }
 
-/// Runs a drill of large changes, and crashes in the last of `op_count` disk operations. `free_len`
-/// is the disk's free space after the first command.
+/// Runs a *drill* (a fixed script) of large changes, and crashes during disk operation number
+/// `op_count`. `free_len` is the disk's free space after the first command.
 fn drill(op_count: u64, mode: CrashMode, free_len: Option<u64>) -> Arc<World> {
     let world = World::new(&Plan { drill: Some(Drill::of_large_changes()), ..Plan::standalone(3) });
     let serve = move |process: &Process| {
@@ -108,7 +108,8 @@ fn drill(op_count: u64, mode: CrashMode, free_len: Option<u64>) -> Arc<World> {
     world
 }
 
-/// Crashes the drill in each disk operation in turn. Returns the number of operations.
+/// Runs the drill repeatedly, and crashes it one disk operation later each time. Returns the number
+/// of operations.
 fn crash_everywhere(mode: CrashMode) -> Result<u64, String> {
     for op_count in 1..200 {
         let world = drill(op_count, mode, None);

@@ -1,11 +1,11 @@
-//! Runs the real coordinator and ring against model servers. The models request what real servers
-//! would, and copy slots at real servers' rates, in virtual time.
+//! The `Arbiter` runs the real coordinator and ring against model servers, in virtual time. The
+//! models request the changes that real servers would, and copy slots at real servers' rates.
 //!
-//! A model server knows the coordinator's map at once. The time that gossip needs for that is
-//! measured elsewhere. The model follows the rules of `replication/transfer.rs` and
+//! A model server knows the coordinator's map at once. The time that gossip needs to spread the map
+//! is measured elsewhere. The model follows the rules of `replication/transfer.rs` and
 //! `membership/member_changes.rs`: all transfers of a primary share its move rate, a limited number
-//! of slots move at a time, a learner that has everything is proposed as a member, and a learner
-//! keeps what it has copied.
+//! of slots move at a time, a learner that has copied the whole slot is proposed as a member, and a
+//! learner keeps what it has copied.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -56,7 +56,8 @@ pub fn loads_of(key_count: u64, rng: &mut Rng) -> Vec<u64> {
 }
 
 impl Arbiter {
-    /// Returns a cluster of `count` servers on the ring, whose slots hold what `loads` says.
+    /// Returns a cluster of `count` servers on the ring. `loads` gives the stored bytes of each
+    /// slot.
     pub fn new(count: usize, settings: Settings, loads: Vec<u64>) -> Self {
         let mut arbiter = Self {
             machine: Coordinator::new(settings),
@@ -215,7 +216,8 @@ impl Arbiter {
         wishes
     }
 
-    /// Stops a server permanently, and makes the others accuse it.
+    /// Stops a server permanently, and makes the others ask the coordinator to remove it from its
+    /// slots.
     pub fn end(&mut self, at: usize) {
         let dead = id(at);
         if let Some(played) = self.servers.get_mut(&at) {
@@ -321,8 +323,8 @@ pub struct Restored {
     pub copied_len: u64,
 }
 
-/// Measures how long it takes to rebuild the third copies that a lost server held, if each of
-/// `count` servers holds `held_len` bytes.
+/// Measures how long it takes to replace the copies that a lost server held, if each of `count`
+/// servers holds `held_len` bytes.
 pub fn restore(count: usize, held_len: u64, seed: u64) -> Restored {
     let mut rng = Rng::with_seed(seed);
     let config = Config::default();

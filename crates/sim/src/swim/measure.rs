@@ -1,5 +1,5 @@
-//! Measures gossip among many servers, for the tables of `docs/reference/simulated-clusters.md`
-//! and, at a small scale, for tests.
+//! Measures gossip among many servers. The results fill the tables of
+//! `docs/reference/simulated-clusters.md`. Tests run the same measurements at a small scale.
 
 use std::time::Duration;
 
@@ -64,7 +64,8 @@ pub struct Idle {
 
 pub fn idle(count: usize, time: Duration, seed: u64) -> Idle {
     let mut world = World::new(count, Settings::default(), seed);
-    // With many servers it takes a while until each has been heard from once.
+    // Warm up for longer, because with many servers it takes a while until each server's load
+    // report has arrived.
     let period = Settings::default().report_interval(count);
     world.run(WARM_UP + period * 3);
     let before = world.traffic;

@@ -38,7 +38,7 @@ impl Default for Network {
     }
 }
 
-/// What has crossed the network.
+/// Counts of the traffic that has crossed the network.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Traffic {
     /// Lines of gossip.
@@ -94,7 +94,7 @@ pub struct Node {
     pub gossip: Gossip,
     pub map: Arc<Map>,
     pub is_up: bool,
-    /// The end of the server's pause. Earlier events wait until then.
+    /// The end of the server's pause. Events that are due earlier wait until then.
     pub stands_until: u64,
     /// The side of a partition that the server is on.
     pub side: u8,
@@ -211,7 +211,8 @@ impl World {
         self.decide(Delta { from, to, slots: vec![(slot, after)], ..Delta::default() })
     }
 
-    /// Makes the coordinator set a server's incarnation and standing.
+    /// Makes the coordinator set a server's incarnation and its standing (its state in the map,
+    /// such as serving).
     pub fn change_server(&mut self, at: usize, incarnation: u64, standing: Standing) -> Version {
         let (from, to) = (self.map.version(), self.map.version().next());
         let servers = vec![(id(at), info(at, incarnation, standing, to))];
@@ -389,7 +390,7 @@ impl World {
         self.push(at, to, What::Line { from, line: Arc::new(line) });
     }
 
-    /// Writes and counts a line, and returns what the other side reads.
+    /// Encodes a line and counts its bytes. Returns the line as the receiver reads it.
     fn count(&mut self, line: GossipLine) -> GossipLine {
         if let GossipLine::Push(delta) = &line
             && let Some(len) = self.push_lens.get(&(delta.from, delta.to))

@@ -16,17 +16,21 @@ use crate::world::World;
 /// How often the busy server counts writes, and how often servers report their counts.
 pub const COUNT_EVERY: Nanos = 50 * MS;
 
-/// The writes counted each time. It is far more than all real clients send in `COUNT_EVERY`.
+/// The number of writes that are counted each time. It is far more than all real clients send in
+/// `COUNT_EVERY`.
 pub const WRITE_COUNT: u32 = 1_000;
 
-/// The length of a round. It is so short that a run has time for several changes of primary.
+/// The length of a round, in which writes are counted. It is so short that a run has time for
+/// several changes of primary.
 pub const ROUND: Nanos = 300 * MS;
 
-/// The busy server changes at one in this many counts, which is after about five rounds.
+/// At each count, another server becomes the busy one with a chance of one in this number. That
+/// happens about every five rounds.
 const CHANGE_ONE_IN: u8 = 30;
 
 impl Plan {
-    /// Returns this plan with primaries that follow their writes within a second.
+    /// Returns this plan with a busy server, to which the pinned slots' primaries move within a
+    /// second.
     #[must_use]
     pub fn with_busy_servers(mut self) -> Self {
         self.has_busy_servers = true;
@@ -35,8 +39,8 @@ impl Plan {
         self
     }
 
-    /// Returns how often servers report their writes. In other plans they never do, so that the
-    /// reports do not change the runs of seeds that find a defect.
+    /// Returns how often servers report their writes. In plans without a busy server they never do,
+    /// so that the reports do not change the runs of seeds that are known to find a defect.
     pub(crate) fn write_report_every(&self) -> Duration {
         if self.has_busy_servers { Duration::from_nanos(COUNT_EVERY) } else { Duration::MAX }
     }

@@ -1,4 +1,5 @@
-//! A workload that clears slots again and again, while clients use their keys (R50).
+//! A workload that clears slots again and again, while clients use their keys (R50). A *clearing*
+//! is the record with which `FLUSHALL` deletes a slot's keys.
 //!
 //! The ground truth treats a committed clearing as a tombstone for every unreserved key, so all
 //! invariants apply. The history records it as a delete of each key, at the instant of its commit.

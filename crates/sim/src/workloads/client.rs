@@ -11,9 +11,9 @@
 //!            └── asks a server for its map
 //! ```
 //!
-//! **What is certain** (P3, R11). An attempt is *open* until it was definitely refused: its reply
+//! **What is certain** (P3, R11). An attempt is *open* until it is definitely refused: its reply
 //! may still come, and it may still take effect. An operation fails only when no attempt is open.
-//! The success of any attempt is the operation's success, however late it comes.
+//! If any attempt succeeds, however late, the operation has succeeded.
 //!
 //! The replies *condition failed* and *missing* change nothing, so servers need not remember them.
 //! If another attempt is open, it may still be executed later, so these replies leave the outcome
@@ -24,8 +24,8 @@
 //! those writes must never be seen. A [reader](Client::reader) reads given keys at the end of the
 //! run, each at its primary and at a random member.
 //!
-//! Connections are left out. The world delays, breaks and pairs them, and an attempt is one request
-//! on one of them.
+//! The client does not model connections. The simulated world delays, breaks and pairs them, and an
+//! attempt is one request on one connection.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -41,8 +41,8 @@ const MS: u64 = 1_000_000;
 const ATTEMPT_MAX: u64 = 1_500 * MS;
 /// How long an operation is retried.
 const OPERATION_MAX: u64 = 10_000 * MS;
-/// How long an operation is retried once the client was stopped. The faults are over by then, so
-/// the operation should complete, unless its slot has lost its last copy.
+/// How long an operation is retried once the client has been stopped. The faults are over by then,
+/// so the operation should complete, unless its slot has lost its last copy.
 const LAST_OPERATION_MAX: u64 = 40_000 * MS;
 /// How long a server may take to send its map.
 const MAP_MAX: u64 = 200 * MS;
@@ -230,7 +230,8 @@ impl Client {
             return self.end(now, Status::Info, Told::Unknown, None, history);
         }
         running.refusals += 1;
-        // A server that does not answer may no longer be responsible for the key.
+        // Request a new map, because a server that does not answer may no longer be responsible for
+        // the key.
         running.waits = Waits::Map(now);
     }
 
@@ -271,7 +272,8 @@ impl Client {
                 self.end(now, sure(Status::Fail), Told::Old, None, history);
             }
             Reply::Refused(refusal) if is_waited_for => {
-                // A refusal from a server that is not responsible for the key is not an answer.
+                // A client that does not retry accepts a refusal as its answer, unless the server
+                // was not responsible for the key.
                 let is_answer = refusal != Refusal::NotResponsible && !running.is_patient;
                 match is_answer && is_definite {
                     true => self.end(now, Status::Fail, Told::Refused, None, history),
@@ -479,7 +481,7 @@ mod tests {
     use super::*;
     use crate::check::history::Counts;
 
-    /// A client that has its map, with the net in the test's hands.
+    /// A test fixture: a client that already has its map. The test plays the network.
     struct Hands {
         client: Client,
         history: History,
@@ -509,7 +511,7 @@ mod tests {
             hands
         }
 
-        /// Tells an event; returns the attempts sent.
+        /// Gives the client an event. Returns the attempts that it sends.
         fn tell(&mut self, event: ClientEvent) -> Vec<u64> {
             let mut actions = Vec::new();
             self.client.step(self.now, event, &mut self.history, &mut actions);
@@ -524,7 +526,8 @@ mod tests {
             self.tell(ClientEvent::Reply { attempt, reply });
         }
 
-        /// Lets time pass, and answers each question for the map, until something is sent.
+        /// Lets time pass, and answers each request for the map, until the client sends an attempt.
+        /// Returns that attempt.
         fn until_sent(&mut self) -> u64 {
             loop {
                 self.now += 10 * MS;

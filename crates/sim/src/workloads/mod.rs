@@ -13,8 +13,8 @@
 //!
 //! **Owns** each client's requests and replies.
 //!
-//! **May call** `hosts/` with requests, `check/` with histories, and `faults/` to strike at a
-//! chosen moment.
+//! **May call** `hosts/` with requests, `check/` with histories, and `faults/` to inject a fault at
+//! a chosen time.
 
 #[cfg(feature = "simulator")]
 pub mod applications;

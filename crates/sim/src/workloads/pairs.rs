@@ -120,7 +120,8 @@ impl World {
         let pair = &mut self.pairs[usize::from(slot.index())];
         let is_done =
             matches!(reply, Reply::Updated { .. } | Reply::Stored(_) | Reply::Replaced(_));
-        // A late reply may belong to an earlier attempt of this step, or to an earlier step.
+        // Count only the reply to the latest attempt. A late reply may belong to an earlier attempt
+        // of this step, or to an earlier step.
         if is_done && pair.is_open && attempt == pair.attempt {
             (pair.done_count, pair.is_open) = (pair.done_count + 1, false);
         }
@@ -136,7 +137,8 @@ impl World {
         let mut wrong = None;
         for (node, host) in self.servers.iter().enumerate() {
             let Some(machine) = host.machine.as_ref() else { continue };
-            // After a restart, what is published may lack a record whose successor is still pending.
+            // Skip servers that may not read. After a restart, their published records may lack a
+            // record whose successor is still pending.
             let can_read = machine.slot_status(host.local(self.now), slot).can_read;
             if !can_read || host.disk.is_damaged(slot) {
                 continue;

@@ -30,12 +30,12 @@ use crate::world::World;
 
 const CONNECTION_COUNT: usize = 2;
 
-/// The number of keys in use at a time, and how long each is used. Replacing the keys keeps the
+/// The number of keys in use at a time, and how long each key is used. Replacing the keys keeps the
 /// lists short.
 const KEY_COUNT: usize = 3;
 const KEYS_LAST: Nanos = 6 * SECOND;
 
-/// Client ids begin here, above all others.
+/// This workload's client ids begin here, above those of all other workloads.
 const CLIENT_FIRST: u64 = 1 << 40;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,11 +94,12 @@ struct Sent {
     may_repeat: bool,
 }
 
-/// The connections, and all that they have sent.
+/// The connections, and all commands that they have sent.
 #[derive(Debug)]
 pub struct Pipelines {
     connections: [Option<Connection>; CONNECTION_COUNT],
-    /// Each connection's tries in flight, by attempt.
+    /// Each connection's tries in flight, by attempt. A *try* is the router's name for one attempt
+    /// of a command.
     tries: [BTreeMap<usize, TryId>; CONNECTION_COUNT],
     /// When each connection wants to be woken.
     wake_at: [Nanos; CONNECTION_COUNT],

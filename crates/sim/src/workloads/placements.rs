@@ -25,8 +25,9 @@ use crate::world::World;
 
 const KEY_COUNT: u8 = 4;
 
-/// The offsets of the databases. Each is used for `SEEDS_PER_OFFSET` seeds in a row. They reach the
-/// last shared database, both halves of a mask, and its last bit (R120).
+/// The offsets that are added to the numbers of the databases. Each is used for `SEEDS_PER_OFFSET`
+/// seeds in a row. They are chosen to reach the last shared database, both halves of a bit mask of
+/// databases, and the mask's last bit (R120).
 const DATABASE_OFFSETS: [u8; 4] = [0, 14, 30, 60];
 const SEEDS_PER_OFFSET: u64 = 128;
 
@@ -79,11 +80,13 @@ impl Plan {
     }
 
     /// Returns the plan of a seed in which a database changes its placement. Every third plan has a
-    /// replicated ECS, and every second has transactions whose votes have parts. Writes are always
-    /// synced, because otherwise a committed key could be lost and so not be counted.
+    /// replicated ECS, and every second plan has transactions whose votes are split into parts.
+    /// Writes are always synced, because otherwise a committed key could be lost and so not be
+    /// counted.
     pub fn with_placements(seed: u64) -> Self {
         let plan = if seed.is_multiple_of(3) { Self::with_group(seed) } else { Self::new(seed) };
-        // Each slot with a few keys counts as large, so that its copy sends chunks ahead (R109).
+        // Make each slot with a few keys count as large, so that a copy of it sends chunks ahead
+        // (R109).
         let config = cluster::Config { large_slot_len: 100, ..plan.config };
         let has_transactions = seed.is_multiple_of(2);
         Self {
@@ -96,10 +99,10 @@ impl Plan {
         }
     }
 
-    /// Returns a plan in which a database changes its placement, and two more are pinned from the
-    /// start. One holds half of the keys of transactions, lists, crowds or caches, and the other is
-    /// scanned. In three seeds of four, some or all of these databases lie above 15. In one of
-    /// four, their primaries follow a busy server.
+    /// Returns a plan in which a database changes its placement, and two more databases are pinned
+    /// from the start. One of the two holds half of the keys of the other workloads (transactions,
+    /// lists, crowds or caches), and the other is scanned. In three seeds of four, some or all of
+    /// these databases lie above 15. In one seed of four, their primaries follow a busy server.
     pub fn with_pinned(seed: u64) -> Self {
         let mut plan = match seed % 8 {
             2 => Self::with_crowds(seed),
@@ -112,7 +115,8 @@ impl Plan {
         plan.settings.pinned =
             [plan.shared_database(), plan.scanned_database()].into_iter().collect();
         plan.config.lasting_request_count = 1;
-        // Only the engine has parts, which may be tiny.
+        // Sometimes use the real engine, because only it divides a slot into parts, which may be
+        // tiny.
         if seed % 16 == 1 {
             plan.storage = Under::Engine;
         }
@@ -164,7 +168,8 @@ impl World {
     }
 
     fn put_key(&mut self, placement: Placement) {
-        // This update announces no events, so it would leave a gap in them (R70).
+        // Avoid the update if the plan checks events. The update announces no events, so it would
+        // leave a gap in them (R70).
         let ask = if self.net_rng.bool() && !self.plan.has_events {
             Ask::Update { update: Update(Arc::new(Store)), request: None }
         } else {

@@ -9,7 +9,7 @@ use super::FIRST_FREE_DATABASE;
 use super::operators::Operation;
 use crate::world::World;
 
-/// A change to the application that an operation works on.
+/// A change to the stored settings, usually for the application that an operation works on.
 #[derive(Clone, Debug)]
 pub(super) enum Change {
     Reserve(Options),
@@ -18,10 +18,11 @@ pub(super) enum Change {
     FinishRemoval,
     Begin(Task),
     Closing(ClosingChange),
-    /// Ends the work that has this id.
+    /// Ends the work (a task in progress, such as a swap) that has this id.
     End(u64),
     Open,
-    /// Raises the fence to the revision of the operation's last change.
+    /// Raises the fence to the revision of the operation's last change. This shuts out servers that
+    /// have confirmed only an older revision (R177).
     RaiseFence,
     /// Changes nothing, and fails if the grant's application has another id.
     Use(Grant),

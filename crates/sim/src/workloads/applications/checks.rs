@@ -108,7 +108,8 @@ impl World {
         if write.was_closed && write.content == Content::Written(attempt) {
             return Err(format!("R157: op {attempt} of a client writes while {owner} is closed"));
         }
-        // An operator who opens a half-restored application has been warned.
+        // Allow the overwrite if the application was opened meanwhile, because an operator who
+        // opens a half-restored application has been warned.
         if matches!(write.content, Content::Saved(_))
             && replaced.is_some_and(|it| it.is_acknowledged)
             && !ledger.is_opened_after(owner, write.revision)
@@ -133,7 +134,8 @@ impl World {
         let new = Settings::from_stored(Some(stored)).unwrap();
         self.applications.ledger.note_owners(&old, &new, self.now);
 
-        // No application of this workload has a policy that evicts.
+        // Any eviction from an application is wrong, because no application of this workload has a
+        // policy that evicts.
         let pools = new.rules(0).pools;
         let evicted = pools.iter().filter(|it| it.rule.policy.evicts());
         let mut evicted = evicted.flat_map(|pool| pool.databases.iter());
@@ -185,7 +187,7 @@ impl World {
         Ok(())
     }
 
-    /// Checks the data that an application gets for a task.
+    /// Checks the data that an application gets when a task swaps its databases.
     fn check_swap(
         &mut self,
         name: &str,

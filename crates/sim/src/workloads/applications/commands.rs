@@ -17,27 +17,29 @@ use super::operators::Step;
 use crate::world::World;
 
 /// The shared databases that applications adopt. Clients without an application use other
-/// databases, because such clients cannot be closed out.
+/// databases, because such clients cannot be shut out.
 const ADOPTED_DATABASES: [u8; 2] = [2, 3];
 
 /// One in this many requests for a closing is sent twice, as after a lost reply.
 const REPEAT_EVERY: u8 = 8;
 
 impl World {
-    /// Returns the application of an operator's next command, and the command's first steps.
+    /// Draws an operator's next command. Returns the name of its application, and its first steps.
     /// `number` names a new application or restore point.
     pub(super) fn draw_command(&mut self, node: usize, number: u32) -> Option<(String, Vec<Step>)> {
         let rng = &mut self.applications.rng.fork();
         let known = self.application_server(node).settings.applications.clone();
         let restore_point = RestorePoint { time_ms: number.into(), ..RestorePoint::default() };
-        // With more than two applications, few databases are left for siblings.
+        // Add applications less often as their number grows. With more than two, few databases are
+        // left for *siblings*: the temporary applications that a rewind or a change of placement
+        // fills.
         let is_addition = rng.u8(..8) < [8, 4, 1, 0][known.len().min(3)];
         let Some((name, entry)) = rng.choice(&known).filter(|_| !is_addition) else {
             return Some((format!("a{number}"), draw_addition(restore_point, rng)));
         };
 
-        // Usually avoid an application that another command is working on, because most commands
-        // would only make that one fail.
+        // Usually avoid an application that another command is working on, because most new
+        // commands would only make the running one fail.
         let servers = self.applications.servers.iter();
         let mut running = servers.flat_map(|server| server.operations.iter().flatten());
         if running.any(|it| it.name == *name) && rng.u8(..8) > 0 {

@@ -1,5 +1,9 @@
 //! Simulates how servers learn of a change to the settings, which of them must confirm it, and the
 //! absences that make a server miss a change (R117, R157, R177).
+//!
+//! A *fence* is a revision of the settings that all holders of slots have confirmed. Each request
+//! between servers carries its sender's *stamp*, so that the receiver can refuse a sender that is
+//! behind the fence.
 
 use std::collections::BTreeSet;
 
@@ -104,7 +108,8 @@ impl World {
             }
         });
 
-        // Without fences, nothing stops a server that has left. Its operator must restart it.
+        // Without fences, nothing stops a server that has left the cluster, so its operator must
+        // restart it. Simulate that by resetting its state.
         if is_confirmed && needed != Needed::Serving && !self.has_fences(node) {
             for other in unasked {
                 let boot = self.servers[other].boot;

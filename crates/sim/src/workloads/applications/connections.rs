@@ -1,7 +1,7 @@
 //! Clients that log in to a random application, or to none, and swap and read its values.
 //!
-//! A request may wait for seconds before it is sent, as a blocked pop or a long script does. Its
-//! connection ends only after it.
+//! A request may wait for seconds before it is sent, as a blocked pop or a long script does. If the
+//! server closes the connection meanwhile, the connection ends only after that request.
 
 use applications::ConnectionId;
 use cluster::{Durability, Reply};
@@ -50,7 +50,8 @@ impl World {
             self.application_server(node).connections[index] = self.log_in(node);
             return;
         };
-        // Before the cluster has fences, nothing refuses a late step.
+        // Send transactions only once the cluster has fences (R177), because nothing else refuses
+        // their late steps.
         let has_fences = self.has_fences(node);
         let rng = &mut self.applications.rng;
         connection.request = match connection.request {
@@ -119,7 +120,8 @@ impl World {
             _ => (&["EVAL", SWAP, "1", key, &other_text, &value], Some(other)),
         };
         let pending = self.send_command(node, connection.origin, selected, words)?;
-        // An operator's requests always wait for their syncs.
+        // Give the request its database's durability. Only an operator's requests always wait for
+        // their syncs.
         let attempt = &mut self.attempts[pending.attempt];
         attempt.durability = self.plan.durability_of(&attempt.key);
         if let Some(number) = written {

@@ -12,12 +12,12 @@ use crate::queue::Nanos;
 /// The owner of the shared databases: those among 0 to 15 that no application has adopted.
 pub(super) const PLAIN_OWNER: &str = "plain";
 
-/// What a value stands for. A copy has the content of its original.
+/// The origin of a value's content. A copy of a value has the same content as the original.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Content {
     /// The value that a client wrote in this attempt.
     Written(usize),
-    /// The value in the backup of this time.
+    /// The value that the backup taken at this time contains.
     Saved(u64),
 }
 
@@ -44,7 +44,8 @@ pub(super) struct Write {
 pub(super) struct Tenure {
     pub owner: String,
     pub since: Nanos,
-    /// The owner has a right to the values written from this time on. A swap does not change it.
+    /// The owner may read the values that were written from this time on. A swap of applications
+    /// leaves this time unchanged.
     pub data_since: Nanos,
 }
 
@@ -96,7 +97,7 @@ impl Ledger {
         }
     }
 
-    /// Returns the write of the value in `bytes`, if they contain a value.
+    /// Returns the write that stored the value in `bytes`, if they contain a value.
     pub fn write_in(&self, bytes: &[u8]) -> Option<&Write> {
         self.writes.get(&attempt_in(bytes)?)
     }

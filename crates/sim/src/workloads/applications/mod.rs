@@ -13,10 +13,11 @@
 //! | `transactions` | their transactions, as the steps of a coordinator |
 //! | `ledger`, `checks` | who has written and owned what, and what must hold |
 //!
-//! The settings are stored under their real key. Only five databases are free, so each soon has a
+//! The settings are stored under their real key. Only five databases are free, so each soon gets a
 //! new owner, and all owners use the same keys. Every request stays in one slot, and is tried once.
-//! Operators delete and copy keys by name, whereas real ones list the keys first. A change of
-//! placement copies the keys, and leaves the databases' placements as they are.
+//! Operators delete and copy keys by name, whereas real ones list the keys first. A reshape (a
+//! change of an application's placement) only copies the keys here, and leaves the databases'
+//! placements as they are.
 //!
 //! **Owns** each server's applications, connections and operators.
 //!
@@ -48,10 +49,11 @@ use ledger::Ledger;
 use operators::Operation;
 use requests::{InTransit, Pending};
 
-/// The databases from this one on are free. The operators treat all others as having keys.
+/// The databases from this number on are free. The operators treat all others as having keys.
 const FIRST_FREE_DATABASE: u8 = 59;
 
-/// The keys of every database. Without a tag, a key has the same slot in all spread databases.
+/// The keys that are used in every database. They have no hash tag, so each key has the same slot
+/// in all spread databases.
 const KEYS: [&str; 2] = ["app-a", "app-b"];
 
 /// Returns whether a stored key is one of this workload's, in any database.
@@ -80,7 +82,7 @@ pub struct Applications {
     rng: Rng,
 }
 
-/// What one incarnation of a server keeps.
+/// The state of one incarnation of a server.
 #[derive(Debug, Default)]
 struct Server {
     boot: u32,
@@ -93,7 +95,8 @@ struct Server {
     /// The server starts no read before this time, even if a change is announced.
     reads_from: Nanos,
     fence: Fence,
-    /// The fence's passes for the attempts from other servers that this server is executing.
+    /// The passes with which the fence (R177) has admitted attempts from other servers, for as long
+    /// as this server executes those attempts.
     passes: BTreeMap<usize, Pass>,
     /// The attempts that the server waits for, with their replies once those have arrived.
     outcomes: BTreeMap<usize, Option<Reply>>,
@@ -107,7 +110,7 @@ fn settings_name() -> Bytes {
 
 impl Plan {
     /// Returns the plan of a seed with applications. Every third plan has a replicated ECS, and in
-    /// every second the last database is pinned. Writes are always synced, because otherwise a
+    /// every second plan the last database is pinned. Writes are always synced, because otherwise a
     /// committed delete could be lost.
     ///
     /// Every fourth plan has hardly any faults except absent servers, so that many tasks finish
@@ -123,7 +126,8 @@ impl Plan {
             Self::new(seed)
         };
         if seed % 8 == 1 {
-            // Below level 10 no fence stops a late request, so the other checks must stop it.
+            // Keep the cluster at its oldest level. Below level 10 no fence stops a late request,
+            // so the other checks must stop it.
             plan.settings.level_max = Some(cluster::Level::OLDEST);
         }
         plan.has_applications = true;
@@ -167,11 +171,12 @@ impl World {
         }
     }
 
-    /// Gives a turn to a server's read of the settings, its connections and its operators.
+    /// Runs one turn of a server: it reads the settings, and its connections and operators each
+    /// take a step.
     pub fn run_applications(&mut self, node: usize) {
         if self.healed_at > 0 {
-            // The server's clients have gone, so it may become a member without reading the
-            // settings again.
+            // Clear the fence after the faults. The server's clients have gone, so it may become a
+            // member without reading the settings again.
             if let Some(machine) = &mut self.servers[node].machine {
                 machine.follow_fence(&Fence::default());
             }

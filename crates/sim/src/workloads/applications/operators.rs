@@ -1,5 +1,5 @@
-//! Operators, who execute the steps of their commands at any server. Several may work on the same
-//! application at once.
+//! Simulates operators, who execute the steps of their commands at any server. Several may work on
+//! the same application at once.
 //!
 //! An operation dies with its server, or at random before any step. After a failed step it undoes
 //! what the real hosts would undo. So applications can stay half added, half removed or closed,
@@ -23,7 +23,7 @@ use crate::queue::{Nanos, SECOND};
 use crate::tell;
 use crate::world::World;
 
-/// Some operator begins an operation in about one of this many turns.
+/// In about one of this many turns, some operator begins an operation.
 const OPERATION_EVERY: usize = 6;
 
 /// An operator dies before one in `DEATH_EVERY` steps. Few steps lie between a swap and the end of
@@ -54,14 +54,15 @@ pub(super) struct Operation {
     /// The settings after the operation's last change, and the time of that change.
     pub settings: Settings,
     changed_at: Nanos,
-    /// The revision that servers must confirm: that of the operation's last change, or of the fence
-    /// after it.
+    /// The revision that servers must confirm: that of the operation's last change, or that of
+    /// raising the fence (R177) after the change.
     awaited_revision: u64,
     /// The revision of the settings that the operation read first.
     first_revision: Option<u64>,
 }
 
-/// What an operation does next. Databases have their stored numbers.
+/// An operation's next step. Databases are named by their stored numbers, not by the numbers that
+/// clients see.
 #[derive(Clone, Debug)]
 pub(super) enum Step {
     /// Reads the settings, and stores them with a change unless another writer has intervened.
@@ -93,10 +94,10 @@ pub(super) enum Step {
     /// Adds the steps of the work that has just been begun or taken over.
     PlanWork,
     Work(work::Step),
-    /// From here to `EndClosing` a failure undoes the closing.
+    /// Begins a closing. Until `EndClosing`, a failure undoes the closing.
     BeginClosing(Closing),
     EndClosing,
-    /// Continues the removal of a sibling that the work has left behind.
+    /// Continues the removal of a sibling (a temporary application) that the work has left behind.
     RemoveLeftover,
 }
 
@@ -133,14 +134,14 @@ impl Operation {
         Outcome::Done(commands::removal())
     }
 
-    /// Returns how a request of this operation names a stored database.
+    /// Returns the `Origin` with which a request of this operation reaches a stored database.
     fn origin(&self, database: u8) -> Origin {
         let numbering = Numbering::of_application(&[database]).unwrap();
         Origin { numbering, revision: self.settings.revision }
     }
 
-    /// Stores the settings after a change. The settings after a fence are not stored, because they
-    /// may show another command's work.
+    /// Remembers the settings after a change. The settings after raising a fence are not
+    /// remembered, because they may show another command's work.
     fn note_settings(&mut self, settings: Settings, change: &Change) {
         self.awaited_revision = settings.revision;
         if !matches!(change, Change::RaiseFence) {
@@ -311,7 +312,8 @@ impl World {
     ) -> Outcome {
         let connection = ConnectionId(self.applications.next_number().into());
         let logins = &mut self.application_server(node).logins;
-        // A real server waits until it has read the settings that the command is based on.
+        // Wait, as a real server does, until the server has read the settings that the command is
+        // based on.
         if logins.revision() < Some(operation.settings.revision) {
             return Outcome::Waits;
         }
@@ -343,7 +345,7 @@ impl World {
             (Step::Change(change), Reply::Value(stored)) => {
                 self.store_change(node, operation, &change, stored)
             }
-            // The step begins again.
+            // Another writer has changed the settings, so the step begins again.
             (Step::Change(_), Reply::ConditionFailed(_)) => Outcome::Waits,
             (Step::Change(change), _) => {
                 let revision = operation.awaited_revision;

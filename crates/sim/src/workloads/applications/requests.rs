@@ -27,14 +27,14 @@ use crate::tell;
 use crate::workloads::client::slot_of;
 use crate::world::World;
 
-/// How long a server waits for another.
+/// How long a server waits for another server's reply.
 const TIME_LIMIT: Nanos = 2 * SECOND;
 
 /// One in `LATE_EVERY` forwarded requests is late, by at most `LATE_MAX`.
 const LATE_EVERY: u8 = 20;
 const LATE_MAX: Nanos = 4 * SECOND;
 
-/// A budget under which real CPU time affects no decision.
+/// A budget for scripts under which real CPU time affects no decision, so that runs repeat exactly.
 static BUDGET: LazyLock<Budget> = LazyLock::new(|| {
     let mut budget = Budget::USUAL;
     budget.read.script_time = Allowance::NOT_LONG.script_time;
@@ -54,7 +54,8 @@ pub(super) struct Pending {
 pub(super) struct InTransit {
     /// The incarnation of the receiving server. A link does not survive a restart.
     boot: u32,
-    /// The sender's stamp at the time of sending.
+    /// The sender's stamp at the time of sending. The receiver compares it with its fence, to
+    /// refuse a sender with outdated settings (R177).
     stamp: Stamp,
     /// The encoded request, if it is forwarded.
     bytes: Option<Vec<u8>>,
@@ -203,8 +204,8 @@ impl World {
             self.applications.in_transit.remove(&attempt).unwrap();
         let node = self.attempts[attempt].node;
         let is_awaited = self.application_server(sender).outcomes.contains_key(&attempt);
-        // Without fences, a server that has never read the settings cannot recognise a late
-        // request.
+        // Drop a late request if there are no fences and the server has never read the settings,
+        // because the server could not recognise the request as late.
         let is_blind =
             !self.has_fences(node) && self.application_server(node).logins.revision().is_none();
         if boot != self.servers[node].boot || !is_awaited && (node == sender || is_blind) {
@@ -225,7 +226,8 @@ impl World {
             (Some(bytes), _) => self.read_command(node, &bytes, has_pass),
             (None, ask) if has_pass => Some(ask),
             (None, Ask::Step(step)) => step.behind_fence().map(|step| Ask::Step(Box::new(step))),
-            // The remaining requests read and change the settings.
+            // The remaining requests read or change the settings. Without a pass, only the reads
+            // are admitted.
             (None, ask) => (ask == Ask::Get).then_some(ask),
         };
         let Some(ask) = ask else {

@@ -1,6 +1,6 @@
 //! A client's transaction over one key, as the steps that a coordinator sends: it locks and reads
-//! the key, and then commits a new value. Steps name no application, so only the fence keeps them
-//! out of another's databases (R177).
+//! the key, and then commits a new value. Steps name no application, so only the fence, which shuts
+//! out servers with outdated settings, keeps them out of another application's databases (R177).
 
 use cluster::txn::{Answer, Commit, Edit, Lock, Name, Read, Step};
 use cluster::{Ask, Bytes, Reply};
@@ -11,8 +11,8 @@ use crate::queue::MS;
 use crate::workloads::client::slot_of;
 use crate::world::World;
 
-/// A lock lives long enough for a few turns of its connection, but not long enough to delay a
-/// closing.
+/// The lifetime of a lock. It is long enough for a few turns of the connection, but too short to
+/// delay a closing.
 const LOCK_LIFETIME_MS: u64 = 300;
 
 /// Returns the name of the transaction that requested its lock in `lock_attempt`.
