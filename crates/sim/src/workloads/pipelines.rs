@@ -311,8 +311,9 @@ impl World {
         let is_early = connection.next < *after;
         let node = match tried.place {
             Place::Replica => from,
-            // The try has hit its own fence. Its single key needs no transaction, only the new
-            // number.
+            // The router chooses a coordinator only because the primary has fenced off the
+            // command's earlier tries (R46). A single key needs no transaction, so send the try to
+            // the primary, with its new request number.
             Place::Coordinator => {
                 let primary = self.ecs.map.slot(slot_of(key, self.plan.slots)).primary_id();
                 self.servers.iter().position(|host| Some(host.id) == primary).unwrap_or(from)
