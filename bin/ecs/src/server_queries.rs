@@ -87,11 +87,18 @@ pub(crate) struct ServerQueries {
     pub(crate) secret: Option<Secret>,
     /// The host name that a server's certificate must carry, by the server's address.
     hosts: Arc<Mutex<BTreeMap<String, String>>>,
+    /// Replaces both default timeouts, if set.
+    timeout: Option<Duration>,
 }
 
 impl ServerQueries {
     pub(crate) fn new(tls: Option<Tls>, secret: Option<Secret>) -> Self {
-        Self { tls, secret, hosts: Arc::default() }
+        Self { tls, secret, ..Self::default() }
+    }
+
+    /// Returns a copy whose queries give up on a server after `timeout`.
+    pub(crate) fn with_timeout(&self, timeout: Duration) -> Self {
+        Self { timeout: Some(timeout), ..self.clone() }
     }
 
     /// Notes the host names of a map's servers.
@@ -161,8 +168,8 @@ impl ServerQueries {
         credentials: Option<Credentials>,
     ) -> Result<String, QueryError> {
         let config = Config {
-            timeout: ANSWER_TIMEOUT,
-            connect_timeout: CONNECT_TIMEOUT,
+            timeout: self.timeout.unwrap_or(ANSWER_TIMEOUT),
+            connect_timeout: self.timeout.unwrap_or(CONNECT_TIMEOUT),
             reply_len_max: ANSWER_LEN_MAX,
             tls: self.tls_for(address),
             credentials,

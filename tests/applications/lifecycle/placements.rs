@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::process::{Command, Stdio};
 
+use harness::binaries::binary;
 use harness::tool::Group;
 use harness::{Setup, eventually, eventually_some, folder, has_command, skip};
 use rustix::process::Signal;
@@ -49,6 +50,17 @@ fn an_application_with_keys_changes_its_form_under_load_and_keeps_all_of_them_r1
     // The chosen form outlasts the kind that it has already.
     site.run("app apply shop --queue");
     assert_eq!((site.names(), site.pinned()), (vec!["shop".to_owned()], Vec::new()));
+}
+
+#[test]
+fn pinning_beside_a_server_that_has_just_hung_gets_an_answer_from_the_ecs() {
+    let site = Site::cluster();
+    site.cluster.as_ref().unwrap().servers[2].pause();
+    // Unlike `Site::command`, this keeps the default timeout.
+    let words = ["-s", &site.address(0).to_string(), "cluster", "pin", "3"];
+    let output = Command::new(binary("kvclient")).args(words).output().unwrap();
+    let errors = String::from_utf8(output.stderr).unwrap();
+    assert!(output.status.success() || errors.contains("try again when"), "{errors}");
 }
 
 #[test]

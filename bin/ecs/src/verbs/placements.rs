@@ -15,6 +15,10 @@ use crate::reply::{Reply, WAIT_MAX, printable};
 /// coordinator reopens the database within seconds.
 const LOOK_EVERY: Duration = Duration::from_millis(5);
 
+/// How long the rough key count waits for one server. The count is only a shortcut, and a server
+/// that hangs must not use up the timeout of the operator's client.
+const ROUGH_COUNT_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// Returns the reply to a command that sets the placement of the database numbered `word`.
 pub(super) fn answer(host: &Host, verb: &str, word: &str, placement: Placement) -> Reply {
     let Some(database) = word.parse().ok().filter(|number| *number < STORED_DATABASE_COUNT) else {
@@ -37,8 +41,9 @@ fn change(host: &Host, database: u8, placement: Placement) -> Result<Option<Stri
 
     // The change closes the database to clients, which would stall an application that uses it. So
     // first take a rough key count, and refuse early if there are keys.
+    let queries = host.queries.with_timeout(ROUGH_COUNT_TIMEOUT);
     let count_at = |(_, address): &(_, String)| {
-        let counts: Vec<u64> = host.queries.json(address, "keycounts").ok()?;
+        let counts: Vec<u64> = queries.json(address, "keycounts").ok()?;
         counts.get(usize::from(database)).copied()
     };
     if let key_count @ 1.. = servers.iter().filter_map(count_at).sum() {
