@@ -1,4 +1,5 @@
-//! Tests the order and the number of learners, and servers that stay away.
+//! Tests in which order and how many at a time the coordinator names learners, and how it treats
+//! servers that stay away.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +8,7 @@ use cluster::{Change, ServerId, Slot, SlotId, Standing};
 
 use crate::play::{Play, id, ms, small};
 
-/// How many learners each primary has.
+/// Returns how many learners each primary has.
 fn learners(play: &Play) -> BTreeMap<ServerId, usize> {
     let mut counts = BTreeMap::new();
     for (_, slot) in play.map().slots().filter(|(_, slot)| slot.learner.is_some()) {
@@ -38,7 +39,8 @@ fn lost_copies_are_made_good_before_anything_is_moved_for_balance() {
     }
     play.settle();
     play.start(id(4));
-    // All primaries are busy moving slots to the fourth server when one slot loses two copies.
+    // Every primary is now busy moving a slot to the fourth server. Make another slot lose two
+    // copies.
     let named = |play: &Play| -> Vec<SlotId> {
         play.map().slots().filter(|(_, s)| s.learner.is_some()).map(|(id, _)| id).collect()
     };
@@ -155,7 +157,7 @@ fn a_bad_learner_does_not_keep_a_good_one_waiting() {
     play.start(id(2));
     play.start(id(3));
     let mut rounds = 0;
-    // Request only the third server's promotions: the second server never catches up.
+    // Request only the third server's promotions, as if the second server never caught up.
     let is_done = |play: &Play| {
         play.map().slots().all(|(_, s)| s.is_member(id(3))) || play.now.0 > 600_000_000_000
     };
@@ -221,12 +223,13 @@ fn while_fewer_than_half_are_seen_nothing_happens_by_itself() {
     let version = play.map().version();
     play.wait(ms(60_000));
     assert_eq!(play.map().version(), version);
-    // The coordinator still handles requests.
+    // The coordinator changes nothing by itself now, but it still handles servers' requests.
     let deposed = play.map().slots().find(|(_, slot)| slot.backups.contains(&id(1)));
     let (slot, epoch) = deposed.map(|(id, slot)| (id, slot.epoch)).unwrap();
     play.ask(id(1), vec![Change::Depose { slot, epoch }]);
     assert_eq!(play.map().slot(slot).primary_id(), Some(id(1)));
-    // With the third server back, two of three are seen.
+    // With the third server back, two of three are seen, so the coordinator takes the absent server
+    // off the ring.
     play.register(id(3));
     play.wait(ms(500));
     assert!(!play.map().ring().contains(id(2)));

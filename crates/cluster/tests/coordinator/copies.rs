@@ -1,5 +1,5 @@
-//! Tests that servers leave at their own request only if all copies remain (R149), and that a write
-//! needs two copies (R150).
+//! Tests that a server leaves at its own request only if enough servers remain to hold all copies
+//! (R149), and when a write needs two copies (R150).
 
 use cluster::coordinator::{Answer, Command, Settings, SurvivingCopies};
 use cluster::{Change, Planted, Standing, Version};
@@ -40,7 +40,8 @@ fn of_servers_that_ask_at_once_only_those_leave_that_the_copies_do_not_need_r149
     }
 }
 
-/// Returns the standing of one of four servers that asks to leave after `happening`.
+/// Runs `happening` in a cluster of four servers, and then makes server 1 ask to leave. Returns
+/// that server's standing: `Leaving` if the request was granted, or else `Serving`.
 fn standing_after(happening: fn(&mut Play)) -> Standing {
     let mut play = cluster(4);
     happening(&mut play);
@@ -68,7 +69,8 @@ fn a_server_that_is_unseen_stopping_leaving_or_failed_does_not_count_as_remainin
     assert_eq!(standing_after(happenings[0]), Standing::Leaving);
 }
 
-/// Returns the standing of one of four servers that cancels its leave after `happening`.
+/// In a cluster of four servers, makes server 1 ask to leave, runs `happening`, and then makes
+/// server 1 stop without finishing its leave. Returns that server's standing.
 fn standing_after_giving_up(happening: fn(&mut Play)) -> Standing {
     let mut play = cluster(4);
     play.ask(id(1), vec![Change::Leave]);

@@ -29,11 +29,13 @@ pub struct Days {
     grown: usize,
     shrunk: usize,
     levelled: usize,
-    /// How often one server joined and another was drained, or the reverse, within a cool-down.
+    /// How often the policy reversed a decision within one cool-down: it drained a server after
+    /// adding one, or added a server after draining one.
     turned_back: usize,
-    /// How often such a reversal happened within three cool-downs.
+    /// How often the policy reversed a decision within three cool-downs.
     turned_back_soon: usize,
-    /// The largest share right after any rebalancing step, in percent of the mean.
+    /// The largest share of the load that any server had right after a rebalancing step, in percent
+    /// of the mean.
     worst_percent: u64,
 }
 

@@ -167,10 +167,12 @@ fn nobody_is_drained_below_as_many_servers_as_copies() {
 
 #[test]
 fn the_copies_of_all_slots_must_fit_on_those_who_stay() {
-    // Five servers store 18 GB each, including replicas. 22.5 GB on each of four is too much,
-    // although one copy of each slot would fit twice.
+    // Five servers store 18 GB each, including replicas. After a drain, each of four would store
+    // 22.5 GB, which is above the lower limit. If only one copy of each slot counted, the data
+    // would fit twice.
     assert_eq!(facts(5, 18 * GB).next_step(), Err(NoStep::Fits));
-    // A server that stores too much, including replicas, owns only a third of those bytes.
+    // Replicas count towards the upper limit too: each server is the primary of only a third of its
+    // 50 GB.
     assert_eq!(word(facts(3, 50 * GB).next_step()), "add");
 }
 
@@ -198,7 +200,8 @@ fn a_slot_that_alone_is_too_much_is_told_and_not_chased() {
     let hot = facts(4, 2 * GB).with(|f| f.loads[7] = 20 * GB);
     let told = hot_slot(&hot.ring, &hot.loads);
     assert!(matches!(told, Some(HotSlot { bytes, .. }) if bytes == 20 * GB), "{told:?}");
-    // The slots next to the hot slot are moved away. After that the ring is left alone.
+    // Rebalancing moves the other slots away from the hot slot's server. After that, no further
+    // step is taken.
     let loads = hot.loads.clone();
     let settings = placement::Settings { tokens: 4 };
     let levelled = hot.with(|f| f.ring = placement::rebalance(&f.ring, &loads, settings));
@@ -310,7 +313,8 @@ fn a_step_is_due_when_it_was_right_for_long_enough_and_the_ring_has_rested() {
     assert_eq!(pace.wait(at(29_000), &drain), cool_down, "a break begins anew");
 }
 
-/// Every rule has a table or a simulation here that fails if the rule is broken.
+/// Plants a defect for each scaling rule, and checks that at least one of the listed tests then
+/// fails.
 #[test]
 fn every_planted_defect_of_growing_and_shrinking_is_found() {
     let tests: [fn(); 16] = [
@@ -376,7 +380,8 @@ impl Facts {
         self.pinned_slots.push(slot(index));
     }
 
-    /// Takes the rebalancing steps, none of which may add bytes to the fullest server.
+    /// Takes rebalancing steps until none is left. Asserts that no step adds more than 2 % to the
+    /// largest amount that a server stores.
     fn level(&mut self) {
         for _ in 0..5 {
             let Ok(step) = self.judge_by(None) else { return };

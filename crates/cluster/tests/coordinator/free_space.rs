@@ -1,4 +1,4 @@
-//! A server gets only the copies that fit into its free space (R115).
+//! Tests that a server gets only the copies that fit into its free space (R115).
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ const MIB: u64 = 1 << 20;
 /// The server that gets copies.
 const NEW: ServerId = ServerId(3);
 
-/// The slot of 145 MiB. The other 15 have 1 MiB each.
+/// The index of the slot that stores 145 MiB. The other 15 slots store 1 MiB each.
 const LARGE: u16 = 5;
 
 /// Enough free space for all slots, plus a sixteenth.

@@ -1,4 +1,5 @@
-//! Tests the format level: when it rises, who holds it back, and who is refused afterwards.
+//! Tests the cluster's format level: when it rises, which servers hold it back, and which servers
+//! are refused afterwards.
 
 use cluster::coordinator::{Answer, Command, Coordinator, Event};
 use cluster::{Level, Version};

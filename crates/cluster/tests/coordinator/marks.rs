@@ -1,6 +1,8 @@
-//! Tests the marks of copies that are absent, ahead or different (R101 to R103). A scenario that is
-//! paired with a planted defect returns whether the rule held, and must return `false` with the
-//! defect.
+//! Tests the marks that the map keeps on a slot's copies, which record that a copy is absent, is
+//! ahead of the primary's, or differs from it (R101 to R103).
+//!
+//! Some scenarios are paired with a planted defect. Such a scenario returns whether the rule held,
+//! so it must return `false` with the defect.
 
 use cluster::coordinator::{Answer, Command};
 use cluster::{Change, CopyReport, CopyState, Epoch, LogEnd, Lsn, Planted, ServerId, Slot};
@@ -13,7 +15,7 @@ fn assert_holds_unless_planted(defect: &'static str, scenario: fn() -> bool) {
     assert!(!scenario(), "with {defect:?}");
 }
 
-/// Returns three servers, and the members of slot 0, its primary first.
+/// Returns a cluster of three servers, and the members of slot 0 with the primary first.
 fn cluster() -> (Play, [ServerId; 3]) {
     let mut play = Play::new(small());
     (1..=3).for_each(|name| play.start(id(name)));
@@ -128,8 +130,9 @@ fn a_primary_that_gave_way_is_checked_too_and_never_takes_the_slot_back_unasked_
     });
 }
 
-/// Returns a cluster whose second server is ahead of an early point and away, and whose third is
-/// ahead of a later point.
+/// Returns a cluster whose primary has restarted twice, and has lost a replica before each restart.
+/// The second server is ahead of the primary's log as of the first restart, and is away. The third
+/// is ahead of the log as of the second restart.
 fn ahead_of_two_points() -> (Play, [ServerId; 3]) {
     let (mut play, [a, b, c]) = cluster();
     lose(&mut play, b);
@@ -270,7 +273,8 @@ fn a_member_that_leaves_while_a_copy_is_ahead_does_not_bring_its_history_back_r1
         play.start(b);
         report(&mut play, b, CopyReport::Ahead);
 
-        // The primary is an old image by now, and only `c` has the slot's new writes.
+        // Suppose that the primary's disk has been restored from an old image by now, so that only
+        // `c` has the slot's new writes.
         lose(&mut play, c);
         ask_for_checks(&mut play, a);
         give_way(&mut play, a);
@@ -361,7 +365,8 @@ fn a_copy_that_has_reported_holes_keeps_them_when_it_is_checked_again_r101() {
     });
 }
 
-/// Returns a cluster whose restarted primary is alone, and whose second server offers a tail.
+/// Returns a cluster whose restarted primary is the slot's only member, and whose second server
+/// offers a tail: further records that continue the primary's log.
 fn offered_tail() -> (Play, [ServerId; 3]) {
     let (mut play, [a, b, c]) = restarted_alone();
     play.start(b);
@@ -419,7 +424,8 @@ fn a_copy_that_is_ahead_goes_before_a_tail_r181() {
 #[test]
 fn two_restarted_members_that_go_on_without_the_third_are_noted_as_a_loss_r133() {
     let (mut play, [a, b, c]) = cluster();
-    // The ECS sees another member at each restart.
+    // Restart the two servers one after the other, so that the ECS sees another member at each
+    // restart.
     play.start(b);
     play.start(a);
     lose(&mut play, c);

@@ -1,4 +1,5 @@
-//! A cluster whose stored map is below the oldest format level waits until that is raised (R155).
+//! Tests that a cluster whose stored map is below the oldest supported format level serves nothing
+//! until the level is raised (R155).
 
 use cluster::coordinator::elastic::By;
 use cluster::coordinator::{
@@ -157,7 +158,8 @@ fn a_node_that_has_stated_no_level_holds_the_cluster_r155() {
 
 #[test]
 fn a_stored_hold_below_level_8_waits_for_raise_level_r155() {
-    // The hold may be above the map's level.
+    // An operator's stored limit on the level (the hold) may be above the map's level, so test both
+    // cases.
     for level in [Level(5), Level(7)] {
         let mut play = stopped_at(level, small());
         let memory = Memory { level_max: Some(Level(7)), ..Memory::default() };

@@ -1,5 +1,5 @@
-//! The test harness: a coordinator, its log, and fake servers that hold maps and send messages, all
-//! in one thread.
+//! The harness of the coordinator's tests: a coordinator, its log, and fake servers that hold maps
+//! and send messages, all in one thread.
 //!
 //! A message from the coordinator waits in its connection until the test delivers it.
 //! [`Play::check_entry`] checks every step, and each delivered map is compared with the
@@ -31,7 +31,7 @@ pub struct Actor {
     pub connection: Option<ConnectionId>,
     pub map: Map,
     pub is_superseded: bool,
-    /// The number of the newest answer.
+    /// The number of the newest request that the coordinator has answered.
     pub answered: Number,
     /// The slots whose unfinished copies the server was told to drop.
     pub dropped: Vec<SlotId>,
@@ -44,7 +44,8 @@ pub struct Play {
     pub zones: BTreeMap<ServerId, cluster::Zone>,
     /// The hosts of servers that are not at 127.0.0.1.
     pub hosts: BTreeMap<ServerId, String>,
-    /// The addresses of servers whose port is not their name.
+    /// The addresses of servers that do not use the default, in which the port is the server's
+    /// number.
     pub addresses: BTreeMap<ServerId, String>,
     /// The host names and ports of the servers that advertise one.
     pub advertised: BTreeMap<ServerId, &'static str>,
@@ -60,7 +61,7 @@ pub struct Play {
     /// Servers whose disks are full, and refuse puts.
     pub full: Vec<ServerId>,
     pub closed: Vec<ConnectionId>,
-    /// How many messages each step of the coordinator sent.
+    /// How many messages the coordinator's latest step sent.
     pub sent_count: usize,
     inboxes: BTreeMap<ConnectionId, (ServerId, VecDeque<FromEcs>)>,
     next_connection: u64,
@@ -209,8 +210,7 @@ impl Play {
         self.log.push(entry);
     }
 
-    /// Checks that a sent map is already durable, and that it begins at or before the version that
-    /// the receiver was last sent.
+    /// Checks that a sent map is already durable, and queues the message for delivery.
     fn check_send(&mut self, connection: ConnectionId, message: FromEcs) {
         self.sent_count += 1;
         if let Some(delta) = delta_of(&message) {
@@ -428,8 +428,8 @@ impl Play {
         self.deliver_all();
     }
 
-    /// Makes the other members of a server's slots get it removed, as they do after the failure
-    /// timeout.
+    /// Makes the other members of the absent server's slots ask for its removal, as real servers do
+    /// after the failure timeout.
     pub fn remove_absent(&mut self, absent: ServerId) {
         let mut changes: BTreeMap<ServerId, Vec<Change>> = BTreeMap::new();
         for (slot, listed) in self.map().slots().filter(|(_, it)| it.is_member(absent)) {
@@ -492,7 +492,7 @@ impl Play {
         map.slots().filter(|(_, at)| at.primary == mine).filter_map(wish).collect()
     }
 
-    /// Lets all primaries work until none has a change to request.
+    /// Makes all primaries request their changes, until the map stops changing.
     pub fn settle(&mut self) {
         for _ in 0..2000 {
             let version = self.map().version();

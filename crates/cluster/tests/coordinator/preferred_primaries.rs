@@ -1,4 +1,5 @@
-//! When the ECS names a preferred primary for a pinned slot, and when the preference ends (R196).
+//! Tests when the ECS names a preferred primary for a pinned slot, and when the preference ends
+//! (R196).
 
 use cluster::coordinator::{Answer, Command, Event, Settings, WriteRounds};
 use cluster::{Level, ServerId, SlotId, ToEcs};
@@ -30,7 +31,8 @@ impl Site {
         self.play.map().slot(self.slot).preferred
     }
 
-    /// Lets rounds pass, in each of which the first members report these writes.
+    /// Lets `round_count` rounds pass. In each, the slot's original members report the numbers of
+    /// writes in `counts`.
     fn write(&mut self, counts: &[u32], round_count: usize) {
         for _ in 0..round_count {
             for (server, count) in self.members.into_iter().zip(counts) {
@@ -96,7 +98,7 @@ fn a_preferred_primary_keeps_its_slot_until_it_leaves_the_ring_r196() {
     let ring = site.play.map().ring().clone();
     assert_eq!(site.play.map().slot(site.slot).primary_id(), Some(busy));
 
-    // A failover.
+    // The preference must survive a failover.
     site.play.cut(busy);
     site.play.remove_absent(busy);
     site.write(&[], 2);

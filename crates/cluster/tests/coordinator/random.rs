@@ -127,7 +127,8 @@ fn heal(play: &mut Play) {
         play.command(Command::Join(id(name)));
         play.command(Command::ForceComplete(id(name)));
     }
-    // A slot that has lost many learners backs off for up to `learner_max`.
+    // A slot that has lost many learners backs off for up to `learner_max`, so wait and settle
+    // repeatedly.
     for _ in 0..12 {
         play.settle();
         if play.machine.moves().count() == 0 {

@@ -9,8 +9,8 @@ use cluster::{Change, Epoch, ServerId, SlotCopy, SlotId, Standing, Version};
 
 use crate::play::{Play, id, ms, slot};
 
-/// Returns a cluster of five servers in which the three that hold slot 0 are gone, with the lost
-/// and the remaining servers.
+/// Returns a cluster of five servers in which the three members of slot 0 are gone. Also returns
+/// the ids of the lost servers and of the remaining ones.
 fn with_disk_loss() -> (Play, Vec<ServerId>, Vec<ServerId>) {
     let mut play = Play::with_servers(&[1, 2, 3, 4, 5]);
     let gone: Vec<ServerId> = play.map().slot(slot(0)).members().collect();

@@ -8,12 +8,12 @@ use cluster::{Epoch, Incarnation, Level, Standing, ToEcs, Version};
 
 use crate::play::{Play, id, ms, small};
 
-/// A cluster whose first server waits a second for others.
+/// Returns a new cluster whose first server waits a second for others.
 fn gathering() -> Play {
     Play::new(Settings { gather_max: ms(1000), ..small() })
 }
 
-/// Returns the members of the slots as a set, if all slots have the same members.
+/// Returns the sorted members of a slot, after asserting that all slots have the same members.
 fn members(play: &Play) -> Vec<u128> {
     let all: BTreeSet<Vec<u128>> = play
         .map()

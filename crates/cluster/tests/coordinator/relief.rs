@@ -12,7 +12,7 @@ use crate::play::{Play, id, small};
 /// The bytes that each of the 16 slots stores.
 const LOAD: u64 = 1000;
 
-/// Longer than a disk may be full before its slots move.
+/// Longer than the time for which a disk may be full before its server's slots are moved.
 const LONG: Duration = Duration::from_secs(31);
 
 /// Lets time pass while all servers stay in contact, and reports each server's free bytes.

@@ -15,7 +15,7 @@ fn listed(play: &Play) -> Vec<u128> {
     play.machine.status(play.now, 0).servers.iter().map(|server| server.id.0).collect()
 }
 
-/// Returns a cluster from which the third server has been away for longer than the rejoin grace.
+/// Returns a cluster whose third server has been absent for so long that it was taken off the ring.
 fn without_third(names: &[u128]) -> Play {
     let mut play = Play::with_servers(names);
     play.cut(id(3));

@@ -1,5 +1,5 @@
-//! Tests servers' requests: only the entitled server gets a change, only once, and in the order of
-//! the requests' numbers.
+//! Tests servers' requests for changes: a change is granted only to the server that may ask for it,
+//! only once, and in the order of the requests' numbers.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -100,7 +100,7 @@ fn who_is_doubted_by_everybody_as_a_third_server_says_accuses_in_vain_r15() {
         // The reports of the accused and of the accuser do not count, because both are biased.
         (&[(0, &[1])], true),
         (&[(1, &[0]), (2, &[1])], false),
-        // A server that hears nobody suspects all others.
+        // A server that hears no peer suspects all of them, so its report does not count.
         (&[(2, &[0, 1])], true),
         (&[(2, &[1]), (3, &[0])], true),
     ];

@@ -1,5 +1,5 @@
-//! Tests the coordinator's scaling: one server in each cool-down, balanced shares after each step,
-//! and steps that are only suggested or are executed.
+//! Tests the coordinator's scaling: at most one server joins or leaves in each cool-down, the load
+//! is balanced after each step, and the mode decides whether steps are executed or only suggested.
 
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ fn elastic(mode: Mode) -> Settings {
     }
 }
 
-/// Three servers on the ring, and three on standby.
+/// Returns a cluster with three servers on the ring and three on standby.
 fn play(mode: Mode) -> Play {
     let mut play = Play::new(elastic(mode));
     for name in 1..=6 {
@@ -72,7 +72,7 @@ fn on_ring(play: &Play) -> usize {
     play.map().ring().servers().len()
 }
 
-/// Returns the largest share, in percent of the mean.
+/// Returns the busiest server's share of the load, in percent of the mean.
 fn busiest_percent(play: &Play) -> u64 {
     let shares = placement::shares(play.map().ring(), play.machine.loads());
     let (most, all) = (shares.values().max().unwrap(), shares.values().sum::<u64>());
@@ -83,8 +83,8 @@ fn busiest_percent(play: &Play) -> u64 {
 pub fn a_cluster_grows_and_shrinks_by_itself_one_server_in_each_cool_down() {
     let mut play = play(Mode::On);
     assert_eq!(on_ring(&play), 3);
-    // Three copies of 5,000 MB are more than 1,000 MB on each of six servers, and there are only
-    // six.
+    // Even on all six servers, three copies of 5,000 MB exceed the limit of 1,000 MB each. So every
+    // standby joins, and the cluster still lacks servers.
     let mut counts = Vec::new();
     while let Some(took) = until_change(&mut play, 5000 * MB, 3 * COOL_DOWN) {
         assert!(counts.is_empty() || took >= COOL_DOWN - ms(2000), "{took:?} after {counts:?}");

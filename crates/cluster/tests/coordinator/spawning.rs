@@ -1,5 +1,5 @@
-//! Tests when the spawner starts and stops processes: given the cluster's state and the processes'
-//! events, which orders it gives.
+//! Tests the spawner, which starts and stops server processes. Each test gives it the cluster's
+//! state and the processes' events, and checks its orders.
 
 use cluster::coordinator::spawn::{
     BACK_OFF_MAX, BACK_OFF_MIN, ClusterView, END_MAX, Order, ProcessEvent, RegisteredServer,

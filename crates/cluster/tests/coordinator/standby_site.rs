@@ -1,4 +1,4 @@
-//! A cluster that begins with a promoted folder (R210, R211).
+//! Tests a cluster at a standby site, which is founded from a promoted standby folder (R210, R211).
 
 use cluster::coordinator::Settings;
 use cluster::{Epoch, Pinned, Planted, SlotId};

@@ -1,5 +1,5 @@
-//! Tests that servers report the slots in which they wait, and that operators can rely on these
-//! reports (R114).
+//! Tests that servers report the slots that they cannot serve yet because they wait for other
+//! copies, and that operators can rely on these reports (R114).
 
 use cluster::coordinator::{
     Answer, Command, Event, Health, PlannedCommand, Status, SurvivingCopies,
@@ -13,7 +13,8 @@ const B: ServerId = ServerId(2);
 const C: ServerId = ServerId(3);
 
 fn three() -> Play {
-    // Otherwise a server that is left alone would refuse writes, whether it waits or not.
+    // Allow writes with one copy. Otherwise the last remaining server would refuse writes, whether
+    // it waits or not.
     let settings = cluster::coordinator::Settings { min_copies: Some(1), ..small() };
     let mut play = Play::new(settings);
     [A, B, C].into_iter().for_each(|server| play.start(server));

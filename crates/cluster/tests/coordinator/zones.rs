@@ -64,7 +64,7 @@ fn room(play: &Play, free_len: u64) -> BTreeMap<ServerId, u64> {
     play.actors.keys().map(|server| (*server, free_len)).collect()
 }
 
-/// Gives the command `spread`, and returns why it is refused, if it is.
+/// Runs the command `spread`. Returns the reason if the command is refused.
 fn spread(play: &mut Play, free_len: u64) -> Option<String> {
     let refusal = play.machine.spread_refusal(play.now, &room(play, free_len));
     let before = play.map().ring().clone();
@@ -264,7 +264,7 @@ fn unready_zones(play: &Play) -> String {
     zones.filter(|zone| zone.slots_not_ready > Some(0)).map(|zone| zone.name).collect()
 }
 
-/// Returns whether every slot keeps `--min-copies` members without a zone.
+/// Returns whether every slot would keep `--min-copies` members if `zone` were lost.
 fn may_go(play: &Play, zone: &str) -> bool {
     let is_elsewhere = |member: &ServerId| play.hosts[member] != zone;
     let mut slots = play.map().slots();
