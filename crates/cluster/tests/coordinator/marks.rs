@@ -366,7 +366,7 @@ fn a_copy_that_has_reported_holes_keeps_them_when_it_is_checked_again_r101() {
 }
 
 /// Returns a cluster whose restarted primary is the slot's only member, and whose second server
-/// offers a tail: further records that continue the primary's log.
+/// offers a tail: pending records beyond the end of the primary's log.
 fn offered_tail() -> (Play, [ServerId; 3]) {
     let (mut play, [a, b, c]) = restarted_alone();
     play.start(b);

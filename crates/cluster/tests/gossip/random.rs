@@ -4,8 +4,8 @@
 //! * A server that runs and can be reached is seen as alive by all servers within [`HEAL_MAX`] of
 //!   the healing.
 //! * A server that has ended is seen as dead by all servers within [`DEATH_MAX`] of its end.
-//! * No server's map goes back, and in the end all servers have the newest map that any of them
-//!   has.
+//! * No server's map returns to an older version, and in the end all servers have the newest map
+//!   that any of them has.
 //! * No server knows more members than exist, and in the end no server has news left to spread.
 //!
 //! `RINGCASK_SEEDS=N` sets how many histories are run, and `RINGCASK_SEED=N` runs only that one.
@@ -21,12 +21,13 @@ use crate::world::World;
 /// How many histories are run by default: a few seconds in a debug build.
 const SEED_COUNT: u64 = 25;
 
-/// After this long, all servers see a live server as alive. Each second one dead member is pinged,
-/// a partition may have separated a dozen servers, and the news takes a second to spread.
+/// The time within which all servers must see a live server as alive. It allows for one ping of a
+/// dead member each second, a partition that has separated a dozen servers, and a second for the
+/// news to spread.
 pub const HEAL_MAX: Duration = Duration::from_secs(30);
 
-/// After this long, all servers see a server that has ended as dead: the longest suspicion, at the
-/// worst health.
+/// The time within which all servers must see a stopped server as dead. It covers the longest
+/// suspicion, at the worst local health.
 pub const DEATH_MAX: Duration = Duration::from_secs(40);
 
 fn ms(count: u64) -> Duration {
@@ -57,8 +58,8 @@ fn act(world: &mut World, rng: &mut Rng) {
 /// Checks the properties that must hold at the end of a history.
 pub fn check_end(world: &World) -> Result<(), String> {
     let count = world.nodes.len();
-    // Ignore maps that only servers which have since ended have heard of. The coordinator must send
-    // those again.
+    // Ignore maps that reached only servers which have since stopped. Gossip cannot spread those
+    // maps, so the coordinator must send them again.
     let running = world.nodes.iter().filter(|node| node.is_up);
     let newest = running.map(|node| node.map.version()).max().unwrap_or_default();
     for by in (0..count).filter(|by| world.nodes[*by].is_up) {

@@ -11,8 +11,8 @@ use cluster::gossip::{
 use cluster::lines::{GossipLine, write_gossip};
 use cluster::{Delta, Incarnation, Map, ServerId, ServerInfo, Standing, Time, Version};
 
-/// The state machine under test is server 0. The others are numbered from 1, and are in their first
-/// incarnations.
+/// One gossip state machine under test, which is server 0. The other servers are numbered from 1,
+/// and are in their first incarnations.
 pub struct One {
     pub gossip: Gossip,
     now: Time,
@@ -97,7 +97,7 @@ impl One {
         self.hear(from, Message { rumors, ..said(Kind::News) })
     }
 
-    /// Lets time pass with ticks when they are due. Nobody answers.
+    /// Lets time pass, and ticks the state machine whenever it is due. No peer answers.
     fn wait(&mut self, time: Duration) -> Vec<Action> {
         self.wait_with(time, |_, _| ())
     }

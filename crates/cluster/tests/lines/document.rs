@@ -9,7 +9,7 @@ use protocol::Limits;
 
 const DOCUMENT: &str = include_str!("../../../../docs/internals/wire.md");
 
-/// Returns the examples: the last column of the tables that have three columns and end in code.
+/// Returns the examples, which are the code spans in the last column of the three-column tables.
 fn examples() -> Vec<&'static str> {
     let (_, part) = DOCUMENT.split_once("\n## Between servers\n").unwrap();
     let cells = part.lines().filter_map(|line| {

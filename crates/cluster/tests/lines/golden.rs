@@ -70,7 +70,7 @@ fn openings_to_the_ecs_stand_as_these_bytes() {
         assert_eq!(String::from_utf8(out).unwrap(), text);
         assert_eq!(GroupHandshake::read(text.trim_end().as_bytes()), Some(Ok(opening)));
     }
-    // The ECS tells a server before version 0.1.4 to upgrade, so it must recognise that server's
+    // The ECS tells servers older than version 0.1.4 to upgrade, so it must recognise their
     // handshake.
     let old = GroupHandshake::read(b"server 1 00000000000000000000000000000001");
     assert_eq!(old, Some(Ok(follow(None))));

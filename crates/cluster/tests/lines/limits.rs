@@ -266,7 +266,8 @@ fn the_whole_map_of_the_largest_cluster_fits_its_limit_twice() {
     assert!(2 * out.len() <= DELTA_LEN_MAX, "{} bytes", out.len());
     assert_eq!(read_from_ecs(&out), Ok(FromEcs::Push(delta.clone())));
 
-    // With the most marks, it still fits once.
+    // Even if every slot has the largest number of marks on its copies, the map still fits within
+    // the limit.
     let epoch = Epoch(Lsn::EPOCH_MAX);
     let mark = cluster::Mark::new(server(u128::MAX), cluster::CopyState::Unchecked);
     let copies = vec![

@@ -16,7 +16,7 @@ use hashring::Ring;
 pub(crate) struct Maker(pub(crate) Rng);
 
 impl Maker {
-    /// Returns small and large numbers alike.
+    /// Returns a number of random bit length, so that small numbers are as likely as large ones.
     fn number(&mut self) -> u64 {
         self.0.u64(..) >> self.0.u32(0..64)
     }

@@ -45,7 +45,7 @@ fn prepare(commit: Option<Lsn>, record: Record) -> Message {
     about(SlotMessage::Prepare { commit, record })
 }
 
-/// A change of a small map, and its JSON.
+/// Returns a change of a small map, and its JSON.
 pub(crate) fn delta() -> (Delta, &'static str) {
     let info = ServerInfo {
         address: "127.0.0.1:5153".to_owned(),
@@ -82,7 +82,7 @@ fn point(index: u16, epoch: u32, commit: Lsn) -> CommitPoint {
     CommitPoint { slot: slot(index), epoch: Epoch(epoch), commit }
 }
 
-/// Messages between servers.
+/// Returns sample messages between servers, each with its text.
 pub(crate) fn messages() -> Vec<(Message, String)> {
     let (change, json) = delta();
     let mut samples = slot_messages();
@@ -272,7 +272,7 @@ fn changes() -> Vec<Change> {
     ]
 }
 
-/// Messages to the coordinator.
+/// Returns sample messages to the coordinator, each with its text.
 pub(crate) fn to_ecs() -> Vec<(ToEcs, &'static str)> {
     let register = |address: &str, is_complete, is_standby| ToEcs::Register {
         server: server(1),
@@ -343,7 +343,7 @@ pub(crate) fn to_ecs() -> Vec<(ToEcs, &'static str)> {
     ]
 }
 
-/// Messages from the coordinator.
+/// Returns sample messages from the coordinator, each with its text.
 pub(crate) fn from_ecs() -> Vec<(FromEcs, String)> {
     let (change, json) = delta();
     let registered = FromEcs::Registered {
@@ -368,7 +368,7 @@ pub(crate) fn from_ecs() -> Vec<(FromEcs, String)> {
     ]
 }
 
-/// Lines of a gossip connection.
+/// Returns sample lines of a gossip connection, each with its text.
 pub(crate) fn gossip() -> Vec<(GossipLine, String)> {
     let (change, json) = delta();
     let life = |refutation| Life { incarnation: Incarnation(7), refutation };
@@ -415,7 +415,7 @@ pub(crate) fn gossip() -> Vec<(GossipLine, String)> {
     ]
 }
 
-/// Handshakes.
+/// Returns sample handshakes, each with its text.
 pub(crate) fn openings() -> Vec<(PeerHandshake, &'static str)> {
     let peer = |secret| PeerHandshake::Peer { from: server(1), to: server(2), secret };
     vec![

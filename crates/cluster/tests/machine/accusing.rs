@@ -1,5 +1,5 @@
-//! Tests when a server asks for the removal of a peer, and which messages and leases it then
-//! refuses that peer (R12, R15, R21).
+//! Tests when a server asks for the removal of a peer, and that it then refuses that peer's
+//! messages and grants it no leases (R12, R15, R21).
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ fn removal(b: Backup, c: Backup) -> Option<(Duration, cluster::ServerId)> {
         host.echo(link);
         host.tell(out, 1, SlotMessage::State(State { is_last: true, ..State::default() }));
     }
-    // A primary that has not served yet would wait for the rejoin timeout (R100).
+    // Let the primary serve first. Otherwise it would wait for the longer rejoin timeout (R100).
     outs.into_iter().for_each(|out| host.ack(out));
     assert!(host.machine.slot_status(host.now, slot(0)).can_write);
     for _ in 0..30 {

@@ -19,7 +19,8 @@ fn nothing(commit: Lsn) -> SlotMessage {
     SlotMessage::State(State { commit, held, is_empty, records, is_last })
 }
 
-/// Returns a primary whose replica has acknowledged the reconciliation, and nothing after it.
+/// Returns a primary whose replica has acknowledged the initial reconciliation of their logs, and
+/// nothing after it.
 fn primary(config: Config) -> Host {
     let mut host = Host::with(config, Standing::Serving, vec![(slot(0), held(1, ME, &[B], None))]);
     host.connect_all();
@@ -133,7 +134,8 @@ fn many_changes_of_the_map_in_a_row_share_their_beacons() {
 
 #[test]
 fn beyond_1024_clients_a_slot_forgets_only_those_that_are_silent_for_a_short_age_r24() {
-    // The short age is two seconds.
+    // Beyond 1,024 clients, a slot forgets those that have been silent for a shorter age, which is
+    // two seconds here.
     let mut host = primary(Config { request_age: Duration::from_secs(60), ..Config::default() });
     let link = host.out(B);
     let peer = host.greet(B);
@@ -233,8 +235,9 @@ fn told_of_what_was_pending() -> Option<Reply> {
     host.reply(second)
 }
 
-/// A record's acknowledgement may be older than a request that waits for the record. It proves that
-/// the record is committed, but not that this server is still the primary.
+/// The acknowledgement of a record may have been sent before a request began to wait for that
+/// record. It proves that the record is committed, but not that this server is still the primary.
+/// So the reply needs the same leases as a read.
 #[test]
 fn what_a_pending_record_leads_to_is_told_only_with_the_leases_of_a_read_r13() {
     assert_eq!(told_of_what_was_pending(), Some(Reply::Refused(Refusal::Stopped)));

@@ -1,4 +1,5 @@
-//! Tests the clearing of a slot, in cases that simulated clusters do not reach (R50).
+//! Tests the clearing of a slot (the deletion of all its keys by one record), in cases that
+//! simulated clusters do not reach (R50).
 
 use bitcask::reserved::CLEARING;
 use cluster::txn::{Lock, Name, Read, Step};
@@ -10,8 +11,9 @@ use sim::workloads::clearings::clearing;
 use crate::host::{B, C, Host, ME, held, record, slot};
 use crate::repairs::commit;
 
-/// Returns the keys that a new primary writes again. It has committed `old` and `new`, and a member
-/// of a recovered slot reports a clearing between them that was never committed.
+/// Returns the keys that a new primary writes again. The primary has committed `old` and `new`.
+/// Then a member of the recovered slot reports a clearing that lies between the two records, but
+/// was never committed.
 fn keys_written_again() -> Vec<Bytes> {
     let mut host = Host::new(vec![(slot(0), held(3, B, &[ME], None))]);
     let link = host.greet(B);

@@ -49,7 +49,8 @@ fn a_synced_write_ends_the_delay_until_it_is_acknowledged_r170() {
         write(&mut host);
         host.ask("other", put(b"v"));
         let is_synced_now = !is_delaying(&host);
-        // The replica may get this write together with the synced one.
+        // The replica may receive this relaxed write together with the synced one, so it must not
+        // delay its sync either.
         write(&mut host);
         let is_replica_hurried = !allows_delay(&host, link);
         sync(&mut host);
@@ -68,7 +69,8 @@ fn whatever_waits_for_a_commit_or_for_credit_ends_the_delay_at_all_members_r170(
         },
         |host| drop(ask(host, Request::HoldReplies(RestorePointId(1)))),
         |host| {
-            // Together these values fill the largest window.
+            // Together these values fill the largest send window, so the primary must wait for
+            // acknowledgements.
             let large = put(&vec![0; 16 << 20]);
             for op in (1..=4).map(OpId) {
                 let key = (*b"large").into();

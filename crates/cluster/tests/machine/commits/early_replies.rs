@@ -23,7 +23,8 @@ pub fn unsynced() -> (Host, Link) {
     (host, link)
 }
 
-/// Sends a relaxed put as a client. The primary writes the record to the kernel at once.
+/// Sends a relaxed put as a client, and reports at once that the primary has written the record to
+/// the kernel.
 pub fn write(host: &mut Host) -> OpId {
     let op = OpId(1000 + host.storage.appended().0);
     host.step(Event::of_client(op, slot(0), (*b"k").into(), put(b"v"), Durability::Relaxed(0)));
@@ -80,7 +81,7 @@ fn a_get_of_an_answered_value_that_has_expired_waits_for_a_pending_vote_r76() {
         host.step(Event::Received(link, Message::Written { upto: host.count(link) }));
         assert!(host.reply(op).is_some());
 
-        // The transaction has read the value before its deadline.
+        // A transaction reads the value before it expires, and votes to change it.
         take(&mut host, [lock(1, "k"), vote(1, "k")]);
         host.storage.inner.set_clock(5);
         let get = host.send(slot(0), b"k", Ask::Get);

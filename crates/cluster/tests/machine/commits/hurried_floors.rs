@@ -1,5 +1,5 @@
-//! Tests that a compaction shortens the minimum age of tombstones, but still waits for the servers
-//! that need them (R188).
+//! Tests that a compaction raises the tombstone floor (the lsn below which tombstones may be
+//! dropped) earlier than usual, but still waits for the servers that need the tombstones (R188).
 
 use std::time::Duration;
 
@@ -31,7 +31,8 @@ fn only_member() -> Host {
     host
 }
 
-/// Hurries the tombstone floor for a third of the usual minimum age, and returns the floor.
+/// Keeps asking for an early rise of the tombstone floor, for a third of the tombstones' usual
+/// minimum age. Returns the floor.
 fn hurried_floor(host: &mut Host, replicas: &[ServerId]) -> Lsn {
     let links: Vec<_> = replicas.iter().map(|replica| host.out(*replica)).collect();
     let peers: Vec<_> = replicas.iter().map(|replica| host.greet(*replica)).collect();

@@ -1,5 +1,5 @@
-//! Tests the locks that key listings take at one primary, and the order of a coordinator's steps
-//! (R193).
+//! Tests the locks that a transaction takes at a primary when it lists keys by pattern, and the
+//! order in which its coordinator sends the steps (R193).
 
 use std::sync::Arc;
 
@@ -12,7 +12,8 @@ use crate::reads::ms;
 use crate::rounds::{Rounds, Script, key_of, refusal_in};
 use crate::votes::{alone, ask, begin_term, lock, name, replicated, take};
 
-/// Asks for the lock of all keys that contain `needle`. The attempt's number is its age.
+/// Returns the step that locks all keys that contain `needle`. `number` is both the attempt's name
+/// and its age.
 fn lock_listing(number: u64, needle: &str, slot_count: usize) -> Step {
     let read = Read::default();
     let lock = Lock { name: name(number), age: number, lifetime_ms: 800, is_first: true, read };
@@ -140,7 +141,7 @@ fn a_home_that_has_voted_commits_only_until_it_has_said_no_or_lost_its_term_r193
     });
 }
 
-/// Locks listings with these needles, and then runs a script.
+/// A request that locks the listing of each of these needles, and then runs a script.
 #[derive(Debug)]
 struct Lister(Vec<String>, Script);
 
