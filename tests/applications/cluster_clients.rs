@@ -1,4 +1,5 @@
-//! Cluster clients are shown one master with all hash slots, and its replicas (R163).
+//! Tests that Redis Cluster clients are shown one master with all hash slots, and its replicas
+//! (R163).
 
 use std::thread;
 
@@ -8,7 +9,8 @@ use harness::{Cluster, Server, Setup, eventually, eventually_some, has_command, 
 
 use crate::redis::clients::{clients_command, install_clients};
 
-/// The programs of `tests/clients/cluster` that can wait for a kill, by the prefixes of their keys.
+/// The programs in `tests/clients/cluster` that can keep running while a server is killed. Each is
+/// listed with the prefix of its keys.
 const SURVIVORS: [(&str, &str); 3] = [
     ("ioredis_cluster", "cluster/ioredis_cluster.js"),
     ("node_redis_cluster", "cluster/node_redis_cluster.js"),
@@ -22,7 +24,7 @@ fn start() -> (Cluster, Address) {
     (cluster, shop)
 }
 
-/// Returns a connection of an application, or a plain one.
+/// Connects as a client of `application`, or without an application if it is `None`.
 fn connect(server: &Server, application: Option<&Address>) -> Resp {
     match application {
         Some(application) => application.connect_at(server.address()),
@@ -30,7 +32,8 @@ fn connect(server: &Server, application: Option<&Address>) -> Resp {
     }
 }
 
-/// Returns the ports in `CLUSTER SLOTS`, the master's first. The reply must have one range.
+/// Returns the ports in `CLUSTER SLOTS`, with the master's port first. The reply must have one
+/// range.
 fn ports(client: &mut Resp) -> Vec<u16> {
     let reply = client.last_of("CLUSTER SLOTS");
     let nodes = reply.strip_prefix(":0 :16383 ").unwrap_or_else(|| panic!("{reply}"));
@@ -58,7 +61,7 @@ fn agreed_master(cluster: &Cluster, application: Option<&Address>) -> usize {
     })
 }
 
-/// Checks that the other subcommands of `CLUSTER` say what `CLUSTER SLOTS` does.
+/// Checks that the other subcommands of `CLUSTER` agree with `CLUSTER SLOTS`.
 fn check_descriptions(clients: &mut [Resp], master: usize) {
     let ids: Vec<_> = clients.iter_mut().map(|it| it.last_of("CLUSTER MYID")).collect();
     let shard_id = clients[0].last_of("CLUSTER MYSHARDID");
@@ -88,7 +91,8 @@ fn check_descriptions(clients: &mut [Resp], master: usize) {
     }
 }
 
-/// Checks that a subscriber counts once in the sum of all nodes, and at each plain connection.
+/// Checks that a cluster client, which adds up the replies of all nodes, counts a subscriber once.
+/// Any other connection must count it once too.
 fn check_subscribers(clients: &mut [Resp], master: usize, subscriber: &mut Resp) {
     subscriber.last_of("SSUBSCRIBE room,SUBSCRIBE news,PSUBSCRIBE n*");
     for (request, whole, none) in [
@@ -107,8 +111,8 @@ fn check_subscribers(clients: &mut [Resp], master: usize, subscriber: &mut Resp)
     }
 }
 
-/// Checks the same for GLIDE, which sends no `READONLY`. Only its cluster client has a connection
-/// for management.
+/// Checks the counts of subscribers for GLIDE, which sends no `READONLY`. Its cluster client is
+/// recognised by its management connection, which its standalone client lacks.
 fn check_glide(cluster: &Cluster, login: Option<&Address>, master: usize) {
     const HELLO: &str = "CLIENT SETINFO LIB-NAME GlidePy";
     for (index, server) in cluster.servers.iter().enumerate() {

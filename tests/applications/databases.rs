@@ -1,12 +1,13 @@
-//! The databases above 15, spread and pinned, through restarts, failovers, joins, flushes, expiry and
-//! eviction (R120).
+//! Tests that the databases above 15, both spread and pinned, work through restarts, failovers,
+//! joins, flushes, expiry and eviction (R120).
 
 use harness::resp::Resp;
 use harness::{Cluster, Launch, Server, Setup, applications, copies};
 use harness::{eventually, figure, folder, kvclient};
 
-/// The passwords of two applications with two databases each. The first is spread, and has the lowest
-/// numbers above 15. The second has the highest numbers, which a cluster pins.
+/// The passwords of two applications with two databases each. The first application is spread, and
+/// has the lowest database numbers above 15. The second has the highest numbers, and is pinned in a
+/// cluster.
 struct Passwords([String; 2]);
 
 impl Passwords {
@@ -37,7 +38,7 @@ impl Passwords {
         passwords
     }
 
-    /// Returns a connection of each application, which has selected its database 1.
+    /// Returns a connection to each application, with the application's database 1 selected.
     fn clients(&self, server: &Server) -> [Resp; 2] {
         self.0.each_ref().map(|password| {
             harness::eventually_some("the application logs in", || {
@@ -50,7 +51,8 @@ impl Passwords {
         })
     }
 
-    /// Stores keys of all kinds. The values of the strings tell the applications apart.
+    /// Stores keys of all types. The strings get different values in each application, so that a
+    /// mix-up shows.
     fn fill(&self, server: &Server) {
         for (own, client) in self.clients(server).iter_mut().enumerate() {
             let elements: String = (0..3000).map(|it| format!(" element{it}")).collect();
@@ -128,7 +130,7 @@ fn the_keys_are_whole_after_a_failover_a_join_and_a_restart_of_all_processes_r12
     let passwords = Passwords::add(&cluster, "");
     passwords.fill(&cluster.servers[0]);
 
-    // The primary of database 63 fails, and misses a write.
+    // Kill the primary of database 63, so that it misses a write.
     let status = cluster.status();
     let pinned: Vec<_> = status.pinned.iter().map(|it| it.database).collect();
     assert_eq!(pinned, [62, 63]);
@@ -164,7 +166,8 @@ fn a_large_flush_reaches_a_copy_that_was_away_and_its_pages_are_swept_r120() {
     let mut cluster = Setup::of(3).start_with_past();
     let passwords = Passwords::add(&cluster, "");
     passwords.fill(&cluster.servers[0]);
-    // So many keys are flushed by clearings, and not one by one.
+    // With this many keys, a flush writes one clearing record for each slot instead of deleting the
+    // keys one by one.
     for client in &mut passwords.clients(&cluster.servers[0]) {
         for part in 0..11 {
             let strings: String = (0..1000).map(|it| format!(" {{{part}}}{it} v")).collect();

@@ -1,4 +1,4 @@
-//! A gap in events ends only the subscribers that it concerns (R164).
+//! Tests that a gap in keyspace events disconnects only the subscribers that it affects (R164).
 
 use std::collections::BTreeSet;
 use std::thread;
@@ -9,7 +9,8 @@ use harness::resp::Resp;
 
 use super::{add_store, assert_closed, forwarding_cluster};
 
-/// Sets an application's letters, and returns its subscriber of one event.
+/// Sets an application's `notify-keyspace-events` to `letters`, and returns a client of it that
+/// subscribes to `event`.
 fn subscriber(server: &Server, password: &str, letters: &str, event: &str) -> Resp {
     let mut client = log_in(server.address(), password);
     assert_eq!(client.last_of(&format!("CONFIG SET notify-keyspace-events {letters}")), "+OK");
@@ -33,8 +34,8 @@ fn a_subscriber_misses_nothing_while_a_neighbour_switches_on_new_keys_r164() {
         cluster.servers.iter().map(|server| subscriber(server, &quiet, "E$", "set")).collect();
     let mut cache = cache(&cluster.servers[1], &quiet);
 
-    // A write's classes are fixed when it begins. These are slow, so that some are under way
-    // whenever the setting changes.
+    // The classes of events that a write reports are fixed when it begins. These writes are slow,
+    // so that some are in progress whenever the setting changes.
     let script = "for i = 1, 3000000 do end redis.call('set', KEYS[1], 1)";
     let mut keys = BTreeSet::new();
     thread::scope(|scope| {
@@ -76,7 +77,7 @@ fn too_many_events_end_only_the_subscribers_and_caches_of_their_database_r164() 
     let mut kept = [first, second].map(|server| subscriber(server, &quiet, "E$", "set"));
     let mut kept_cache = cache(second, &quiet);
 
-    // The key's events have over 16 MiB.
+    // Together, the events of this key exceed 16 MiB.
     let script = "for i = 1, 18000 do redis.call('set', KEYS[1], i) end";
     let reply = log_in(first.address(), &noisy).ask(&["EVAL", script, "1", &"k".repeat(1000)]);
     assert_eq!(String::from_utf8_lossy(&reply), "$-1\r\n");

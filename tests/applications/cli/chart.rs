@@ -1,5 +1,6 @@
-//! The Helm chart's hooks, in Helm's order. `tests/containers/hooks.py` describes their file, and
-//! `chart.sh` checks that the chart renders exactly that.
+//! Runs the Helm chart's hooks in the order in which Helm runs them. The hooks come from a file of
+//! scenarios ("stories"), which `tests/containers/hooks.py` describes. `chart.sh` checks that the
+//! chart renders exactly those hooks.
 
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
@@ -27,7 +28,7 @@ struct Release {
     story: &'static str,
     /// The name of the password in each application's secret.
     secrets: BTreeMap<&'static str, &'static str>,
-    /// The connection of a pod for each password that a secret has had, by the password's name.
+    /// One pod's connection for each password that a secret has held, keyed by the password's name.
     pods: BTreeMap<&'static str, Resp>,
     /// The `--wait` of the hooks, in seconds.
     wait_s: u64,
@@ -36,7 +37,7 @@ struct Release {
 }
 
 impl Release {
-    /// Installs the chart as a story begins.
+    /// Installs the chart by running the story's first step.
     fn install(story: &'static str, cluster: Cluster) -> Self {
         let mut release = Self {
             cluster,
@@ -71,7 +72,8 @@ impl Release {
         self.first_failure(&self.lines_of(step)).expect("a hook fails")
     }
 
-    /// Runs lines until one fails. After each one, all pods must still be able to write.
+    /// Runs lines until one fails, and returns the failure. After each line, all pods must still be
+    /// able to write.
     fn first_failure(&mut self, lines: &[&'static str]) -> Option<Ended> {
         lines.iter().find_map(|line| {
             let ended = self.run_line(line);
@@ -86,7 +88,8 @@ impl Release {
     fn run_line(&mut self, line: &'static str) -> Option<Ended> {
         let words: Vec<_> = line.split(' ').collect();
         if let ["secret", application, name] = words[..] {
-            // The first secret comes before its application.
+            // An application's first secret is written before the application exists, so its pods
+            // cannot start yet.
             if self.secrets.insert(application, name).is_some() {
                 self.start_pods();
             }
@@ -101,12 +104,12 @@ impl Release {
             return None;
         }
         let ended = run(server, &words.join(" "));
-        // A hook's log is no place for a password.
+        // A hook must never print a password.
         assert!(!ended.stdout.contains(FIRST) && !ended.stderr.contains(FIRST));
         Some(ended)
     }
 
-    /// Returns a word of a pod's command as this test needs it.
+    /// Rewrites a word of a pod's command to use this test's addresses, files and timeout.
     fn localized(&self, word: &str) -> String {
         match word.split_once('=') {
             Some(("--ecs", _)) => format!("--ecs={}", self.cluster.node_addresses()),
@@ -122,7 +125,8 @@ impl Release {
         }
     }
 
-    /// Starts pods with what the secrets have now. Every server must let them in.
+    /// Starts pods with the passwords that the secrets hold now. Every server must accept these
+    /// passwords.
     fn start_pods(&mut self) {
         for name in self.secrets.values() {
             for server in self.cluster.running() {
@@ -149,7 +153,8 @@ impl Release {
         json(self.kvclient("app show shop --json"))
     }
 
-    /// Gives `shop` a value of this length, and waits until it is counted.
+    /// Stores a value of this length in `shop`, and waits until the application's usage includes
+    /// it.
     fn fill_shop(&mut self, len: usize) {
         let pod = self.pods.get_mut("shop1").expect("the pod runs");
         assert_eq!(pod.ask(&["SET", "data", &"x".repeat(len)]), b"+OK\r\n");
@@ -192,7 +197,7 @@ fn a_secret_gets_a_new_password_only_when_all_servers_know_it() {
     release.wait_s = 1;
     assert_eq!(release.fails(step).code(), 1);
     assert!(!release.logs_in("shop2"));
-    // The server may also die when the hook has found the cluster healthy.
+    // The server may also die after the hook has found the cluster healthy, so skip that check.
     let after_wait = &release.lines_of(step)[1..];
     assert_fails(&release.first_failure(after_wait).expect("a hook fails"), 1, &absent);
     release.start_pods();

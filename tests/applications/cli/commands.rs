@@ -1,4 +1,5 @@
-//! Every subcommand of `app`, the printed address, and what is refused.
+//! Tests every subcommand of `kvclient app`, the address that it prints, and the input that it
+//! refuses.
 
 use std::net::SocketAddr;
 
@@ -13,7 +14,7 @@ use super::{FIRST, add, assert_fails, json, log_in, logs_in, password_in, run};
 /// A server or a cluster, and how to reach it.
 struct Site<'s> {
     servers: Vec<SocketAddr>,
-    /// With these, it has TLS and users.
+    /// The certificates and passwords, if the site uses TLS and users.
     secrets: Option<&'s Secrets>,
 }
 
@@ -31,7 +32,8 @@ impl Site<'_> {
         harness::run(&mut command)
     }
 
-    /// Logs in at each server, and returns the gist of the last reply to `requests`, which must agree.
+    /// Logs in at each server and sends `requests`. Returns a summary of the last reply, which must
+    /// be the same at all servers.
     fn ask(&self, password: &str, requests: &str) -> String {
         let tls = self.secrets.and_then(|secrets| secrets.config().tls);
         let ask_at = |server: &SocketAddr| {
@@ -58,7 +60,7 @@ impl Site<'_> {
             "shop is ready: {placement}noeviction, at most 1 GiB, 1 database. Its password is shown only now:"
         );
         assert_eq!(lines[0], ready);
-        // Any server may be the primary.
+        // The printed address is the primary's, which may be any of the servers.
         let mut addresses =
             self.servers.iter().map(|at| format!("  {scheme}://shop:{password}@{at}"));
         assert!(addresses.any(|it| it == lines[1]), "{lines:?}");

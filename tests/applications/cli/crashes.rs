@@ -1,4 +1,5 @@
-//! `kvclient` is killed before and after each of its requests, and the command is repeated.
+//! Kills `kvclient` before and after each of its requests, and checks that repeating the command
+//! completes it.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -13,7 +14,8 @@ use harness::{Cluster, eventually, folder};
 
 use super::{FIRST, json, log_in, logs_in, run};
 
-/// Counts the requests `APP` and their replies, and holds back the one with a certain number.
+/// The state of a proxy that forwards a given number of `APP` requests and replies, and holds back
+/// the next one.
 #[derive(Debug)]
 struct Trap {
     passing_count: AtomicUsize,
@@ -27,7 +29,7 @@ impl Trap {
         passes
     }
 
-    /// Passes on the bytes of one connection.
+    /// Forwards the bytes of one connection.
     fn serve(self: &Arc<Self>, client: TcpStream, server: SocketAddr) {
         let server = TcpStream::connect(server).unwrap();
         let (to_client, to_server) = (client.try_clone().unwrap(), server.try_clone().unwrap());
@@ -65,8 +67,8 @@ fn copy_while(
     }
 }
 
-/// Runs `line`, and kills `kvclient` when so many requests and replies have passed. Returns `false`
-/// if it ended before.
+/// Runs `line`, and kills `kvclient` after `passing_count` requests and replies have passed.
+/// Returns `false` if `kvclient` ended before that.
 pub(in crate::applications) fn is_killed_after(
     passing_count: usize,
     server: SocketAddr,
@@ -141,7 +143,8 @@ fn add_and_remove_finish_when_they_are_repeated_after_a_kill_at_any_step_r126() 
     let mut kill_count = 0;
     for step in 0.. {
         let is_add_killed = is_killed_after(step, server.address(), &add);
-        // The password comes last.
+        // `app add` sets the password last, so a successful login means that the placements are
+        // complete.
         if logs_in(server.address(), FIRST) {
             assert_placements(&json(run(server, "app list --json"))[0]);
         }

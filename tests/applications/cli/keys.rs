@@ -1,4 +1,4 @@
-//! `kvclient` reads and writes an application's keys.
+//! Tests that `kvclient` reads and writes an application's keys.
 
 use std::process::Command;
 
@@ -8,7 +8,7 @@ use harness::{Cluster, Ended, Server, folder, run_fed};
 
 use super::{FIRST, add, assert_fails, log_in, run};
 
-/// Runs `kvclient` with these variables and this input.
+/// Runs `kvclient` with these environment variables and this standard input.
 fn run_with(variables: &[(&str, &str)], line: &str, input: &str) -> Ended {
     let mut command = Command::new(binary("kvclient"));
     command.args(line.split_whitespace()).envs(variables.iter().copied());
@@ -92,7 +92,8 @@ fn a_commit_is_refused_if_a_value_that_was_read_has_changed_and_a_restart_costs_
         answers.next().unwrap().unwrap()
     };
     assert_eq!(ask("put a 1"), "stored a");
-    // A connection is checked once it has been idle for 100 ms, and a restart can be quicker.
+    // The client checks a connection only after it has been idle for 100 ms. A restart can be
+    // quicker, so wait for that time to pass.
     let idle_at = std::time::Instant::now() + std::time::Duration::from_millis(150);
     server.kill();
     server.start_again();

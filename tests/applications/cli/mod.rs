@@ -1,4 +1,4 @@
-//! `kvclient app`, and `kvclient` inside an application.
+//! Tests `kvclient app`, and `kvclient` as the client of an application.
 
 mod chart;
 mod commands;
@@ -13,11 +13,11 @@ use harness::wait::DEADLINE;
 use harness::{Ended, Server, kvclient};
 use serde_json::Value;
 
-/// Two passwords of the right shape.
+/// Two passwords in a valid format.
 const FIRST: &str = "rca_firstfirstfirstfirstfirst01";
 const SECOND: &str = "rca_secondsecondsecondsecond002";
 
-/// Runs `kvclient` with words that have no spaces.
+/// Runs `kvclient` with the arguments in `line`, which is split at spaces.
 fn run(server: &Server, line: &str) -> Ended {
     let line = format!("--timeout {} {line}", DEADLINE.as_secs());
     kvclient(server, &line.split(' ').collect::<Vec<_>>())

@@ -1,4 +1,4 @@
-//! Changes of passwords, and files of passwords.
+//! Tests password changes and password files.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
@@ -114,7 +114,8 @@ fn an_unconfirmed_change_exits_with_1_names_the_server_and_prints_its_password_r
     let new = password_in(&changed);
     eventually("it logs in", || logs_in(cluster.servers[1].address(), &new));
 
-    // A removal gives no password, so the fence lets it end without that server.
+    // A removal issues no password. So it can finish without the absent server, which the fence
+    // keeps out until it has read the settings.
     eventually("it is removed", || run(server, "app remove pages --yes").code() == 0);
     cluster.servers[2].start_again();
     let server = &cluster.servers[2];

@@ -76,7 +76,8 @@ fn a_backup_that_is_silent_or_does_not_hear_its_primary_is_to_be_removed_r15() {
 #[test]
 fn a_server_that_has_just_started_waits_a_full_grace_for_its_primary_r15() {
     assert_caught(&["no grace after a restart", "grace shorter than the leases"], || {
-        // Without a third member, the server would wait for the rejoin timeout (R100).
+        // The slot has a third member, because otherwise the server would wait for the rejoin
+        // timeout (R100).
         let mut host = Host::new(vec![(slot(0), held(1, B, &[ME, C], None))]);
         let after =
             accused_after(&mut host, Duration::from_secs(5), |host| Heard::of(C).both(host));

@@ -51,7 +51,7 @@ fn asked_for_damaged_record() -> (Host, Links) {
     (host, links)
 }
 
-/// Lets `B` ask for the records above its commit point. Returns the records that the server
+/// Makes `B` ask for the records above its commit point. Returns the records that the server
 /// reports.
 fn reported(host: &mut Host, links: Links, epoch: u32) -> Option<Vec<Record>> {
     let is_learner = !host.machine.map().slot(slot(0)).is_member(ME);
@@ -98,7 +98,7 @@ fn a_member_that_resigns_for_damage_keeps_its_copy_and_repairs_it_as_a_learner_r
     assert_eq!(reported(&mut host, links, 3), Some(vec![pending_record()]));
 }
 
-/// A client asks for the key `k`, whose record cannot be read. Returns the reply.
+/// Sends a client's get for the key `k`, whose record cannot be read. Returns the reply.
 fn get_damaged(host: &mut Host) -> Option<Reply> {
     host.ask("k", Ask::Get);
     let reads = host.actions.extract_if(.., |action| matches!(action, Action::Read { .. }));
@@ -163,7 +163,8 @@ fn a_primary_that_gets_no_repair_serves_no_more_until_its_resignation_is_settled
     assert_eq!(host.ask("other", Ask::Get), Some(Reply::Refused(Refusal::Stopped)));
     assert_eq!(host.ask("other", put(b"v")), Some(Reply::Refused(Refusal::Stopped)));
 
-    // The ECS refuses, so no better copy than this one exists.
+    // The ECS refuses the resignation, which means that no better copy exists. So the primary
+    // serves again.
     host.settle();
     assert_eq!(host.ask("other", put(b"v")), None, "it waits for the replica");
     host.ack(links.outward);
@@ -194,7 +195,8 @@ fn a_statement_is_made_in_parts_and_all_of_it_by_the_end() {
     const COUNT: u64 = 40;
     let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
     let link = host.greet(B);
-    // Records that arrive before a reconciliation would count as part of an unfinished copy (R100).
+    // Reconcile first, because records that arrive earlier would count as part of an unfinished
+    // copy (R100).
     host.tell(link, 1, open(false));
     for counter in 1..=COUNT {
         host.tell(link, 1, prepare(counter, &format!("k{counter}"), 5_000));
@@ -238,8 +240,8 @@ fn a_primary_asks_for_each_part_and_adopts_what_it_lacks() {
     let pending: Vec<_> = host.storage.pending(slot(0)).iter().map(|info| info.lsn).collect();
     assert_eq!(pending, [lsn(1), lsn(2)]);
     assert_eq!(host.sent(), [], "it stated all there is");
-    // A part that makes no progress would be requested forever, so the report of the copy's state
-    // starts again.
+    // After a part that makes no progress, the primary would request the same part forever. So it
+    // asks for the copy's state from the beginning.
     let mut host = Host::new(vec![(slot(0), held(1, ME, &[B], None))]);
     host.wait(Duration::from_millis(20));
     host.connect_all();

@@ -84,7 +84,7 @@ fn nobody_waits_for_a_slot_whose_coordinator_does_not_answer_p4() {
         assert_eq!(host.ask("k", put(b"v")), refused, "behind it all of its connection would wait");
         host.wait(LONG);
     }
-    // The write also waits if the members do not answer a new primary.
+    // The same limit applies if the members do not answer a new primary.
     let mut host = Host::new(led(1, B, ME));
     host.change(vec![], led(2, ME, B));
     host.wait(LONG);

@@ -35,7 +35,7 @@ fn the_way_follows_from_the_request_and_its_last_call_r87() {
     }
 }
 
-/// Keys whose versions all rise by `step` whenever a value is read.
+/// A copy of keys that all share one version, which rises by `step` whenever a value is read.
 struct Changing {
     now: Time,
     version: u64,
@@ -119,7 +119,8 @@ fn wait_for(key: &str, condition: &str) -> Vec<ClientWait> {
     }]
 }
 
-/// Gives reports to a primary, and returns the conditions that it then knows for the key `k`.
+/// Sends reports of blocked clients to a primary. Returns the conditions that the primary then
+/// knows to be awaited on the key `k`.
 fn conditions_after(host: &mut Host, steps: Vec<(SlotId, Step)>) -> Vec<Bytes> {
     take(host, steps.into_iter().map(|(_, step)| step));
     grant_of(host, "k").awaited.pop().map(|(_, conditions)| conditions).unwrap_or_default()

@@ -40,7 +40,7 @@ fn pass_deadline(host: &mut Host) {
 /// Returns the head of a hash whose first field expires at the deadline.
 fn head() -> Vec<u8> {
     let expiry = FieldExpiry { first_ms: DEADLINE_MS, last_ms: None, key_ms: None };
-    // The id, two numbers and three empty strings.
+    // The zeros stand for the id, two numbers and three empty strings.
     let head = [&PREFIX[..], &[EXPIRING_HASH], &[0; 16 + 5], &expiry.to_bytes()].concat();
     assert_eq!(FieldExpiry::in_head(&head), Some(expiry));
     head

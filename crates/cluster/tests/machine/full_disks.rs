@@ -1,4 +1,5 @@
-//! Tests that a full disk accepts drains up to a quota, and refuses writes that add data (R65).
+//! Tests that a full disk accepts drains (requests that may use its reserve, such as pops) up to a
+//! quota, and refuses writes that add data (R65).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -184,7 +185,7 @@ fn writes_wait_for_eviction_in_the_first_ten_seconds_of_each_full_disk_r93() {
     host.machine.note_evictable(true);
     for _ in 0..2 {
         fill(&mut host);
-        // The timer runs although no write has been refused yet.
+        // The ten seconds count from when the disk filled, even if no write has been refused yet.
         wait_tenths(&mut host, link, 99);
         assert_eq!(refusals_of_growth(&mut host), [Some(Refusal::Occupied); 2]);
         wait_tenths(&mut host, link, 2);

@@ -64,7 +64,7 @@ impl BatchMember for Writer {
     }
 }
 
-/// Empty records that count their writes.
+/// A `Records` without any keys, which counts the writes to it.
 struct Counted(usize);
 
 impl Records for Counted {
@@ -131,7 +131,8 @@ fn requests_wait_only_for_those_that_share_a_key_and_then_form_one_group_r66() {
     assert_eq!(registry.close(lead.id).len(), 3);
     registry.end(lead.id, |_| unreachable!());
 
-    // The key that all members have shared stays hot until only one group uses it.
+    // The key that all members have shared stays hot, so its requests keep being grouped until only
+    // one group uses it.
     assert_eq!(registry.try_ungrouped(&TRANSACTION, &[b"a", b"q"]), None);
     let lead = registry.join(party("aq", SMALL), wakes_nobody).unwrap();
     assert_eq!((lead.hot_key.as_deref(), lead.must_wait), (Some(&b"q"[..]), false));
@@ -184,8 +185,8 @@ fn a_group_takes_512_members_or_a_mebibyte_and_not_one_more_r66() {
     }
 }
 
-/// Returns a group that has run. The group writes its key once, however many members have written
-/// it.
+/// Runs these connections' requests as a group, and returns the group. Asserts that the group
+/// writes its key once, however many members have written it.
 fn ran(parties: Vec<ConnectionMembers<&'static str>>) -> Group<&'static str> {
     let mut group = Group::new(None, Budget::USUAL, Time(0));
     group.admit(parties);
@@ -195,8 +196,8 @@ fn ran(parties: Vec<ConnectionMembers<&'static str>>) -> Group<&'static str> {
     group
 }
 
-/// Returns why each connection's only member has left the group, or `None` if the member has a
-/// reply.
+/// Returns, for each connection, why its only member has left the group, or `None` if the member
+/// has a reply.
 fn exits(group: Group<&str>) -> Vec<Option<Rest>> {
     group.finish().map(|(_, it)| it.replies.is_empty().then_some(it.rest)).collect()
 }
@@ -395,7 +396,7 @@ fn relaxed_writes_share_no_commit_that_needs_votes_r68() {
         ("APPEND a, APPEND b, APPEND a, APPEND b, APPEND a", None),
         ("APPEND a, APPEND a, APPEND a, APPEND a, SET b", Some(4)),
         ("SET a, DEL c, SET b", Some(2)),
-        // These commands wait for votes anyway.
+        // These commands need votes anyway, so they are grouped.
         ("SET a, MULTI b, MULTI c", Some(3)),
     ] {
         let mut it = Offering::with_durability(pipeline, Durability::Relaxed(0));

@@ -80,7 +80,8 @@ fn several_keys_change_together_when_every_member_has_them_r25() {
     assert_eq!(values(&host), both("xy"));
     let lsns = ["a", "b"].map(|key| host.storage.newest(slot(0), key.as_bytes()).unwrap().lsn);
     assert_eq!(lsns[0], lsns[1]);
-    // A replica that is lost between two messages would keep half of the batch.
+    // If the batch were sent record by record, a replica that is cut off between two messages would
+    // keep half of it.
     let _planted = Planted::new("a group sent record by record");
     host.ask("a", append("z"));
     assert!(sent_groups(&mut host).is_empty());
@@ -143,7 +144,7 @@ fn nobody_reads_by_a_permit_while_a_group_is_published_r25() {
     let may_read_on = |host: &mut Host| {
         host.ask("a", append("x"));
         let permits = host.machine.permits();
-        // A thread has read a value and is about to return it.
+        // Simulate a thread that has read a value and is about to return it.
         let read = permits.snapshot(slot(0), host.now).expect("it may read");
         host.ack(host.out(B));
         permits.confirm(read, host.now)

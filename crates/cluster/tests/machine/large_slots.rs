@@ -70,7 +70,7 @@ fn the_copy_of_a_slot_ends_although_its_writes_go_on_r55() {
         host.ask("busy", put(b"v"));
         if let Some(ticket) = ticket {
             let mut page = host.storage.page(ticket.slot, ticket.above, ticket.len_max);
-            // The engine signals the end only by an empty page.
+            // The storage engine signals the end only by an empty page, so imitate that.
             page.next = page.records.last().map(|record| record.lsn);
             host.step(Event::PageDone(ticket, page));
             page_count += 1;
@@ -88,8 +88,8 @@ fn a_learner_starts_anew_with_more_than_10_000_leftovers_r55() {
         let leftovers = (0..count).map(|key| record(1, 2, &key.to_string(), 1));
         let report = state(leftovers.collect());
         host.tell(link, 2, report.clone());
-        // Before an old copy is dropped, the primary reads all of its own copy, and asks again
-        // (R80).
+        // Before the learner's old copy is dropped, the primary reads all of its own copy, and then
+        // asks the learner again (R80).
         let own_page = host.actions.iter().find_map(|action| match action {
             Action::ReadPage(ticket) if ticket.peer == ME => Some(*ticket),
             _ => None,

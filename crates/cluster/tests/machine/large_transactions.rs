@@ -83,7 +83,8 @@ impl Rounds {
         }
     }
 
-    /// Returns the names in each batch that was staged.
+    /// Returns the record names in each batch of pages that was staged (stored ahead of the
+    /// commit).
     fn staged(&self) -> Vec<Vec<Bytes>> {
         let mut batches = Vec::new();
         for step in self.waves.iter().flatten() {
@@ -126,7 +127,7 @@ fn write_keys(count: usize) -> impl Fn(&mut dyn Records) {
 fn a_run_whose_guesses_are_right_is_the_only_one_r60() {
     let mut rounds = Rounds::new();
     assert_eq!(refusal_in(&rounds.execute(write_keys(2000))), None);
-    // The four waves are locks, validation, votes and commit.
+    // The transaction takes four round trips: locks, validation, votes and commit.
     assert_eq!((rounds.run_count, rounds.waves.len()), (1, 4));
 }
 
@@ -299,7 +300,8 @@ fn a_blocked_client_waits_only_briefly_for_the_locks_of_a_silent_server_r57() {
     }
 }
 
-/// A `RunHost` that reads its server's busy copy, and cannot wait.
+/// A `RunHost` that reads from its server's copy while that copy has pending writes. It cannot wait
+/// for other servers.
 struct BusyCopy<'a>(&'a mut Host);
 
 impl RunHost for BusyCopy<'_> {
@@ -313,7 +315,8 @@ impl RunHost for BusyCopy<'_> {
     }
 }
 
-/// A `RunHost` whose copy has a head of the given version, and pages of equal length.
+/// A `RunHost` that counts the reads of its copy. The copy has a collection's head of the given
+/// version, and pages of equal length.
 struct CountedCopy {
     head_version: Lsn,
     page_len: usize,

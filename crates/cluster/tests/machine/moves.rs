@@ -40,7 +40,8 @@ fn a_joiner_makes_room_for_all_its_slots_when_it_learns_of_the_ring_and_not_with
 fn slots_that_leave_one_by_one_are_dropped_together_but_for_one_that_came_back_r6() {
     let mut host = Host::new(all(1, B, &[C, ME]));
     host.change_ring(ring(&[(1, B), (3, C)]), vec![]);
-    // The server's first check is over, and the next is due in half a second.
+    // Wait until the server's first check for surplus copies is over. The next is due in half a
+    // second.
     host.wait(Duration::from_millis(500));
     host.storage.calls.clear();
     for index in 0..4 {
@@ -53,14 +54,14 @@ fn slots_that_leave_one_by_one_are_dropped_together_but_for_one_that_came_back_r
     assert_eq!(host.storage.calls, [("drop", 3)]);
 }
 
-/// Lets the peer report an empty copy of each slot that it is asked about, and acknowledge all that
-/// was sent to it.
+/// Makes the peer report an empty copy of each slot that it is asked about, and acknowledge
+/// everything that was sent to it.
 pub fn follow(host: &mut Host, peer: ServerId) {
     state(host, peer);
     host.ack(host.out(peer));
 }
 
-/// Lets the peer report an empty copy of each slot that it is asked about.
+/// Makes the peer report an empty copy of each slot that it is asked about.
 pub fn state(host: &mut Host, peer: ServerId) {
     let link = host.out(peer);
     let sent = std::mem::take(&mut host.actions);

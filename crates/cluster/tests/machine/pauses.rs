@@ -1,5 +1,5 @@
-//! Tests a machine that was paused together with its clock. The lease renewals of its peers show
-//! the server that it must not trust its leases.
+//! Tests a computer that was paused together with its clock. The timestamps in its peers' lease
+//! renewals show the server that it must not trust its leases.
 
 use std::time::Duration;
 

@@ -104,8 +104,8 @@ impl Compute for ReadBoth {
     }
 }
 
-/// Published records that never change. The replica receives a record of `a` while `b` is being
-/// read.
+/// A replica's published records, which never change. While `b` is being read, the replica receives
+/// a pending record of `a`.
 struct Interrupted(Host, Link);
 
 impl Copies for Interrupted {

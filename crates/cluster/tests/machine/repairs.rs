@@ -148,7 +148,8 @@ fn a_primary_reads_its_own_copy_before_a_learner_drops_an_old_one_r80() {
     });
 }
 
-/// Returns the replica of [`replica`] after a restart that has missed the record of `b`.
+/// Returns the replica of [`replica`] after a restart that did not find the record of `b`. Its copy
+/// is unverified until it has been compared with another.
 pub fn unverified(listed: Slot) -> Host {
     restarted(listed, |host| {
         host.storage.inner.hide(slot(0), &record(1, 2, "b", 9));
@@ -190,7 +191,7 @@ fn an_unverified_replica_does_not_replace_the_only_other_member_r81() {
     });
 }
 
-/// Returns the listing of a copy without records.
+/// Returns the listing that a copy without records sends for a comparison.
 pub fn empty_listing(commit: Lsn, is_unverified: bool) -> SlotMessage {
     let listing = Listing {
         commit,

@@ -47,10 +47,12 @@ pub fn key_of(index: u16) -> Bytes {
     keys_of(index).next().unwrap()
 }
 
-/// In one round, all steps reach the server, the server syncs once, and the replies come back.
+/// Runs transactions in rounds. In one round, all steps reach the server, the server syncs once,
+/// and the replies come back.
 pub struct Rounds {
     pub host: Host,
-    /// Each client has a server of its own, and so its own clock.
+    /// The source of attempt names for each client. Each client has a server of its own, and so its
+    /// own clock.
     names: Vec<Names>,
     clients: BTreeMap<usize, (Transaction, Arc<dyn Compute>)>,
     steps: BTreeMap<OpId, (usize, StepId)>,
@@ -69,7 +71,8 @@ pub struct Rounds {
     /// Whether the coordinators' servers are members of the slots.
     pub has_copies: bool,
     supplies: Vec<Option<Supply>>,
-    /// The steps that coordinators have sent together and waited for.
+    /// The steps that coordinators have sent, grouped into waves. A wave's steps are sent together
+    /// and awaited together.
     pub waves: Vec<Vec<Step>>,
     pub run_count: usize,
 }
@@ -236,7 +239,7 @@ pub fn refusal_in(reply: &Reply) -> Option<Refusal> {
     }
 }
 
-/// A `RunHost`. While its run waits, no other transaction may end.
+/// A `RunHost` that plays rounds while its run waits. No other transaction may end meanwhile.
 struct Waiting<'a> {
     rounds: &'a mut Rounds,
     client: usize,

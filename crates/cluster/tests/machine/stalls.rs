@@ -68,7 +68,8 @@ fn a_stalled_primary_gets_no_more_leases_and_is_accused_when_the_last_has_ended_
 #[test]
 fn a_server_that_has_just_started_waits_a_grace_before_it_accuses_a_stalled_primary_r27() {
     assert_caught(&["grants of the life before forgotten"], || {
-        // Without a third member, the server would wait for the rejoin timeout (R100).
+        // The slot has a third member, because otherwise the server would wait for the rejoin
+        // timeout (R100).
         let mut host = Host::new(vec![(slot(0), held(1, B, &[ME, C], None))]);
         let after = accused_after(&mut host, MINUTE, |host| {
             hung(Heard::of(B)).heartbeat(host);

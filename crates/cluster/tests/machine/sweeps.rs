@@ -1,4 +1,5 @@
-//! Tests that a sweep deletes the pages of a collection that is gone, and no other pages (R54).
+//! Tests that a sweep (the background deletion of unused pages) deletes the pages of a collection
+//! that is gone, and no other pages (R54).
 
 use std::sync::Arc;
 
@@ -35,8 +36,8 @@ fn begin(host: &mut Host, pages: Vec<Vec<u8>>, is_last: bool) {
     host.send(slot(0), &ID.anchor(), Ask::Update { update, request: None });
 }
 
-/// Sweeps the page. Returns whether the sweep was done, and whether `k`, the page and the anchor
-/// have values.
+/// Sweeps the collection's page. Returns whether the sweep was done, and whether each of these
+/// still has a value: `k`, the page, and the anchor that names the pages' owner.
 fn sweep(host: &mut Host, is_last: bool) -> (bool, [bool; 3]) {
     begin(host, vec![ID.page(1)], is_last);
     host.ack(host.out(B));

@@ -38,7 +38,7 @@ fn read(key: &str) -> Read {
     Read { keys: vec![key.as_bytes().into()], len_max: Some(100), now_ms: 0 }
 }
 
-/// Asks for a key's lock. The attempt's number is its age.
+/// Returns the step that asks for a key's lock. `number` is both the attempt's name and its age.
 pub fn lock(number: u64, key: &str) -> Step {
     let (name, read) = (name(number), read(key));
     Step::Lock(Lock { name, age: number, lifetime_ms: 800, is_first: true, read })
@@ -395,7 +395,7 @@ impl Compute for Script {
     }
 }
 
-/// Sends scripts with their numbers, and returns why each is refused, if it is.
+/// Sends scripts with their request numbers. Returns the refusal of each, if it was refused.
 fn refusals<const N: usize>(scripts: [(Script, u64); N]) -> [Option<Refusal>; N] {
     let mut host = alone();
     scripts.map(|(script, number)| {
@@ -492,7 +492,8 @@ fn assert_decoded<T: Wire + PartialEq + std::fmt::Debug>(value: T) {
     assert_eq!(T::from_bytes(&[&bytes[..], &[0]].concat()), None);
     for at in 0..bytes.len() {
         assert_eq!(T::from_bytes(&bytes[..at]), None, "cut at {at}");
-        // The largest numbers test lengths and counts for which no memory must be allocated.
+        // The huge numbers check that the decoder allocates no memory for an absurd length or
+        // count.
         let huge = [u64::MAX, 1 << 40].map(|number| number.to_bytes());
         for other in (0..=u8::MAX).map(|byte| vec![byte]).chain(huge) {
             let decoded = T::from_bytes(&[&bytes[..at], &other, &bytes[at + 1..]].concat());

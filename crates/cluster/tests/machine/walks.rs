@@ -1,5 +1,5 @@
-//! Tests transfers to learners that are interrupted or cannot continue, and a server that must not
-//! report itself as alive.
+//! Tests transfers to learners that are interrupted or cannot continue, and that a server whose
+//! disk or port is stuck stops sending lease renewals.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
 //! Tests how replicas learn what is committed, how commits pause for a restore point, and which
-//! replies come first.
+//! writes are answered before they commit.
 
 mod delayed_syncs;
 mod early_replies;
@@ -95,8 +95,9 @@ fn commit_points_do_not_overtake_the_records_that_wait_for_a_map_r9() {
     assert_eq!(host.actions, [Action::Close(link)]);
 }
 
-/// Commits one record in a slot with these replicas. Returns the tombstone floor that they have
-/// been sent after `age_count` times the minimum age of tombstones.
+/// Commits one record in a slot with these replicas, and waits `age_count` times the minimum age of
+/// tombstones. Returns the highest tombstone floor (the lsn below which tombstones may be dropped)
+/// that the replicas were sent.
 fn floor_told(backups: &[ServerId], age_count: u32) -> Lsn {
     floor_told_after(backups, age_count, |_| {})
 }

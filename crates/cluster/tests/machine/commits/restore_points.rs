@@ -1,4 +1,5 @@
-//! Tests restore points, and what a primary does for a recorder (R128, R132, R133).
+//! Tests restore points, and how a primary serves the recorder of a history, which is a continuous
+//! backup (R128, R132, R133).
 
 use std::time::Duration;
 
@@ -142,7 +143,7 @@ fn a_standalone_server_refuses_the_chain_of_another_incarnation_r133() {
     assert_holds_unless_planted("a chain that goes on after a standalone server's restart", || {
         let mut host = alone(Config { is_standalone: true, ..Config::default() });
         let own = host.machine.history_source(CLUSTER).unwrap();
-        // The host's process has drawn the random number 9.
+        // This host's run id is 9, so 8 stands for another run of the server.
         let [of_own, of_other] = [9, 8].map(|life| {
             let source = SourceId { life, ..own };
             let read =

@@ -1,5 +1,5 @@
-//! Tests that a copy is set aside before it is dropped if it loses against another history, and in
-//! no other case (R103).
+//! Tests that a copy's files are set aside (saved in another folder) before the copy is dropped in
+//! favour of another history, and in no other case (R103).
 
 use cluster::{
     Action, CopyState, Epoch, Event, Level, Lsn, Mark, Marks, Slot, SlotMessage, Storage as _, Wait,

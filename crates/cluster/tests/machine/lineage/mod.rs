@@ -1,5 +1,6 @@
-//! Tests old disk images and marked copies, in orders of events that simulated clusters rarely
-//! reach (R100 to R103).
+//! Tests servers that restart on an old disk image, and copies that the map marks as absent, ahead
+//! or different. The orders of events are those that simulated clusters rarely reach (R100 to
+//! R103).
 
 mod aside;
 mod standings;
@@ -17,7 +18,7 @@ use sim::hosts::disk::{Crash, Disk as _};
 use crate::host::{B, C, Host, ME, held, record, slot};
 use crate::repairs::{assert_holds_unless_planted, empty_listing, replica, restarted, unverified};
 
-/// Returns a slot of `B` and `C`, in which this server's copy has a mark.
+/// Returns a slot whose members are `B` and `C`, and which marks this server's copy with `state`.
 fn marked(state: CopyState) -> Slot {
     let mark = Mark { log_end: Epoch(1).lsn(1), ..Mark::new(ME, state) };
     Slot { marks: Marks { copies: vec![mark], ..Marks::NONE }, ..held(2, B, &[C], None) }
@@ -101,7 +102,7 @@ fn begins_anew(copies: Vec<Mark>, state: State) -> bool {
 #[test]
 fn a_learner_whose_history_was_replaced_begins_anew_r101() {
     assert_holds_unless_planted("a copy of another history continued", || {
-        // `B` has served an empty image in epoch 2.
+        // `B` has served from an empty disk image in epoch 2.
         begins_anew(vec![], State { commit: Epoch(2).lsn(0), is_empty: true, ..State::default() })
     });
 }
@@ -131,7 +132,8 @@ fn a_wrong_copy_stays_until_its_files_are_set_aside_r103() {
     assert!(matches!(host.asked()[..], [Change::Report { .. }]));
 }
 
-/// Returns a former replica that is committed up to 1.2, and has since copied 1.4 from `B`.
+/// Returns a former replica whose commit point is the lsn 1.2, and which has since copied the
+/// record 1.4 from `B` as a learner.
 pub fn catching_up() -> Host {
     let (mut host, _) = replica(held(1, B, &[ME], None));
     host.change(vec![], vec![(slot(0), Slot { term: Epoch(2), ..held(2, B, &[], Some(ME)) })]);
@@ -145,7 +147,8 @@ pub fn catching_up() -> Host {
     host
 }
 
-/// Returns `listed` with a term that begins in its epoch, and with `mark` checked in that epoch.
+/// Returns `listed` with a new term that begins in its epoch. The slot gets `mark`, with a check of
+/// the marked copy that was requested in that epoch.
 fn checked(listed: Slot, mark: Mark) -> Slot {
     let log_end = Epoch(1).lsn(2);
     let mark = Mark { checked_in: listed.epoch, log_end, log_term: listed.epoch, ..mark };
@@ -353,8 +356,9 @@ fn a_slot_s_first_record_is_never_stored_without_a_commit_point_r100() {
         let begin = SlotMessage::Commit { commit, floor, request_floor: floor, has_reads: true };
         host.tell(link, 1, begin);
         host.tell(link, 1, SlotMessage::Prepare { commit: None, record: record(1, 1, "a", 9) });
-        // A crash may or may not undo a commit point that was set but not synced. Setting it again
-        // changes only the simulated disk's random numbers.
+        // A crash may or may not undo a commit point that was set but not synced, so try 20
+        // outcomes. Setting the commit point again only advances the simulated disk's random
+        // numbers.
         (0..20).all(|draw_count| {
             let mut disk = host.storage.inner.clone();
             (0..draw_count).for_each(|_| disk.set_commit_point(slot(0), commit));

@@ -1,5 +1,5 @@
-//! Tests that a server distinguishes an image of an unfinished copy from a complete copy, and
-//! reports why it waits (R101).
+//! Tests that a restarted server can tell whether its disk holds an unfinished copy or a complete
+//! one, and that it reports why it waits (R101).
 
 use std::time::Duration;
 

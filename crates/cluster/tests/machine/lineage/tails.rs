@@ -1,5 +1,6 @@
-//! Tests that the last pending records of a returning copy are set aside. They take effect only if
-//! the slot has refused all writes in the meantime (R180, R181).
+//! Tests tails: the pending records that a returning copy has beyond the primary's log. A tail is
+//! always set aside. It takes effect only if the slot has refused all writes in the meantime (R180,
+//! R181).
 
 use cluster::txn::FIRST_VOTE;
 use cluster::{
@@ -73,7 +74,8 @@ fn alone() -> Slot {
 /// Lets a restarted primary serve alone, and refuse writes for lack of a second copy.
 fn refuse_writes(mut host: Host) -> Host {
     host.change_needing_two_copies(vec![(slot(0), alone())]);
-    // If this host's ECS answered, the slot would no longer need two copies.
+    // Do not answer the requests to the ECS, because this host's answers would end the need for two
+    // copies.
     for _ in 0..110 {
         host.hear_ecs();
         host.wait(std::time::Duration::from_millis(100));
@@ -83,8 +85,8 @@ fn refuse_writes(mut host: Host) -> Host {
     host
 }
 
-/// Lets `B` offer a tail of epoch 1. Returns whether the primary gives way to `B`, instead of
-/// declining the tail.
+/// Makes `B` offer a tail of epoch 1. Returns `true` if the primary gives way to `B`, and `false`
+/// if it declines the tail.
 fn gives_way_to_tail(mut host: Host) -> bool {
     let mut listed = Slot { epoch: Epoch(7), ..alone() };
     listed.marks.copies[0].tail_in = Epoch(1);
@@ -113,14 +115,14 @@ fn a_primary_with_a_later_write_declines_a_tail_r181() {
 fn a_primary_declines_a_tail_whose_writes_it_may_have_reported_as_failed_r181() {
     let defect = "a tail takes over a slot that was writable";
     assert_holds_unless_planted(defect, || {
-        // One copy was enough for a while.
+        // The slot was writable for a while, because one copy was enough.
         let mut host = restarted_replica();
         host.change(vec![], vec![(slot(0), alone())]);
         wait_with_ecs(&mut host, 11);
         !gives_way_to_tail(host)
     });
     assert_holds_unless_planted(defect, || {
-        // A term of `C` has followed the tail's, and has left no record.
+        // `C` was the primary for a term after the tail was written, and has left no record.
         let (mut host, _) = replica(held(1, B, &[ME, C], None));
         host.change(vec![], vec![(slot(0), Slot { term: Epoch(2), ..held(2, C, &[ME], None) })]);
         lose_power(&mut host);

@@ -1,5 +1,6 @@
-//! Tests the fence at one server: which requests it admits, what it confirms, and what happens to a
-//! late commit.
+//! Tests the fence, the revision of the settings that a server must have confirmed before its
+//! requests are admitted. The tests cover which requests a server admits, which revision it
+//! confirms, and what happens to a late commit.
 
 use std::time::Duration;
 
@@ -11,7 +12,8 @@ use crate::host::{B, Host, ME, held, put, slot};
 use crate::repairs::assert_holds_unless_planted;
 use crate::votes::{alone, ask, lock, name, replicated, take, vote};
 
-/// Returns the fence of a server that has read revision 7, whose fence is 5.
+/// Returns the fence of a server that has read revision 7 of the settings, in which the fence is at
+/// revision 5.
 fn at_five() -> Fence {
     let mut fence = Fence::default();
     fence.note_read(read_of(7, 5));

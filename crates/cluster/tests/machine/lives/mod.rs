@@ -201,7 +201,7 @@ fn the_newest_map_heard_of_has_what_the_disk_has_not_taken_r9() {
     assert_eq!((heard.slot(slot(1)).epoch, heard.slot(slot(2)).epoch), (Epoch(2), Epoch(1)));
 }
 
-/// Returns the reports in the requests since the last call.
+/// Returns the wait reports in the requests that were sent to the ECS since the last call.
 fn take_reports(host: &mut Host) -> Vec<Vec<Wait>> {
     let report = |action: Action| match action {
         Action::ToEcs(ToEcs::Request { waits, .. }) => {
