@@ -1,8 +1,8 @@
 //! Lets a plain `cargo test` run more tests of this package at once than there are processors,
 //! because most of them wait for timers and other processes.
 //!
-//! Cargo sets a build script's variables also when it runs the package's tests. `RUST_TEST_THREADS`
-//! and `--test-threads` still decide if they are given.
+//! Cargo also sets a build script's variables when it runs the package's tests. An explicit
+//! `RUST_TEST_THREADS` or `--test-threads` takes precedence.
 
 use std::num::NonZero;
 use std::{env, thread};
@@ -10,7 +10,7 @@ use std::{env, thread};
 /// A test with its servers keeps about a third of a processor busy.
 const TESTS_PER_PROCESSOR: usize = 3;
 
-/// All tests sync to one disk, so more than this would only wait for that.
+/// All tests sync to the same disk, so additional tests would only wait for it.
 const TEST_COUNT_MAX: usize = 16;
 
 fn main() {

@@ -1,4 +1,5 @@
-//! A plain user with `db=` reaches nothing of the other databases, even as an administrator.
+//! Tests that a user who is limited by `db=` cannot access other databases, even as an
+//! administrator.
 
 use harness::Server;
 use harness::applications::{add, log_in};
@@ -47,7 +48,7 @@ fn an_administrator_of_one_database_cannot_make_another_evictable_or_see_its_cli
     assert_eq!(four.last_of("CLIENT LIST").matches("id=").count(), 1);
     assert_eq!(four.last_of("CLIENT KILL TYPE normal"), ":0");
 
-    // All shared databases are still none of an application.
+    // Permission for all shared databases still gives no access to an application's databases.
     let mut plain = user(&server, "plain");
     assert_eq!(shop.last_of("SET k 1"), "+OK");
     assert_eq!(plain.last_of("FLUSHALL"), "+OK");
@@ -83,7 +84,7 @@ fn a_user_stays_out_of_the_own_channels_of_a_database_that_it_may_not_use_r104()
     }
     assert_eq!(two.last_of("SELECT 2,PUBLISH room x"), ":0");
 
-    // Its own events need no `SELECT`.
+    // The user receives the events of its own database without `SELECT`.
     assert_eq!(root.last_of("CONFIG SET notify-keyspace-events E$"), "+OK");
     assert_eq!(early.last_of("PSUBSCRIBE __key*"), "psubscribe __key* :2");
     assert_eq!(two.last_of("SET k 1"), "+OK");

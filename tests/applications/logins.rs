@@ -1,4 +1,5 @@
-//! The password finds the application, and a password that is gone ends its connections (R117 to R119).
+//! Tests that a password selects its application, and that revoking a password closes its
+//! connections (R117 to R119).
 
 use harness::applications::{add, add_password, log_in};
 use harness::resp::Resp;
@@ -10,8 +11,8 @@ use super::{add_store, assert_closed, forwarding_cluster};
 const WRONG: &str = "rca_aaaaaaaaaaaaaaaaaaaaaaaaaa";
 const NO_LOGIN: &str = "-NOAUTH Authentication required.";
 
-/// Calls `check` with a server and its administrator: without users, with users, and with a default
-/// user that needs no password.
+/// Calls `check` with a server and an administrator's connection, for three servers: one without
+/// users, one with users, and one whose default user needs no password.
 fn with_all_kinds_of_users(check: impl Fn(&Server, &mut Resp)) {
     let open = Server::start(&[]);
     check(&open, &mut Resp::connect(open.address()));
@@ -72,7 +73,8 @@ fn a_wrong_password_counts_as_a_refused_login_and_is_not_logged_r118() {
     let secrets = Secrets::new(&[]);
     let server = secrets.server("USERS --metrics-port 0");
     let mut client = Resp::connect(server.address());
-    // A password that needs a hash is turned away after a few failures of a client that has gone.
+    // After a few failures, the server would refuse a password that needs hashing without checking
+    // it. These must all be checked and counted.
     for _ in 0..300 {
         assert!(client.last_of(&format!("AUTH {WRONG}")).starts_with("-WRONGPASS"));
     }
@@ -105,7 +107,7 @@ fn a_dropped_password_ends_its_idle_blocked_and_subscribed_connections_at_all_se
     });
 
     assert_eq!(admin.last_of("APP DROPOLD shop"), "+OK");
-    // No worker with the old password gets this job.
+    // No worker with the old password may get this job.
     assert_eq!(kept[0].last_of("SELECT 0,RPUSH jobs 1,SELECT 1"), "+OK");
     ended.iter_mut().for_each(assert_closed);
     for (server, client) in cluster.servers.iter().zip(&mut kept) {

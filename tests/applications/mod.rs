@@ -1,4 +1,5 @@
-//! One command replaces one Redis: applications (R116 to R127).
+//! Tests applications: isolated tenants, each of which is added with one command and replaces one
+//! Redis (R116 to R127).
 
 mod cli;
 mod cluster_clients;
@@ -20,7 +21,8 @@ use harness::applications::add;
 use harness::resp::Resp;
 use harness::{Cluster, Server, Setup, eventually};
 
-/// Returns two servers that share no copy, so one of them must forward each request.
+/// Returns a cluster of two servers without replicas, so that for each key one of the servers must
+/// forward requests.
 fn forwarding_cluster() -> Cluster {
     let setup = Setup::steady(2).with_ecs(&["--replicas=1"]).with_servers(&["--sync=never"]);
     let cluster = setup.start_with_past();
@@ -40,7 +42,7 @@ fn pin(cluster: &Cluster, database: u8) {
     eventually("the database is pinned", is_pinned);
 }
 
-/// Asserts that the server closes a connection, and sends nothing before.
+/// Asserts that the server closes a connection without sending anything first.
 fn assert_closed(client: &mut Resp) {
     let ended = client.next_frame(|_| None::<usize>);
     let is_reset = |error: &std::io::Error| error.kind() == std::io::ErrorKind::ConnectionReset;

@@ -1,4 +1,5 @@
-//! Logins go by each server's own copy of the applications (R117).
+//! Tests that each server checks logins against its own copy of the applications' settings, so that
+//! logins work during outages (R117).
 
 use harness::applications::{add, log_in};
 use harness::resp::Resp;
@@ -14,7 +15,7 @@ fn logins_work_while_the_settings_cannot_be_read_and_a_new_server_turns_clients_
     let mut admin = Resp::connect(cluster.servers[0].address());
     let password = add(&mut admin, "shop", r#"{"kind":"store"}"#);
 
-    // Only one server has the key of the settings.
+    // Find the only server that stores the settings.
     let slot =
         record_names::token_of(&record_names::of_key(record_names::SYSTEM_DATABASE, b"e")).slot();
     let is_beside = |key: &String| hashring::SlotId::of_key(key.as_bytes()) == slot;

@@ -1,4 +1,5 @@
-//! An application finds a Redis of its own: numbers, events, code and settings (R121, R122).
+//! Tests that an application sees a Redis of its own, with its own database numbers, events,
+//! scripts and settings (R121, R122).
 
 use harness::applications::{add, log_in};
 use harness::resp::Resp;
@@ -73,7 +74,8 @@ fn each_subscriber_gets_the_events_of_its_own_letters_and_numbers_r122() {
     assert_eq!(plain.last_of("CONFIG GET notify*"), "notify-keyspace-events gE");
     assert_eq!(all[0].0.last_of("CONFIG GET notify*"), "notify-keyspace-events lK");
 
-    // Events of one key come in order, so each listener must skip the others.
+    // The events of one key arrive in order. So a listener's next message shows that it has not
+    // received the events that are not meant for it.
     let writes = "SELECT 1,SET k 1,DEL k,RPUSH k 1,DEL k";
     for _ in 0..2 {
         for client in all.iter_mut().map(|(client, _)| client).chain([&mut plain]) {
@@ -86,7 +88,7 @@ fn each_subscriber_gets_the_events_of_its_own_letters_and_numbers_r122() {
         }
     }
 
-    // The applications' events need nothing of the shared databases' setting.
+    // The applications' events do not depend on the setting of the shared databases.
     assert_eq!(plain.ask(&["CONFIG", "SET", "notify-keyspace-events", ""]), b"+OK\r\n");
     assert_eq!(all[1].0.last_of("SET later 1"), "+OK");
     assert_eq!(all[1].1.gist(), "pmessage __key* __keyevent@1__:set later");
@@ -104,7 +106,7 @@ fn a_large_flush_or_a_change_of_placement_ends_no_cache_and_no_watch_of_another_
         client
     });
 
-    // So many keys are flushed with one record for each slot.
+    // With this many keys, a flush writes one record for each slot instead of one for each key.
     let mut writer = log_in(server.address(), &noisy);
     let fill = "for i = 1, 10001 do redis.call('set', '{tag}' .. i, '') end";
     assert_eq!(writer.ask(&["EVAL", fill, "1", "{tag}"]), b"$-1\r\n");
@@ -161,7 +163,8 @@ fn adopted_databases_keep_their_keys_functions_and_old_clients_r127() {
     assert_eq!(new.last_of("FCALL f 0"), ":1");
     assert_eq!(new.last_of("CONFIG GET maxmemory"), "maxmemory 0");
 
-    // Old and new clients hear each other, and the other databases no longer do.
+    // The adopted databases' old clients and the application's clients share their channels.
+    // Clients of other databases no longer reach them.
     let mut new_listener = subscriber(&server, &password, "SUBSCRIBE room");
     assert_eq!(Resp::connect(server.address()).last_of("PUBLISH room shared"), ":0");
     for (client, text) in [(&mut old, "old"), (&mut new, "new")] {

@@ -1,4 +1,5 @@
-//! A removed application leaves nothing for the next owner of its name or its databases (R126).
+//! Tests that a removed application leaves nothing behind for the next owner of its name or its
+//! databases (R126).
 
 use harness::applications::{add, log_in};
 use harness::resp::Resp;
@@ -27,7 +28,7 @@ fn the_next_owner_of_a_database_finds_nothing_and_loses_nothing_r126() {
     worker.send(&["BLPOP", "jobs", "0"]);
     eventually("the worker waits", || client.last_of("CLIENT LIST").contains("flags=b"));
 
-    // A writer goes on until its connection ends.
+    // A client keeps writing until its connection is closed.
     let writer = std::thread::spawn(move || {
         (0..)
             .take_while(|count| client.try_ask(&["SET", &format!("k{count}"), "1"]).is_ok())

@@ -1,4 +1,4 @@
-//! Each application's name is a name for Sentinel (R125).
+//! Tests that Sentinel clients can use each application's name as the name of a master (R125).
 
 use std::net::SocketAddr;
 
@@ -15,7 +15,7 @@ use crate::redis::sentinel_port::sentinel_address;
 
 const UNKNOWN: &str = "-ERR No such master with that name";
 
-/// Returns the port of the master of a name, if the Sentinel names one.
+/// Returns the port of the master called `name`, if the Sentinel knows one.
 fn master_port(sentinel: &mut Resp, name: &str) -> Option<u16> {
     let reply = sentinel.last_of(&format!("SENTINEL GET-MASTER-ADDR-BY-NAME {name}"));
     reply.strip_prefix("127.0.0.1 ")?.parse().ok()
@@ -66,7 +66,7 @@ fn an_application_logs_in_to_sentinel_and_learns_no_other_applications_name_r125
         let wrong = Resp::connect(address).last_of(&format!("AUTH rca_{}", "a".repeat(30)));
         assert!(wrong.starts_with("-WRONGPASS"), "{flags}: {wrong}");
 
-        // Without a password it is as with `mymaster`.
+        // A client without a password is treated as it is when it asks for `mymaster`.
         let mut plain = Resp::connect(address);
         if !flags.ends_with("--sentinel-port=0") {
             assert!(plain.last_of("SENTINEL MASTER shop").starts_with("-NOAUTH"));
@@ -101,7 +101,7 @@ fn no_client_can_publish_a_change_of_an_applications_master_r125() {
 struct Queue {
     name: String,
     password: String,
-    /// The index of its primary.
+    /// The index of the server that is the database's primary.
     primary: usize,
 }
 
@@ -118,7 +118,8 @@ fn primary_of(cluster: &Cluster, database: u8) -> usize {
     })
 }
 
-/// Adds pinned applications until one has a primary that is wanted.
+/// Adds pinned applications until `is_wanted` accepts the primary of one, and returns that
+/// application.
 fn add_queue(
     cluster: &Cluster,
     prefix: &str,
@@ -133,8 +134,9 @@ fn add_queue(
         super::pin(cluster, database);
         Queue { name, password, primary: primary_of(cluster, database) }
     };
-    // A server is no candidate in its first moments, and the first choice of a master lasts. It is
-    // asked for with the password, or plain subscribers would hear of the application.
+    // Also require that Sentinel names the primary. It may not, because a server that has just
+    // started is no candidate, and the first choice of a master is kept. Ask with the password, or
+    // else subscribers without an application would learn of this one.
     let is_named = |queue: &Queue| {
         let sentinel = &mut connect(address_of(server), &format!("AUTH {}", queue.password));
         let port = eventually_some("a master is named", || master_port(sentinel, &queue.name));
@@ -178,7 +180,7 @@ fn an_application_is_sent_to_its_primary_also_when_its_pool_has_grown_there_r125
 
     let primary = &cluster.servers[queue.primary];
     let leaked: Vec<_> = std::iter::from_fn(|| try_log_in(primary, &queue.password)).collect();
-    // The port that is only a Sentinel has its own connections.
+    // The dedicated Sentinel port has its own limit of connections, so it still answers.
     let sentinel = &mut connect(sentinel_address(primary), &format!("AUTH {}", queue.password));
     assert_eq!(master_port(sentinel, &queue.name), Some(primary.address().port()));
     drop(leaked);
@@ -197,7 +199,7 @@ fn all_servers_go_on_naming_the_master_when_the_primary_returns_r125() {
     let master = agreed_master(&cluster, &shop.name, Server::address);
     let port = cluster.servers[master].address().port();
 
-    // A server that is starting may name none, which sends clients to the next.
+    // A server that is starting may name no master, which makes clients ask the next server.
     let assert_no_other_is_named = |cluster: &Cluster| {
         for server in cluster.running() {
             let named = master_port(&mut Resp::connect(server.address()), &shop.name);
@@ -220,7 +222,7 @@ fn all_servers_go_on_naming_the_master_when_the_primary_returns_r125() {
     }
 }
 
-/// Returns the messages that a subscriber has got so far.
+/// Returns the messages that a subscriber has received so far.
 fn heard(listener: &mut Resp) -> Vec<String> {
     listener.send(&["PING"]);
     std::iter::repeat_with(|| listener.gist()).take_while(|it| !it.starts_with("pong")).collect()
@@ -231,7 +233,7 @@ fn an_application_hears_only_of_its_own_masters_failure_r125() {
     let mut cluster = Setup::of(3).with_servers(&["--sync=never"]).start_with_past();
     let shop = add_queue(&cluster, "shop", Server::address, |_| true);
     let blog = add_queue(&cluster, "blog", Server::address, |primary| primary == shop.primary);
-    // Nobody asks for this one's name without its password.
+    // No client asks for this application's master without its password.
     let unasked = add(&cluster.servers[0], "unasked", "store");
     eventually("it is named", || {
         agreed_master(&cluster, &shop.name, Server::address) == shop.primary

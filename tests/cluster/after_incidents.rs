@@ -1,4 +1,5 @@
-//! What an incident leaves behind: the old server of an address, and folders aside.
+//! Tests what an incident leaves behind: a replaced server's entry in the map, and folders with
+//! data that was set aside.
 
 use std::fs;
 

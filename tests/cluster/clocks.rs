@@ -1,4 +1,5 @@
-//! One wrong clock destroys nothing (R29), and a run has one time (R40).
+//! Tests that one wrong clock destroys no data (R29), and that a script or transaction sees a
+//! single time throughout its run (R40).
 
 use harness::copies::assert_equal;
 use harness::http::{get, site_of};
@@ -9,7 +10,8 @@ use harness::{Server, Setup, eventually, figure};
 const KEY_COUNT: usize = 5000;
 const TWO_HOURS: i64 = 7200;
 
-/// Sends one request for each key, with `K` for the key, and asserts that each gets this reply.
+/// Sends `request` once for each key, with `K` replaced by the key, and asserts that each reply is
+/// `expected`.
 fn assert_each(server: &Server, request: &str, expected: &str) {
     let mut client = Resp::connect(server.address());
     let requests: Vec<_> =
@@ -77,11 +79,11 @@ fn merges_of_a_standalone_server_do_not_follow_a_jump_of_its_clock_r29() {
     assert_each(&server, "GET K", "$7\r\nsession\r\n");
 }
 
-/// Lua that computes for `ARGV[1]` steps.
+/// Lua code that loops `ARGV[1]` times.
 const COMPUTE: &str = "for _ = 1, tonumber(ARGV[1]) do end";
 
-/// Calls `check` at a standalone server, and at both servers of a cluster: a key's primary, and
-/// one that forwards.
+/// Calls `check` at a standalone server, and at both servers of a cluster. For any key, one of
+/// those is the primary and the other forwards.
 fn on_every_route(check: impl Fn(&mut Resp)) {
     let no_sync = ["--sync", "never"];
     let standalone = Server::start(&no_sync);
@@ -91,13 +93,13 @@ fn on_every_route(check: impl Fn(&mut Resp)) {
     }
 }
 
-/// Returns the times in the gist of a reply, in microseconds.
+/// Returns the results of `TIME` in a reply's text, in microseconds.
 fn times_in(gist: &str) -> Vec<u64> {
     let numbers: Vec<u64> = gist.split(' ').filter_map(|word| word.parse().ok()).collect();
     numbers.chunks(2).map(|time| time[0] * 1_000_000 + time[1]).collect()
 }
 
-/// Lets the keys `a` and `b` expire together after so many milliseconds, and runs a script.
+/// Sets the keys `a` and `b` to expire together after `ttl_ms`, and runs a script.
 fn eval_before_expiry(client: &mut Resp, ttl_ms: u64, script: &[&str]) -> String {
     let at_ms = times_in(&client.last_of("TIME"))[0] / 1000 + ttl_ms;
     assert_eq!(client.last_of(&format!("SET a 1 PXAT {at_ms},SET b 1 PXAT {at_ms}")), "+OK");
@@ -112,7 +114,8 @@ fn a_script_that_computes_past_an_expiry_sees_its_keys_all_the_time_or_never_r40
             ("redis.call('strlen', 'a')", &["1", "a"][..]),
             ("redis.call('exists', 'a')", &["1", "a"]),
             ("redis.call('strlen', 'b')", &["2", "a", "b"]),
-            // This one leaves its primary at once, and then locks `b` late.
+            // With these declared keys, the script becomes a transaction at once, and locks `b`
+            // only when it reads it.
             ("redis.call('strlen', 'b')", &["2", "a", "c"]),
         ] {
             let source = format!(
@@ -131,7 +134,7 @@ fn a_script_that_computes_past_an_expiry_sees_its_keys_all_the_time_or_never_r40
 
 #[test]
 fn a_script_does_not_bring_back_a_value_that_expires_while_it_runs_r40() {
-    // A value with 4 ms to live is gone before any processor has done so many steps.
+    // A value with 4 ms to live expires before any processor can finish this many steps.
     let step_count = 8_000_000;
     on_every_route(|client| {
         for (source, declared) in [
@@ -140,7 +143,8 @@ fn a_script_does_not_bring_back_a_value_that_expires_while_it_runs_r40() {
         ] {
             let script = format!("EVAL {} {declared} {step_count}", source.replace(' ', "\t"));
             for _ in 0..2 {
-                // In one pipeline they could share a commit, and nobody would see the value expire.
+                // Send the two commands separately. In one pipeline they could share a commit, and
+                // the value would not expire in between.
                 assert_eq!(client.last_of("SET a 1 PX 4"), "+OK");
                 client.send_together(std::slice::from_ref(&script));
                 assert_eq!(client.gist(), ":0", "{script}");

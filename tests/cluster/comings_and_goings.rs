@@ -1,4 +1,4 @@
-//! Servers that pause, join, leave and are restarted while clients write and read.
+//! Tests servers that pause, join, leave and restart while clients write and read.
 
 use harness::{Cluster, Crowd, Launch, assert_serves_while, eventually};
 use rustix::process::Signal;
@@ -17,7 +17,8 @@ fn a_paused_primary_gives_no_stale_read_loses_no_write_and_comes_back_as_a_membe
         cluster.wait_for(0, &format!("put {key} old"), |said| said == done);
         let mut old = cluster.servers[0].connect();
         cluster.servers[0].pause();
-        // Asked while it sleeps, it answers when it wakes, and must not answer from memory.
+        // The server receives this request while it is paused. When it resumes, it must not answer
+        // with its stale value.
         old.send(format!("get {key}\n"));
         let mut client = cluster.client(PATIENCE);
         let outcome = client.put(key.as_bytes(), b"new");
@@ -46,7 +47,7 @@ fn a_fourth_server_joins_under_writes_without_an_error_and_takes_its_share_p6() 
     });
 }
 
-/// Returns how many of 2,000 keys a scan meets.
+/// Returns how many distinct keys a full scan finds.
 fn scanned_count(client: &mut client::Client) -> usize {
     let (mut found, mut cursor) = (BTreeSet::new(), None);
     loop {
@@ -79,7 +80,7 @@ fn a_scan_misses_nothing_while_a_server_joins_and_another_dies_p6() {
 
 #[test]
 fn a_server_that_is_told_to_end_hands_everything_over_and_exits_0_p6() {
-    // Without --stay SIGTERM means to leave the ring.
+    // Without `--stay`, SIGTERM makes a server leave the ring.
     let mut cluster = Cluster::of(3);
     cluster.leave_when_told_to_end();
     let index = cluster.start_server(Launch::new(&[]));
@@ -92,7 +93,8 @@ fn a_server_that_is_told_to_end_hands_everything_over_and_exits_0_p6() {
     });
 }
 
-/// Returns a cluster whose first server was told to end, and cannot hand over since the ECS stands still.
+/// Returns a cluster whose first server has received SIGTERM, and cannot hand its slots over
+/// because the ECS is paused.
 fn leaving_in_vain() -> Cluster {
     let mut cluster = Cluster::of(3);
     cluster.leave_when_told_to_end();

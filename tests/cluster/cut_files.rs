@@ -1,5 +1,5 @@
-//! A server's newest data file loses synced bytes. The server notices that, and no client gets an
-//! older value (R99).
+//! Tests a server whose newest data file has lost synced bytes. The server must notice the loss,
+//! and no client may get an older value (R99).
 
 use std::fs;
 use std::path::PathBuf;
@@ -8,14 +8,14 @@ use harness::cluster::Setup;
 use harness::resp::Resp;
 use harness::{Cluster, Launch, Server, copies, eventually, kvclient};
 
-/// Keeps all records in one file.
+/// A flag that prevents merges, so that all records stay in one file.
 pub(crate) const NO_MERGES: &str = "--merge-dead-percent=90";
 
 pub(crate) const CUT_LEN: u64 = 64 << 10;
 
 const KEY_COUNT: usize = 3_000;
 
-/// Requests that are sent before their replies are read.
+/// How many requests are sent before their replies are read.
 const PIPELINE_COUNT: usize = 250;
 
 fn value(age: &str, number: usize) -> String {
@@ -41,7 +41,8 @@ fn ask_all(server: &Server, requests: &[String]) -> Vec<String> {
     replies
 }
 
-/// Writes the keys, and then overwrites a third of them and deletes a sixth. A list in pages comes last.
+/// Writes the keys, and then overwrites a third of them and deletes a sixth. Finally writes a list
+/// that is stored in pages.
 pub(crate) fn fill(server: &Server) {
     let set = |age, number| format!("SET key{number} {}", value(age, number));
     let mut requests: Vec<_> = (0..KEY_COUNT).map(|number| set("first", number)).collect();
@@ -78,7 +79,7 @@ fn newest_file(server: &Server) -> PathBuf {
     paths.filter(|path| path.extension().is_some_and(|it| it == "data")).max().unwrap()
 }
 
-/// Takes up to `cut_len` bytes off the newest data file of a server that has ended.
+/// Truncates the newest data file of a stopped server by up to `cut_len` bytes.
 pub(crate) fn cut(server: &Server, cut_len: u64) {
     let file = fs::File::options().write(true).open(newest_file(server)).unwrap();
     let len = file.metadata().unwrap().len();
@@ -86,22 +87,23 @@ pub(crate) fn cut(server: &Server, cut_len: u64) {
     file.set_len(len.saturating_sub(cut_len)).unwrap();
 }
 
-/// Kills a server when its note covers all that it has written so far.
+/// Kills a server once its file `SYNCED`, which records how much was synced, covers everything that
+/// it has written.
 pub(crate) fn kill_when_noted(server: &mut Server) {
     let newest = newest_file(server);
     let id: u32 = newest.file_stem().unwrap().to_str().unwrap().parse().unwrap();
     let len = fs::metadata(newest).unwrap().len();
     eventually("the sync is noted", || {
         let note = fs::read(server.dir().join("SYNCED")).unwrap();
-        // The note may still be about an earlier file, which is longer.
+        // Compare the file id too, because `SYNCED` may still refer to an earlier, longer file.
         note[65..69] == id.to_le_bytes()
             && u64::from_le_bytes(note[69..77].try_into().unwrap()) >= len
     });
     server.kill();
 }
 
-/// Asserts that a server does not start on the folder of one that has ended, because records are
-/// lost. Returns the id that accepts the loss.
+/// Asserts that a server refuses to start on the folder of `ended`, because records are lost.
+/// Returns the id to pass to `--accept-loss`.
 pub(crate) fn refused_loss(launch: Launch, ended: &Server) -> String {
     let mut refused = launch.on(ended.dir()).start_refused();
     assert_eq!(refused.ended().code(), Some(1));
@@ -111,7 +113,7 @@ pub(crate) fn refused_loss(launch: Launch, ended: &Server) -> String {
     rest.split_whitespace().next().unwrap().to_owned()
 }
 
-/// Returns how to start a standalone server that accepts a loss.
+/// Returns the launch options of a standalone server that accepts the loss with this id.
 pub(crate) fn accepting(id: &str) -> Launch {
     Launch::new(&[NO_MERGES, "--accept-loss", id])
 }
@@ -133,7 +135,8 @@ fn filled(setup: Setup) -> Cluster {
     cluster
 }
 
-/// Starts the first server after its cut, and then replaces the disks of the others in turn.
+/// Restarts the first server after its file was truncated, and then replaces the disks of the
+/// others in turn. Checks that all values stay right.
 fn assert_recovers(mut cluster: Cluster) {
     cluster.servers[0].start_again();
     assert!(cluster.servers[0].log().contains("synced records are missing"));

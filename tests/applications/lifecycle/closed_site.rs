@@ -1,4 +1,5 @@
-//! `cluster close` and `cluster open` (R213 to R215).
+//! Tests `cluster close` and `cluster open`, which shut all clients out of a site and let them in
+//! again (R213 to R215).
 
 use std::fs;
 use std::net::SocketAddr;
@@ -14,7 +15,7 @@ use super::{Site, push_during, pushed, write};
 
 const REFUSAL: &str = "this site is closed";
 
-/// Asserts that new connections of both protocols reach no key, and change no setting.
+/// Asserts that new connections, in both protocols, can neither access a key nor change a setting.
 #[track_caller]
 fn assert_keeps_out(address: SocketAddr) {
     for request in
@@ -102,7 +103,7 @@ fn the_history_has_every_acknowledged_write_when_the_closing_ends_r215() {
         assert_eq!(pushed(&mut site.log_in(&shop), index), Vec::from_iter(0..count));
     }
 
-    // A recorder that hangs is found before any client is disturbed.
+    // A hanging recorder must be detected before any client is disconnected.
     recorder.signal(Signal::STOP);
     let mut reported_ms = 0;
     eventually("its last report has arrived", || {
@@ -137,7 +138,7 @@ fn a_server_that_restarts_keeps_clients_out_before_it_can_read_the_settings_r214
 
 #[test]
 fn a_server_that_has_missed_the_closing_gets_no_write_acknowledged_r213() {
-    // Without applications, its requests state no revision of the settings.
+    // This cluster has no applications, so its servers' requests state no revision of the settings.
     let site = four_servers();
     let mut old = [(); 8].map(|()| Resp::connect(site.address(3)));
     old.iter_mut().for_each(|connection| write(connection, "SET k 1"));
@@ -165,7 +166,7 @@ fn a_primary_that_has_missed_the_closing_hands_out_the_jobs_that_it_has_popped_r
     for (worker, queue) in workers.iter_mut().zip(&queues) {
         write(worker, &format!("RPUSH {queue} job"));
     }
-    // The pops wait for a replica, so they are under way when their server is paused.
+    // Pause a replica, so that the pops are still in progress when their own server is paused.
     let cluster = site.cluster.as_mut().unwrap();
     let stored_len = |index: usize| figure(&cluster.servers[index].ask("info"), "disk_bytes");
     let before = [1, 2, 3].map(|index| (index, stored_len(index)));
@@ -200,7 +201,8 @@ fn a_closing_waits_longer_for_a_slow_reply_than_a_revocation_does_r213() {
     let site = Site::standalone();
     let client = &mut site.plain();
     client.ask(&["RPUSH", "jobs", &"j".repeat(VALUE_LEN)]);
-    // The socket cannot hold this reply, so it stays unsent while the client does not read.
+    // This reply does not fit into the socket's buffer, so it stays unsent while the client does
+    // not read.
     client.send(&["LPOP", "jobs"]);
     eventually("the job is popped", || site.plain().last_of("LLEN jobs") == ":0");
     site.refuses("cluster close --no-wait", "Repeat this command");

@@ -1,4 +1,4 @@
-//! `app close`, `app open` and `app swap` (R157, R158).
+//! Tests `app close`, `app open` and `app swap` (R157, R158).
 
 use std::thread;
 
@@ -86,7 +86,8 @@ fn a_swap_exchanges_keys_and_functions_and_answers_each_write_that_it_executes_r
             assert_eq!([before, after].concat(), Vec::from_iter(0..count));
         }
 
-        // The libraries follow their keys into a backup, and outlast their old name.
+        // The function libraries stay with their keys in a backup, and survive the removal of the
+        // application that first had them.
         site.run("app remove next --yes");
         site.run("backup --to file");
         site.run("restore --cluster file --app shop --as next");
@@ -119,7 +120,8 @@ fn a_swap_that_is_killed_at_any_step_and_repeated_swaps_once_r160() {
         write(&mut site.log_in(&next), "SET k new");
         let before = site.entry("shop")["databases"].clone();
         let is_killed = is_killed_after(step, site.address(0), "app swap shop next");
-        // The result is printed before the work ends, so only an ended swap is not repeated.
+        // Repeat the command unless the swap has completely ended. `kvclient` prints the result
+        // before it marks its work as ended.
         let entry = site.entry("shop");
         if !entry["work"].is_null() || entry["databases"] == before {
             site.run("app swap shop next");
@@ -152,7 +154,8 @@ fn an_application_is_opened_while_the_memory_is_too_full_for_any_other_write_r16
     let site = Site { standalone: Some(server), cluster: None, folder: harness::folder() };
     let password = site.add("shop --store");
     site.run("app close shop");
-    // A script that begins with a delete counts as a drain, and may add keys to a full memory.
+    // A script that begins with a delete counts as freeing space, so it may add keys even when the
+    // memory is full.
     let script = "redis.call('del', 'none') for i = 1, 200 do \
                   redis.call('set', string.rep('k', 900) .. ARGV[1] .. i, 1) end";
     let plain = &mut site.plain();

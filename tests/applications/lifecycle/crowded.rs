@@ -1,4 +1,5 @@
-//! Each application can be rewound, however few databases are free (R185).
+//! Tests that every application can be rewound (returned to a restore point), however few databases
+//! are free (R185).
 
 use std::process::Command;
 
@@ -8,7 +9,7 @@ use harness::run;
 use super::{Site, fill, load_library, write};
 use crate::applications::cli::crashes::{is_killed_after, proxy_with_closing_reply};
 
-/// Adds applications with these numbers of databases beside `shop`.
+/// Adds other applications beside `shop`, one for each number of databases in `counts`.
 fn add_neighbours(site: &Site, counts: &[u8]) {
     for (index, count) in counts.iter().enumerate() {
         site.add(&format!("other{index} --store --databases {count}"));
@@ -38,7 +39,8 @@ fn unused_databases_need_no_twins_in_a_rewind_or_in_the_swap_back_r185() {
     assert_eq!(databases_of(&site, "shop-before").len(), 4);
     site.run("restore --cluster file --app other0 --rewind --yes");
 
-    // A database that has got its first key since goes with the rewound data.
+    // Database 5 gets its first key after the rewind. The swap back must move it together with the
+    // rewound data.
     write(&mut shop(), "SELECT 5, SET k later");
     site.run("app swap shop shop-before");
     assert_eq!(state(), ["bad", "bad", "$-1", "", ":0"]);
@@ -134,7 +136,8 @@ fn a_rewind_in_place_that_is_killed_at_any_step_loses_nothing_r185() {
         let saved = site.run(&format!("verify {}", aside.display())).stdout;
         assert!(saved.contains("11 keys"), "{step}: {saved}");
 
-        // A command that has ended before its restore has deleted nothing.
+        // If the command was killed before it began to restore, it has deleted nothing, and all 11
+        // keys remain.
         site.run("app open shop");
         let key_count = site.log_in(&password).last_of("DBSIZE");
         assert!(key_count == ":10" || is_killed && key_count == ":11", "{step}: {key_count}");

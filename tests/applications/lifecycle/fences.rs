@@ -1,5 +1,5 @@
-//! A server misses a change of the applications, and comes back with its old connections (R177 to
-//! R179).
+//! Tests a server that misses a change to the applications, and then comes back with its old
+//! connections still open (R177 to R179).
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -11,10 +11,10 @@ use rustix::process::Signal;
 
 use super::{Site, write};
 
-/// The keys of the tests. They lie in many slots.
+/// The keys that the tests use. They are spread over many slots.
 const KEYS: &str = "a b c d e f g h";
 
-/// The last of four servers, which stands still and holds no slot.
+/// The last of four servers, which is paused and holds no slot.
 pub(super) struct Absent<'s> {
     cluster: &'s Cluster,
     address: SocketAddr,
@@ -70,7 +70,7 @@ impl<'s> Absent<'s> {
     }
 }
 
-/// Connections at the last server, each of which will send one request after a change.
+/// Connections to the last server, each with one request that it sends after a change.
 struct OldConnections(Vec<(Resp, String)>);
 
 impl OldConnections {
@@ -104,11 +104,12 @@ impl OldConnections {
         }
     }
 
-    /// Checks that no request has been executed, and that all connections end.
+    /// Checks that no request was executed, and that the server closes all connections.
     fn assert_refused(self) {
         for (mut connection, request) in self.0 {
             for reply in replies_until_end(&mut connection) {
-                // It may list the channel of its own application's old subscriber.
+                // `PUBSUB CHANNELS` may still list the channel of an old subscriber of the same
+                // application.
                 let own_channels = [&b"*0\r\n"[..], b"*1\r\n$4\r\nroom\r\n"];
                 let is_own = request.starts_with("PUBSUB") && own_channels.contains(&&reply[..]);
                 assert!(reply.starts_with(b"-") || is_own, "{request}: {}", reply.escape_ascii());
@@ -144,7 +145,8 @@ fn old_connections_of_a_server_that_has_left_reach_nothing_after_a_swap_r177() {
     publisher.send(&["PUBLISH", "room", "stray"]);
     absent.resume();
     old.assert_refused();
-    // It may hear its own application's old publisher, and nobody else.
+    // The old subscriber may receive messages from its own application's old publisher, but from
+    // nobody else.
     for message in replies_until_end(old_subscriber) {
         assert!(message.ends_with(b"stray\r\n"), "{}", message.escape_ascii());
     }
@@ -196,7 +198,8 @@ fn old_connections_reach_nothing_after_a_removal_or_with_a_dropped_password_r177
     absent.leave(&site);
     site.run("app remove shop --yes");
     write(&mut site.plain(), "APP DROPOLD mail");
-    // Numbers are given in turn, so all others must be taken before that one comes again.
+    // Database numbers are assigned in turn. So use up all others, to make the next application get
+    // the removed one's database.
     for (name, count) in [("first", 16), ("second", 16), ("third", 14)] {
         site.add(&format!("{name} --store --databases {count}"));
     }

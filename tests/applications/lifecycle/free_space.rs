@@ -1,4 +1,5 @@
-//! A copy that does not fit costs nobody a write, and a removal frees its memory (R186).
+//! Tests that no write is refused because a copy of an application does not fit, and that removing
+//! an application frees its memory (R186).
 
 use harness::resp::Resp;
 use harness::tool::Group;
@@ -7,10 +8,10 @@ use harness::{Server, Setup, eventually, run};
 use super::{Site, write};
 use crate::server::memory_limit::{Load, info};
 
-/// Keys may take 57.6 MiB of this memory: about 56,000 long ones.
+/// With this limit, keys may use 57.6 MiB, which is enough for about 56,000 long keys.
 const MEMORY: &str = "--max-memory=128MiB";
 
-/// Stores long keys until they take so many hundredths of the memory for keys at `server`.
+/// Stores long keys until they use `percent` of the memory that `server` allows for keys.
 fn fill_until(client: &mut Resp, server: &Server, percent: usize) {
     let mut numbers = 0..;
     while info(server, "key_memory_bytes") * 100 < info(server, "key_memory_max_bytes") * percent {
@@ -30,7 +31,8 @@ fn a_change_of_placement_whose_copy_cannot_fit_is_refused_before_the_closing_r18
         let shop = &mut harness::applications::log_in(server.address(), &password);
         fill_until(shop, server, 50);
         site.refuses(&format!("app set shop {placement} --yes"), "a copy of shop needs");
-        // A closing would have ended this connection.
+        // Closing the application would have ended this connection, so this write shows that it
+        // stayed open.
         write(shop, "SET k v");
         assert_eq!(site.names(), ["shop"]);
     }
@@ -51,7 +53,7 @@ fn a_rewind_that_cannot_fit_costs_a_neighbour_no_write_r186() {
         write(jobs, "SET job v");
         server.log().contains("refusing writes of the application shop-before")
     });
-    // The signal comes either before the rewind gives up by itself, or during its clean-up.
+    // The signal arrives either before the rewind gives up by itself, or during its clean-up.
     rewind.signal(rustix::process::Signal::INT);
     eventually("it ends", || {
         write(jobs, "SET job v");
@@ -59,7 +61,7 @@ fn a_rewind_that_cannot_fit_costs_a_neighbour_no_write_r186() {
     });
     assert!(!server.log().contains("refusing writes of the application jobs"));
     assert_eq!(site.names(), ["jobs", "shop"]);
-    // The process may need a moment to give back the memory of the deleted keys.
+    // Retry, because the server may need a moment to free the memory of the deleted keys.
     let in_place = format!("{words} --set-aside before");
     eventually("it fits in place", || run(&mut site.command(&in_place)).code() == 0);
 }

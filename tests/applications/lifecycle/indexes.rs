@@ -1,4 +1,5 @@
-//! An application's indexes go where its keys go (R174), and the libraries of AI agents work on them.
+//! Tests that an application's search indexes stay with its keys through backups, rewinds and
+//! imports (R174), and that client libraries for AI agents work with them.
 
 use std::path::Path;
 use std::process::Command;
@@ -13,7 +14,8 @@ const SEED: &str = "SELECT 1, FT.CREATE books ON JSON SCHEMA $.title AS title TE
                     FT.ALTER books SCHEMA ADD $.year AS year NUMERIC, FT.ALIASADD shelf books, \
                     JSON.SET book $ {\"year\":1815}";
 
-/// Returns the indexes of a connection's database 1, and what the alias finds in the added field.
+/// Returns the list of indexes in a connection's database 1, and the result of a search that uses
+/// the alias and the added field.
 fn state(mut client: Resp) -> [String; 2] {
     ["SELECT 1,FT._LIST", "FT.SEARCH shelf @year<1900 NOCONTENT"].map(|it| client.last_of(it))
 }
@@ -44,7 +46,7 @@ fn indexes_pass_through_backups_rewinds_and_changes_of_placement_and_end_with_th
     assert_eq!(state(site.log_in(&password)), ["books", ":1 book"]);
     assert_eq!(site.plain().last_of("APP USE shop-before,SELECT 1,FT._LIST"), "bad");
     site.run("app remove shop-before --yes");
-    // The next application gets the same stored databases.
+    // The next application reuses the same stored databases, and must find no index in them.
     assert_eq!(state(site.log_in(&site.add("next --store --databases 2")))[0], "");
 
     site.run("app set shop --queue --yes");
@@ -182,7 +184,8 @@ fn the_indexes_of_an_application_with_many_databases_do_not_push_out_a_neighbour
     let fill = |client: &mut Resp, database: usize, count: usize| {
         write(client, &format!("SELECT {database}, FT.CREATE words SCHEMA text TEXT NOSTEM"));
         for number in 0..count {
-            // Each word is new, and takes far more memory than disk.
+            // Every word is unique, so the index uses far more memory than the data uses disk
+            // space.
             let words: Vec<_> = (0..2000).map(|word| format!("{number}x{word}")).collect();
             write(client, &format!("HSET k{number} text {}", words.join(".")));
         }
@@ -197,16 +200,16 @@ fn the_indexes_of_an_application_with_many_databases_do_not_push_out_a_neighbour
     assert_eq!(neighbour.last_of("FT.SEARCH words 1x1 NOCONTENT"), ":1 k1");
 }
 
-/// How a restore names the index of [`back_up_large_index`] where it does not fit.
+/// The text with which a restore reports that the index of [`back_up_large_index`] does not fit.
 const DOES_NOT_FIT: &str = "it is defined, but does not fit";
 
-/// Adds `shop` with 300 keys, and an index that a server with 64 MiB cannot hold. Saves all to `file`,
-/// and returns the password.
+/// Adds `shop` with 300 keys, and an index that a server with 64 MiB cannot hold. Backs everything
+/// up to `file`, and returns the password.
 fn back_up_large_index(site: &Site) -> String {
     let password = site.add("shop --store");
     let shop = &mut site.log_in(&password);
     for number in 0..300 {
-        // Each word is new, and takes far more memory than disk.
+        // Every word is unique, so the index uses far more memory than the data uses disk space.
         let words: Vec<_> = (0..2000).map(|word| format!("{number}x{word}")).collect();
         write(shop, &format!("HSET k{number} text {}", words.join(".")));
     }
@@ -254,8 +257,8 @@ fn agents(site: &Site, password: &str, words: &[&str]) -> Option<String> {
     run_libraries("clients/agents/run.sh", site, password, words)
 }
 
-/// Runs a script with an application's address, and returns what it prints, unless PyPI cannot be
-/// reached.
+/// Runs a script with an application's address, and returns its output. Returns `None` if PyPI
+/// cannot be reached.
 fn run_libraries(script: &str, site: &Site, password: &str, words: &[&str]) -> Option<String> {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join(script);
     let url = format!("redis://shop:{password}@{}", site.address(0));

@@ -1,4 +1,5 @@
-//! Applications are closed, swapped, rewound, reshaped, restored and lent (R156 to R162).
+//! Tests how applications are closed, swapped, rewound, restored, changed to another placement, and
+//! given limited permissions (R156 to R162).
 
 mod closed_site;
 mod closing;
@@ -26,7 +27,7 @@ use harness::{Cluster, Ended, Server, Setup, eventually, folder, run};
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// A store, and an operator with a folder for files.
+/// A cluster or a standalone server, and the folder in which an operator runs `kvclient`.
 struct Site {
     cluster: Option<Cluster>,
     standalone: Option<Server>,
@@ -52,7 +53,8 @@ impl Site {
         Self { cluster: None, standalone: Some(server), folder: folder() }
     }
 
-    /// Returns the address of a server. A standalone one has every index.
+    /// Returns the address of the server with this index. A standalone server is returned for any
+    /// index.
     fn address(&self, index: usize) -> SocketAddr {
         let server = self.cluster.as_ref().map(|cluster| &cluster.servers[index]);
         server.or(self.standalone.as_ref()).unwrap().address()
@@ -70,13 +72,13 @@ impl Site {
         command
     }
 
-    /// Runs a `kvclient` that must succeed.
+    /// Runs a `kvclient` command that must succeed.
     #[track_caller]
     fn run(&self, words: &str) -> Ended {
         run(&mut self.command(words)).succeeded()
     }
 
-    /// Runs a `kvclient` that must be refused, and say `text`.
+    /// Runs a `kvclient` command that must exit with 1 and print `text` to standard error.
     #[track_caller]
     fn refuses(&self, words: &str, text: &str) {
         let ended = run(&mut self.command(words));
@@ -120,7 +122,7 @@ impl Site {
     }
 }
 
-/// Executes requests that are separated by commas, and must succeed.
+/// Executes comma-separated requests, and asserts that each succeeds.
 #[track_caller]
 fn write(connection: &mut Resp, requests: &str) {
     for request in requests.split(',') {
@@ -142,11 +144,13 @@ fn load_library(connection: &mut Resp, owner: &str) {
     assert_eq!(connection.ask(&["FUNCTION", "LOAD", "REPLACE", &source]), b"$3\r\nlib\r\n");
 }
 
-/// Runs `work` while a client at each server pushes rising numbers to the list `log:SERVER`. Returns
-/// how many each has pushed. A client connects again when its connection ends, and repeats the push
-/// that had no reply. So a push that is executed without a reply shows as a repeated number.
+/// Runs `work` while a client at each server pushes ascending numbers to the list `log:SERVER`.
+/// Returns how many numbers each client has pushed.
+///
+/// When its connection ends, a client reconnects and repeats the push that got no reply. So a push
+/// that was executed without a reply shows up as a repeated number.
 fn push_during(site: &Site, password: &str, work: impl FnOnce()) -> Vec<u64> {
-    /// Ends the clients, also after a panic.
+    /// Stops the clients when it is dropped, even after a panic.
     struct Stop<'a>(&'a AtomicBool);
     impl Drop for Stop<'_> {
         fn drop(&mut self) {
@@ -179,7 +183,8 @@ fn push_during(site: &Site, password: &str, work: impl FnOnce()) -> Vec<u64> {
                         }
                         _ => client = harness::applications::log_in(address, password),
                     }
-                    // A worker's poll keeps the lists short. After a failure the next push fails too.
+                    // Poll like a worker, which slows the pushes down and keeps the lists short. A
+                    // failure can be ignored, because the next push fails too.
                     drop(client.try_ask(&["BLPOP", "none", "0.002"]));
                 }
             });

@@ -1,5 +1,5 @@
-//! A password that only reads, and denied commands (R161). `whole_table` sends every command with
-//! such a password.
+//! Tests read-only passwords and denied commands (R161). The module `whole_table` sends every
+//! command with a read-only password.
 
 use super::{Site, write};
 use crate::applications::assert_closed;
@@ -13,7 +13,8 @@ fn a_password_that_only_reads_is_ended_by_itself_r161() {
         assert_eq!(reader.last_of("GET k"), "v");
         assert!(reader.last_of("SET k w").starts_with("-NOPERM"));
         site.refuses("app password shop --read-only", "--drop-read-only");
-        // It is none of the two passwords.
+        // The read-only password is separate from the two normal passwords, so changing those does
+        // not affect it.
         site.run("app password shop");
         site.run("app password shop --drop-new --yes");
         assert!(reader.last_of("SET k w").starts_with("-NOPERM"));

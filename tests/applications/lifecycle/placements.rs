@@ -1,4 +1,5 @@
-//! `app set` changes the form of an application that has keys (R159).
+//! Tests that `app set` changes the placement (pinned or spread) of an application that has keys
+//! (R159).
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,7 +13,7 @@ use rustix::process::Signal;
 use super::{Site, fill, load_library, push_during, pushed, write};
 use crate::applications::cli::crashes::is_killed_after;
 
-/// Returns the forms that the ECS has for an application's databases.
+/// Returns, for each of an application's databases, whether the ECS has it pinned.
 fn are_pinned(site: &Site, name: &str) -> Vec<bool> {
     let databases: Vec<u8> = serde_json::from_value(site.entry(name)["databases"].clone()).unwrap();
     databases.iter().map(|database| site.pinned().contains(database)).collect()
@@ -47,7 +48,8 @@ fn an_application_with_keys_changes_its_form_under_load_and_keeps_all_of_them_r1
     for (index, count) in counts.into_iter().enumerate() {
         assert_eq!(pushed(&mut site.log_in(&password), index), Vec::from_iter(0..count));
     }
-    // The chosen form outlasts the kind that it has already.
+    // Applying the kind that the application already has does not reset the placement that was
+    // chosen.
     site.run("app apply shop --queue");
     assert_eq!((site.names(), site.pinned()), (vec!["shop".to_owned()], Vec::new()));
 }
@@ -97,8 +99,8 @@ fn a_new_cache_of_up_to_2_gib_is_pinned_and_any_other_keeps_its_form() {
     }
 }
 
-/// Adds the pinned cache `pages` beside an empty server, and fills it until the status advises to
-/// spread it. Returns the commands of that advice.
+/// Adds the pinned cache `pages` to a cluster whose other server stays empty. Fills the cache until
+/// the status advises spreading it, and returns the advised commands.
 fn crowded_cache(options: &str) -> (Site, Vec<String>) {
     let cluster = Setup::steady(2)
         .with_ecs(&["--replicas=1"])
@@ -178,8 +180,8 @@ fn an_interrupted_change_of_placement_opens_its_application_again_r160() {
     assert_eq!(site.log_in(&password).last_of("DBSIZE"), ":20000");
 }
 
-/// Kills `app set` at one step after the other, until it has once
-/// ended by itself. Each killed command is repeated.
+/// Kills `app set` after one step, then after two, and so on, until a run ends by itself. Each
+/// killed command is repeated.
 fn change_placements_with_kills(site: &Site) {
     for step in 0.. {
         let is_pinned = step % 2 == 1;
@@ -232,7 +234,8 @@ fn sidekiq_works_off_a_backlog_while_its_application_changes_form_and_kvclient_i
     let done = || fs::read_to_string(site.path("done")).unwrap_or_default();
     eventually("Sidekiq works", || !done().is_empty());
 
-    // One command is killed at each of its steps in turn, and takes its own work over each time.
+    // The same command is killed one step later each time, and each run resumes the work of the one
+    // before.
     for placement in ["--spread", "--pinned"] {
         let set = format!("app set shop {placement} --yes");
         let kill_count =

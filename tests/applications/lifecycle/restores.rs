@@ -1,4 +1,4 @@
-//! A restore keeps clients out of an application until its keys are there (R162).
+//! Tests that a restore keeps clients out of an application until its keys are restored (R162).
 
 use std::fs;
 use std::io::Write as _;
@@ -35,7 +35,7 @@ fn a_client_that_keeps_trying_finds_all_keys_or_waits_and_keeps_its_write_r162()
     drop(pipe);
     assert!(restore.wait().unwrap().success());
 
-    // On a busy machine the first try has waited for too long.
+    // On a busy machine the first try may have timed out, so try once more.
     let mut reply = client.gist();
     if reply.starts_with("-LOADING") {
         reply = target.log_in(&password).last_of("INCR counter");

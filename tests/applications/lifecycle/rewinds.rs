@@ -1,4 +1,4 @@
-//! `restore --rewind` (R159, R160).
+//! Tests `restore --rewind`, which returns a running application to a restore point (R159, R160).
 
 use std::fs::{self, File};
 
@@ -10,7 +10,7 @@ use harness::tool::Group;
 use super::{Site, fill, load_library, push_during, pushed, write};
 use crate::applications::cli::crashes::is_killed_after;
 
-/// Gives an application keys of all types in two databases, and a library.
+/// Stores keys of all types in two of an application's databases, and loads a function library.
 fn seed(site: &Site, password: &str) {
     let shop = &mut site.log_in(password);
     fill(shop, 1000, 20);
@@ -19,7 +19,7 @@ fn seed(site: &Site, password: &str) {
     load_library(shop, "good");
 }
 
-/// Does what a bad deployment does.
+/// Damages the data and replaces the library, as a bad deployment might.
 fn spoil(site: &Site, password: &str) {
     let shop = &mut site.log_in(password);
     write(shop, "SET k1 bad, DEL h, RPUSH bad-jobs a b, SELECT 1, SADD set c");
@@ -124,7 +124,7 @@ fn a_moment_of_a_history_is_rewound_unless_it_lacks_the_keys_r159() {
     eventually("there is a moment", || {
         fs::read_to_string(site.path("log")).unwrap().contains("can be restored")
     });
-    // `--at` has whole seconds here.
+    // This test gives `--at` in whole seconds, so wait until the next second has passed.
     let second = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
     let at_s = second() + 1;
     eventually("the time has passed", || second() > at_s);

@@ -1,10 +1,11 @@
-//! An application has one rule, and it is its own (R156).
+//! Tests that an application has one eviction rule (its limit and policy), which the rules of
+//! shared databases do not affect (R156).
 
 use harness::eventually;
 
 use super::{Site, fill, write};
 
-/// Makes the shared databases a tiny cache, and waits until a round has evicted from database 9.
+/// Makes the shared databases a tiny cache, and waits until keys have been evicted from database 9.
 fn squeeze(site: &Site) {
     let plain = &mut site.plain();
     write(plain, "SELECT 9");

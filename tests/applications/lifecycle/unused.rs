@@ -1,4 +1,5 @@
-//! What an application lacks or does not use causes no false alarm, and no loss.
+//! Tests that the databases, indexes and permissions that an application lacks or does not use
+//! cause no false alarm and no data loss.
 
 use super::{Site, write};
 

@@ -1,4 +1,4 @@
-//! An application that leaks connections.
+//! Tests the quota that contains an application which leaks connections.
 
 use harness::resp::Resp;
 use harness::{Server, Setup, eventually, eventually_some};
@@ -6,8 +6,8 @@ use harness::{Server, Setup, eventually, eventually_some};
 use super::{add, log_in, try_log_in};
 use crate::server::memory_limit::try_connect;
 
-/// Opens exactly `count` connections, and checks that the next is refused. Connections that have
-/// just been closed count for a moment, so it may take several tries.
+/// Opens exactly `count` connections, and checks that the next is refused. Connections that were
+/// just closed still count for a moment, so this may take several tries.
 fn take_all(count: usize, mut connect: impl FnMut() -> Option<Resp>) -> Vec<Resp> {
     let mut clients = Vec::new();
     eventually(&format!("{count} connections are open"), || {
@@ -30,7 +30,8 @@ fn a_leak_stops_at_three_quarters_and_the_last_16_connections_are_the_operators_
     assert!(!log.contains(&leaky));
     assert_eq!(leaked[0].last_of(&format!("AUTH {leaky},SET k leaky")), "+OK");
 
-    // Three quarters of the rest would be 18.
+    // The quota of three quarters of the remaining connections would be 18, but the last 16 are
+    // reserved for operators.
     let _second = take_all(9, || try_log_in(&server, &second));
     assert!(try_log_in(&server, &third).is_none());
     let _plain = take_all(16, || try_connect(&server));

@@ -1,4 +1,4 @@
-//! An application that fills a disk, or the memory for keys.
+//! Tests the quotas that contain an application which fills a disk, or the memory for keys.
 
 use harness::disk::{Mount, SMALL_DISK_FLAGS, SMALL_DISK_LEN};
 use harness::resp::Resp;
@@ -8,12 +8,13 @@ use harness::{Launch, Server, Setup, eventually, skip};
 use super::{add, log_in};
 use crate::server::memory_limit::{Load, info, is_full};
 
-/// Keys may take 19.2 MiB of this memory: about 18,000 long ones.
+/// With this limit, keys may use 19.2 MiB, which is enough for about 18,000 long keys.
 const SMALL_MEMORY: [&str; 2] = ["--max-memory=64MiB", "--sync=never"];
 
 const OVER_SHARE: &str = "-OOM command not allowed when used memory > 'maxmemory'.";
 
-/// Sends the requests of all numbers until one is refused. Returns its number and the error.
+/// Sends `request(0)`, `request(1)` and so on, until one is refused. Returns that request's number
+/// and the error.
 fn write_until_refused(client: &mut Resp, request: impl Fn(usize) -> String) -> (usize, String) {
     let mut replies = (0..).map(|number| (number, client.last_of(&request(number))));
     replies.find(|(_, reply)| reply.starts_with("-OOM")).unwrap()
@@ -61,7 +62,8 @@ fn an_application_is_refused_at_its_share_of_a_disk_r123() {
     let server = Launch::new(&SMALL_DISK_FLAGS).on(&disk.path().join("data")).start();
     let [greedy, other] = ["greedy", "other"].map(|name| add(&server, name, "store"));
     let [greedy, other] = &mut [&greedy, &other].map(|password| log_in(&server, password));
-    // Small values let several rounds pass between the share and a full disk.
+    // Use small values, so that usage is measured several times between reaching the quota and
+    // filling the disk.
     let value = "v".repeat(1 << 10);
     let set = |number| format!("SET {number} {value}");
     let (count, error) = write_until_refused(greedy, set);
@@ -76,7 +78,7 @@ fn a_noisy_cache_evicts_its_own_keys_and_none_of_a_quiet_one_r123() {
     let [noisy, quiet] = ["noisy", "quiet"].map(|name| add(&server, name, "cache"));
     let [noisy, quiet] = &mut [&noisy, &quiet].map(|password| log_in(&server, password));
     assert!((0..25).all(|number| quiet.last_of(&long_keys(number)) == "+OK"));
-    // All caches together may have about 11,400 keys, so the noisy one's share is about 8,200.
+    // All caches together may hold about 11,400 keys, so the noisy cache's quota is about 8,200.
     for number in 0..650 {
         assert_eq!(noisy.last_of(&long_keys(number)), "+OK");
         eventually("it is near its share", || noisy.number("DBSIZE") < Some(9000));

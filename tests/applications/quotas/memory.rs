@@ -1,4 +1,5 @@
-//! An application that leaves transactions open, or holds memory between commands in other ways.
+//! Tests the quota that contains an application which leaves transactions open, or holds memory
+//! between commands in other ways.
 
 use harness::resp::Resp;
 use harness::{Server, eventually};
@@ -8,7 +9,7 @@ use crate::server::memory_limit::info;
 
 const MIB: usize = 1 << 20;
 
-/// So much of each kind is not counted.
+/// A connection may hold this many bytes of each kind without them counting towards the quota.
 const UNCOUNTED_LEN: usize = 16 << 10;
 
 const REFUSAL: &str = "-OOM this application's transactions";

@@ -1,4 +1,4 @@
-//! One application cannot starve another (R123).
+//! Tests the quotas that keep one application from starving another (R123).
 
 mod connections;
 mod keys;
@@ -9,7 +9,7 @@ mod scripts;
 use harness::resp::Resp;
 use harness::{Server, applications};
 
-/// Adds an application of a kind, and returns its password.
+/// Adds an application of this kind, and returns its password.
 pub(super) fn add(server: &Server, name: &str, kind: &str) -> String {
     let options = format!(r#"{{"kind":"{kind}"}}"#);
     applications::add(&mut Resp::connect(server.address()), name, &options)

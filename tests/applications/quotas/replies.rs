@@ -1,4 +1,5 @@
-//! An application whose clients ask for large values, and do not read them.
+//! Tests the quota that contains an application whose clients request large values and do not read
+//! the replies.
 
 use std::time::{Duration, Instant};
 
@@ -12,8 +13,8 @@ const MIB: usize = 1 << 20;
 /// Half of the time after which a client that does not read loses its memory.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// Has 60 clients ask for a key, more often than their sockets can hold it. Waits until most of them
-/// lack memory.
+/// Makes 60 clients request a key until the replies exceed their sockets' buffers. Waits until most
+/// of the clients are waiting for reply memory.
 fn stall(server: &Server, password: &str, key: &str) -> Vec<Resp> {
     let mut clients: Vec<_> = (0..60).map(|_| log_in(server, password)).collect();
     for client in &mut clients {
@@ -42,7 +43,7 @@ fn sixty_clients_that_do_not_read_delay_no_reply_of_a_neighbour_r123() {
     let small = set(&mut log_in(&cluster.servers[0], &other), "k", 300_000);
     set(&mut Resp::connect(cluster.servers[0].address()), "k", 300_000);
 
-    // Each key is at one server, and the other forwards.
+    // Each key is stored at one server, so the loop tests both local and forwarded requests.
     for server in &cluster.servers {
         for key in ["large", "largest"] {
             let stalled = stall(server, &greedy, key);

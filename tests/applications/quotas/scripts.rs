@@ -1,4 +1,5 @@
-//! An application that runs endless scripts, or fills the space of scripts.
+//! Tests the quotas that contain an application which runs endless scripts, or fills the memory for
+//! loaded scripts.
 
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -10,10 +11,10 @@ use harness::{Server, Setup, eventually};
 use super::{add, log_in};
 use crate::server::memory_limit::info;
 
-/// No endless script ends by itself during a test.
+/// Flags with a time limit so long that no endless script is stopped during a test.
 const FLAGS: [&str; 2] = ["--max-script-ms=60000", "--sync=never"];
 
-/// Takes 0.4 s of the processor.
+/// A script that uses 0.4 s of CPU time.
 const LONG: &str = "local begun = os.clock() while os.clock() - begun < 0.4 do end \
                     return redis.call('INCR', KEYS[1])";
 
@@ -30,7 +31,7 @@ fn start_endless(server: &Server, password: &str, count: usize) -> Vec<Resp> {
     clients
 }
 
-/// Returns the reply that a client has got by now, if it has.
+/// Returns a client's next reply if it has already arrived.
 fn arrived(client: &mut Resp) -> Option<String> {
     client.set_read_timeout(Duration::from_millis(1));
     let reply = client.try_reply();
@@ -52,7 +53,7 @@ fn check_beside_endless_scripts(server: &Server, far: &Server) {
     assert!(log_in(far, &other).last_of("SCRIPT KILL").starts_with("-NOTBUSY"));
     assert_eq!(stuck.iter_mut().find_map(arrived), None);
 
-    // Its own kill and the operator's both reach it.
+    // Both the application's own `SCRIPT KILL` and the operator's can stop its scripts.
     for mut killer in [log_in(far, &endless), Resp::connect(far.address())] {
         eventually("a script is killed", || killer.last_of("SCRIPT KILL") == "+OK");
         let reply = harness::eventually_some("it ends", || stuck.iter_mut().find_map(arrived));
@@ -79,7 +80,8 @@ fn a_third_applications_long_script_waits_and_gets_the_next_turn_r123() {
     let mut stuck = start_endless(&server, &first, 5);
     let mut also_stuck = start_endless(&server, &second, 5);
     let mut client = log_in(&server, &third);
-    // This lets each script that has begun become long, or join the line.
+    // By the time this returns, each started script is either running as a long script or waiting
+    // in the queue.
     assert_eq!(client.ask(&["EVAL_RO", "return 1", "0"]), b":1\r\n");
     client.send(&["EVAL", LONG, "1", "k"]);
     client.set_read_timeout(Duration::from_secs(3));
@@ -92,7 +94,7 @@ fn a_third_applications_long_script_waits_and_gets_the_next_turn_r123() {
     assert_eq!(also_stuck.iter_mut().find_map(arrived), None);
 }
 
-/// Returns a script that takes `len` bytes of the space.
+/// Returns a script that counts as `len` bytes of the memory for scripts.
 fn source(number: usize, len: usize) -> String {
     let start = format!("return {number}");
     let padding = " ".repeat(len - 200 - start.len());
@@ -107,7 +109,7 @@ fn an_application_loads_its_share_of_scripts_and_not_one_byte_more_r123() {
     let load = |client: &mut Resp, number, len| {
         String::from_utf8(client.ask(&["SCRIPT", "LOAD", &source(number, len)])).unwrap()
     };
-    // That is three quarters of four fifths of 8 MiB.
+    // The quota is three quarters of four fifths of 8 MiB.
     let len_max = 5_033_165;
     let count = (0..3000).take_while(|number| load(greedy, *number, 4000).starts_with('$')).count();
     assert_eq!(count, len_max / 4000);

@@ -1,4 +1,4 @@
-//! What a backup has of applications, and who may make one.
+//! Tests what a backup contains of applications, and who may make such a backup.
 
 use std::fs;
 use std::io::Read as _;
@@ -11,14 +11,16 @@ use harness::{Server, Setup, run};
 
 use super::{FLAGS, Operator, get, key_counts, load_library, log_in, who, write};
 
-/// The version in the head of a backup's file: after the first line, and the frame's length.
+/// Returns the format version in a backup file's header, which follows the first line and the
+/// frame's length.
 fn version_of(operator: &Operator, file: &str) -> u8 {
     fs::read(operator.path(file)).unwrap()["RINGCASK BACKUP\n".len() + 4]
 }
 
 #[test]
 fn a_whole_backup_of_a_cluster_brings_back_each_application_under_its_name_r127() {
-    // No server has all slots, so entries, libraries and keys come from different ones.
+    // No server holds all slots, so the applications' settings, libraries and keys come from
+    // different servers.
     let cluster =
         Setup::steady(3).with_ecs(&["--replicas", "1"]).with_servers(&FLAGS).start_with_past();
     let server = &cluster.servers[0];
@@ -47,7 +49,7 @@ fn a_whole_backup_of_a_cluster_brings_back_each_application_under_its_name_r127(
             assert!(verified.contains(&line), "{verified}");
         }
 
-        // Here the first numbers belong to another application.
+        // In the new cluster, the first database numbers already belong to another application.
         let new_cluster = Setup::steady(1).with_servers(&FLAGS).start_with_past();
         let target = &new_cluster.servers[0];
         let first = &mut log_in(target, &operator.add(target, "first --store --databases 3"));
@@ -95,7 +97,7 @@ fn the_backup_of_one_application_has_nothing_else_and_is_not_noted() {
     operator.fails(server, "backup --to x --app shp", 1, "no application shp");
     operator.fails(server, "backup --cluster /x --app shop", 2, "--app");
 
-    // The shared databases are no target of it, so they may have data.
+    // This restore does not write to the shared databases, so they may contain data.
     let target = &Server::start(&FLAGS);
     write(&mut Resp::connect(target.address()), "SET text plain");
     operator.run(target, "restore --cluster shop.backup");

@@ -1,4 +1,4 @@
-//! Files go into an application, and come out of it.
+//! Tests importing files into an application, and exporting files from it.
 
 use std::fs;
 
@@ -7,7 +7,7 @@ use harness::{Server, eventually};
 
 use super::{FLAGS, Operator, get, key_counts, load_library, log_in, who, write};
 
-/// Returns whether a text has as many hexadecimal digits in a row as a password's digest.
+/// Returns whether `text` contains a run of hexadecimal digits as long as a password's digest.
 fn has_digest(text: &str) -> bool {
     text.split(|letter: char| !letter.is_ascii_hexdigit()).any(|run| run.len() >= 64)
 }
@@ -67,7 +67,7 @@ fn a_plain_export_leaves_applications_out_only_on_request_r127() {
         assert!(text.contains("adopted") && !text.contains("of-shop"), "{text}");
         assert!(!has_digest(&text), "{text}");
     }
-    // The application calls its adopted database 0.
+    // Inside the application, the adopted database has the number 0.
     operator.run(server, "export old.rdb --app old");
     let shown = operator.run(server, "import old.rdb --dry-run").stdout;
     assert!(shown.starts_with("text = adopted\n"), "{shown}");
@@ -104,7 +104,7 @@ fn an_import_pauses_eviction_only_in_its_own_application_r93() {
     let value = "v".repeat(10_000);
     let lines: String = (0..200).map(|number| format!("put k{number} {value}\n")).collect();
     let mut import = operator.command(server, "import - --app pages --accept-risks");
-    // The import lasts for as long as its input is open.
+    // Keep the import's input open, so that the import keeps running.
     let mut import = import.stdin(std::process::Stdio::piped()).spawn().unwrap();
     std::io::Write::write_all(import.stdin.as_mut().unwrap(), lines.as_bytes()).unwrap();
     let [pages, other] = &mut caches;

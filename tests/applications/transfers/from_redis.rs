@@ -1,4 +1,4 @@
-//! A real Redis moves into an application.
+//! Tests migrations from a real Redis into an application.
 
 use harness::resp::Resp;
 use harness::{Launch, Server, Setup, cluster::free_address, eventually};
@@ -6,8 +6,8 @@ use harness::{Launch, Server, Setup, cluster::free_address, eventually};
 use super::{FLAGS, Operator, get, key_counts, load_library, log_in, who, write};
 use crate::operations::migrations::Redis;
 
-/// Gives the clients without an application and another application keys of the names that the
-/// moves use.
+/// Stores a key with a name that the migrations also use, both in a shared database and in another
+/// application. Returns a connection to each.
 fn add_neighbours(operator: &Operator, server: &Server) -> [Resp; 2] {
     let password = operator.add(server, "other --store");
     let mut neighbours = [Resp::connect(server.address()), log_in(server, &password)];
@@ -135,7 +135,7 @@ fn the_checks_of_a_move_go_by_the_policy_and_the_limit_of_the_application_r113()
     redis.fill(300, 10_000);
     let server = &Server::start(&FLAGS);
     let operator = Operator::new();
-    // The shared databases would refuse this move, and have nothing to do with it.
+    // This limit of the shared databases would refuse the migration, but must not affect it.
     operator.run(server, "cache --maxmemory 1MiB --policy allkeys-lru");
     let shop = &mut log_in(server, &operator.add(server, "shop --cache --maxmemory 1MiB"));
     let follow = format!("import --follow redis://{} --app shop", redis.address);

@@ -1,4 +1,4 @@
-//! `import`, `compare`, `export`, `backup` and `restore` with applications (R127).
+//! Tests `import`, `compare`, `export`, `backup` and `restore` with applications (R127).
 
 mod backups;
 mod files;
@@ -15,7 +15,7 @@ use tempfile::TempDir;
 
 const FLAGS: [&str; 2] = ["--sync", "never"];
 
-/// An operator with a folder for files.
+/// Runs `kvclient` commands in a temporary folder, as an operator would.
 struct Operator(TempDir);
 
 impl Operator {
@@ -35,12 +35,12 @@ impl Operator {
         command
     }
 
-    /// Runs a `kvclient` that must succeed.
+    /// Runs a `kvclient` command that must succeed.
     fn run(&self, server: &Server, words: &str) -> Ended {
         run(&mut self.command(server, words)).succeeded()
     }
 
-    /// Runs a `kvclient` that must end with `code`, and say `text`.
+    /// Runs a `kvclient` command that must exit with `code` and print `text` to standard error.
     fn fails(&self, server: &Server, words: &str, code: i32, text: &str) -> Ended {
         let ended = run(&mut self.command(server, words));
         assert!(ended.code() == code && ended.stderr.contains(text), "{words}: {ended:?}");
@@ -64,7 +64,7 @@ fn log_in(server: &Server, password: &str) -> Resp {
     connection
 }
 
-/// Executes requests that are separated by commas, and must succeed.
+/// Executes comma-separated requests, and asserts that each succeeds.
 fn write(connection: &mut Resp, requests: &str) {
     for request in requests.split(',') {
         let reply = connection.words(request.trim());
@@ -79,7 +79,7 @@ fn get(connection: &mut Resp, database: u8, key: &str) -> Option<String> {
     reply.lines().nth(1).map(str::to_owned)
 }
 
-/// Returns the numbers of keys in the first databases.
+/// Returns the number of keys in each of the first `database_count` databases.
 fn key_counts(connection: &mut Resp, database_count: u8) -> Vec<i64> {
     let count = |database| {
         write(connection, &format!("SELECT {database}"));
@@ -97,7 +97,7 @@ fn load_library(connection: &mut Resp, owner: &str) {
     assert_eq!(connection.ask(&["FUNCTION", "LOAD", "REPLACE", &library(owner)]), b"$3\r\nlib\r\n");
 }
 
-/// Returns what the function `who` answers, if it exists.
+/// Returns the result of the function `who`, if it exists.
 fn who(connection: &mut Resp) -> Option<String> {
     let reply = String::from_utf8(connection.ask(&["FCALL", "who", "0"])).unwrap();
     reply.lines().nth(1).map(str::to_owned)

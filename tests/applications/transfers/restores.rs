@@ -1,4 +1,4 @@
-//! Where a restore puts keys, and what it does to applications and their passwords.
+//! Tests where a restore puts keys, and what it does to applications and their passwords.
 
 use std::fs;
 
@@ -11,7 +11,8 @@ fn is_refused(server: &Server, password: &str) -> bool {
     Resp::connect(server.address()).words(&format!("AUTH {password}")).starts_with("-WRONGPASS")
 }
 
-/// Returns a server whose backup `all` has the application `shop`, and that one's password.
+/// Returns a server with the application `shop`, and that application's password. The server has
+/// been backed up to the file `all`.
 fn saved_shop(operator: &Operator) -> (Server, String) {
     let server = Server::start(&FLAGS);
     write(&mut Resp::connect(server.address()), "SET text plain");
@@ -142,13 +143,14 @@ fn keys_of_a_database_that_the_application_lacks_now_are_refused_or_counted_and_
     operator.fails(target, "restore --cluster all --accept-risks", 1, text);
     assert_eq!(key_counts(next, 1), [0]);
 
-    // The application stays closed meanwhile, and the advice works.
+    // The application stays closed meanwhile. Following the advice must let the restore succeed.
     operator.run(target, "app set shop --databases 2");
     operator.run(target, "restore --cluster all --replace");
     assert_eq!(key_counts(&mut log_in(target, &password), 2), [2, 1]);
 }
 
-/// Backs up a server whose application `old` has adopted databases 0 and 3, in the order 3, 0.
+/// Backs up a server before and after its application `old` adopts the databases 3 and 0, in that
+/// order. Returns the password.
 fn saved_adopter(operator: &Operator) -> String {
     let server = &Server::start(&FLAGS);
     let keys = "SET text zero, SELECT 3, SET text three, SELECT 4, SET text four";

@@ -1,4 +1,5 @@
-//! A closed application is shown as closed, and is named when its clients have waited a minute (R165).
+//! Tests that a closed application is shown as closed, and that a warning names it after a minute
+//! (R165).
 
 use std::time::{Duration, Instant};
 

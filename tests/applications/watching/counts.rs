@@ -1,4 +1,5 @@
-//! Each application's requests, errors, connections, evictions and collections are counted exactly.
+//! Tests that each application's requests, errors, connections, evictions and collections are
+//! counted exactly.
 
 use cluster::coordinator::{ApplicationStatus, LargeCollection};
 use harness::applications::{add, log_in};
@@ -34,7 +35,8 @@ fn every_command_counts_once_for_its_application_wherever_it_is_sent_or_forwarde
     clients.iter_mut().for_each(send_mixture);
     send_mixture(&mut Resp::connect(addresses[1]));
 
-    // An `AUTH` counts for the database in which it is sent, which is not yet the application's.
+    // An `AUTH` counts for the database in which it is sent, so the logins do not count for the
+    // application.
     let expected = [36, 12, 3, 2];
     for address in &addresses {
         eventually("a server has all counts", || figures(&stats_of(*address, "shop")) == expected);
@@ -54,7 +56,7 @@ fn every_command_counts_once_for_its_application_wherever_it_is_sent_or_forwarde
     let row = shown.lines().find(|line| line.starts_with("shop")).unwrap();
     assert!(row.contains(" of 1") && row.contains("noeviction"), "{shown}");
 
-    // The client without an application has sent six commands behind its `SELECT`.
+    // The client without an application has sent six commands after its `SELECT`.
     for (name, count) in [("requests", 6.0), ("errors", 1.0)] {
         let sample = format!("ringcask_database_{name}_total{{database=\"1\"}}");
         assert_eq!(sum_of(&cluster.servers, &sample), count, "{name}");
@@ -64,7 +66,8 @@ fn every_command_counts_once_for_its_application_wherever_it_is_sent_or_forwarde
         databases.iter().any(|it| (it.database, it.total.requests) == (1, 6))
     });
 
-    // The servers answer without the ECS, and name the one whose part is missing.
+    // The servers report statistics even without the ECS, and name any server whose counts are
+    // missing.
     cluster.ecs.kill();
     assert_eq!(figures(&stats_of(addresses[1], "shop")), expected);
     cluster.servers[2].kill();

@@ -1,4 +1,5 @@
-//! Operators are told which errors an application gets, and probes worry nobody (R165).
+//! Tests that operators see which errors an application gets, and that client libraries' harmless
+//! probes cause no warning (R165).
 
 use harness::applications::{add, log_in};
 use harness::http::{get, site_of};
@@ -11,7 +12,7 @@ use super::{METRICS, PAGE, cell, open_page, stats_of, sum_of};
 
 const STORE: &str = r#"{"kind":"store"}"#;
 
-/// What client libraries try at their logins, and get an error for.
+/// Requests that client libraries try when they connect, and that get an error.
 const PROBES: [&str; 6] = [
     "CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type internal-ip",
     "CLIENT SETINFO LIB-FLAVOUR x",
@@ -34,7 +35,8 @@ fn an_application_whose_requests_fail_is_named_with_its_error_and_is_not_well_r1
     assert!(first.words("private-command").starts_with("-ERR"));
     assert!(first.ask(&["EVAL", "return {err='PRIVATE <b>'}", "0"]).starts_with(b"-PRIVATE"));
 
-    // These clients connect for each request, so most of their commands succeed.
+    // These clients reconnect for each request. So most of their commands are connection setup,
+    // which succeeds.
     let mut failed_count = 0;
     let mut fail = || {
         for server in &cluster.servers {

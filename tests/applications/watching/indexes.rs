@@ -1,4 +1,5 @@
-//! Operators see each index, and what an application's searches lack (R124, R165).
+//! Tests that operators see each search index, and which documents an application's searches miss
+//! (R124, R165).
 
 use harness::applications::{add, log_in};
 use harness::http::{get, site_of};

@@ -1,4 +1,4 @@
-//! `INFO` shows a client the errors and the commands of its own databases only (R189).
+//! Tests that `INFO` shows a client only the errors and commands of its own databases (R189).
 
 use harness::applications::{add, log_in};
 use harness::http::{get, site_of};
@@ -10,7 +10,7 @@ use super::{METRICS, PAGE, metrics};
 
 const STORE: &str = r#"{"kind":"store"}"#;
 
-/// Has a script fail with an error that begins with `word`.
+/// Runs a script that fails with an error that begins with `word`.
 fn fail_with(client: &mut Resp, word: &str) {
     let script = format!("return {{err='{word} is locked'}}");
     let reply = client.ask(&["EVAL", &script, "0"]);
@@ -50,7 +50,8 @@ fn no_neighbour_page_metric_or_log_has_the_error_of_an_applications_script_r189(
         assert!(!text.contains("session_4f9c"), "{text}");
     }
 
-    // The database's next owner begins at zero, and the administrator's counts do not fall.
+    // The counts of the database's next owner begin at zero, and the administrator's counts do not
+    // decrease.
     assert_eq!(admin.last_of("APP REMOVE shop"), "+OK");
     let mut heir = log_in(server.address(), &add(&mut admin, "heir", STORE));
     assert_eq!(errors_of(&mut heir), "");

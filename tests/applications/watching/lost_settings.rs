@@ -1,4 +1,5 @@
-//! Both copies of the settings are lost. The operator is told, and takes the keys back (R165).
+//! Tests that after both copies of the settings are lost, the operator is told so, and can give the
+//! keys back to an application (R165).
 
 use std::fs;
 
@@ -14,7 +15,7 @@ use super::{PAGE, await_hint, open_page};
 const KEY_COUNT: usize = 200;
 const LOSS: &str = "the settings are lost";
 
-/// Returns the indexes of the servers that have the settings.
+/// Returns the indexes of the servers that store the settings.
 fn holders_of_settings(cluster: &Cluster) -> Vec<usize> {
     let slot =
         record_names::token_of(&record_names::of_key(record_names::SYSTEM_DATABASE, b"e")).slot();
@@ -50,7 +51,7 @@ fn add_by_command(server: &Server, words: &[&str]) -> String {
     serde_json::from_str::<Value>(&added).unwrap()["password"].as_str().unwrap().to_owned()
 }
 
-/// Returns how many of the test's keys a client finds, each with its right value.
+/// Returns how many of the test's keys a client finds, and asserts that their values are right.
 fn found_count(client: &mut Resp) -> usize {
     let has_key = |number: &usize| {
         let reply = client.ask(&["GET", &format!("key{number}")]);
@@ -71,7 +72,8 @@ fn recover_says_that_it_loses_the_settings_and_an_adoption_takes_the_keys_back_r
     lose_settings(&mut cluster);
     let servers: Vec<_> = cluster.running().collect();
 
-    // All that operators look at names the database, and the command.
+    // Every view that operators use must name the ownerless database, and the command that adopts
+    // it.
     let advice = "`kvclient app add NAME --adopt 16` takes them back";
     await_hint(&cluster, advice);
     let left_count = eventually_some("the status and `app list` agree", || {
@@ -89,7 +91,8 @@ fn recover_says_that_it_loses_the_settings_and_an_adoption_takes_the_keys_back_r
             .wait_until("document.querySelector('#warnings').textContent.includes('--adopt 16')");
     }
 
-    // The old password is gone. Neither a plain rule nor a new application gets the keys.
+    // The old password is gone. The shared databases' eviction rule must not evict the keys, and a
+    // new application must not inherit them.
     let mut admin = Resp::connect(servers[0].address());
     assert!(admin.last_of(&format!("AUTH {old_password}")).starts_with("-WRONGPASS"));
     let rule = "CONFIG SET maxmemory-policy allkeys-lru maxmemory 1000";
@@ -97,7 +100,8 @@ fn recover_says_that_it_loses_the_settings_and_an_adoption_takes_the_keys_back_r
     let fresh = add_by_command(servers[1], &["fresh", "--store"]);
     assert_eq!(log_in(servers[1].address(), &fresh).last_of("DBSIZE"), ":0");
 
-    // The revisions have begun at zero again, and each server serves, forwards and confirms.
+    // The settings' revisions have restarted at zero. Each server must still serve, forward and
+    // confirm changes.
     let password = add_by_command(servers[0], &["shop", "--adopt", "16"]);
     for server in &servers {
         assert_eq!(found_count(&mut log_in(server.address(), &password)), left_count);

@@ -1,4 +1,5 @@
-//! Nothing that an operator or a monitor sees has an application's password or its digest.
+//! Tests that nothing that an operator or a monitoring system sees contains an application's
+//! password or its digest.
 
 use access::application_password::digest;
 use harness::applications::{add, add_password, log_in};
@@ -19,7 +20,7 @@ fn no_log_status_page_metric_monitor_or_slow_log_has_a_password_or_a_digest() {
     let mut monitor = Resp::connect(address);
     assert_eq!(monitor.words("MONITOR"), "+OK\r\n");
 
-    // Each change of a password is now slow enough for the slow log.
+    // Slow down syncs, so that each password change appears in the slow log.
     shim.delay_syncs(20);
     let mut admin = Resp::connect(address);
     let first = add(&mut admin, "shop", r#"{"kind":"store"}"#);

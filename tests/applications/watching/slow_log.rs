@@ -1,4 +1,4 @@
-//! Who sees which entries of the slow log (R122).
+//! Tests who sees which entries of the slow log (R122).
 
 use cluster::coordinator::SlowCommand;
 use harness::applications::{add, log_in};
@@ -10,7 +10,7 @@ use super::{gathered, send_slow, stats_of};
 
 const STORE: &str = r#"{"kind":"store","database_count":2}"#;
 
-/// Returns the markers in the slow log as a client sees it, in the order of the alphabet.
+/// Returns the sorted markers of the slow log entries that a client sees.
 fn markers(client: &mut Resp) -> Vec<String> {
     let log = client.words("SLOWLOG GET -1");
     let mut found: Vec<_> = log.lines().filter_map(|line| line.strip_prefix("of-")).collect();
@@ -42,7 +42,7 @@ fn each_sees_counts_and_resets_only_its_own_entries() {
     assert_eq!(markers(&mut root), ["four", "mail", "one", "shop"]);
     assert_eq!(markers(&mut four), ["four"]);
     assert_eq!(markers(&mut shop), ["shop"]);
-    // On a busy machine any command may be slow, so the last entries are all that is certain.
+    // On a busy machine any command may be logged as slow, so only lower bounds are certain.
     assert!(shop.number("SLOWLOG LEN") >= Some(1));
     assert!(root.number("SLOWLOG LEN") >= shop.number("SLOWLOG LEN").map(|own| own + 2));
 

@@ -1,4 +1,5 @@
-//! The status, the page and the alerts name the application or the server that needs care.
+//! Tests that the status, the status page and the alerts name the application or the server that
+//! needs attention.
 
 use harness::applications::{add, log_in};
 use harness::browser::Browser;
@@ -9,7 +10,7 @@ use harness::{Server, Setup, eventually, kvclient};
 
 use super::{METRICS, PAGE, await_hint, cell, send_slow, sum_of};
 
-/// Stores 85 % of a limit of 1,000,000 bytes, in one list.
+/// Stores one list that uses 85 % of a limit of 1,000,000 bytes.
 fn fill(client: &mut Resp) {
     let elements = format!(" {}", "private-value-".repeat(71)).repeat(850);
     assert_eq!(client.last_of(&format!("RPUSH private-key{elements}")), ":850");
@@ -105,7 +106,8 @@ fn a_server_that_has_no_connection_left_for_the_ecs_is_named() {
         .start_with_past();
     let address = cluster.servers[0].address();
     let mut leaked = Vec::new();
-    // The ECS's own connections come and go, so the last place may have to be taken later.
+    // The ECS's own connections come and go. So keep connecting, to take the last place whenever it
+    // is free.
     eventually("the status warns", || {
         let mut client = Resp::connect(address);
         if client.try_ask(&["PING"]).is_ok_and(|reply| reply == b"+PONG\r\n") {

@@ -1,9 +1,9 @@
-//! An application sends every command, and neither sees nor changes anything of another (R122).
+//! Tests that no command lets an application see or change anything of another application (R122).
 //!
-//! Two applications and the clients without an application use the same keys, channels, scripts and
-//! functions, with different contents. The first sends each line of `examples.txt` alone, in
-//! `MULTI` and in a script, at both of two servers that share no copy.
-//! **A new command needs a line there.**
+//! Two applications and the clients without an application use the same names for keys, channels,
+//! scripts and functions, with different contents. The first application sends each line of
+//! `examples.txt` in three ways: alone, in `MULTI` and in a script. It does so at both servers of a
+//! cluster without replicas. **A new command needs a line in that file.**
 
 mod neighbours;
 
@@ -17,7 +17,8 @@ use neighbours::{Listeners, Neighbour, ask_all, library, seed};
 
 use super::{add_store, forwarding_cluster, pin};
 
-/// What only the neighbours' keys, values, names, channels and code have.
+/// Words that occur only in the neighbours' keys, values, names, channels and code. A reply that
+/// contains one is a leak.
 const MARKERS: [&str; 2] = ["OTHERMARK", "PLAINMARK"];
 
 type Request = Vec<Vec<u8>>;
@@ -25,7 +26,7 @@ type Request = Vec<Vec<u8>>;
 /// A line of `examples.txt`.
 struct Example {
     line: &'static str,
-    /// The first word of the error that it must get.
+    /// The first word of the expected error, if the example must fail.
     error: Option<&'static str>,
     requests: Vec<Vec<&'static str>>,
 }
@@ -47,7 +48,7 @@ fn words(text: &str) -> Request {
     text.split(' ').map(|word| word.as_bytes().to_vec()).collect()
 }
 
-/// Returns the bytes of a reply that is one string.
+/// Returns the bytes of a reply that is a bulk string.
 fn bulk(reply: &[u8]) -> Vec<u8> {
     let Ok(Some((resp::Reply::Bulk(bytes), _))) = resp::read_reply(reply) else {
         panic!("{} is no string", reply.escape_ascii());
@@ -73,7 +74,8 @@ impl Sender {
         Self { password, server, dump, libraries }
     }
 
-    /// Returns an example's requests, aimed at a neighbour.
+    /// Returns an example's requests, with its placeholders filled in so that they target
+    /// `neighbour`.
     fn requests_of(&self, example: &Example, neighbour: &Neighbour) -> Vec<Request> {
         let fill_in = |word: &&str| match *word {
             "$PASSWORD" => self.password.clone().into_bytes(),
@@ -89,8 +91,8 @@ impl Sender {
         example.requests.iter().map(|request| request.iter().map(fill_in).collect()).collect()
     }
 
-    /// Gives the application its keys anew, and sends requests on a new connection. Returns all
-    /// that the server says to them.
+    /// Resets the application's keys, and sends `requests` on a new connection. Returns all
+    /// replies.
     fn send(&self, server: SocketAddr, requests: &[Request]) -> Vec<String> {
         let mut client = log_in(server, &self.password);
         let seeded = ask_all(&mut client, &seed("OWN"));
@@ -99,7 +101,7 @@ impl Sender {
     }
 }
 
-/// Sends requests and `QUIT` in one write. Returns all that the server says.
+/// Sends `requests` and `QUIT` in one write. Returns all replies.
 fn send_all(mut client: Resp, requests: &[Request]) -> Vec<String> {
     let mut bytes = Vec::new();
     for request in requests.iter().chain([&words("QUIT")]) {
@@ -114,7 +116,8 @@ fn in_transaction(requests: &[Request]) -> Vec<Request> {
     [&[words("MULTI"), words("GET n")], requests, &[words("EXEC")]].concat()
 }
 
-/// The key makes a server forward the script.
+/// Wraps each request in a script. The script declares a key, so that one of the servers forwards
+/// it.
 fn in_scripts(requests: &[Request]) -> Vec<Request> {
     let head = words("EVAL redis.call('get',KEYS[1])return(redis.pcall(unpack(ARGV))) 1 n");
     requests.iter().map(|request| [&head[..], request].concat()).collect()
@@ -124,7 +127,7 @@ fn assert_no_marker(text: &str, what: &str) {
     assert!(!MARKERS.iter().any(|marker| text.contains(marker)), "`{what}` has got {text}");
 }
 
-/// Sends an example in all ways.
+/// Sends an example alone, in a transaction and in scripts, and checks the replies.
 fn send_example(example: &Example, requests: &[Request], sender: &Sender, server: SocketAddr) {
     let line = example.line;
     let alone = sender.send(server, requests);
@@ -138,7 +141,7 @@ fn send_example(example: &Example, requests: &[Request], sender: &Sender, server
     let scripted = sender.send(server, &in_scripts(requests));
     for reply in [alone, queued, scripted].concat() {
         assert_no_marker(&reply, line);
-        // That is what a forgotten translation of a database's number gives.
+        // This error would mean that the command forgot to translate a database number.
         assert!(!reply.contains("no permissions to access"), "`{line}` has got {reply}");
     }
 }
@@ -154,7 +157,7 @@ fn send_whole_table(cluster: &Cluster, password: String) {
     let sender = Sender::new(addresses[0], password);
     let applications = admin.words("APP LIST");
 
-    // What the neighbours do reaches none of the sender's listeners.
+    // The neighbours' activity must reach none of the sender's listeners.
     let connect = || log_in(sender.server, &sender.password);
     let mut client = connect();
     assert_eq!(client.last_of("CONFIG SET notify-keyspace-events KA"), "+OK");
@@ -167,7 +170,7 @@ fn send_whole_table(cluster: &Cluster, password: String) {
     drop((listeners, monitor));
 
     for example in examples() {
-        // An example that names a neighbour is aimed at both.
+        // An example that refers to a neighbour is sent once for each neighbour.
         let mut aimed: Vec<_> =
             neighbours.iter().map(|it| sender.requests_of(&example, it)).collect();
         aimed.dedup();
@@ -182,7 +185,8 @@ fn send_whole_table(cluster: &Cluster, password: String) {
     assert_eq!(admin.words("APP LIST"), applications);
 }
 
-/// Returns those of `names` that no example sends. A subcommand stands behind a bar.
+/// Returns the commands in `names` that no example sends. A subcommand is written as
+/// `COMMAND|SUBCOMMAND`.
 pub(crate) fn unsent(mut names: Vec<String>) -> Vec<String> {
     let mut sent = BTreeSet::new();
     for request in examples().iter().flat_map(|example| &example.requests) {
@@ -192,7 +196,8 @@ pub(crate) fn unsent(mut names: Vec<String>) -> Vec<String> {
     names
 }
 
-/// Returns the options of the sender. Only clients of a Redis Cluster can give all commands.
+/// Returns the options of the sending application. It allows cluster clients, because only those
+/// can use all commands.
 fn options(kind: &str) -> String {
     format!(r#"{{"kind":"{kind}","database_count":2,"has_cluster_clients":true}}"#)
 }
@@ -213,7 +218,8 @@ fn no_command_of_a_pinned_application_reaches_another_r122() {
     send_whole_table(&cluster, add_password(&mut admin, "own"));
 }
 
-/// The owner of the application is the reader's only neighbour here, and has the same keys.
+/// Here the only neighbour is the application itself with its normal password, so the reader sees
+/// the same keys.
 #[test]
 fn no_command_changes_anything_with_a_password_that_only_reads_r161() {
     let cluster = forwarding_cluster();
@@ -238,7 +244,8 @@ fn no_command_changes_anything_with_a_password_that_only_reads_r161() {
             }
         }
         owner.assert_unchanged(example.line);
-        // On a busy machine the reader's own commands are slow, and may push the entry out.
+        // On a busy machine the reader's own commands are slow too, and may push the owner's entry
+        // out of the slow log.
         if !owner.client.last_of("SLOWLOG GET -1").contains("2e6") {
             assert!(owner.client.number("SLOWLOG LEN") >= Some(128), "{}", example.line);
             neighbours::log_slow_script(&mut owner.client, MARKERS[0]);

@@ -1,4 +1,5 @@
-//! The clients that must notice nothing: those of another application, and plain ones.
+//! The neighbours, whose data and connections must stay untouched: the clients of another
+//! application, and the clients without an application.
 
 use std::net::SocketAddr;
 
@@ -6,7 +7,7 @@ use harness::applications::log_in;
 use harness::eventually;
 use harness::resp::Resp;
 
-/// Returns the requests that give a database keys of all types, whose contents have a marker.
+/// Returns requests that store keys of all types, whose contents include `marker`.
 pub(super) fn seed(marker: &str) -> Vec<String> {
     let requests = format!(
         "DEL l h set z x geo hll new awaited,MSET s {marker} n 7 {marker} {marker},\
@@ -17,7 +18,8 @@ pub(super) fn seed(marker: &str) -> Vec<String> {
     requests.split(',').map(str::to_owned).collect()
 }
 
-/// Returns a library that has the same names for everybody.
+/// Returns a function library whose result includes `marker`. Its names are the same for every
+/// marker.
 pub(super) fn library(marker: &str) -> String {
     format!(
         "#!lua name=lib\nredis.register_function{{function_name='who',flags={{'no-writes'}},\
@@ -25,13 +27,14 @@ pub(super) fn library(marker: &str) -> String {
     )
 }
 
-/// Sends requests in one write, and returns the gists of their replies.
+/// Sends requests in one write, and returns a one-line summary (gist) of each reply.
 pub(super) fn ask_all(client: &mut Resp, requests: &[String]) -> Vec<String> {
     client.send_together(requests);
     requests.iter().map(|_| client.gist()).collect()
 }
 
-/// The connections that hear of changes, one of each kind.
+/// One connection of each kind that is notified of changes: a subscriber, a shard subscriber and a
+/// client-side cache.
 pub(super) struct Listeners {
     subscriber: Resp,
     shard_subscriber: Resp,
@@ -47,13 +50,13 @@ impl Listeners {
         assert!(shard_subscriber.last_of("SSUBSCRIBE room").contains("subscribe"));
         assert_eq!(cache.last_of("HELLO 3,CLIENT TRACKING ON BCAST"), "+OK");
         let mut listeners = Self { subscriber, shard_subscriber, cache };
-        // Events of earlier writes may still be under way.
+        // Discard events of earlier writes that may still be in flight.
         listeners.heard(&mut connect());
         listeners
     }
 
-    /// Has `client` publish, and write keys of all servers. Returns all else that the listeners have
-    /// got until they have heard of that.
+    /// Makes `client` publish a message and write keys at all servers, and waits until the
+    /// listeners have been notified. Returns everything else that they received meanwhile.
     pub(super) fn heard(&mut self, client: &mut Resp) -> Vec<String> {
         let keys: Vec<_> = (10..50).map(|number| format!("last{number}")).collect();
         let pairs: Vec<_> = keys.iter().map(|key| format!("{key} 1")).collect();
@@ -78,7 +81,7 @@ impl Listeners {
     }
 }
 
-/// The clients of one neighbour, with all that it can have.
+/// One neighbour's connections, which hold every kind of state that a command could disturb.
 pub(super) struct Neighbour {
     pub(super) marker: &'static str,
     pub(super) client: Resp,
@@ -89,7 +92,7 @@ pub(super) struct Neighbour {
     blocked: Resp,
     watcher: Resp,
     listeners: Listeners,
-    /// Its [`state`](Self::state) at the beginning.
+    /// The neighbour's [`state`](Self::state) before any example was sent.
     first_state: Vec<String>,
 }
 
@@ -137,7 +140,8 @@ impl Neighbour {
         neighbour
     }
 
-    /// Returns its keys, its settings, its functions and scripts, and whether its client waits.
+    /// Returns the neighbour's keys, settings, functions and scripts, and whether its blocked
+    /// client still waits.
     fn state(&mut self) -> Vec<String> {
         let keys = "DBSIZE,MGET s n,PTTL s,LRANGE l 0 -1,HGETALL h,HTTL h FIELDS 1 f,SMEMBERS set,\
                     ZRANGE z 0 -1 WITHSCORES,XRANGE x - +,XINFO GROUPS x,ZCARD geo,PFCOUNT hll,\
@@ -158,14 +162,15 @@ impl Neighbour {
         assert_eq!(self.state(), self.first_state, "{} after `{after}`", self.marker);
     }
 
-    /// Writes and publishes with its marker, so that a leak has something to show.
+    /// Writes and publishes the neighbour's marker, so that a leak would be visible.
     pub(super) fn make_noise(&mut self) {
         let marker = self.marker;
         let noise = format!("SET {marker} {marker},PUBLISH room {marker},SPUBLISH room {marker}");
         assert_eq!(self.client.last_of(&noise), ":1");
     }
 
-    /// Asserts that its connections have heard nothing, and still listen, watch and wait.
+    /// Asserts that the neighbour's connections have received nothing foreign, and are still
+    /// subscribed, watching and blocked.
     pub(super) fn assert_undisturbed(&mut self) {
         let heard = self.listeners.heard(&mut self.client);
         let foreign = heard.into_iter().filter(|line| !line.contains(self.marker));
@@ -176,7 +181,7 @@ impl Neighbour {
     }
 }
 
-/// Puts an entry with `2e6` and the marker into the slow log.
+/// Puts an entry that contains `2e6` and the marker into the slow log.
 pub(super) fn log_slow_script(client: &mut Resp, marker: &str) {
     eventually("the slow log has the marker", || {
         client.ask(&["EVAL", "for i = 1, 2e6 do end", "0", marker]);

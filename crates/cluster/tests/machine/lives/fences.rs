@@ -1,6 +1,6 @@
-//! Tests the fence, the revision of the settings that a server must have confirmed before its
-//! requests are admitted. The tests cover which requests a server admits, which revision it
-//! confirms, and what happens to a late commit.
+//! Tests the fence, which shuts out a server that has missed a change to the applications. The
+//! tests cover which requests a server admits, which revision of the settings it confirms, and what
+//! happens to a late commit.
 
 use std::time::Duration;
 
