@@ -73,8 +73,8 @@ fn a_wrong_password_counts_as_a_refused_login_and_is_not_logged_r118() {
     let secrets = Secrets::new(&[]);
     let server = secrets.server("USERS --metrics-port 0");
     let mut client = Resp::connect(server.address());
-    // After a few failures, the server would refuse a password that needs hashing without checking
-    // it. These must all be checked and counted.
+    // A password that needs hashing would be turned away after a few failures by a client that has
+    // gone. These 300 attempts must all be answered and counted.
     for _ in 0..300 {
         assert!(client.last_of(&format!("AUTH {WRONG}")).starts_with("-WRONGPASS"));
     }

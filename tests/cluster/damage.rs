@@ -1,4 +1,5 @@
-//! Flipped bits in data files: they are found, logged and repaired record by record (R80 to R82).
+//! Flips bits in data files, and checks that the damage is found, logged and repaired record by
+//! record (R80 to R82).
 
 use std::fs;
 use std::os::unix::fs::FileExt as _;
@@ -15,14 +16,14 @@ use harness::tool::kvclient_succeeds;
 use harness::{Cluster, Server, copies, eventually, figure, folder, kvclient, records};
 use hashring::{Ring, Token};
 
-/// Small files, and no cache that could hide their damage.
+/// Flags for small data files, and for no cache, which could hide the damage.
 const FLAGS: [&str; 2] = ["--file-bytes=1048576", "--cache-bytes=0"];
 
 pub(super) fn slot_of(key: &str) -> u16 {
     Ring::new(SLOT_COUNT).slot_of(Token::of_key(key.as_bytes())).index()
 }
 
-/// Returns keys of one slot. None of them is a part of another.
+/// Returns keys of one slot. No key is a substring of another.
 fn keys_of_one_slot(count: usize) -> Vec<String> {
     let all = (0..).map(|number| format!("<key{number}>"));
     all.filter(|key| slot_of(key) == 0).take(count).collect()
@@ -49,7 +50,8 @@ fn files(server: &Server, extension: &str) -> Vec<PathBuf> {
     paths
 }
 
-/// Stores the keys, and so much more that they are in sealed files with hint files.
+/// Stores the keys, and then enough other data that the keys end up in sealed files with hint
+/// files.
 fn fill(servers: &[Server], keys: &[String]) {
     for key in keys {
         set(&servers[0], key, &value_of(key));
@@ -60,7 +62,8 @@ fn fill(servers: &[Server], keys: &[String]) {
     eventually("hint files are written", || servers.iter().all(|it| !files(it, "hint").is_empty()));
 }
 
-/// Flips a bit of the last `text` in a server's data files, and returns the file.
+/// Flips a bit in the last occurrence of `text` in a server's data files, and returns that file's
+/// path.
 fn flip(server: &Server, text: &str) -> PathBuf {
     for path in files(server, "data").into_iter().rev() {
         let bytes = fs::read(&path).unwrap();
@@ -114,7 +117,8 @@ fn a_copy_of_a_pinned_database_that_is_repaired_after_a_flush_gets_no_flushed_ke
     assert_eq!(Resp::connect(cluster.servers[0].address()).last_of("FLUSHDB"), "+OK");
     fill(&cluster.servers, std::slice::from_ref(&new));
 
-    // One server loses a flushed record and a live one, and another the key of a flushed one.
+    // At one server, damage a flushed record and a live one. At another, damage the key of a
+    // flushed record.
     flip(&cluster.servers[0], &value_of(&old));
     let damaged = [flip(&cluster.servers[0], &new), flip(&cluster.servers[1], &old)];
     for (server, file) in cluster.servers.iter().zip(&damaged) {
@@ -148,7 +152,8 @@ fn keys_with_one_good_copy_each_stay_readable_at_every_server_r80() {
         }
     }
     for (server, file) in cluster.servers.iter().zip(&damaged) {
-        // A replica leaves a read to its primary while it has no lease.
+        // Retry, because a replica without a lease forwards the read to its primary, and so does
+        // not find its own damage.
         eventually("the server meets its damage", || {
             keys.iter().all(|key| get(server, key) == value_of(key))
                 && server.log().contains("cannot be read from this disk")
@@ -184,7 +189,7 @@ fn a_record_without_a_good_copy_fails_alone_and_is_reported_until_its_key_is_wri
 fn no_older_value_comes_back_where_no_hint_file_names_the_damage_r81() {
     let mut cluster = Setup::steady(3).with_servers(&FLAGS).start();
     let keys = keys_of_one_slot(3);
-    // Without these, a merge would remove the older values.
+    // Without this live data, a merge would remove the older values.
     set(&cluster.servers[0], "filler", &"x".repeat(100_000));
     for key in &keys {
         set(&cluster.servers[0], key, "older");
@@ -192,7 +197,8 @@ fn no_older_value_comes_back_where_no_hint_file_names_the_damage_r81() {
     }
     let mut redis = Resp::connect(cluster.servers[0].address());
     assert_eq!(redis.number(&format!("DEL {}", keys[2])), Some(1));
-    // A record above a stored commit point would come back by the reconciliation.
+    // Make each server store its commit points, by taking a backup. Otherwise the reconciliation
+    // would restore the damaged records, which lie above the stored commit point.
     for server in &cluster.servers {
         eventually("the delete is committed", || server.ask("info").contains(" tombstones 1 "));
         let backup = server.dir().with_file_name("backup");
@@ -225,7 +231,7 @@ fn no_older_value_comes_back_where_no_hint_file_names_the_damage_r81() {
     copies::assert_equal(&mut cluster);
 }
 
-/// Raises the tombstone floor to a key's record, in the folder of a server that has ended.
+/// Raises the tombstone floor to a key's record, in the folder of a stopped server.
 fn pass_tombstone_age(server: &Server, key: &str) {
     let store = records::open(server.dir()).unwrap();
     let slot = SlotId::new(slot_of(key)).unwrap();
@@ -239,7 +245,7 @@ fn the_log_names_the_old_values_that_may_be_deleted_after_damage_on_all_copies_r
     let mut cluster = Setup::steady(3).with_servers(&FLAGS).start();
     let keys = keys_of_one_slot(5);
     keys.iter().for_each(|key| set(&cluster.servers[0], key, &value_of(key)));
-    // A backup stores the commit points.
+    // Take a backup at each server, because that stores its commit points.
     for server in &cluster.servers {
         eventually("all is committed", || figure(&server.ask("info"), "keys") == 5);
         let backup = server.dir().with_file_name("backup");
@@ -254,7 +260,8 @@ fn the_log_names_the_old_values_that_may_be_deleted_after_damage_on_all_copies_r
     }
     cluster.servers.iter_mut().for_each(Server::start_again);
 
-    // Nothing tells whether a member has lost such a value, or the others have lost its delete.
+    // The servers cannot tell whether one member has lost such a value, or the others have lost its
+    // delete. So they log the key.
     let is_named = |key: &String| {
         let line = format!("key {key} of database 0 may be a deleted value");
         cluster.servers.iter().any(|server| server.log().contains(&line))
@@ -271,7 +278,7 @@ fn a_pulled_backup_takes_what_it_cannot_read_from_other_members_r80() {
     let elements: String = (0..300).map(|number| format!(" element{number}.")).collect();
     assert_eq!(redis.number(&format!("RPUSH list{elements}")), Some(300));
     fill(&cluster.servers, &keys[..3]);
-    // These are in the growing file, which has no hint file.
+    // These keys stay in the active file, which has no hint file.
     keys[3..].iter().for_each(|key| set(&cluster.servers[0], key, &value_of(key)));
     for (index, server) in cluster.servers.iter().enumerate() {
         flip(server, &keys[index]);
@@ -343,7 +350,7 @@ fn a_damaged_record_is_repaired_among_servers_with_tls_and_users_r80() {
     assert_eq!(figure(&cluster.ask(server, "info"), "records_repaired"), 1);
 }
 
-/// Changes a key in the folder of a server that has ended, with valid checksums.
+/// Changes a key in the folder of a stopped server, and keeps the checksums valid.
 fn tamper(server: &Server, key: &str, write: impl Fn(SlotId, Lsn) -> Write<'static>) {
     let store = records::open(server.dir()).unwrap();
     let slot = SlotId::new(slot_of(key)).unwrap();

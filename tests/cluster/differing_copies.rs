@@ -1,4 +1,5 @@
-//! Copies that differ are a fault of the cluster until they are equal, and `cluster discard` ends it.
+//! Tests that copies which differ are reported as a fault until they are equal again, and that
+//! `cluster discard` resolves the difference.
 
 use std::fs;
 use std::path::PathBuf;
@@ -20,18 +21,18 @@ use super::damage::slot_of;
 use super::known_data::{Data, Round, is_contested};
 use super::old_images::{Imaged, LONG_GRACE, ONE_COPY, RESTORED, SHORT_GRACE};
 
-/// Has servers scrub, and then compare, all the time.
+/// A flag that makes servers continuously scrub (check their files) and compare their copies.
 pub(crate) const SCRUBS: [&str; 1] = ["--scrub-interval-s=2"];
 
 const METRICS: [&str; 1] = ["--metrics-port=0"];
 
-/// The slots to which both sides write.
+/// The number of contested slots, which are written both on the old image and on the other servers.
 const CONTESTED_COUNT: usize = SLOT_COUNT as usize / 2;
 
-/// A key that every round leaves with a value.
+/// A key that has a value after every round of writes.
 const VICTIM: &str = "key4";
 
-/// Restarts `server` with a folder in which `key` is deleted, although all checksums are right.
+/// Restarts `server` on a folder in which `key` is deleted, but all checksums are valid.
 pub(crate) fn lose_key(server: &mut Server, key: &str) {
     assert_eq!(server.terminate().code(), Some(0));
     let store = records::open(server.dir()).unwrap();
@@ -45,7 +46,7 @@ pub(crate) fn lose_key(server: &mut Server, key: &str) {
     server.start_again();
 }
 
-/// Returns the metric of the alert.
+/// Returns the number of differing copies from the metric that the alert uses.
 fn differing_copy_count(cluster: &Cluster) -> usize {
     let metrics = get(site_of(&cluster.ecs, "monitors"), "/metrics").1;
     let sample =
@@ -53,7 +54,8 @@ fn differing_copy_count(cluster: &Cluster) -> usize {
     sample.unwrap_or_else(|| panic!("{metrics}")).parse().unwrap()
 }
 
-/// Asserts that health, status and metrics show copies that differ, and that `server` has one side.
+/// Asserts that health, status and metrics all report differing copies, and that `server` is named
+/// as one side of the difference.
 fn assert_red(cluster: &Cluster, server: &Server) {
     // The exit code is 2 until all slots are served.
     let health = eventually_some("all slots are served", || {
@@ -73,7 +75,8 @@ fn assert_red(cluster: &Cluster, server: &Server) {
 /// Discards the copies of `server`, and waits until it has set them aside.
 fn discard(server: &Server) {
     let address = server.address().to_string();
-    // A server that has given other slots away has a folder from then, which the operator deletes.
+    // A server that has given other slots away may already have a set-aside folder. Delete it, as
+    // an operator would.
     let before = folders_aside(server);
     let asked = kvclient(server, &["cluster", "discard", &address]);
     assert!(asked.code() == 1 && asked.stderr.contains("nothing was done"), "{asked:?}");
@@ -99,14 +102,14 @@ fn verified_aside(server: &Server) -> PathBuf {
     folder
 }
 
-/// Asserts that the folder which `server` has set aside has `data` in the discarded slots.
+/// Asserts that the folder which `server` has set aside contains `data` in the discarded slots.
 fn assert_kept_aside(server: &Server, data: &Data, is_discarded: impl Fn(u16) -> bool) {
     let store = records::open(&verified_aside(server)).unwrap();
     data.assert_strings_in(&store, |slot| is_discarded(slot.index()));
 }
 
 /// Waits until both other servers differ from the restored one in the contested slots, and all
-/// other slots are where they belong.
+/// other slots have their ideal members.
 fn wait_for_both_sides(cluster: &Cluster) {
     let restored = cluster.servers[RESTORED].address().to_string();
     eventually("only the contested slots differ", || {
@@ -125,8 +128,9 @@ fn wait_for_both_sides(cluster: &Cluster) {
     assert_red(cluster, &cluster.servers[RESTORED]);
 }
 
-/// Returns a cluster in which an old image has taken writes, and the data that it then serves.
-/// The difference has outlasted a restart of all processes, and a fourth server has joined.
+/// Returns a cluster in which a server has accepted writes on an old disk image, and the data that
+/// the cluster then serves. The difference has survived a restart of all processes, and a fourth
+/// server has joined.
 fn cluster_with_two_sides() -> (Imaged, Data) {
     let setup = Setup::of(3).with_ecs(&SHORT_GRACE).with_ecs(&ONE_COPY).with_ecs(&METRICS);
     let mut imaged = Imaged::start(setup);
@@ -137,7 +141,8 @@ fn cluster_with_two_sides() -> (Imaged, Data) {
 
     imaged.cluster.ecs.kill();
     imaged.kill_all();
-    // From here on no server leaves the ring, even when they all stop at the test's end.
+    // Use a long rejoin timeout, so that no server is taken off the ring, even when all stop at the
+    // end of the test.
     let launch = Launch::new(&[METRICS[0], LONG_GRACE[0], ONE_COPY[0]]).of("ecs");
     let ecs = &mut imaged.cluster.ecs;
     ecs.start_again_as(launch.at(ecs.given_address()));
@@ -181,8 +186,9 @@ fn an_old_image_that_has_taken_writes_differs_until_both_others_are_discarded_r1
     }
 }
 
-/// Returns a cluster in which a scheduled scrub has found that a server lacks [`VICTIM`], its data,
-/// and that server's index. `rank` is its place among the key's members, where 0 is the primary.
+/// Returns a cluster in which a scheduled scrub has found that one server lacks [`VICTIM`]. Also
+/// returns the correct data and that server's index. `rank` selects the server among the key's
+/// members, where 0 is the primary.
 fn cluster_with_a_silent_difference(rank: usize) -> (Cluster, Data, usize) {
     let mut cluster = Setup::of(3).with_ecs(&METRICS).with_servers(&SCRUBS).start();
     let old = Data::default().write(Round::Old, &cluster.servers[0]);
@@ -216,7 +222,8 @@ fn a_difference_that_a_scrub_has_found_outlasts_restarts_and_ends_when_its_key_i
     cluster.servers.iter_mut().for_each(Server::kill);
     cluster.ecs.start_again();
     assert!(differing_copy_count(&cluster) > 0);
-    // Without scrubs, only the mark makes the servers compare again.
+    // Turn scrubs off, so that only the difference recorded in the map makes the servers compare
+    // again.
     let launch = cluster.launch().with_flags(["--scrub-interval-s=0".to_owned()]);
     cluster.servers.iter_mut().for_each(|server| server.start_again_as(launch.clone()));
     assert_red(&cluster, &cluster.servers[wrong]);
@@ -243,7 +250,7 @@ fn a_standalone_server_serves_the_discarded_values_from_the_folder_aside_r103() 
         kvclient(&cluster.servers[0], &["cluster", "verify"]);
         !cluster.status().differences.is_empty()
     });
-    // The operator is wrong, and discards the copy that still has the key.
+    // The operator makes a mistake, and discards the copy that still has the key.
     discard(&cluster.servers[0]);
     kvclient(&cluster.servers[0], &["cluster", "health", "--settled", "--wait", "150"]).succeeded();
     eventually("the key is gone", || client.last_of("GET lost") == "$-1");
@@ -252,7 +259,8 @@ fn a_standalone_server_serves_the_discarded_values_from_the_folder_aside_r103() 
     let mut aside = Resp::connect(standalone.address());
     assert_eq!(aside.last_of("GET lost"), "value");
     assert_eq!(aside.last_of("LRANGE list 0 -1"), elements.trim_start());
-    // The folder shares its files with the server's, which a write must not change.
+    // The set-aside folder shares its files with the server's own folder, so a write here must not
+    // change them.
     assert_eq!(aside.last_of("SET lost other"), "+OK");
     eventually("all copies are whole and equal", || {
         kvclient(&cluster.servers[0], &["cluster", "verify"]).code() == 0

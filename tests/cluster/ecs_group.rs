@@ -1,4 +1,4 @@
-//! An ECS of several nodes: they fail, come and go while clients write and read.
+//! Tests an ECS of several nodes, which fail, join and leave while clients write and read.
 
 use crate::cluster::elastic::{self, Left, VALUE_COUNT};
 use client::{Config, Coordinator, Credentials};
@@ -32,7 +32,8 @@ fn ids(group: &GroupStatus) -> BTreeSet<String> {
     group.nodes.iter().map(|node| node.id.clone()).collect()
 }
 
-/// Kills a server and starts it again. Writes go on between only if the ECS decides.
+/// Kills a server and restarts it. Writes continue in between only if the ECS can decide on a
+/// failover.
 fn lose_a_server(cluster: &mut Cluster, progress: &Progress) {
     cluster.servers[0].kill();
     progress.wait_for(50);
@@ -49,7 +50,7 @@ fn replace(cluster: &mut Cluster, index: usize) {
     *cluster.node_mut(index) = launch.start();
 }
 
-/// Removes a node as an operator does who knows any node, and returns the reply.
+/// Removes a node with a command that may go to any node, as an operator would. Returns the reply.
 fn remove(cluster: &Cluster, name: &str, config: &Config) -> String {
     let config = Config { timeout: PATIENCE, ..config.clone() };
     let mut ecs = Coordinator::new(cluster.node_addresses(), config);
@@ -102,7 +103,7 @@ fn writes_go_on_when_the_leader_and_a_server_are_killed_together() {
 #[test]
 fn without_a_majority_clients_go_on_and_decisions_wait_until_a_second_node_is_back_p4() {
     assert_serves_while(&mut three_and_three().start(), PATIENCE, |cluster, progress| {
-        // The leader is left, which must step down by itself.
+        // Only the leader survives, and it must step down by itself.
         let left = cluster.leader();
         let gone = [(left + 1) % 3, (left + 2) % 3];
         gone.iter().for_each(|index| cluster.node_mut(*index).kill());
@@ -119,7 +120,7 @@ fn without_a_majority_clients_go_on_and_decisions_wait_until_a_second_node_is_ba
         cluster.node_mut(gone[0]).start_again();
         progress.wait_for(50);
         cluster.servers[0].start_again();
-        // This includes the server whose leave was refused.
+        // All servers must serve again, including the one whose leave was refused.
         cluster.wait_until_level();
     });
 }
@@ -201,7 +202,8 @@ fn with_tls_and_users_a_node_needs_the_secret_and_only_an_admin_removes_one() {
     let mut cluster = three_and_three().with_all(flags).with_clients(secrets.config()).start();
     let members = ids(&group(&cluster));
 
-    // With the right secret it would take the vote of the node at whose address it listens.
+    // If this new node had the right secret, it would take over the vote of the node whose address
+    // it uses.
     let lost = cluster.leader();
     let id = cluster.node_id(lost);
     let address = cluster.node(lost).address();
@@ -214,7 +216,8 @@ fn with_tls_and_users_a_node_needs_the_secret_and_only_an_admin_removes_one() {
     crowd.run(&mut cluster, lose_a_server);
     crowd.assert_all_done();
     crowd.judge(&cluster);
-    // A killed node counts as seen for 1.5 s or more, and a fast machine gets here sooner.
+    // Wait, because a killed node counts as seen for 1.5 s or more, and a fast machine gets here
+    // sooner.
     eventually("nobody stands in for the lost node", || group(&cluster).spare_count == 0);
     assert_eq!(ids(&group(&cluster)), members);
     drop(stranger);
@@ -243,7 +246,7 @@ fn a_copy_of_a_nodes_folder_is_refused_until_it_is_declared_moved() {
 
     *cluster.node_mut(1) = launch.clone().with_flags(["--moved".to_owned()]).start();
     assert!(ids(&cluster.wait_for_group(3, 0)).contains(&id));
-    // The flag is needed once.
+    // `--moved` is needed only for the first start.
     cluster.node_mut(1).kill();
     cluster.node_mut(1).start_again_as(launch);
     assert!(ids(&cluster.wait_for_group(3, 0)).contains(&id));
@@ -333,7 +336,7 @@ fn a_group_is_rebuilt_and_grows_again_and_servers_ignore_the_old_one() {
         rebuild.args(["rebuild", "--from", &cluster.addresses().join(","), "--dir"]).arg(&rebuilt);
         run(&mut rebuild).succeeded();
 
-        // Two of the old nodes are a majority of their group.
+        // Restart two of the old nodes, which form a majority of their group and elect a leader.
         let before = maps(cluster);
         (1..3).for_each(|index| cluster.node_mut(index).start_again());
         eventually("all servers refuse the old leader", || cluster.status().strangers == 3);
@@ -368,7 +371,7 @@ fn garbage_on_the_port_of_every_node_harms_nothing() {
             for opening in ["", "node 1\n", "node 99\n", "follow 1 "] {
                 for garbage in [&noise[..], &vec![b'['; 100_000], b"{\"from\":0,\"body\":7}\n"] {
                     let mut line: Line = cluster.node(index).connect();
-                    // The node may close the connection before all is sent.
+                    // The node may close the connection before everything is sent.
                     line.try_send([opening.as_bytes(), garbage].concat()).unwrap_or_default();
                     line.stream().shutdown(Shutdown::Write).unwrap_or_default();
                     while let Some(reply) = line.next() {

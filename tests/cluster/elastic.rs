@@ -1,4 +1,4 @@
-//! A cluster that grows and shrinks by itself while clients write and read.
+//! Tests a cluster that grows and shrinks by itself while clients write and read.
 
 use cluster::Standing;
 use cluster::coordinator::Status;
@@ -14,14 +14,15 @@ use std::time::Duration;
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Values that fill the store, and the bytes of each: 6 MiB on each of three servers, 4.5 MiB on each of four.
+/// The number of values that fill the store. They amount to 6 MiB on each of three servers, or 4.5
+/// MiB on each of four.
 pub(crate) const VALUE_COUNT: usize = 96;
 const VALUE_LEN: usize = 64 << 10;
 
-/// Settings of the ECS: 5 MiB are too much for a server.
+/// Flags of the ECS that add a server when one stores more than 5 MiB.
 const ELASTIC: [&str; 6] = ["--elastic", "on", "--scale-up-bytes", "5242880", "--cool-down-s", "1"];
 
-/// Waits until so many servers share the slots; no slot may have fewer copies than it shall meanwhile.
+/// Waits until `count` servers share the slots. Asserts that no slot has too few copies meanwhile.
 pub(crate) fn wait_until_serving(cluster: &Cluster, count: usize) -> Status {
     let mut status = cluster.status();
     eventually(&format!("{count} servers share the slots"), || {
@@ -69,13 +70,13 @@ fn a_cluster_grows_onto_a_standby_and_back_without_an_error_p6() {
     crowd.judge(&cluster);
 }
 
-/// A cluster whose ECS starts servers by a command.
+/// Returns the setup of a cluster whose ECS starts servers by running `command`.
 pub(crate) fn spawning(command: &str) -> Setup {
     let more = ["--spawn-command", command, "--spawn-max", "1", "--spawn-timeout-s", "20"];
     Setup::of(3).with_ecs(&ELASTIC).with_ecs(&more)
 }
 
-/// What an ECS started, which is killed when the test ends, however it does.
+/// Kills the processes that an ECS has started when it is dropped, so that none outlives the test.
 pub(crate) struct Left(Vec<PathBuf>);
 
 impl Left {
@@ -97,7 +98,8 @@ impl Drop for Left {
     }
 }
 
-/// Returns what the ECS started, and sees to it that none outlives the test run.
+/// Returns the processes that the ECS has started. Registers them with the harness's keeper
+/// process, which kills them if the test run dies.
 pub(crate) fn spawned(cluster: &Cluster, seen: &mut BTreeSet<u32>) -> Spawned {
     let spawned = cluster.status().spawned.expect("it may start some");
     let pids = spawned.processes.iter().map(|process| process.pid);
@@ -109,7 +111,7 @@ pub(crate) fn spawned(cluster: &Cluster, seen: &mut BTreeSet<u32>) -> Spawned {
     spawned
 }
 
-/// Takes back what [`spawned`] told the keeper.
+/// Unregisters the processes that [`spawned`] has registered with the keeper.
 pub(crate) fn forget(seen: BTreeSet<u32>) {
     seen.into_iter().for_each(|pid| keeper::forget(Item::Group(pid)));
 }
@@ -138,7 +140,7 @@ fn an_ecs_that_lacks_a_server_starts_one_and_ends_it_when_it_was_drained() {
     wait_until_serving(&cluster, 4);
     eventually("the plan tells it", || cluster.ecs.ask("plan").contains("\"state\":\"working\""));
 
-    // One that dies with slots is started again, on its folder.
+    // A spawned server that dies while it holds slots is restarted on the same folder.
     let died = *seen.first().expect("it was started");
     let pid = Pid::from_raw(i32::try_from(died).unwrap()).unwrap();
     kill_process_group(pid, Signal::KILL).unwrap();
@@ -153,7 +155,7 @@ fn an_ecs_that_lacks_a_server_starts_one_and_ends_it_when_it_was_drained() {
         slots.complete == usize::from(SLOT_COUNT)
     });
 
-    // The next ECS knows it again, and lets it go when it is not wanted.
+    // A restarted ECS recognises the process, and stops it when it is no longer needed.
     cluster.ecs.kill();
     cluster.ecs.start_again();
     let mut client = cluster.client(PATIENCE);
@@ -199,16 +201,17 @@ fn a_command_that_fails_is_told_and_tried_again_later_and_the_ecs_minds_its_work
     }
 }
 
-/// Requests that are sent together.
+/// How many requests are sent together.
 const AT_ONCE: usize = 50;
 
-/// Has a server asked for keys that it leads, so often and for no longer than it takes.
+/// Sends `count` gets for each of `keys` to the server that leads them, as fast as possible.
 fn ask_for(server: &Server, keys: &[String], count: usize) {
     let mut line = server.connect();
     for key in keys {
         for _ in 0..count / AT_ONCE {
             line.send(format!("get {key}\r\n").repeat(AT_ONCE));
-            // It may not serve for a moment, when what it leads has just changed.
+            // Accept any reply, because the server may briefly refuse reads after its slots have
+            // changed.
             (0..AT_ONCE).for_each(|_| assert!(!line.line().is_empty()));
         }
     }
@@ -219,7 +222,7 @@ fn an_arc_that_is_asked_for_much_is_split_and_a_single_hot_key_is_told_and_stays
     let cluster = Setup::steady(3).start();
     let owner = |key: &str| cluster.primary(key);
     let slot_of = |key: &str| hashring::Token::of_key(key.as_bytes()).0 >> 124;
-    // Keys of one server, each in a slot of its own.
+    // Choose keys that one server leads, each in a different slot.
     let mut slots = BTreeSet::new();
     let names = (0..100).map(|n| format!("hot{n}"));
     let keys: Vec<_> = names.filter(|key| owner(key) == 0 && slots.insert(slot_of(key))).collect();

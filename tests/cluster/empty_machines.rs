@@ -1,4 +1,5 @@
-//! A machine comes back without its disk. Each of three has a node of the ECS and a server.
+//! Tests a machine that comes back with an empty disk. Each of three machines runs a node of the
+//! ECS and a server.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -12,14 +13,15 @@ use harness::{Launch, Server, eventually, eventually_some, folder, kvclient, run
 
 /// Three machines, whose processes keep their addresses.
 struct Machines {
-    /// The addresses of all nodes, with commas.
+    /// The comma-separated addresses of all nodes.
     list: String,
     nodes: Vec<Server>,
     servers: Vec<Server>,
 }
 
 impl Machines {
-    /// Starts them, and takes a lock. If not `has_same_flags`, the first node has no `--join`.
+    /// Starts the machines, and takes a lock as a client. Without `has_same_flags`, the first node
+    /// gets no `--join`.
     fn start(has_same_flags: bool) -> Self {
         let addresses = [(); 3].map(|()| free_address());
         let list = addresses.map(|address| address.to_string()).join(",");
@@ -61,7 +63,7 @@ impl Machines {
         self.nodes[1..].iter_mut().chain(&mut self.servers[1..]).for_each(Server::start_again);
     }
 
-    /// Returns how the first machine's server is started, at its address and on its folder.
+    /// Returns the launch options of the first machine's server, with its old address and folder.
     fn first_server(&self, bootstrap: &str) -> Launch {
         let first = &self.servers[0];
         Launch::new(&["--stay", "--bootstrap", bootstrap]).at(first.given_address()).on(first.dir())
@@ -72,7 +74,7 @@ fn empty(process: &Server) {
     fs::remove_dir_all(process.dir()).unwrap();
 }
 
-/// Asks for the lock, and returns who holds it afterwards.
+/// Tries to take the lock for `holder`, and returns who holds it afterwards.
 fn take_lock(server: &Server, holder: &str) -> String {
     let mut client = Resp::connect(server.address());
     eventually_some("the lock has a holder", || {
@@ -144,12 +146,12 @@ fn a_server_of_a_second_cluster_stops_when_the_other_nodes_return_and_keeps_its_
     assert!(reason.contains(&machines.nodes[2].address().to_string()), "{reason}");
     assert_eq!(take_lock(&machines.servers[1], "third"), "first");
 
-    // It stays stopped, also while nobody contradicts it.
+    // The server refuses to start again, even while the nodes that contradict it are down.
     machines.nodes[1..].iter_mut().for_each(Server::kill);
     assert_eq!(machines.first_server(&machines.list).start_refused().ended().code(), Some(1));
     machines.nodes[1..].iter_mut().for_each(Server::start_again);
 
-    // The two ways that its last line names.
+    // Try both remedies that the server's last log line suggests.
     let alone = machines.first_server(&machines.nodes[0].address().to_string()).start();
     assert_eq!(take_lock(&alone, "third"), "second");
     let home = folder();

@@ -1,4 +1,5 @@
-//! One copy's disk is full or fails, or it takes no connections.
+//! Tests a cluster in which one server's disk is full or fails, or one server accepts no
+//! connections.
 
 use client::{Client, Outcome};
 use harness::copies::assert_equal;
@@ -12,7 +13,8 @@ use std::time::Duration;
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Starts a cluster of `count` servers, the second of them on a small disk, where that can be made.
+/// Starts a cluster of `count` servers, the second of which has a small disk. Returns `None` if
+/// such a disk cannot be mounted.
 fn with_small_disk(count: usize) -> Option<(Mount, Cluster)> {
     if !is_root() {
         skip("mounting a small file system needs root");
@@ -23,7 +25,7 @@ fn with_small_disk(count: usize) -> Option<(Mount, Cluster)> {
     Some((disk, Setup::of(count).with_launch(1, small).start()))
 }
 
-/// Puts values of 64 KiB until one is refused; returns how many were taken, and the refusal.
+/// Puts values of 64 KiB until one is refused. Returns how many were accepted, and the refusal.
 fn fill(client: &mut Client) -> (u64, String) {
     let value = vec![b'v'; 64 << 10];
     for n in 0.. {
@@ -113,13 +115,15 @@ fn a_disk_that_another_program_fills_is_full_and_not_failed_and_heals_by_itself_
     assert_equal(&mut cluster);
 }
 
-/// Has the syncs of a server fail under writes, and then work again; returns its log, if this can be made here.
+/// Makes a server's syncs fail while clients write, and then restarts it with a working disk.
+/// Returns its log, or `None` if `strace` is missing.
 fn log_of_failing_syncs(flags: &[&str]) -> Option<String> {
     if !has_command("strace") {
         skip("making a sync fail needs strace");
         return None;
     }
-    // A server's start and its first slots need some hundred syncs.
+    // Fail only later syncs, because a server needs a few hundred to start and to create its first
+    // slots.
     let failing = ["strace", "-D", "-f", "-qq", "-o", "/dev/null", "-e", "trace=fdatasync"];
     let failing = [&failing[..], &["--inject=fdatasync:error=EIO:when=300+"]].concat();
     let launch = Launch::new(&[]).wrapped_by(&failing);
@@ -158,7 +162,8 @@ fn a_server_that_takes_no_connections_loses_its_slots_until_it_does_r16() {
     }
     let mut cluster = Setup::of(3).start();
     let deaf = cluster.servers[0].address().to_string();
-    // A loop that hangs for a second, and the grace.
+    // The server loses its slots after its accept loop has hung for a second, plus the failure
+    // timeout.
     let leads = |cluster: &Cluster| {
         let status = cluster.status();
         let server = status.servers.iter().find(|server| server.address == deaf);
@@ -189,7 +194,7 @@ fn a_server_without_descriptors_keeps_its_slots_r16() {
     waiting.send("get k\n");
     eventually("it says so", || server.log().contains("cannot accept connections"));
     let uptime = figure(&line.ask("info"), "uptime_s");
-    // Three times as long as a loop that hangs has before others take over.
+    // Wait three times as long as an accept loop may hang before other servers take over.
     eventually("time passes", || figure(&line.ask("info"), "uptime_s") > uptime + 7);
     prlimit(Some(server.pid()), Resource::Nofile, wide).expect("it is our child");
     assert!(!waiting.line().is_empty(), "it is served at last");

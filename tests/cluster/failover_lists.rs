@@ -1,6 +1,7 @@
-//! Flushes and exports that begin right after a server's death miss no acknowledged key (R77).
+//! Tests that flushes and exports which begin right after a server's death miss no acknowledged key
+//! (R77).
 //!
-//! The last writes of the dead primary are then still pending at its replicas.
+//! At that time, the dead primary's last writes are still pending at its replicas.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +17,8 @@ fn store_and_kill(database: u8, command: &str) -> (Cluster, Resp) {
     let mut client = Resp::connect(cluster.servers[1].address());
     assert_eq!(client.last_of(&format!("SELECT {database}")), "+OK");
     let writes: Vec<_> = (0..KEY_COUNT).map(|number| format!("{command} k{number} v")).collect();
-    // A busy machine may cost a slot its replicas, and then nobody could take it over.
+    // Retry until no copy is missing. On a busy machine a slot may lose its replicas, and then no
+    // server could take it over.
     eventually("all keys have all copies", || {
         client.send_together(&writes);
         let refused_count = writes.iter().filter(|_| client.gist().starts_with('-')).count();
@@ -31,7 +33,7 @@ fn a_flush_in_a_failover_leaves_no_acknowledged_key_r77() {
     for (database, flush) in [(0, "FLUSHALL"), (1, "FLUSHDB")] {
         let (_cluster, mut client) = store_and_kill(database, "SET");
         eventually(flush, || client.last_of(flush) == "+OK");
-        // These reads depend on no list of keys.
+        // Read each key by name, so that the check does not depend on a listing.
         let reads: Vec<_> = (0..KEY_COUNT).map(|number| format!("EXISTS k{number}")).collect();
         eventually("all keys are read", || {
             client.send_together(&reads);
@@ -44,8 +46,8 @@ fn a_flush_in_a_failover_leaves_no_acknowledged_key_r77() {
 
 #[test]
 fn an_export_in_a_failover_has_every_acknowledged_key_r77() {
-    // Without a snapshot, strings of database 0 are listed in the line protocol, and all other keys
-    // in Redis's.
+    // Without a snapshot, an export lists the strings of database 0 in the line protocol, and all
+    // other keys in Redis's protocol. Test both.
     let live = &["--without", "snapshot"][..];
     for (database, command, options) in [(0, "SET", live), (1, "SADD", live), (1, "SADD", &[])] {
         let (cluster, _) = store_and_kill(database, command);

@@ -1,4 +1,5 @@
-//! New clusters: what they acknowledge from the first moment on has all the copies that it shall have.
+//! Tests that a new cluster stores all required copies of every write that it acknowledges, from
+//! the very first.
 
 use harness::{Launch, Setup, eventually};
 use std::fs;

@@ -1,11 +1,11 @@
-//! Gossip between real servers: who lives, and who is seen without the ECS.
+//! Tests gossip between real servers: which servers are seen as alive, even without the ECS.
 
 use harness::{Cluster, Server, eventually};
 use serde_json::Value;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 
-/// Returns how a server sees all servers: the address of each, and a word.
+/// Returns each server's address and state (such as `alive`), as the server `by` sees them.
 fn seen(by: &Server) -> Vec<(String, String)> {
     let reply = by.ask("members");
     let json = reply.strip_prefix("members_success ").expect("it tells what it sees");
@@ -14,7 +14,8 @@ fn seen(by: &Server) -> Vec<(String, String)> {
     all.iter().map(|member| (word(&member["address"]), word(&member["seen"]))).collect()
 }
 
-/// Returns what a server that is opened to with a line answers.
+/// Connects to the first server, sends `opening` as the handshake, and returns the first line of
+/// the reply.
 fn answer_to(cluster: &Cluster, opening: &str) -> String {
     let mut stream = TcpStream::connect(cluster.servers[0].address()).expect("it listens");
     stream.write_all(opening.as_bytes()).expect("it takes lines");

@@ -1,4 +1,4 @@
-//! A server that begins alone and becomes the first of a cluster, with all that it has.
+//! Tests a standalone server that becomes the first server of a cluster, and keeps all its data.
 
 use bitcask::{Config, Lsn, SlotId, Store, Write};
 use harness::binaries::{binary, scratch};
@@ -12,7 +12,8 @@ use tempfile::TempDir;
 const PATIENCE: Duration = Duration::from_secs(30);
 const KEY_COUNT: usize = 300;
 
-/// A server alone that stores something of each kind, over two lives, and what it answers to `read` of each key.
+/// Returns a stopped standalone server that has stored records of each kind in two incarnations,
+/// and its reply to `read` for each key.
 fn stored() -> (Server, Vec<(String, String)>) {
     let mut alone = Server::start(&[]);
     for life in 0..2 {
@@ -36,12 +37,13 @@ fn stored() -> (Server, Vec<(String, String)>) {
     (alone, replies)
 }
 
-/// A new ECS for as many slots as a server alone has, and no server.
+/// Returns a new ECS without servers, whose ring has as many slots as a standalone server.
 fn new_cluster() -> Cluster {
     Setup::of(0).with_whole_ring().start_only()
 }
 
-/// Has the server on `dir` begin a cluster: it must have everything, and take writes.
+/// Founds a cluster with a server on `dir`. Asserts that the server has all its data, and accepts
+/// writes.
 fn begins(dir: &Path, replies: &[(String, String)]) -> Cluster {
     let mut cluster = new_cluster();
     let first = cluster.start_server(Launch::new(&[]).on(dir));
@@ -49,7 +51,8 @@ fn begins(dir: &Path, replies: &[(String, String)]) -> Cluster {
     for (key, reply) in replies {
         assert_eq!(&cluster.servers[first].ask(&format!("read {key}")), reply);
     }
-    // What is written from now on must win over records that have the highest lsns of many lives.
+    // A new write must supersede the old records, although those have high lsns from several
+    // incarnations.
     assert_eq!(cluster.servers[first].ask("put key1 new"), "put_update key1");
     cluster.servers[first].kill();
     cluster.servers[first].start_again();
@@ -57,7 +60,7 @@ fn begins(dir: &Path, replies: &[(String, String)]) -> Cluster {
     cluster
 }
 
-/// Has two others join, and the first go for good: all must be there still.
+/// Adds two servers, and removes the first for good. Asserts that all data is still there.
 fn grows(mut cluster: Cluster, replies: &[(String, String)]) {
     for _ in 0..2 {
         cluster.start_server(Launch::new(&[]));
@@ -74,7 +77,8 @@ fn grows(mut cluster: Cluster, replies: &[(String, String)]) {
     assert_eq!(client.get(b"key1").expect("others have it").as_deref(), Some(&b"new"[..]));
 }
 
-/// A folder made of a backup of a server alone, with what that answers to `read` of each key.
+/// Returns a folder that was restored from a standalone server's backup, and that server's reply to
+/// `read` for each key.
 fn restored(home: &TempDir) -> (PathBuf, Vec<(String, String)>) {
     let (mut alone, replies) = stored();
     let (backup, restored) = (home.path().join("backup"), home.path().join("restored"));

@@ -1,7 +1,8 @@
-//! Data of which a test knows every value: 3,000 strings, and large hashes and sorted sets.
+//! Test data in which every value is known: 3,000 strings, and large hashes and sorted sets.
 //!
 //! Each string, field and member is an *item* with a number. Writes come in [`Round`]s, and an
-//! item's value says which round wrote it. All writes can be repeated, so a failover does no harm.
+//! item's value shows which round wrote it. All writes are idempotent, so they can be repeated
+//! after a failover.
 
 use std::collections::BTreeMap;
 
@@ -14,26 +15,27 @@ use super::damage::slot_of;
 
 const STRING_COUNT: usize = 3_000;
 
-/// Items of one collection: enough for a tree of several pages.
+/// The number of items in one collection, which is enough for a tree of several pages.
 const MEMBER_COUNT: usize = 120;
 
-/// The strings, two hashes and two sorted sets.
+/// The number of all items: the strings, and those of two hashes and two sorted sets.
 const ITEM_COUNT: usize = STRING_COUNT + 4 * MEMBER_COUNT;
 
-/// Requests of one pipeline.
+/// The number of requests in one pipeline.
 const BATCH_COUNT: usize = 500;
 
-/// Strings that one look for old values reads. Changed ones of every slot are among them.
+/// How many strings one check for stale values reads. They include changed strings of every slot.
 const SAMPLE_COUNT: usize = 240;
 
 /// A set of writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Round {
-    /// Writes five items of six. An image of a disk has only these.
+    /// Writes five of every six items. A disk image contains only these writes.
     Old,
-    /// Changes every other item: it overwrites, deletes and adds a sixth each.
+    /// Changes half of the items: it overwrites a sixth, deletes a sixth and adds a sixth.
     New,
-    /// What clients write while an old image serves alone, to the [contested](is_contested) slots.
+    /// The writes that clients make while a server on an old image serves alone. They go to the
+    /// [contested](is_contested) slots.
     Rival,
 }
 
@@ -64,7 +66,7 @@ impl Item {
         self.request(["GET", "HGET", "ZSCORE"])
     }
 
-    /// Returns the request that gives the item `value`, or deletes it.
+    /// Returns the request that sets the item to `value`, or deletes it.
     fn write(self, value: Option<&String>) -> String {
         let key = self.key();
         match value {
@@ -85,7 +87,7 @@ impl Item {
     }
 }
 
-/// What clients must read: the value of each item that has one.
+/// The data that clients must read: the value of each item that exists.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Data(BTreeMap<Item, String>);
 
@@ -93,7 +95,8 @@ fn items() -> impl Iterator<Item = Item> {
     (0..ITEM_COUNT).map(Item)
 }
 
-/// Sends the requests to `server`, each until it is not refused, and returns the replies.
+/// Sends the requests to `server`, and returns the replies. A refused request is repeated until it
+/// succeeds.
 fn ask_all(server: &Server, requests: &[String]) -> Vec<String> {
     let mut client = Resp::connect(server.address());
     let mut replies = Vec::new();
@@ -132,14 +135,14 @@ impl Data {
         data
     }
 
-    /// Returns this data, but with that of `other` in the contested slots.
+    /// Returns this data, with the contested slots replaced by those of `other`.
     pub(super) fn with_contested_slots_of(&self, other: &Self) -> Self {
         let kept = self.0.iter().filter(|(item, _)| !is_contested(item.slot()));
         let taken = other.0.iter().filter(|(item, _)| is_contested(item.slot()));
         Self(kept.chain(taken).map(|(item, value)| (*item, value.clone())).collect())
     }
 
-    /// Returns this data without a string.
+    /// Returns this data without the string `key`.
     pub(super) fn without(&self, key: &str) -> Self {
         let mut data = self.clone();
         data.0.retain(|item, _| item.key() != key);
@@ -158,8 +161,9 @@ impl Data {
         assert!(wrong.is_empty(), "{} wrong at {}: {shown:#?}", wrong.len(), server.address());
     }
 
-    /// Asserts that `server` answers reads of strings in all slots with this data, or refuses them.
-    /// It uses the line protocol, where a server answers from its own copy and does not wait.
+    /// Asserts that `server` either answers reads with this data or refuses them, for a sample of
+    /// strings from all slots. This uses the line protocol, in which a server answers from its own
+    /// copy and does not wait.
     pub(super) fn assert_nothing_else_is_served(&self, server: &Server) {
         let mut line = server.connect();
         let sample = || items().take(SAMPLE_COUNT);
@@ -174,13 +178,14 @@ impl Data {
         }
     }
 
-    /// Waits until the cluster is healthy, and asserts that every server's own copies have this
-    /// data. The servers end for that.
+    /// Waits until the cluster is healthy, and asserts that every server's own copies contain this
+    /// data. This stops the servers.
     pub(super) fn assert_in_all_copies(&self, cluster: &mut Cluster) {
         let health = ["cluster", "health", "--settled", "--wait", "150"];
         kvclient(&cluster.servers[0], &health).succeeded();
         cluster.running().for_each(|server| self.assert_served(server));
-        // A server may have forwarded reads. Equal records show that it has the same collections.
+        // The reads above may have been forwarded. So compare the stored records too, which shows
+        // that every server has the same collections.
         copies::assert_equal(cluster);
         for server in &cluster.servers {
             let store = records::open(server.dir()).unwrap();
@@ -188,7 +193,8 @@ impl Data {
         }
     }
 
-    /// Asserts that `store` has exactly this data's strings in the slots that are checked.
+    /// Asserts that `store` contains exactly this data's strings, in the slots that `is_checked`
+    /// selects.
     pub(super) fn assert_strings_in(&self, store: &Store, is_checked: impl Fn(SlotId) -> bool) {
         let slots = (0..SLOT_COUNT).filter_map(SlotId::new).filter(|slot| is_checked(*slot));
         let copies: BTreeMap<u16, records::Copy> =

@@ -1,4 +1,5 @@
-//! Load slows clients down. Only a lack of progress removes a member.
+//! Tests that load only slows clients down, and that a member is removed only if it makes no
+//! progress.
 
 use harness::http::{get, site_of};
 use harness::resp::Resp;
@@ -11,7 +12,7 @@ use std::time::{Duration, Instant};
 
 pub(crate) const OK: &[u8] = b"+OK\r\n";
 
-/// What the ECS logs when a primary or a backup loses slots.
+/// The words that the ECS logs when a primary or a replica loses slots.
 const REMOVALS: [&str; 2] = ["deposed", "removed"];
 
 pub(crate) fn assert_nobody_accused(cluster: &Cluster) {
@@ -23,7 +24,8 @@ pub(crate) fn assert_nobody_accused(cluster: &Cluster) {
     }
 }
 
-/// Repeats a request until it is done. It may be refused before, but never be unknown.
+/// Repeats a request until it succeeds. It may be refused with `TRYAGAIN`, but its outcome must
+/// never be unknown.
 pub(crate) fn insist(client: &mut Resp, request: &[&[u8]]) -> Vec<u8> {
     loop {
         let reply = client.ask(request);
@@ -34,7 +36,7 @@ pub(crate) fn insist(client: &mut Resp, request: &[&[u8]]) -> Vec<u8> {
     }
 }
 
-/// Runs `work` for so many clients at once, spread over the servers.
+/// Runs `work` for `count` clients at once, which are spread over the servers.
 pub(crate) fn crowd(cluster: &Cluster, count: usize, work: impl Fn(usize, &Server) + Sync) {
     thread::scope(|scope| {
         for (index, server) in (0..count).zip(cluster.servers.iter().cycle()) {
@@ -44,7 +46,7 @@ pub(crate) fn crowd(cluster: &Cluster, count: usize, work: impl Fn(usize, &Serve
     });
 }
 
-/// Starts a cluster of three with a shim in each server.
+/// Starts a cluster of three servers, each with a shim that lets the test delay or block its disk.
 fn shimmed(shims: &[Shim; 3]) -> Cluster {
     let setup = Setup::of(3).with_servers(&["--metrics-port", "0"]);
     let with =
@@ -83,7 +85,7 @@ fn a_small_write_passes_large_ones_that_wait_for_a_replica_r26() {
     };
     let mut large_writers = Vec::new();
     shim.hold_syncs(true);
-    // The first large writes fill the window. Later ones wait until they are refused.
+    // The first large writes fill the replication window. Later ones wait until they are refused.
     let mut small_writer = eventually_some("a small write passes", || {
         large_writers.push(put(&keys.next().unwrap(), 2 << 20));
         let refused_count = metric("requests_refused");
@@ -105,7 +107,7 @@ fn is_in_log(server: &Server, key: &str) -> bool {
     run(Command::new("grep").args(["-rqF", "--include=*.data", key]).arg(server.dir())).code() == 0
 }
 
-/// Lets thirty clients write and read a few times each.
+/// Makes thirty clients write and read a few times each.
 fn write_and_read(cluster: &Cluster) {
     crowd(cluster, 30, |index, server| {
         let (mut client, key) = (Resp::connect(server.address()), format!("key{index}"));
@@ -149,7 +151,8 @@ fn three_slow_disks_remove_nobody_r28() {
     assert_nobody_accused(&cluster);
 }
 
-/// Stalls the first server, and asserts that its keys and those that it has copies of take writes, and what its peers log.
+/// Stalls the first server. Asserts that all keys accept writes again, whether it was their primary
+/// or their replica, and that its peers log `cause`.
 fn assert_replaced(stall: fn(&Shim), cause: &str) {
     let shims = [(); 3].map(|()| Shim::new());
     let cluster = shimmed(&shims);
@@ -181,8 +184,9 @@ fn a_script_under_which_a_server_stalls_is_not_repeated_at_its_successor() {
     assert_eq!(client.ask(&script), b":1\r\n");
     shims[0].hang_writes(true);
     assert!(client.ask(&script).starts_with(b"-ERR the command may or may not"));
-    // The record is queued for the replicas before the write hangs, so another thread may send it.
-    // The value therefore cannot tell who has run the script, but the count of starts can.
+    // The record is queued for the replicas before the write hangs, so another thread may still
+    // send it. So the value does not show which server ran the script. The count of script starts
+    // does.
     for successor in &cluster.servers[1..] {
         assert_eq!(harness::figure(&successor.ask("info"), "script_starts"), 0);
     }
@@ -196,7 +200,7 @@ fn a_killed_server_is_replaced_when_its_leases_end_and_not_after_the_grace_r27()
     let setup = Setup::of(3).with_all(times).with_servers(&["--silence-ms", "5000"]);
     let mut cluster = setup.start();
     let (keys, mut client) = (cluster.keys(), cluster.client(Duration::from_secs(60)));
-    // New members wait a full grace.
+    // New members always wait a full failure timeout, so let that pass first.
     let formed_at = Instant::now();
     eventually("the members are no longer new", || formed_at.elapsed().as_secs() > 5);
     cluster.servers[0].kill();

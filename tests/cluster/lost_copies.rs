@@ -1,4 +1,5 @@
-//! Servers are lost for good, with their disks: what any other disk has is served again, and the rest begins empty.
+//! Tests servers that are lost for good, together with their disks. The slots that have a copy on
+//! another disk are served again, and the others restart empty.
 
 use harness::binaries::binary;
 use harness::{Cluster, Ended, eventually, run};
@@ -13,19 +14,19 @@ fn key(n: usize) -> String {
     format!("key{n}")
 }
 
-/// Runs `kvclient` with these words at a server that runs.
+/// Runs `kvclient` with these arguments against a running server.
 fn client(cluster: &Cluster, words: &[&str]) -> Ended {
     let address = cluster.addresses().remove(0);
     run(Command::new(binary("kvclient")).args(["-s", &address, "--timeout", "60"]).args(words))
 }
 
-/// Returns the numbers of the keys of which a server outside of `gone` has a copy.
+/// Returns the numbers of the keys that have a copy on a server outside `gone`.
 fn left(cluster: &Cluster, gone: &[usize]) -> Vec<usize> {
     let is_left = |n: &usize| cluster.members(&key(*n)).iter().any(|index| !gone.contains(index));
     (0..KEY_COUNT).filter(is_left).collect()
 }
 
-/// Returns the lines of an export that stand for these keys, in order.
+/// Returns the sorted lines that an export prints for these keys.
 fn lines(keys: &[usize]) -> Vec<String> {
     let mut lines: Vec<_> = keys.iter().map(|n| format!("put {} v{n}", key(*n))).collect();
     lines.sort();
@@ -61,12 +62,12 @@ fn a_cluster_that_lost_three_of_five_disks_serves_what_is_left_and_takes_writes_
         left.iter().all(|n| reader.get(key(*n).as_bytes()).is_ok_and(|value| value.is_some()))
     });
 
-    // It waits so long for the lost slots.
+    // The export waits for the lost slots until its timeout, so keep that short.
     let exported = client(&cluster, &["--timeout", "3", "export", "-", "--without", "snapshot"]);
     assert_eq!(sorted(&exported.stdout), lines(&left), "{}", exported.stderr);
     assert!(exported.code() == 1 && exported.stderr.contains("not exported: slot"), "{exported:?}");
 
-    // What an operator tried first.
+    // An operator might try this command first. It must point to `cluster recover`.
     let survivor = cluster.running().next().expect("two are left").address();
     let forced = cluster.ecs.ask(&format!("force_complete {survivor} lose_data"));
     assert!(forced.starts_with("force_complete_error ") && forced.contains("cluster recover"));

@@ -1,4 +1,4 @@
-//! Clusters whose servers and ECS fail, stall, join, leave and restart.
+//! Tests clusters whose servers and ECS fail, stall, join, leave and restart.
 
 mod after_incidents;
 mod clocks;

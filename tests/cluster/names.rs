@@ -1,4 +1,4 @@
-//! Servers that are known by host names, and by other addresses to Redis clients.
+//! Tests servers that advertise host names, and separate addresses for Redis clients.
 
 use harness::cluster::free_address;
 use harness::resp::Resp;
@@ -6,7 +6,8 @@ use harness::secrets::Secrets;
 use harness::tool::kvclient_succeeds;
 use harness::{Launch, Setup, eventually, run};
 
-/// Returns a server that is known as `localhost` with this port, and at `front` to Redis clients.
+/// Returns the launch options and the name of a server that advertises `localhost` and its port. It
+/// advertises `front` to Redis clients.
 fn named(front: Option<&str>) -> (Launch, String) {
     let address = free_address();
     let name = format!("localhost:{}", address.port());

@@ -1,5 +1,6 @@
-//! A server starts from an old image of its folder, as after the restore of a virtual machine.
-//! Its copies do not win. `differing_copies` has the case in which they take writes.
+//! Tests a server that starts from an old image of its folder, as after a virtual machine is
+//! restored. Its stale copies must not replace newer ones. `differing_copies` covers the case in
+//! which they accept writes.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -24,16 +25,17 @@ use super::known_data::{Data, Round};
 /// The index of the server that is restored.
 pub(super) const RESTORED: usize = 0;
 
-/// A rejoin grace that a test outlasts.
+/// A rejoin timeout that expires during a test.
 pub(super) const SHORT_GRACE: [&str; 1] = ["--rejoin-grace-ms=1000"];
 
-/// A rejoin grace that no test outlasts.
+/// A rejoin timeout that never expires during a test.
 pub(super) const LONG_GRACE: [&str; 1] = ["--rejoin-grace-ms=600000"];
 
-/// Lets a server take writes alone, and be the only member after the others have stopped.
+/// A flag that lets a server accept writes alone, and stay the only member after the others have
+/// stopped.
 pub(super) const ONE_COPY: [&str; 1] = ["--min-copies=1"];
 
-/// Longer than a server of the default timers takes to remove two silent members.
+/// Longer than a server with the default timeouts takes to remove two silent members.
 const FAILOVER: Duration = Duration::from_secs(3);
 
 /// Returns a copy of a running server's folder.
@@ -45,14 +47,15 @@ pub(super) fn take_image(server: &Server) -> TempDir {
     image
 }
 
-/// Starts a server that has ended on an image of its folder.
+/// Replaces a stopped server's folder with `image`, and restarts the server.
 pub(super) fn start_on_image(server: &mut Server, image: &TempDir) {
     fs::remove_dir_all(server.dir()).unwrap();
     fs::rename(image.path().join("data"), server.dir()).unwrap();
     server.start_again();
 }
 
-/// Only stored commit points show that a server is ahead. A backup stores them.
+/// Makes a server store its commit points, by taking a backup. Only stored commit points show after
+/// a restart that the server is ahead.
 pub(super) fn store_commit_points(server: &Server) {
     let home = folder();
     let reply = server.ask(&format!("backup {}", home.path().join("backup").display()));
@@ -70,9 +73,9 @@ fn folders_aside(server: &Server) -> Vec<PathBuf> {
 pub(super) struct Imaged {
     pub(super) cluster: Cluster,
     image: TempDir,
-    /// What the image has.
+    /// The data in the image.
     pub(super) old: Data,
-    /// What was acknowledged.
+    /// The data after all acknowledged writes.
     pub(super) new: Data,
 }
 
@@ -88,18 +91,18 @@ impl Imaged {
         Self { cluster, image, old, new }
     }
 
-    /// Kills all servers at one moment, so that none has another removed.
+    /// Kills all servers at the same time, so that none can ask for another's removal.
     pub(super) fn kill_all(&mut self) {
         self.cluster.servers.iter().for_each(|server| server.signal(Signal::STOP));
         self.cluster.servers.iter_mut().for_each(Server::kill);
     }
 
-    /// Starts the server that has ended on the image of its folder.
+    /// Restarts the stopped server on the image of its folder.
     fn restore(&mut self) {
         start_on_image(&mut self.cluster.servers[RESTORED], &self.image);
     }
 
-    /// Kills all servers, starts the image, and waits until it serves its old data alone.
+    /// Kills all servers, restarts one on the image, and waits until it serves its old data alone.
     pub(super) fn serve_image_alone(&mut self) {
         self.cluster.servers.iter().for_each(store_commit_points);
         self.kill_all();
@@ -111,7 +114,7 @@ impl Imaged {
         self.old.assert_served(server);
     }
 
-    /// Starts all servers that have ended, at once.
+    /// Restarts all stopped servers at once.
     pub(super) fn start_others(&mut self) {
         thread::scope(|scope| {
             for server in self.cluster.servers.iter_mut().filter(|server| !server.is_running()) {
@@ -120,7 +123,8 @@ impl Imaged {
         });
     }
 
-    /// Starts the image, and the other servers `delay` later. Asserts that no old value is served meanwhile.
+    /// Restarts one server on the image, and the others `delay` later. Asserts that no old value is
+    /// served meanwhile.
     fn restore_before_others(&mut self, delay: Duration) {
         let began_at = Instant::now();
         self.restore();
@@ -139,7 +143,8 @@ impl Imaged {
         });
     }
 
-    /// Asserts that no old value is served until the cluster is healthy, and that no copy has one then.
+    /// Asserts that no old value is served until the cluster is healthy, and that no copy contains
+    /// one afterwards.
     fn assert_image_loses(&mut self) {
         eventually("all slots have their copies", || {
             self.cluster.running().for_each(|it| self.new.assert_nothing_else_is_served(it));
@@ -165,7 +170,8 @@ impl Imaged {
         }
     }
 
-    /// Asserts that the restored server, which has ended, keeps its image in one folder aside.
+    /// Asserts that the restored server has set the image aside in exactly one folder. The server
+    /// must be stopped.
     fn assert_image_is_aside(&self) {
         let folders = folders_aside(&self.cluster.servers[RESTORED]);
         assert_eq!(folders.len(), 1, "{folders:?}");
@@ -188,7 +194,7 @@ fn an_old_image_of_the_only_member_serves_nothing_old_r101() {
         assert_eq!(server.terminate().code(), Some(0));
     }
     assert_eq!(imaged.cluster.status().slots.without_backup, usize::from(SLOT_COUNT));
-    // The ECS must remember whom the slots have lost.
+    // The ECS must remember across a restart which members the slots have lost.
     imaged.cluster.ecs.kill();
     imaged.cluster.ecs.start_again();
     imaged.restore_before_others(FAILOVER);
@@ -230,7 +236,7 @@ fn an_old_image_that_has_served_alone_without_a_write_is_replaced_r101() {
     imaged.assert_image_is_aside();
 }
 
-/// Returns the values of `balance` that a stopped server's folder has: the one that is known as
+/// Returns two values of `balance` in a stopped server's folder: the one that is known to be
 /// committed, and the newest.
 fn balances_in(dir: &Path) -> [String; 2] {
     let copy = folder();
@@ -253,10 +259,11 @@ fn wait_for_balance(server: &Server, value: &str) {
     });
 }
 
-/// Returns a cluster whose first server serves alone, on an image with the balance `100`. The
-/// others have ended, and have the acknowledged balance `spent` only as a pending record.
+/// Returns a cluster whose first server serves alone, on an image with the balance `100`. The other
+/// servers are stopped, and hold the acknowledged balance `spent` only as a pending record.
 fn serving_image_without_last_write(ecs_flags: &[&str]) -> Cluster {
-    // Servers store their commit points once a second, so a kill may come too late.
+    // Servers store their commit points once a second, so the kill may come too late. Retry in that
+    // case.
     let (mut cluster, image) = eventually_some("no commit point shows the last write", || {
         let mut cluster = Setup::of(3).with_ecs(&SHORT_GRACE).with_ecs(ecs_flags).start();
         cluster.wait_until_settled();
@@ -268,7 +275,7 @@ fn serving_image_without_last_write(ecs_flags: &[&str]) -> Cluster {
         cluster.servers.iter().for_each(|server| server.signal(Signal::STOP));
         cluster.servers.iter_mut().for_each(Server::kill);
 
-        // A loaded machine may also have made the cluster remove the paused server.
+        // Also retry if, on a busy machine, the cluster has removed the paused server.
         let has_all_copies = cluster.status().slots.complete == usize::from(SLOT_COUNT);
         let is_pending = |server: &Server| balances_in(server.dir()) == ["100", "spent"];
         (has_all_copies && cluster.servers[1..].iter().all(is_pending)).then_some((cluster, image))
@@ -320,7 +327,7 @@ fn the_last_write_that_an_image_lacks_is_set_aside_if_the_slot_has_a_later_write
     copies::assert_equal(&mut cluster);
 }
 
-/// Restarts the first two servers together with a flag.
+/// Restarts the first two servers together, with an additional flag.
 fn restart_first_two(cluster: &mut Cluster, flag: &str) {
     let launch = cluster.launch().with_flags([flag.to_owned()]);
     cluster.servers[..2].iter().for_each(|server| server.signal(Signal::STOP));

@@ -1,5 +1,5 @@
-//! Simple clients, which take the first refusal for an answer, read from the responsible server
-//! while servers come, go and stand still.
+//! Tests simple clients, which never retry a refusal. They read from the responsible server while
+//! servers join, leave and pause.
 
 use client::{Client, Config, Range};
 use harness::{Cluster, Launch, Line, Setup};
@@ -13,12 +13,13 @@ use std::time::{Duration, Instant};
 
 /// How long a server lets a read wait before it refuses it.
 const WAIT: Duration = Duration::from_millis(150);
-/// Readers at once.
+/// The number of concurrent readers.
 const READER_COUNT: usize = 4;
-/// Keys: some in each slot.
+/// The number of keys, which is enough to have some in each slot.
 const KEY_COUNT: usize = 64;
 
-/// Starts a cluster whose leases do not run out because the machine is busy: only changes end them.
+/// Starts a cluster with leases so long that a busy machine does not make them expire. Only map
+/// changes end them.
 fn patient_cluster() -> Cluster {
     let flags = ["--lease-ms", "2000", "--read-lease-ms", "2000", "--silence-ms", "3000"];
     let cluster = Setup::of(3).with_servers(&flags).with_servers(&["--grace-ms", "5000"]).start();
@@ -29,12 +30,12 @@ fn patient_cluster() -> Cluster {
     cluster
 }
 
-/// A reader that knows who is responsible, and asks nobody else.
+/// A reader that knows the responsible server of each key, and asks no other.
 struct Reader {
     asker: Client,
     ranges: Vec<Range>,
     lines: BTreeMap<SocketAddr, Line>,
-    /// What it was refused with, and after how long.
+    /// Each refusal that the reader got, and how long it took.
     refused: Vec<(String, Duration)>,
 }
 
@@ -44,7 +45,7 @@ impl Reader {
         Self { asker, ranges: Vec::new(), lines: BTreeMap::new(), refused: Vec::new() }
     }
 
-    /// Reads a key, wherever it is by now.
+    /// Reads a key, following it to its current server.
     fn read(&mut self, key: &str) {
         let (token, value) = (Token::of_key(key.as_bytes()), format!("get_success {key} {key}"));
         loop {
@@ -59,7 +60,7 @@ impl Reader {
             let answer = String::from_utf8_lossy(&answer.unwrap_or_default()).trim_end().to_owned();
             match answer.as_str() {
                 found if found == value => return,
-                // It has ended.
+                // The server has stopped.
                 "" => drop(self.lines.remove(&server)),
                 "server_not_responsible" => {}
                 _ => return self.refused.push((answer, asked_at.elapsed())),
@@ -69,7 +70,8 @@ impl Reader {
     }
 }
 
-/// Asserts that nobody was refused unless somebody had waited as long as reads wait, as on a machine that is too busy.
+/// Asserts that no read was refused, unless some read has waited for the full time, as may happen
+/// on a busy machine.
 fn assert_patient(refused: &[(String, Duration)]) {
     let has_waited = refused.iter().any(|(_, after)| *after >= WAIT);
     assert!(refused.is_empty() || has_waited, "{refused:?}");

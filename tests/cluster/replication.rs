@@ -1,11 +1,12 @@
-//! Three copies: what is acknowledged is on all of them, and stays whatever is killed.
+//! Tests replication with three copies: an acknowledged write is on all copies, and survives
+//! whichever processes are killed.
 
 use harness::copies::{assert_equal, held};
 use harness::{Cluster, Crowd, Line, Server, Setup, eventually};
 use rustix::process::Signal;
 use std::time::Duration;
 
-/// A deadline that no failover reaches, on a machine that is busy with other tests.
+/// A timeout that no failover exceeds, even on a machine that is busy with other tests.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 #[test]
@@ -91,7 +92,8 @@ fn a_read_at_any_copy_sees_every_acknowledged_write_r14() {
     assert_equal(&mut cluster);
 }
 
-/// Asserts that a copy has the newest value of a key, or sends the reader elsewhere until it has.
+/// Reads a key until this copy returns its newest value. Until then, the copy may only refuse or
+/// redirect the read.
 fn assert_read(line: &mut Line, key: &str, newest: usize) {
     eventually("every copy answers", || {
         let read = line.ask(&format!("get {key}"));
@@ -112,7 +114,8 @@ fn a_write_sent_again_under_its_id_is_done_once_also_by_the_next_primary_r24() {
     cluster.servers[primary].kill();
     let others = [0, 1, 2].into_iter().filter(|other| *other != primary);
     let backups: Vec<_> = others.collect();
-    // One of the two takes over; it must know the request, or it would find that the key is there.
+    // One of the two replicas takes over. It must remember the request, or the condition would fail
+    // because the key exists.
     let mut said = String::new();
     eventually("the next primary answers", || {
         backups.iter().any(|&index| {

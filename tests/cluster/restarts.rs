@@ -1,4 +1,4 @@
-//! Servers that get SIGTERM while Redis clients work at them.
+//! Tests servers that receive SIGTERM while Redis clients are using them.
 
 use cluster::coordinator::ServerStatus;
 use harness::cluster::free_address;
@@ -8,7 +8,7 @@ use harness::workers::{ACCUSATION, Workers};
 use harness::{Cluster, Launch, Server, Setup, eventually, kvclient};
 use rustix::process::Signal;
 
-/// Returns the setup of servers that keep their addresses over a restart.
+/// Returns the setup of servers that keep their addresses across a restart.
 pub(crate) fn setup_of(count: usize) -> Setup {
     let fix = |setup: Setup, index| setup.with_launch(index, Launch::new(&[]).at(free_address()));
     (0..count).fold(Setup::of(count), fix)
@@ -25,7 +25,7 @@ fn status_of(cluster: &Cluster, index: usize) -> ServerStatus {
     cluster.status().servers.into_iter().find(|server| server.address == address).unwrap()
 }
 
-/// Asserts that no server has accused another, or has had to cut a connection off.
+/// Asserts that no server has accused another, or has had to close a connection by force.
 pub(crate) fn assert_orderly(cluster: &Cluster) {
     for log in cluster.servers.iter().map(Server::log) {
         assert!(!log.contains(ACCUSATION) && !log.contains("did not end within"), "{log}");
@@ -65,7 +65,7 @@ fn a_server_that_min_copies_needs_is_a_member_until_its_clients_are_answered() {
     let mut workers = workers_at(&cluster.servers[..1]);
     assert_eq!(cluster.servers[0].terminate().code(), Some(0));
     assert_eq!(status_of(&cluster, 0).primary, 0);
-    // Without this server, writes are rightly refused.
+    // Stop the clients, because writes are rightly refused without this server.
     workers.stop();
     cluster.servers[0].start_again();
     cluster.wait_until_level();
@@ -79,7 +79,7 @@ fn a_stopping_server_is_unready_and_the_cluster_is_not_healthy() {
     let server = &cluster.servers[0];
     let site = site_of(server, "monitors");
     eventually("it is ready", || get(site, "/readyz").0 == 200);
-    // The drain waits for a client that has yet to read its replies.
+    // Keep the server in its shutdown, which waits for a client that has not read its replies yet.
     let mut reader = Resp::connect(server.address());
     reader.words("SETRANGE large 1000000 x");
     reader.send_together(&vec!["GET large".to_owned(); 30]);

@@ -1,4 +1,5 @@
-//! Reads do not wait for the syncs of other keys, also not for those of a new data file (R184).
+//! Tests that reads do not wait for the syncs of other keys, not even for those that create a new
+//! data file (R184).
 
 use harness::resp::Resp;
 use harness::shim::Shim;
@@ -19,7 +20,8 @@ fn reads_go_on_while_the_syncs_for_a_new_data_file_are_held_r184() {
     let mut writer = Resp::connect(primary.address());
     let value = "v".repeat(VALUE_LEN);
 
-    // The writes need a server's first file, a second one, and a higher version of the manifest.
+    // The three writes make a server create its first file, create a second file, and raise the
+    // manifest's version.
     let writes = [("SET", "+OK"), ("SET", "+OK"), ("HSET", ":1")];
     for (round, (command, reply)) in writes.into_iter().enumerate() {
         shims.iter().for_each(|shim| shim.hold_syncs(true));
@@ -29,7 +31,8 @@ fn reads_go_on_while_the_syncs_for_a_new_data_file_are_held_r184() {
         }
         eventually("the write waits", || figure(&primary.ask("info"), "operations_waiting") > 0);
 
-        // `info` needs the state machine, and so does the first read of a slot.
+        // `info` needs the state machine's lock, and so does the first read of a slot. Both show
+        // that the lock is free.
         for server in &cluster.servers {
             assert!(figure(&server.ask("info"), "links") > 0);
             let mut reader = Resp::connect(server.address());

@@ -1,4 +1,5 @@
-//! A server's disk cannot hold a pinned database. It gets all other copies, and does not fill up (R115).
+//! Tests a server whose disk cannot hold a pinned database. The server must get all other copies,
+//! and must not fill up (R115).
 
 use std::fs;
 
@@ -17,7 +18,7 @@ fn small_disk() -> Option<Mount> {
     Some(Mount::memory(SMALL_DISK_LEN))
 }
 
-/// Starts a cluster with so many mebibytes in the pinned database 1, and keys in database 0.
+/// Starts a cluster with `mib_count` MiB in the pinned database 1, and some keys in database 0.
 fn start_filled(setup: Setup, mib_count: usize) -> Cluster {
     let setup = setup.with_servers(&["--sync=never"]);
     let cluster = setup.with_ecs(&["--pin=1", "--rejoin-grace-ms=1000"]).start();
@@ -40,7 +41,7 @@ fn pinned_client(cluster: &Cluster) -> Resp {
     client
 }
 
-/// Waits until database 0 has taken puts in all slots.
+/// Waits until database 0 has accepted puts in all slots.
 fn await_puts(cluster: &Cluster) {
     let mut client = Resp::connect(cluster.servers[0].address());
     for number in 0..100 {
@@ -49,7 +50,7 @@ fn await_puts(cluster: &Cluster) {
     }
 }
 
-/// Waits until only the pinned database lacks a copy, and waits for room.
+/// Waits until only the pinned database lacks a copy, and is reported as waiting for free space.
 fn await_shortage(cluster: &Cluster) {
     eventually("all other slots have their copies", || {
         let status = cluster.status();
@@ -105,7 +106,7 @@ fn a_copy_that_runs_out_of_room_is_dropped_so_that_other_databases_take_puts_r11
     let own = |name| usize::try_from(figure(&cluster.servers[small].ask("info"), name)).unwrap();
     eventually("the copy is under way", || own("live_bytes") >= 4 * MIB);
 
-    // Another program takes all that is free beside the reserve.
+    // Another program fills all free space except the reserve.
     let filler = disk.path().join("filler");
     fs::write(&filler, vec![1; own("disk_free_bytes") + MIB / 2]).unwrap();
     eventually("the unfinished copy is gone", || {

@@ -1,4 +1,4 @@
-//! Servers and coordinators that do not belong together.
+//! Tests servers and coordinators that belong to different clusters, or have different secrets.
 
 use harness::binaries::scratch;
 use harness::{Cluster, Launch, Setup, eventually};

@@ -1,4 +1,5 @@
-//! What a supervisor needs to update and shrink a cluster, and an operator to take an upgrade back.
+//! Tests what a supervisor needs to update and shrink a cluster, and what an operator needs to roll
+//! an upgrade back.
 
 use cluster::Level;
 use harness::cluster::free_address;
@@ -71,7 +72,7 @@ fn a_server_that_has_left_can_wait_for_its_signal() {
 #[test]
 fn shrink_returns_when_the_servers_with_high_numbers_hold_nothing() {
     let cluster = Setup::of(5).with_servers(&["--wait-after-leave", "--sync=never"]).start();
-    // The servers share a host, so their ports are their numbers.
+    // The servers share a host, so their ports serve as the numbers that `shrink` compares.
     let mut addresses: Vec<_> = cluster.running().map(Server::address).collect();
     addresses.sort();
     let prefix = format!("{}:", addresses[0].ip());

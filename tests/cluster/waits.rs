@@ -1,4 +1,4 @@
-//! A restarted server waits for the others, and operators see that (R114).
+//! Tests that a restarted server waits for the others, and that operators can see the wait (R114).
 
 use harness::browser::Browser;
 use harness::cluster::SLOT_COUNT;
@@ -20,7 +20,7 @@ fn command(cluster: &Cluster, words: &[&str]) -> Ended {
     kvclient(&cluster.servers[SURVIVOR], &[&["cluster"], words].concat())
 }
 
-/// Kills all servers at one moment, and returns the addresses of all but the survivor.
+/// Kills all servers at the same time, and returns the addresses of all but the survivor.
 fn kill_all(cluster: &mut Cluster) -> [String; 2] {
     let lost = [0, 1].map(|index| cluster.servers[index].address().to_string());
     cluster.servers.iter().for_each(|server| server.signal(Signal::STOP));
@@ -28,8 +28,8 @@ fn kill_all(cluster: &mut Cluster) -> [String; 2] {
     lost
 }
 
-/// Starts the survivor on an image from the middle of its first copy, after the others were lost.
-/// Returns their addresses.
+/// Kills all servers, and restarts the survivor on an image from the middle of its first copy.
+/// Returns the cluster and the lost servers' addresses.
 fn start_unfinished_image(grace: &[&str]) -> (Cluster, [String; 2]) {
     // The copy takes half a minute at this rate.
     let slow = || Launch::new(&["--move-rate=64KiB"]);
@@ -56,7 +56,8 @@ fn start_unfinished_image(grace: &[&str]) -> (Cluster, [String; 2]) {
     (cluster, lost)
 }
 
-/// Waits until the survivor is the only member of all slots, and waits in some for a whole copy.
+/// Waits until the survivor is the only member of all slots, and reports that some wait for a
+/// complete copy.
 fn await_lone_wait(cluster: &Cluster) {
     eventually("the survivor has taken all slots, and waits", || {
         let status = cluster.status();
@@ -136,7 +137,7 @@ fn the_status_names_the_rejoin_grace_which_ends_when_the_others_are_told_to_leav
         });
     };
     await_hint(&cluster);
-    // A new ECS is told again, although nothing has changed.
+    // The server must report its wait again to a restarted ECS, although nothing has changed.
     cluster.ecs.kill();
     cluster.ecs.start_again();
     await_hint(&cluster);

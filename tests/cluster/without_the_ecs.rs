@@ -1,4 +1,4 @@
-//! The ECS is not on the path of data (P4).
+//! Tests that reads and writes do not depend on the ECS (P4).
 
 use cluster::coordinator::WholeMap;
 use harness::binaries::binary;
@@ -21,7 +21,7 @@ fn reads_and_writes_go_on_while_the_ecs_is_dead_and_it_decides_again_when_it_is_
         progress.wait_for(600);
         cluster.ecs.start_again();
         cluster.wait_until_level();
-        // Only it can put somebody else in the place of a dead primary.
+        // Only the ECS can replace a dead primary, so a failover shows that it works again.
         let primary = cluster.primary("c1.counter");
         cluster.servers[primary].kill();
         progress.wait_for(600);
@@ -50,7 +50,7 @@ fn a_server_waits_for_an_ecs_whose_name_does_not_exist_yet() {
     if !is_root() || !has_command("unshare") {
         return skip("names of a test's own need root and `unshare`");
     }
-    // Names are looked up in this file and nowhere else.
+    // Make this file the only source of host names.
     let home = tempfile::tempdir().unwrap();
     let (names, order) = (home.path().join("hosts"), home.path().join("nsswitch.conf"));
     fs::write(&names, "").unwrap();

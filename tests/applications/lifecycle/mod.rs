@@ -35,7 +35,8 @@ struct Site {
 }
 
 impl Site {
-    /// Returns three servers with a past.
+    /// Returns a site of three servers that have already been in use (see
+    /// `Setup::start_with_past`).
     fn cluster() -> Self {
         Self::of(Setup::steady(3).with_servers(&["--sync=never"]).start_with_past())
     }

@@ -1,4 +1,4 @@
-//! Backups and copied folders that have a pinned database (R75, R105, R106).
+//! Tests backups and copied folders that contain a pinned database (R75, R105, R106).
 
 use std::fs;
 use std::path::Path;
@@ -24,14 +24,15 @@ fn standalone_on(dir: &str, flags: &[&str]) -> Server {
     Launch::new(&[&FLAGS, flags].concat()).on(Path::new(dir)).start()
 }
 
-/// Returns a new standalone server that has the keys of a backup.
+/// Returns a new standalone server into which a backup was restored.
 fn restored(backup: &str) -> Server {
     let server = Server::start(&FLAGS);
     kvclient_succeeds(&server, &["--timeout=180", "restore", "--cluster", backup]);
     server
 }
 
-/// Fills database 1 until its keys take this part of their memory. Returns how many there are.
+/// Fills database 1 until its keys use `percent` of the memory for keys. Returns the number of
+/// keys.
 fn fill_memory(server: &Server, load: Load, percent: usize) -> usize {
     let client = &mut client_of(server, 1);
     let goal_len = info(server, "key_memory_max_bytes") * percent / 100;
@@ -48,7 +49,8 @@ fn fill_memory(server: &Server, load: Load, percent: usize) -> usize {
 
 #[test]
 fn a_backup_of_a_database_that_nearly_fills_the_memory_leaves_room_for_the_others_r75() {
-    // The server keeps the long names of collections a second time, beside its keys.
+    // Collections get a lower percentage, because the server keeps a second copy of their long
+    // names.
     for (load, percent) in [(Load::LongKeys, 90), (Load::Collections, 70)] {
         let setup = Setup::steady(1).with_servers(&["--sync=never", "--max-memory=96MiB"]);
         let cluster = setup.with_ecs(&["--replicas=1", "--pin=1"]).start();
@@ -82,7 +84,7 @@ fn a_backup_of_a_database_that_nearly_fills_the_memory_leaves_room_for_the_other
 fn a_slot_that_is_read_in_shares_gives_each_key_once_and_no_flushed_one_r75() {
     let cluster = pinned(3, "0,1");
     let server = &cluster.servers[0];
-    // These records stay in the files, so that the slots are too large for one pass.
+    // These flushed records stay in the files, which makes the slots too large to read in one pass.
     for database in [0, 1] {
         let client = &mut client_of(server, database);
         for part in 0..20 {
@@ -109,7 +111,7 @@ fn a_standalone_server_on_a_copy_reads_and_exports_all_keys_whatever_the_ring_r1
         let [copy, made, file] = ["copy", "made", "all.jsonl"].map(|it| path_in(home.path(), it));
         kvclient_succeeds(member, &["backup", &copy]);
         kvclient_succeeds(member, &["restore", &copy, &made]);
-        // A folder `aside-…` is such a copy without its label.
+        // Without `backup.json`, the copy looks like a set-aside folder (`aside-…`).
         fs::remove_file(Path::new(&copy).join("backup.json")).unwrap();
         drop(cluster);
 
@@ -160,8 +162,9 @@ fn assert_keys(server: &Server, value: &str) {
     }
 }
 
-/// Returns a cluster that was recovered from the copy of its server 2, which has the value `flushed`
-/// in spread keys. The pinned keys have `new`.
+/// Returns a cluster that was recovered from the copy of its server 2, which dates from before the
+/// databases were pinned. That copy's spread keys have the value `flushed`, and the pinned keys
+/// have `new`.
 fn recovered_from_before_a_pin() -> Cluster {
     let mut cluster = Setup::of(3).start();
     set_keys(&cluster.servers[0], "flushed");
@@ -202,7 +205,7 @@ fn keys_that_a_recovery_brings_back_from_before_a_pin_are_in_no_backup_r106() {
     let exported = kvclient_succeeds(server, &["export", "-", "--format=jsonl"]).stdout;
     assert!(exported.contains("new") && !exported.contains("flushed"), "{exported}");
 
-    // A server's own files do not tell which form is the newer.
+    // A server's own files do not show which placement is newer, so the flag decides.
     for (flags, value, advice) in
         [(&[][..], "new", "with --unpin 1"), (&["--unpin=0,1"], "flushed", "without --unpin 1")]
     {

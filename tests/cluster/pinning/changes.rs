@@ -1,4 +1,4 @@
-//! `cluster pin` and `cluster unpin`, beside clients that use the database.
+//! Tests `cluster pin` and `cluster unpin` while clients use the database.
 
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -113,7 +113,8 @@ fn a_change_of_placement_fails_watches_and_keeps_blocked_clients_and_caches_righ
     }
 }
 
-/// Writes keys in each way, reads them at another server, and deletes them.
+/// Writes two keys with a kind of request that depends on `round`, reads them at another server,
+/// and deletes them.
 fn write_and_delete(writer: &mut Resp, reader: &mut Resp, own: usize, round: usize) {
     let [a, b] = ["a", "b"].map(|it| format!("{it}{own}"));
     let script = "return(redis.call(unpack(ARGV)))";
@@ -128,7 +129,8 @@ fn write_and_delete(writer: &mut Resp, reader: &mut Resp, own: usize, round: usi
     assert_eq!(writer.last_of(&format!("DEL {a} {b}")), ":2", "{write}");
 }
 
-/// Changes the form of database 0 until it has changed `count` times. Most tries meet a key.
+/// Changes the placement of database 0 `count` times. Most tries fail, because the database
+/// contains a key at that moment.
 fn change_often(cluster: &Cluster, count: usize) {
     for verb in ["pin", "unpin"].into_iter().cycle().take(count) {
         eventually("the database is empty at the right moment", || {
@@ -151,7 +153,7 @@ fn clients_get_no_error_and_lose_no_write_while_the_form_changes_again_and_again
                     clients.rotate_left(1);
                     let [writer, reader, ..] = &mut clients[..] else { unreachable!() };
                     write_and_delete(writer, reader, own, round);
-                    // Reads keep requests under way while the database is empty.
+                    // These reads keep requests in flight while the database is empty.
                     (0..60).for_each(|_| assert_eq!(reader.last_of("GET none"), "$-1"));
                 }
             });

@@ -1,4 +1,5 @@
-//! What a request costs in a pinned database, and what a forwarded script may do there (R107).
+//! Tests what a request costs in a pinned database, and what a forwarded script may do there
+//! (R107).
 
 use harness::resp::Resp;
 use harness::secrets::Secrets;
@@ -7,7 +8,7 @@ use harness::{Cluster, Setup, eventually};
 
 use super::{client_of, pinned, sum_of};
 
-/// Writes two keys that its call has not declared.
+/// A script that writes two keys which its call has not declared.
 const SCRIPT: &str =
     "redis.call('hset', ARGV[1], 'state', 'done') return redis.call('rpush', ARGV[2], ARGV[1])";
 
@@ -119,7 +120,7 @@ fn the_status_shows_each_database_in_use_and_names_one_whose_writes_need_votes()
         client.send_together(&writes);
         (0..1000).for_each(|_| assert_eq!(client.gist(), "+OK"));
     }
-    // Nearly all bytes of a large list lie in its pages.
+    // Nearly all bytes of a large list are in its pages, which must count for the database too.
     let elements = format!(" {}", "e".repeat(1000)).repeat(1000);
     assert_eq!(
         client_of(&cluster.servers[1], 4).last_of(&format!("RPUSH list{elements}")),
@@ -176,10 +177,10 @@ fn a_long_source_is_forwarded_by_its_hash_and_a_new_primary_gets_it_in_order_r10
         }
         sum_of(cluster, "requests_forwarded") - count_before
     };
-    // The primary gets the sources.
+    // This first round sends the scripts' sources to the primary.
     forwarded_count(&cluster, &mut clients);
 
-    // One of the two becomes the primary, and has never been sent the sources.
+    // One of the other two servers becomes the primary. It has never been sent the sources.
     cluster.servers[primary].kill();
     eventually("a failover", || clients.iter_mut().all(|it| it.last_of("SET k v") == "+OK"));
     let with_retries = forwarded_count(&cluster, &mut clients);

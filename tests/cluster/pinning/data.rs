@@ -1,4 +1,5 @@
-//! The data of a pinned database through backups, failovers, joins, flushes and eviction.
+//! Tests that the data of a pinned database stays correct through backups, failovers, joins,
+//! flushes and eviction.
 
 use harness::binaries::folder;
 use harness::resp::Resp;
@@ -7,7 +8,7 @@ use harness::{Cluster, Launch, Server, Setup, eventually, kvclient};
 
 use super::{change, client_of, pinned};
 
-/// Stores keys of all kinds in databases 0 and 1.
+/// Stores keys of all types in databases 0 and 1.
 pub(super) fn fill(server: &Server) {
     for database in [0, 1] {
         let client = &mut client_of(server, database);
@@ -34,7 +35,8 @@ pub(super) fn assert_filled(server: &Server) {
         ] {
             assert_eq!(client.last_of(request), expected, "{request} in {database}");
         }
-        // A restore gives a key the time that it has left, so its end moves by the way there.
+        // A restore sets each key's remaining time to live, so the expiry time shifts by the
+        // duration of the transfer.
         for request in ["PEXPIRETIME list", "HPEXPIRETIME hash FIELDS 1 f"] {
             let end_ms: u64 = client.last_of(request)[1..].parse().unwrap();
             assert!(end_ms.abs_diff(5_000_000_000_000) < 60_000, "{request}: {end_ms}");
@@ -155,7 +157,7 @@ fn a_flush_of_a_large_pinned_database_is_missed_by_no_copy_and_spares_the_others
     );
 }
 
-/// Returns how many keys a whole scan finds. `$` in the request stands for the cursor.
+/// Returns how many keys a full scan finds. `$` in the request stands for the cursor.
 fn scan(client: &mut Resp, request: &str) -> usize {
     let (mut cursor, mut count) = ("0".to_owned(), 0);
     loop {

@@ -1,4 +1,4 @@
-//! A pinned database that is large, and requests that are (R108 to R110).
+//! Tests large pinned databases, and large requests in them (R108 to R110).
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use harness::{Cluster, Launch, Setup, eventually, kvclient};
 
 use super::{client_of, pinned, sum_of};
 
-/// Several parts of a table, and more keys than a flush deletes one by one.
+/// Enough keys to fill several parts of a key table, and more than a flush deletes one by one.
 const KEY_COUNT: usize = 60_000;
 
 fn fill(client: &mut Resp) {
@@ -17,7 +17,8 @@ fn fill(client: &mut Resp) {
     }
 }
 
-/// Returns the next cursor and the keys of a step of a scan. `$` stands for the cursor.
+/// Runs one step of a scan, and returns the next cursor and the keys. `$` in the request stands for
+/// the cursor.
 fn step(client: &mut Resp, request: &str, cursor: &str) -> Option<(String, Vec<String>)> {
     let page = client.last_of(&request.replace('$', cursor));
     let mut words = page.split(' ').map(str::to_owned);
@@ -44,7 +45,7 @@ fn a_scan_returns_count_keys_and_each_once_through_writes_and_a_failover_r108() 
         if turn == 20 {
             cluster.servers[primary].kill();
         }
-        // Plain steps and those of transactions take the same cursors.
+        // A scan accepts the same cursors inside and outside a transaction.
         let request = ["SCAN $ COUNT 500", "MULTI,SCAN $ COUNT 500,EXEC"][turn % 2];
         let mut page = None;
         eventually("the step is answered", || {
@@ -58,7 +59,7 @@ fn a_scan_returns_count_keys_and_each_once_through_writes_and_a_failover_r108() 
         if cursor == "0" {
             break;
         }
-        // The table grows meanwhile, so its parts split.
+        // Add keys during the scan, so that the table's parts split.
         let strings: String = (0..200).map(|it| format!(" new{turn}-{it} v")).collect();
         eventually("it is written", || client.last_of(&format!("MSET{strings}")) == "+OK");
     }

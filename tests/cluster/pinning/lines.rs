@@ -1,4 +1,4 @@
-//! The line protocol and its clients on a pinned database 0 (R105).
+//! Tests the line protocol and its clients when database 0 is pinned (R105).
 
 use std::process::Command;
 
@@ -30,7 +30,8 @@ fn one_arc_names_the_primary_and_every_server_answers_reads_r105() {
     assert_eq!(primary.ask("put a 1"), "put_success a");
     assert_eq!(client_of(primary, 0).last_of("RPUSH list x,SET b 2,GET a"), "1");
     for server in &cluster.servers {
-        // A replica refuses a key until it hears that the write is committed (R14).
+        // Retry, because a replica refuses to read a key until it learns that the write is
+        // committed (R14).
         eventually("it has the value", || server.ask("get b") == "get_success b 2");
         assert!(server.ask("get none").starts_with("get_error none"));
         assert!(server.ask("get list").starts_with("get_error list "));
@@ -72,7 +73,8 @@ fn a_released_kvclient_uses_a_pinned_database_0_and_its_backup_is_whole_r105() {
     let Some(old) = released(LAST_RELEASE) else {
         return skip("this clone has no history to build the released version from");
     };
-    // At today's level its backups would be refused (R191).
+    // Hold the cluster at level 9, because the current level would refuse the old client's backups
+    // (R191).
     let setup = Setup::steady(6).with_servers(&["--sync=never"]);
     let cluster = setup.with_ecs(&["--pin=0", "--max-format-level=9"]).start();
     cluster.wait_until_settled();

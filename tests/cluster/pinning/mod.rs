@@ -1,4 +1,4 @@
-//! Pinned databases: all keys in one slot (R105), and changes of placement (R106).
+//! Tests pinned databases, which keep all keys in one slot (R105), and changes of placement (R106).
 
 mod backups;
 mod changes;
@@ -13,8 +13,8 @@ use harness::resp::Resp;
 use harness::tool::kvclient_succeeds;
 use harness::{Cluster, Server, Setup, figure};
 
-/// Returns a cluster that has begun with these databases pinned. Of five servers, two have no copy
-/// of each.
+/// Returns a cluster that was founded with these databases pinned. With five servers, two hold no
+/// copy of a given database.
 fn pinned(server_count: usize, databases: &str) -> Cluster {
     let setup = Setup::steady(server_count).with_servers(&["--sync=never"]);
     let cluster = setup.with_ecs(&["--pin", databases]).start();

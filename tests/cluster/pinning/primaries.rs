@@ -1,4 +1,4 @@
-//! The primary of a pinned database follows its writes (R196).
+//! Tests that the primary of a pinned database moves to the server that receives its writes (R196).
 
 use std::time::{Duration, Instant};
 
@@ -7,10 +7,11 @@ use harness::{Cluster, eventually};
 
 use super::{client_of, pinned, sum_of};
 
-/// Four rounds of the ECS, of which a change needs two.
+/// The length of four rounds in which the ECS counts writes. A change of the primary needs two.
 const FOUR_ROUNDS: Duration = Duration::from_secs(12);
 
-/// Writes in one pipeline. A busy machine then still reaches the rate that wins a round.
+/// The number of writes in one pipeline. With this many, even a busy machine reaches the rate that
+/// wins a round.
 const DEPTH: usize = 50;
 
 fn hand_over_count(cluster: &Cluster) -> usize {
@@ -53,7 +54,7 @@ fn clients_at_all_servers_cause_no_hand_over_and_clients_at_one_cause_one_r196()
 
     write_until(&cluster, &[busy], || cluster.primary("any") == busy);
     cluster.wait_until_settled();
-    // Servers also forward some reads of their own.
+    // Allow a few forwarded requests, because servers also forward some reads of their own.
     eventually("the writes are no longer forwarded", || {
         let forwarded_before = sum_of(&cluster, "requests_forwarded");
         write_until(&cluster, &[busy], || true);
@@ -61,7 +62,7 @@ fn clients_at_all_servers_cause_no_hand_over_and_clients_at_one_cause_one_r196()
     });
     assert_eq!((cluster.primary("any"), hand_over_count(&cluster)), (busy, count_before + 1));
 
-    // The map keeps the preference through restarts, without any writes.
+    // The map keeps the preferred primary through restarts, even without any writes.
     cluster.ecs.kill();
     cluster.ecs.start_again();
     cluster.wait_until_settled();

@@ -1,4 +1,4 @@
-//! The bytes and syncs that the jobs of a pinned queue cost (R66, R147).
+//! Measures the bytes and syncs that the jobs of a pinned queue cost (R66, R147).
 
 use std::thread;
 
@@ -8,15 +8,15 @@ use harness::{Cluster, Setup, figure};
 
 use super::client_of;
 
-/// What a server has written to its log.
+/// The bytes that a server has written to its log, and the number of its syncs.
 #[derive(Debug)]
 struct Cost {
     len: u64,
     sync_count: u64,
 }
 
-/// Returns three servers with database 0 pinned. The first has syncs so slow that all requests
-/// which could share one do so.
+/// Returns three servers with database 0 pinned. The first server's syncs are so slow that all
+/// requests which can share a sync do so.
 fn slow_cluster(shim: &Shim) -> Cluster {
     let cluster = Setup::steady(3).with_ecs(&["--pin=0"]).with_launch(0, shim.launch()).start();
     cluster.wait_until_settled();
@@ -37,7 +37,7 @@ fn cost_of(cluster: &Cluster, work: impl FnOnce()) -> Cost {
     Cost { len: after.len - before.len, sync_count: after.sync_count - before.sync_count }
 }
 
-/// Sends what a thread of Sidekiq sends if each of its jobs enqueues the next.
+/// Sends the requests of one Sidekiq thread whose jobs each enqueue the next job.
 fn work_as_sidekiq(client: &mut Resp) {
     let job = "x".repeat(500);
     for _ in 0..8 {
@@ -62,7 +62,7 @@ fn a_pinned_sidekiq_job_costs_about_the_bytes_and_syncs_of_a_spread_one_r66() {
             });
         })
     });
-    // Chance decides which requests meet in a group.
+    // Allow a margin, because it is random which requests share a group.
     let is_near = |pinned: u64, spread: u64| spread > 0 && 2 * pinned <= 3 * spread;
     assert!(
         is_near(pinned.len, spread.len) && is_near(pinned.sync_count, spread.sync_count),
@@ -86,7 +86,8 @@ fn a_pipeline_of_calls_of_a_long_script_shares_its_syncs_and_keeps_its_order_r14
             // Each reply is the list's length, so it shows the order of execution.
             (1..=CALL_COUNT).for_each(|length| assert_eq!(client.gist(), format!(":{length}")));
         });
-        // If each call counted with its source, two would share a sync.
+        // If the script's source counted towards each call's size, only two calls would share a
+        // sync.
         assert!((1..=CALL_COUNT / 5).contains(&cost.sync_count), "at server {index}: {cost:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! A backup of a busy relaxed database is of one moment too.
+//! Tests that a backup of a busy relaxed database is a consistent snapshot too.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::thread;
@@ -14,7 +14,7 @@ fn a_backup_has_every_relaxed_write_that_was_answered_before_it_and_no_gap_r146(
     let site = Site::start();
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("backup").to_string_lossy().into_owned();
-    // With slow syncs some slot always has answered writes that are not committed.
+    // With slow syncs, some slot always has writes that are answered but not committed.
     site.delay_syncs(50);
     let answered_count = AtomicUsize::new(0);
     let is_done = AtomicBool::new(false);

@@ -1,4 +1,4 @@
-//! What a relaxed database keeps when its servers are killed, and when they lose power.
+//! Tests what a relaxed database keeps when its servers are killed, and when they lose power.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::thread;
@@ -41,7 +41,7 @@ fn waitaof_confirms_no_write_from_before_a_new_term_r145() {
     });
 }
 
-/// A client that writes numbered keys of one slot, each after the reply to the one before.
+/// A client that writes numbered keys of one slot, one at a time.
 struct Writer {
     database: u8,
     tag: String,
@@ -62,7 +62,8 @@ impl Writer {
         }
     }
 
-    /// Asserts that the keys are a prefix of the writes. Returns how many acknowledged ones are lost.
+    /// Asserts that the stored keys are a prefix of the writes. Returns how many acknowledged
+    /// writes were lost.
     fn lost_count(&self, client: &mut Resp) -> u64 {
         let acknowledged_count = self.acknowledged_count.load(Relaxed);
         let mut exists = |number| client.last_of(&format!("EXISTS {}", self.key(number)));
@@ -73,9 +74,9 @@ impl Writer {
     }
 }
 
-/// Cuts the power of all servers under load. Returns how many relaxed writes that has lost.
+/// Cuts the power of all servers under load. Returns how many relaxed writes were lost.
 fn cut_power_under_load(site: &mut Site, disk: &Mount, round: usize) -> u64 {
-    // Two slots have a synced writer beside the relaxed one.
+    // Two slots get a synced writer in addition to the relaxed one.
     let tags_of = |database, count| (0..count).map(move |tag| (database, format!("{round}-{tag}")));
     let writer = |(database, tag)| Writer { database, tag, acknowledged_count: 0.into() };
     let writers: Vec<_> = tags_of(CACHE, 6).chain(tags_of(1, 2)).map(writer).collect();
@@ -111,7 +112,7 @@ fn a_power_cut_of_all_servers_takes_only_the_last_relaxed_writes_and_raises_no_a
     }
     let disk = Mount::xfs();
     let mut site = Site::start_in(Some(&disk.path()));
-    // A cut that loses nothing would show nothing.
+    // Repeat until a power cut loses a write, because otherwise the test proves nothing.
     let has_lost = (0..10).any(|round| cut_power_under_load(&mut site, &disk, round) > 0);
     assert!(has_lost, "no cut has met an unsynced write");
 

@@ -1,4 +1,5 @@
-//! Relaxed databases: their writes are answered before their syncs, and what that can cost.
+//! Tests relaxed databases, whose writes are answered before they are synced, and what they can
+//! lose.
 
 mod backups;
 mod losses;
@@ -16,10 +17,10 @@ use harness::{Cluster, Setup, eventually};
 /// The relaxed database of these tests. All others are synced.
 const CACHE: u8 = 3;
 
-/// How long a client waits before it concludes that its reply needs a sync that is held.
+/// How long a client waits before it concludes that its reply is waiting for a blocked sync.
 const HELD_WAIT: Duration = Duration::from_secs(2);
 
-/// Three servers whose syncs a test can delay or hold.
+/// Three servers whose syncs a test can delay or block.
 struct Site {
     cluster: Cluster,
     shims: Vec<Shim>,
@@ -30,7 +31,7 @@ impl Site {
         Self::start_in(None)
     }
 
-    /// Starts the servers with their folders in `parent`, if there is one.
+    /// Starts the servers, with their folders in `parent` if it is given.
     fn start_in(parent: Option<&Path>) -> Self {
         let shims: Vec<Shim> = (0..3).map(|_| Shim::new()).collect();
         let mut setup = Setup::steady(3);
@@ -65,8 +66,8 @@ impl Site {
         }
     }
 
-    /// Holds all syncs, and has these requests answered meanwhile. The syncs stay held. It may take
-    /// several tries, because early replies stop when a sync is 100 ms late.
+    /// Blocks all syncs, and gets these requests answered meanwhile. The syncs stay blocked. This
+    /// may take several tries, because early replies stop when a sync is 100 ms late.
     fn answer_without_syncs(&self, client: &mut Resp, requests: &[String]) {
         eventually("the requests are answered while no sync ends", || {
             self.hold_syncs(true);
@@ -84,7 +85,8 @@ impl Site {
     }
 }
 
-/// Asserts that a request gets no reply while the syncs are held. The caller reads it afterwards.
+/// Asserts that a request gets no reply while the syncs are blocked. The caller reads the reply
+/// afterwards.
 fn assert_waits(client: &mut Resp, request: &str) {
     client.send_together(&[request.to_owned()]);
     client.set_read_timeout(HELD_WAIT / 4);

@@ -1,4 +1,4 @@
-//! How operators make a database relaxed, and where they see that.
+//! Tests how operators make a database relaxed, and where the setting is shown.
 
 use harness::applications::log_in;
 use harness::resp::Resp;
@@ -7,7 +7,7 @@ use harness::{Cluster, Server, eventually, kvclient};
 
 const RISK: &str = "can lose the last 0.2 s of writes if all copies lose power";
 
-/// Returns what each server tells the clients of a database as `appendfsync`.
+/// Returns the value of `appendfsync` that each server reports to the clients of a database.
 fn appendfsync(cluster: &Cluster, database: u8) -> Vec<String> {
     let ask = format!("SELECT {database},CONFIG GET appendfsync");
     let answer = |server: &Server| Resp::connect(server.address()).last_of(&ask);

@@ -1,4 +1,4 @@
-//! What is answered before a sync, and what waits for one.
+//! Tests which requests are answered before a sync, and which wait for one.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::thread;
@@ -39,7 +39,7 @@ fn a_thousand_relaxed_writes_share_one_sync_in_25_ms_r170() {
         assert_eq!(client.last_of(&format!("SETEX {{tag}}{number} 100 value")), "+OK");
     }
     let counts_after = sync_counts();
-    // A sync may also begin for a message that arrives in two pieces, or for the upkeep of files.
+    // Allow some extra syncs, for messages that arrive in two pieces and for the upkeep of files.
     let count_max = u64::try_from(begun_at.elapsed().as_millis() / 25).unwrap() + 50;
     for (before, after) in counts_before.into_iter().zip(counts_after) {
         assert!(after - before <= count_max, "{} syncs, and not {count_max}", after - before);
@@ -49,7 +49,7 @@ fn a_thousand_relaxed_writes_share_one_sync_in_25_ms_r170() {
 #[test]
 fn a_group_of_relaxed_pushes_is_answered_while_no_sync_ends_r138() {
     let site = Site::start();
-    // Edits of one string make a pipeline join a group (R68).
+    // Repeated edits of one string make a pipeline execute as a group (R68).
     let pipeline = ["LPUSH {tag}list a", "APPEND {tag}text b"].repeat(4);
     let pushes: Vec<_> = pipeline.into_iter().map(str::to_owned).collect();
     for (index, server) in site.cluster.servers.iter().enumerate() {
@@ -106,7 +106,7 @@ fn early_replies_stop_on_a_hanging_disk_r143() {
         site.answer_without_syncs(client, &["SET key first".to_owned()]);
         let is_held = |index| index == held;
         site.shims.iter().enumerate().for_each(|(index, it)| it.hold_syncs(is_held(index)));
-        // This takes longer than a disk may be late.
+        // This wait is longer than a disk may be late, so early replies stop.
         assert_eq!(client.last_of("WAITAOF 1 2 300"), ":0 :0");
         assert_waits(client, "SET key second");
         site.hold_syncs(false);
@@ -117,7 +117,7 @@ fn early_replies_stop_on_a_hanging_disk_r143() {
 #[test]
 fn relaxed_writes_do_not_queue_behind_the_syncs_of_a_busy_synced_writer_r144() {
     let site = Site::start();
-    // Both keys have the same primary, and different slots.
+    // Choose a key with the same primary as `queue`, in a different slot.
     let slot_of = |key: &str| Token::of_key(key.as_bytes()).0 >> 124;
     let is_beside = |key: &String| {
         site.cluster.primary(key) == site.cluster.primary("queue")
@@ -129,7 +129,8 @@ fn relaxed_writes_do_not_queue_behind_the_syncs_of_a_busy_synced_writer_r144() {
         let synced_count = AtomicU64::new(0);
         let is_done = AtomicBool::new(false);
         thread::scope(|scope| {
-            // A server has two links for each lane, so two connections use both.
+            // A server forwards each class of requests (lane) over two links, so two connections
+            // use both.
             for _ in 0..2 {
                 scope.spawn(|| {
                     let client = &mut site.client(server, 0);
@@ -141,7 +142,8 @@ fn relaxed_writes_do_not_queue_behind_the_syncs_of_a_busy_synced_writer_r144() {
             }
             eventually("the synced writers write", || synced_count.load(Relaxed) > 1);
             let client = &mut site.client(server, CACHE);
-            // Writes that each wait for a sync take as long as 20 rounds of the synced writers.
+            // If each of these writes waited for a sync, they would take as long as 20 rounds of
+            // the synced writers.
             let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
                 eventually("20 relaxed writes end within 5 rounds of the synced ones", || {
                     let before = synced_count.load(Relaxed);
