@@ -1,4 +1,5 @@
-//! Zones with real processes: the loss of a whole zone, the warnings, and the command that ends them.
+//! Tests zones with real processes: the loss of a whole zone, the warnings about zones, and the
+//! command that resolves them.
 
 use harness::binaries::binary;
 use harness::browser::Browser;
@@ -17,7 +18,7 @@ fn in_zone(launch: Launch, zone: &str) -> Launch {
     launch.with_flags(["--zone", zone].map(str::to_owned))
 }
 
-/// Asserts that every key has the value `old`, and gives it the value `new`.
+/// Asserts that every key has the value `old`, and sets it to `new`.
 fn replace_values(cluster: &Cluster, old: Option<&str>, new: &str) {
     let mut client = cluster.client(DEADLINE);
     for key in (0..KEY_COUNT).map(|number| format!("key{number}")) {
@@ -35,7 +36,8 @@ fn operate(cluster: &Cluster, words: &str) -> Ended {
 #[test]
 fn nine_servers_lose_any_of_three_zones_with_its_disks_and_every_key_is_there_and_writable_r59() {
     for lost in 0..3 {
-        // No new copy is made in time, so writes go on only if each slot has two in other zones.
+        // The rejoin timeout is too long for any new copy to be made. So writes continue only if
+        // each slot already has two copies in other zones.
         let flags = ["--min-copies", "2", "--rejoin-grace-ms", "3600000"];
         let mut cluster = Setup::of(0).with_ecs(&flags).with_nodes(3).start_only();
         for index in 0..9 {
@@ -111,7 +113,8 @@ fn health_exits_with_0_only_when_the_next_zone_may_go() {
 
     cluster.servers[2].start_again();
     operate(&cluster, "health --wait 150").succeeded();
-    // The ECS could otherwise mend the loss, with new copies in the other zones.
+    // Restart the ECS with a long rejoin timeout. Otherwise it could hide the loss by making new
+    // copies in the other zones.
     let patient = Launch::new(&["--min-copies", "2", "--rejoin-grace-ms", "3600000"]);
     let launch = patient.of("ecs").at(cluster.ecs.address());
     cluster.ecs.kill();

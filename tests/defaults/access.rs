@@ -1,4 +1,5 @@
-//! Other machines, other users of this one, and mangled passwords get nothing by default.
+//! Tests that by default other machines, other local users and clients with mangled passwords get
+//! no access.
 
 use std::fs::{self, Permissions};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -12,7 +13,7 @@ use harness::resp::Resp;
 use harness::secrets::Secrets;
 use harness::{Ended, Launch, Server, applications, folder, run};
 
-/// Runs a command with the most generous umask.
+/// A command prefix that sets the most permissive umask.
 const WITHOUT_UMASK: [&str; 4] = ["sh", "-c", "umask 0 && exec \"$@\"", "sh"];
 
 fn on_all_addresses(program: &'static str, flags: Vec<String>) -> Launch {
@@ -30,7 +31,7 @@ fn kvclient(server: &Server, words: &str) -> Command {
     command
 }
 
-/// Returns all that lies below `folder`, with its permissions for the group and for others.
+/// Returns every path below `folder`, with its permission bits for the group and for others.
 fn shared_modes(folder: &Path) -> Vec<(String, u32)> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder).unwrap() {

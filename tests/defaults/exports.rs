@@ -1,5 +1,6 @@
-//! An export is a snapshot if its user may make backups. Any other has each key whole, and no export
-//! leaves out unasked what its user may not read (R153).
+//! Tests the consistency of exports (R153). An export is a snapshot if its user may make backups.
+//! Otherwise each key is at least consistent in itself. No export omits keys that its user may not
+//! read, unless it is asked to.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -62,7 +63,7 @@ fn objects_in(text: &str) -> impl Iterator<Item = Value> {
     text.lines().map(|line| serde_json::from_str(line).unwrap())
 }
 
-/// Returns the elements of each list in JSON Lines, which must be numbers.
+/// Returns the elements of each list in an export in JSON Lines. The elements must be numbers.
 fn lists_in(text: &str) -> BTreeMap<String, Vec<usize>> {
     let mut lists = BTreeMap::<_, Vec<usize>>::new();
     for piece in objects_in(text) {
@@ -86,7 +87,8 @@ fn an_export_has_every_waiting_job_while_a_worker_takes_jobs_from_a_long_list_r1
     thread::scope(|scope| {
         let _end = End(&is_over);
         scope.spawn(|| {
-            // Each job is replaced, so the list stays long however slow the exports are.
+            // Add a new job for each one that is taken, so that the list stays long however slow
+            // the exports are.
             for new in (JOB_COUNT..).take_while(|_| !is_over.load(Ordering::Relaxed)) {
                 redis.last_of(&format!("MULTI,LMOVE jobs done LEFT RIGHT,RPUSH jobs {new},EXEC"));
                 taken_count.fetch_add(1, Ordering::Relaxed);
@@ -115,7 +117,8 @@ fn an_export_has_every_waiting_job_while_a_worker_takes_jobs_from_a_long_list_r1
 fn a_value_that_changes_after_the_snapshot_is_exported_with_a_version_that_allows_no_write() {
     let site = Site::new();
     let mut redis = site.root();
-    // They fill several batches of versions, and the first batch fills the pipe.
+    // These values make the export fetch versions in several batches. The first batch fills the
+    // pipe, which pauses the export.
     let keys: Vec<_> = (0..20).map(|number| format!("k{number}")).collect();
     for key in &keys {
         redis.ask(&["SET", key, &"o".repeat(600_000)]);

@@ -1,4 +1,5 @@
-//! A script or transaction that lists keys and writes takes effect at one moment (P11, R193).
+//! Tests that a script or transaction that lists keys and then writes takes effect atomically (P11,
+//! R193).
 
 use std::net::SocketAddr;
 use std::sync::Barrier;
@@ -10,7 +11,8 @@ use harness::{Cluster, Server, Setup};
 
 const CLIENT_COUNT: usize = 4;
 
-/// Conditions that hold only while no key begins with ARGV[1], in a database without other keys.
+/// Lua conditions that hold only while no key begins with `ARGV[1]`, in a database without other
+/// keys.
 const NOBODY_HAS_THE_LOCK: [&str; 5] = [
     "#redis.call('KEYS', ARGV[1] .. '*') == 0",
     "#redis.call('SCAN', 0, 'MATCH', ARGV[1] .. '*', 'COUNT', 9999)[2] == 0",
@@ -60,7 +62,7 @@ fn eval(client: &mut Resp, script: &str, args: &[&str]) -> String {
     client.gist()
 }
 
-/// Lets all clients run the script at once, and returns their replies in sorted order.
+/// Makes all clients run the script at once, and returns their replies in sorted order.
 fn race(clients: &mut [Resp], script: &str) -> Vec<String> {
     let start = &Barrier::new(clients.len());
     let mut replies: Vec<_> = thread::scope(|scope| {
@@ -99,7 +101,8 @@ fn one_of_four_scripts_gets_a_lock_that_a_listing_guards_r193() {
 
 #[test]
 fn a_script_deletes_all_keys_of_a_pattern_beside_busy_writers_r193() {
-    // Its second listing must find nothing, and each key of its first must still be there.
+    // The script's second listing must find nothing, and each key of its first listing must still
+    // exist when it is deleted.
     let clean_up = "local keys = redis.call('KEYS', 'job:*')
         for _, key in ipairs(keys) do assert(redis.call('DEL', key) == 1) end
         return #redis.call('KEYS', 'job*')";

@@ -1,4 +1,4 @@
-//! Servers that stop or fail leave enough copies behind.
+//! Tests that enough copies remain when servers stop or fail.
 
 use std::fs;
 use std::process::Command;
@@ -57,7 +57,8 @@ fn lose_two(cluster: &mut Cluster) {
     assert_keys(&cluster.servers[0]);
 }
 
-/// Asserts that the first server refuses writes in both protocols, and that the ways out are named.
+/// Asserts that the first server refuses writes in both protocols, and that its errors name the
+/// remedies.
 fn assert_writes_are_refused(cluster: &Cluster) {
     let server = &cluster.servers[0];
     let mut client = Resp::connect(server.address());
@@ -140,7 +141,7 @@ fn sigterm_counts_no_server_that_has_died_r149() {
 
 #[test]
 fn the_last_of_three_servers_takes_writes_only_when_another_returns_or_leaves_r150() {
-    // A server that has left does not count as a third.
+    // The fourth server leaves first. It must not count as one of the three afterwards.
     let mut cluster = Setup::of(4).with_nodes(3).start();
     cluster.order("leave", cluster.servers[3].address());
     assert_eq!(cluster.servers[3].ended().code(), Some(0));

@@ -1,4 +1,5 @@
-//! Default settings lose nothing, let nobody in, and give no wrong result.
+//! Tests that the default settings lose no data, admit no unauthorised client, and give no wrong
+//! result.
 
 mod access;
 pub(crate) mod backups;

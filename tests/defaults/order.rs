@@ -1,4 +1,4 @@
-//! A connection's commands take effect in order (R30), and what that costs a pipeline.
+//! Tests that a connection's commands take effect in order (R30), and what that costs a pipeline.
 
 use std::thread;
 
@@ -25,7 +25,7 @@ fn connect(server: &Server, database: u8) -> Resp {
     connection
 }
 
-/// Returns by how much `work` raises some counters of `info`, added up over all servers.
+/// Returns by how much `work` increases the named counters of `info`, summed over all servers.
 fn rises<const N: usize>(cluster: &Cluster, names: [&str; N], work: impl FnOnce()) -> [u64; N] {
     let sums = || {
         let infos: Vec<_> = cluster.servers.iter().map(|server| server.ask("info")).collect();
@@ -49,8 +49,8 @@ fn number_in(reply: &str) -> usize {
     reply.lines().nth(1).map_or(0, |digits| digits.parse().unwrap())
 }
 
-/// One client sets a chain of keys from the first to the last, again and again. Others read them
-/// from the last to the first, so no key may be older than one that was read before it.
+/// One client repeatedly sets a chain of keys, from the first to the last. Other clients read them
+/// from the last to the first, so no key may have an older value than one that was read before it.
 fn assert_chain_is_in_order(cluster: &Cluster, database: u8, key_count: usize) {
     let keys: Vec<_> = (0..key_count).map(|index| format!("chain:{key_count}:{index}")).collect();
     let gets: Vec<_> = keys.iter().rev().map(|key| format!("GET {key}")).collect();
@@ -78,7 +78,8 @@ fn nobody_sees_a_pointer_before_its_data_in_any_kind_of_database_r30() {
     for server_count in [3, 6] {
         let cluster = cluster_of(server_count);
         for database in [SPREAD, PINNED, RELAXED] {
-            // Two writes follow each other. More share a commit, and their reads are a snapshot.
+            // Two writes execute one after the other. Twelve share a commit, and their reads are
+            // one snapshot. Test both paths.
             for key_count in [2, 12] {
                 assert_chain_is_in_order(&cluster, database, key_count);
             }
@@ -95,7 +96,8 @@ fn a_spread_pipeline_shares_one_commit_and_a_pinned_or_relaxed_one_needs_no_vote
             set_keys(&mut connection, 100)
         })
     };
-    // Their writes share batches at the primaries, which count as groups.
+    // Pinned and relaxed writes share batches at the primaries, which count as groups. So check
+    // only votes and transactions.
     assert_eq!(costs(PINNED)[2..], [0, 0]);
     assert_eq!(costs(RELAXED)[2..], [0, 0]);
     let [group_count, member_count, ..] = costs(SPREAD);
@@ -114,7 +116,8 @@ fn reads_of_other_servers_keys_are_one_snapshot_without_a_request_for_each_r151(
                 let replies = together(&mut connection, &gets);
                 assert!(replies.iter().map(|reply| number_in(reply)).eq(0..100), "{replies:?}");
             });
-        // Half of the keys have no copy at this server. Servers also forward reads of their own.
+        // Without the snapshot, half of the reads would be forwarded. Allow a few, because servers
+        // also forward reads of their own.
         assert!(forwarded_count < 20, "database {database}: {forwarded_count} requests");
         assert_eq!(vote_count, 0, "database {database}");
     }

@@ -1,4 +1,4 @@
-//! Exports, imports and moves leave nothing out unasked.
+//! Tests that exports, imports and migrations leave no data out unless they are asked to.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -22,7 +22,7 @@ impl Desk {
         Self(folder())
     }
 
-    /// Returns a shell command in which `kvclient` asks `server`.
+    /// Returns a shell command for `line`, in which `kvclient` connects to `server`.
     fn shell(&self, server: &Server, line: &str) -> Command {
         let own = format!("\"$0\" -s {} --timeout {} ", server.address(), DEADLINE.as_secs());
         let mut command = Command::new("sh");
@@ -35,7 +35,7 @@ impl Desk {
         run(&mut self.shell(server, line)).succeeded()
     }
 
-    /// Runs a command that must exit with 1 and say `text`. Returns all that it says.
+    /// Runs a command that must exit with 1 and print `text`. Returns its standard error.
     fn refused(&self, server: &Server, line: &str, text: &str) -> String {
         let ended = run(&mut self.shell(server, line));
         assert!(ended.code() == 1 && ended.stderr.contains(text), "{line}: {ended:?}");
@@ -50,7 +50,7 @@ impl Desk {
         fs::write(self.0.path().join(name), text).unwrap();
     }
 
-    /// Writes `put` lines with values of 1,000 bytes.
+    /// Writes a file of `put` lines with values of 1,000 bytes.
     fn write_puts(&self, name: &str, prefix: &str, count: usize) {
         let mut text = String::new();
         (0..count)
@@ -178,7 +178,7 @@ fn data_that_would_be_evicted_is_refused_from_any_source_until_the_risk_is_accep
         let said = desk.refused(&limited, line, "keys would be evicted");
         assert!(said.contains("--maxmemory 4MiB") && said.contains("--accept-risks"), "{said}");
         assert_eq!(ask(&limited, "DBSIZE"), ":0", "{line}");
-        // Keys that replace others need no further room.
+        // Keys that replace existing ones need no additional space.
         let replace = if line.contains("restore") { " --replace" } else { "" };
         let stored = desk.run(&roomy, &format!("{line}{replace}")).stdout;
         assert_eq!(stored, "stored 3,000 records\n", "{line}");
@@ -201,7 +201,7 @@ fn keys_that_are_there_count_for_the_limit_and_a_wrong_estimate_fails_the_import
     desk.refused(&server, "kvclient import second.txt", "nothing was changed");
     assert_eq!(ask(&server, "DBSIZE"), ":700");
 
-    // Each of these lines seems to free the same long value again.
+    // The estimate counts each of these lines as freeing the same long value, so it is too low.
     desk.write("second.txt", &(desk.read("second.txt") + &"put a0 short\n".repeat(600)));
     desk.refused(&server, "kvclient import second.txt", "keys will be evicted");
 }

@@ -1,4 +1,5 @@
-//! `FT.AGGREGATE` and its cursors in whole servers (R195). `answers/` has the results of pipelines.
+//! Tests `FT.AGGREGATE` and its cursors in real servers (R195). The tests in `answers/` check the
+//! results of aggregation pipelines.
 
 use harness::applications::log_in;
 use harness::resp::Resp;
@@ -16,7 +17,7 @@ const COUNT_KINDS: &str = "FT.AGGREGATE books * GROUPBY 1 @kind REDUCE COUNT 0 A
 
 const OPEN_CURSOR: &str = "FT.AGGREGATE books * LOAD 1 __key WITHCURSOR COUNT 1";
 
-/// Sends a request for a page of keys, and returns the keys and the next id.
+/// Sends a request for a page of keys, and returns the keys and the next cursor id.
 fn page(client: &mut Resp, request: &str) -> (Vec<String>, String) {
     let reply = client.last_of(request);
     assert!(reply.starts_with(':'), "{request}: {reply}");
@@ -74,7 +75,7 @@ fn a_user_aggregates_only_what_it_may_read_and_cannot_use_the_cursor_of_other_ri
     assert_eq!(client.last_of(&read), "-Cursor not found");
     assert_eq!(client.last_of(&format!("FT.CURSOR DEL books {id}")), "-Cursor does not exist");
 
-    // Neither does an index of the same name in another database have it.
+    // The cursor is not found through an index of the same name in another database either.
     let elsewhere = format!("AUTH root root-word,SELECT 1,{BOOKS},{read}");
     assert_eq!(client.last_of(&elsewhere), "-Cursor not found");
     assert_eq!(page(client, &format!("SELECT 0,{read}")).0, ["book:2"]);
@@ -94,7 +95,8 @@ fn read_each_row_once(clients: &mut [Resp]) {
         let (rows, next_id) = page(&mut clients[turn % 3], &read);
         assert_eq!(rows.len(), 3);
         found.extend(rows);
-        // A client that has lost the reply learns that, and does not get the page behind it.
+        // Repeating the read must fail. So a client that has lost a reply gets an error, and does
+        // not silently skip a page.
         for client in &mut *clients {
             assert!(client.last_of(&read).starts_with("-Cursor not found"));
         }
@@ -147,7 +149,8 @@ fn a_cursor_ends_with_an_error_when_it_is_deleted_or_its_index_or_its_server_is_
     client.last_of(BOOKS);
     let assert_ended = |client: &mut Resp, id: &str| {
         let read = format!("FT.CURSOR READ books {id}");
-        // A server that is gone also takes the index's definition along until its failover.
+        // Retry, because the index's definition may be unavailable until the stopped server's
+        // failover.
         eventually("the cursor is not found", || {
             let reply = client.last_of(&read);
             assert!(reply.starts_with('-'), "{reply}");
@@ -155,7 +158,7 @@ fn a_cursor_ends_with_an_error_when_it_is_deleted_or_its_index_or_its_server_is_
         });
     };
 
-    // The other server does not wait long for a slow one.
+    // Retry, because the other server waits only briefly for the cursor's server.
     let id = eventually_some("the other server deletes a cursor", || {
         let (_, id) = page(client, OPEN_CURSOR);
         (other.last_of(&format!("FT.CURSOR DEL books {id}")) == "+OK").then_some(id)
@@ -187,7 +190,8 @@ fn a_pipeline_that_multiplies_its_values_gets_an_error_and_harms_no_other_reques
     assert_eq!(client.last_of(COUNT_KINDS), ":2 kind novel n 2 kind poem n 1");
 }
 
-/// The distances of the teas from `NEAR` are 0, 1 and 16. Only the last two have the word `green`.
+/// Three documents whose distances from `NEAR` are 0, 1 and 16. Only the last two contain the word
+/// `green`.
 const TEAS: &str = "FT.CREATE teas PREFIX 1 tea: SCHEMA t TEXT g TAG \
                     my-v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2,\
                     HSET tea:1 t black g a my-v \0\0\0A,HSET tea:2 t green.and.mild g b my-v \0\0\x10A,\
@@ -202,7 +206,7 @@ fn a_hybrid_search_combines_ranks_or_scores_standalone_and_spread() {
         let client = &mut Resp::connect(server.address());
         client.last_of(TEAS);
         for (options, total, rows) in [
-            // 1/3 + 1/1, then 1/1, and 1/2 + 1/2. Ties go by key.
+            // The scores are 1/3 + 1/1, then 1/1, and 1/2 + 1/2. Ties are ordered by key.
             (
                 "COMBINE RRF 2 CONSTANT 0",
                 3,

@@ -1,7 +1,9 @@
-//! Random commands with `$` paths get the replies of Kvrocks, and leave the same documents.
+//! Tests that random commands with `$` paths get the same replies as from Kvrocks, and leave the
+//! same documents.
 //!
-//! Kvrocks sorts the members of objects. So the documents here have sorted members, and each command
-//! gets a new one. Where Kvrocks departs from Redis, `replies.txt` has the reply of Redis.
+//! Kvrocks sorts the members of objects. So the documents here have sorted members, and each
+//! command starts with a new document. Where Kvrocks differs from Redis, `replies.txt` tests the
+//! reply of Redis.
 
 use fastrand::Rng;
 use harness::resp::Resp;
@@ -13,7 +15,8 @@ use super::NO_SYNC;
 
 const COMMAND_COUNT: usize = 4000;
 
-/// `P` stands for a path, `V` for a value, `I` for an index and `N` for a number.
+/// Templates of commands, in which `P` stands for a path, `V` for a value, `I` for an index and `N`
+/// for a number.
 const COMMANDS: [&str; 20] = [
     "GET k P",
     "MGET k none P",
@@ -83,7 +86,8 @@ fn command(random: &mut Rng) -> Vec<String> {
     template.split(' ').map(fill).collect()
 }
 
-/// Returns a reply with its JSON texts parsed, which sorts their members. Errors lose their words.
+/// Normalises a reply for comparison: JSON texts are parsed, which sorts their members, and all
+/// errors become equal.
 fn meaning(reply: &Reply<'_>) -> Value {
     match reply {
         Reply::Array(items) => items.iter().map(meaning).collect(),
@@ -106,16 +110,17 @@ fn outcome(client: &mut Resp, document: &str, words: &[String]) -> [Value; 2] {
 /// The commands for which Kvrocks replies with the last match first.
 const REVERSED: [&str; 5] = ["ARRAPPEND", "ARRINSERT", "ARRPOP", "ARRTRIM", "NUMINCRBY"];
 
-/// Returns whether Kvrocks is known to depart from Redis in a command that has this reply here.
+/// Returns whether Kvrocks is known to differ from Redis for this command, given Ringcask's
+/// `reply`.
 fn is_left_out(name: &str, words: &[String], document: &str, reply: &Value) -> bool {
     let is_refused = reply.is_null() || reply == "an error";
     match name {
-        // It crashes on an empty array.
+        // Kvrocks crashes on an empty array.
         "ARRINDEX" => document.contains("[]"),
-        // It refuses no path and no index. It also deletes the value for which the patch is `null`.
+        // Kvrocks refuses no path and no index. It also deletes a value whose patch is `null`.
         "SET" | "ARRINSERT" => is_refused,
         "MERGE" => is_refused || words[3] == "null",
-        // It counts the matches inside a match too.
+        // Kvrocks also counts the matches inside a match.
         "DEL" | "CLEAR" => words[2].contains(".."),
         _ => false,
     }
@@ -142,7 +147,8 @@ fn random_commands_have_the_replies_and_effects_of_kvrocks() {
         if REVERSED.contains(&name) {
             expected[0].as_array_mut().unwrap().reverse();
         }
-        // Redis's documentation says that a document goes when a deletion has emptied it.
+        // Redis's documentation says that a document is removed when a deletion has emptied it, so
+        // adjust Kvrocks's result.
         if name == "DEL" && expected[0] != 0 && [json!([{}]), json!([[]])].contains(&expected[1]) {
             expected[1] = Value::Null;
         }
@@ -160,7 +166,7 @@ fn random_commands_have_the_replies_and_effects_of_kvrocks() {
     assert!(differences.is_empty(), "{}", differences.join("\n"));
     assert!(compared_count > COMMAND_COUNT * 3 / 4, "{compared_count}");
 
-    // Its keys move in, although it has not counted them.
+    // Keys can be imported from Kvrocks, although it has not counted them.
     theirs.words("SET text 1");
     theirs.words("DEL k");
     harness::kvclient(&server, &["import", &format!("redis://{}", kvrocks.address)]).succeeded();

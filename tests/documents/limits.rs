@@ -1,4 +1,4 @@
-//! A request that passes a limit of documents gets an error, and changes nothing.
+//! Tests that a request which exceeds a limit of JSON documents gets an error, and changes nothing.
 
 use harness::resp::Resp;
 use harness::{Server, Setup};
@@ -84,7 +84,7 @@ fn a_path_that_needs_too_many_steps_or_too_much_memory_is_refused_r78() {
 fn a_command_for_many_documents_needs_memory_for_one_parsed_document_at_a_time_r78() {
     let server = Server::start(&["--sync=never", "--max-memory=128MiB"]);
     let client = &mut Resp::connect(server.address());
-    // All of them together would take about 200 MB.
+    // Parsed all at once, these documents would take about 200 MB.
     let document = format!("[{}]", vec!["[0]"; 8000].join(","));
     let keys: Vec<_> = (0..100).map(|number| format!("k{number}")).collect();
     let triples: Vec<_> = keys.iter().map(|key| format!("{key} $ {document}")).collect();
@@ -99,7 +99,8 @@ fn a_command_for_many_documents_needs_memory_for_one_parsed_document_at_a_time_r
 fn many_paths_into_one_document_take_steps_for_that_document_only_once() {
     let server = Server::start(&NO_SYNC);
     let client = &mut Resp::connect(server.address());
-    // To parse and write the documents for each path would take eight times the steps of a command.
+    // Parsing and writing the documents once for each path would take eight times the steps that a
+    // command may use.
     let document = format!("[{}]", vec!["0"; 100_000].join(","));
     let triples = (0..4000).map(|it| format!("k{} $[{it}] {it}", it % 2));
     let triples = Vec::from_iter(triples).join(" ");

@@ -1,4 +1,4 @@
-//! JSON documents in whole servers.
+//! Tests JSON documents and search in real servers.
 
 mod aggregation;
 mod answers;
@@ -20,12 +20,12 @@ fn ask(client: &mut Resp, requests: &str) -> String {
     reply.trim_end().replace("\r\n", " ")
 }
 
-/// Does the same on a new connection.
+/// Like `ask`, on a new connection to `server`.
 fn ask_at(server: &Server, requests: &str) -> String {
     ask(&mut Resp::connect(server.address()), requests)
 }
 
-/// Returns how [`ask`] shows a string.
+/// Returns a bulk string in the form in which [`ask`] returns it.
 fn bulk(text: &str) -> String {
     format!("${} {text}", text.len())
 }

@@ -1,4 +1,5 @@
-//! The replies of the commands, which `replies.txt` has, and how clients find and watch them.
+//! Tests the replies of the JSON commands, which `replies.txt` lists, and how clients discover the
+//! commands and get their events.
 
 use std::fs;
 
@@ -98,7 +99,7 @@ fn the_guides_example_has_the_replies_that_it_shows() {
     let mut lines = page.lines();
     let mut count = 0;
     while let Some(request) = lines.find_map(|line| line.strip_prefix("> ")) {
-        // Every second part stands in quotes, and is one word.
+        // Splitting at quotes makes every second part a quoted one, which is a single argument.
         let parts = request.split('\'').zip([false, true].into_iter().cycle());
         let split =
             parts.flat_map(|(part, is_quoted)| part.split(move |it| it == ' ' && !is_quoted));

@@ -1,4 +1,4 @@
-//! A document as a stored value: restarts, other protocols and eviction.
+//! Tests JSON documents as stored values: restarts, other protocols and eviction.
 
 use harness::resp::Resp;
 use harness::{Server, eventually, kvclient};
@@ -6,7 +6,7 @@ use resp::{Reply, read_reply};
 
 use super::{NO_SYNC, ask, ask_at, bulk};
 
-/// What Redis 7.0 with its module 2.8 has replied to `DUMP`.
+/// A reply to `DUMP` from Redis 7.0 with version 2.8 of its JSON module.
 const PAYLOAD: &[u8] = b"\x07\x81E\xe2R8\xdf\x91,\x03\x05@D\
     {\"a\":1,\"s\":\"x\xc3\xa9\",\"r\":[1,2,3],\"o\":{\"a\":2.5,\"t\":true,\"r\":[]},\"n\":null}\
     \x00\n\x00=S\xc7\xfc\x890\xbf\xe4";
@@ -29,7 +29,7 @@ fn dump_and_restore_have_the_payload_of_redis() {
     assert!(client.number("TTL k") > Some(800));
     let reply = client.ask(&["DUMP", "k"]);
     let Ok(Some((Reply::Bulk(payload), _))) = read_reply(&reply) else { panic!("{reply:?}") };
-    // The version and the checksum end a payload.
+    // Ignore the last ten bytes of the payloads, which are the version and the checksum.
     assert_eq!(payload[..payload.len() - 10], PAYLOAD[..PAYLOAD.len() - 10]);
     assert_eq!(client.ask(&[b"RESTORE", &b"copy"[..], b"0", payload]), b"+OK\r\n");
     assert_eq!(ask(client, "JSON.GET copy"), ask(client, "JSON.GET k"));

@@ -1,4 +1,4 @@
-//! Documents on their way through backups, exports, imports and moves.
+//! Tests that JSON documents survive backups, exports, imports and migrations.
 
 use std::fs;
 
@@ -9,7 +9,7 @@ use harness::{Server, Setup, eventually, folder, kvclient};
 use super::{NO_SYNC, ask, ask_at, bulk};
 use crate::operations::migrations::Running;
 
-/// Each key with its database and its text.
+/// Returns the database, key and text of each test document.
 fn documents() -> Vec<(u8, &'static str, String)> {
     vec![
         (0, "object", r#"{"z":18446744073709551615,"base64":"é\n","a":[0.1,1e-7]}"#.to_owned()),
@@ -65,7 +65,8 @@ fn documents_come_back_from_each_kind_of_backup_and_export() {
 
 #[test]
 fn a_dump_may_have_documents_as_cbor_and_an_unknown_encoding_names_what_works() {
-    // A module's key: its name, the id of `ReJSON-RL` with the encoding's version, and one string.
+    // Builds the dump record of a module's key: its name, the id of `ReJSON-RL` with the encoding's
+    // version, and one string.
     let record = |name: u8, version: u8, bytes: &[u8]| {
         let id = [0x81, 0x45, 0xe2, 0x52, 0x38, 0xdf, 0x91, 0x2c, version];
         [&[7, 1, name][..], &id, &[5, bytes.len().try_into().unwrap()], bytes, &[0]].concat()
@@ -77,7 +78,7 @@ fn a_dump_may_have_documents_as_cbor_and_an_unknown_encoding_names_what_works() 
     let home = folder();
     let path = home.path().join("dump.rdb");
     let import = |records: &[u8]| {
-        // A checksum of zero stands for none.
+        // A checksum of zero means that the file has no checksum.
         fs::write(&path, [b"REDIS0012", records, b"\xff", &[0; 8]].concat()).unwrap();
         kvclient(&server, &["import", path.to_str().unwrap()])
     };

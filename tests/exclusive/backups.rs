@@ -1,4 +1,4 @@
-//! Backups of a cluster that is busy with transactions.
+//! Tests backups of a cluster that is busy with transactions.
 
 use harness::{Setup, folder, kvclient};
 

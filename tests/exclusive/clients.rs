@@ -1,5 +1,5 @@
-//! Real Redis clients from their registries. Their programs are in `tests/clients`, and each has
-//! a time limit.
+//! Tests real Redis client libraries, which are installed from their registries. Their programs are
+//! in `tests/clients`, and each has a time limit.
 
 use std::process::Command;
 use std::thread;
@@ -12,7 +12,7 @@ use harness::{Cluster, Server, Setup, eventually, has_command, skip};
 use crate::redis::clients::{clients_command, install_clients};
 use crate::redis::replies::redis_address;
 
-/// Runs programs of `clients/` against these addresses.
+/// Returns the command that runs programs of `clients/` against these addresses.
 fn run_clients(programs: &[String], addresses: &[String]) -> Command {
     let mut command = clients_command();
     command.args(programs).arg("--").args(addresses).env("CLIENTS_SECONDS", "60");
@@ -30,8 +30,8 @@ fn succeed(mut command: Command) {
     assert!(output.status.success(), "{said}\n{}", String::from_utf8_lossy(&output.stderr));
 }
 
-/// Installs the clients. Returns the programs that need a cluster or a kill, and the others, unless
-/// the test is skipped.
+/// Installs the clients. Returns the programs that need a cluster or a kill, and then the others.
+/// Returns `None` if the test must be skipped.
 fn installed_programs() -> Option<(Vec<String>, Vec<String>)> {
     if !["redis-cli", "python3", "npm"].into_iter().all(has_command) {
         skip("real clients need redis-tools, python3 and npm");
@@ -77,7 +77,7 @@ fn real_clients_find_a_fresh_redis_in_a_pinned_and_in_a_spread_application() {
     }
 }
 
-/// Kills a server while clients of another one write, as clients without an application or in an
+/// Repeatedly kills a server while the clients of another server write, with or without an
 /// application.
 fn outlive_a_server(mut cluster: Cluster, programs: &[String], application: Option<&Address>) {
     let survivors: Vec<_> =
@@ -93,7 +93,7 @@ fn outlive_a_server(mut cluster: Cluster, programs: &[String], application: Opti
         let running = scope.spawn(|| succeed(run_clients(&survivors, &[address])));
         let mut index = 1;
         while !running.is_finished() {
-            // Returns when the programs have written some more, or have ended.
+            // Waits until the programs have written some more keys, or have ended.
             let go_on = |server: &Server| {
                 let count = || connect(server).number("DBSIZE").unwrap_or_default();
                 let before = count();

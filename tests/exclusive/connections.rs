@@ -1,17 +1,17 @@
-//! Thousands of connections at one server.
+//! Tests thousands of connections at one server.
 
 use harness::resp::Resp;
 use harness::{Cluster, Line, Server, Setup, eventually, eventually_some, figure};
 use hashring::SlotId;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Connections of a crowd.
+/// The number of concurrent connections.
 const CROWD_COUNT: usize = 2_000;
 
-/// Descriptors besides: the test's own, and the server's files.
+/// The additional file descriptors that are needed: the test's own, and the server's files.
 const SPARE_COUNT: u64 = 200;
 
-/// Raises this process's limit of open files, as far as it may be.
+/// Raises this process's limit of open files to its hard limit.
 fn raise_descriptor_limit() -> Rlimit {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
@@ -28,7 +28,7 @@ fn two_thousand_connections_are_served_at_once() {
     );
     let server = Server::start(&["--sync", "never"]);
     let mut crowd: Vec<Line> = (0..CROWD_COUNT).map(|_| server.connect()).collect();
-    // All ask before any reads: they are served at once and not one after the other.
+    // All clients send before any reads, which shows that they are served concurrently.
     for (n, line) in crowd.iter_mut().enumerate() {
         line.send(format!("put key{n} {n}\nget key{n}\n"));
     }

@@ -1,5 +1,6 @@
-//! A large request, a backlog and a crowd on the timers that users have. Most tests of these have
-//! steady timers, which would hide work that holds a server up until it is replaced (P9).
+//! Tests a large request, a backlog and many clients with the default timeouts. Most other tests of
+//! these loads use longer timeouts, which would hide work that stalls a server until it is replaced
+//! (P9).
 
 use std::collections::BTreeSet;
 
@@ -39,7 +40,7 @@ fn a_backlog_of_20_000_jobs_is_built_and_worked_off_and_removes_nobody_r55() {
         let length = producer.last_of(&format!("RPUSH queue {}", jobs(batch)));
         assert_eq!(length, format!(":{}", (batch + 1) * JOB_COUNT));
     }
-    // Half of the jobs are taken, and the others are trimmed off at once.
+    // Pop half of the jobs, and then trim the others off with one command.
     for batch in 0..BATCH_COUNT / 2 {
         let taken = connect(&cluster, batch).last_of(&format!("LPOP queue {JOB_COUNT}"));
         assert!(taken == jobs(batch), "batch {batch}: {taken:.100}");

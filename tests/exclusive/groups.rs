@@ -1,4 +1,4 @@
-//! Crowds and pipelines share commits and syncs (R66 to R68).
+//! Tests that concurrent clients and pipelines share commits and syncs (R66 to R68).
 
 use std::collections::BTreeSet;
 
@@ -54,7 +54,8 @@ fn a_thousand_pushes_of_50_clients_share_commits_and_records_at_any_server_r197(
         let [groups, members, len] = [0, 1, 2].map(|index| after[index] - before[index]);
         let commit_count = 1000 - members + groups;
         assert!(commit_count <= 200, "{commit_count} commits in round {round}");
-        // Alone, a push writes its list's head and half of its buffer again, or a path of pages.
+        // Without sharing, each push would rewrite its list's head and half of its buffer, or a
+        // path of pages.
         assert!(len <= 1000 * 900, "{len} bytes in round {round}");
     }
     assert_eq!(count(primary, "transactions_committed"), 0);
@@ -73,21 +74,22 @@ fn a_pipeline_of_1000_transactions_or_mixed_writes_takes_few_commits_r68() {
         let replies = together(&mut Resp::connect(server.address()), &requests);
         assert!(replies.last().unwrap().ends_with(last), "{:?}", replies.last());
         let commit_count = 1000 - (saved_count() - before);
-        // Reads of 16 KiB would make over 30 groups of the transactions.
+        // If the server read only 16 KiB at a time, the transactions would form over 30 groups.
         assert!(commit_count <= 25, "{commit_count} commits");
     }
 }
 
-/// It is exclusive because an open vote counts as stuck after two seconds.
+/// This test must run alone, because an open vote counts as stuck after two seconds.
 #[test]
 fn a_blocked_client_that_goes_while_its_pop_waits_takes_no_element_r57() {
     let shim = Shim::new();
     let cluster = slow_cluster(&shim, Setup::steady(3));
-    // The first server is only a replica here. With its syncs held it may not answer `info`.
+    // Use the second server. The first is only a replica here, and may not answer `info` while its
+    // syncs are blocked.
     let server = &cluster.servers[1];
     let keys = cluster.keys().split_off(1);
     let mut producer = Resp::connect(server.address());
-    // A pop that finds nothing would need no lock.
+    // Push an element first, because a pop that finds nothing would need no lock.
     assert_eq!(producer.number(&format!("LPUSH {} first", keys[0])), Some(1));
     let pushes = keys.iter().map(|key| format!("LPUSH {key} job"));
     together(&mut producer, &Vec::from_iter(["MULTI".to_owned()].into_iter().chain(pushes)));
@@ -113,7 +115,8 @@ fn a_forwarded_request_does_not_wait_for_the_sync_of_the_one_before_it_r66() {
     let keys = (0..).map(|number| format!("k{number}")).filter(|key| cluster.primary(key) == 2);
     let keys: Vec<_> = keys.take(5).collect();
     shim.hold_syncs(true);
-    // There are only two links, and each request is sent when the one before it is under way.
+    // There are only two links between the servers. Send each request when the one before it is in
+    // progress.
     let mut clients = Vec::new();
     for key in &keys {
         let mut client = Resp::connect(front.address());
@@ -127,7 +130,7 @@ fn a_forwarded_request_does_not_wait_for_the_sync_of_the_one_before_it_r66() {
     assert!(clients.iter_mut().all(|client| client.reply() == b":1\r\n"));
 }
 
-/// What a pipeline or a client sends for the key `K`.
+/// Several ways to increment the key `K`, each as a list of requests.
 const WAYS_TO_COUNT: [&[&str]; 4] = [
     &["INCR K"],
     &["EVAL return(redis.call('incr',KEYS[1])) 1 K"],
@@ -135,7 +138,8 @@ const WAYS_TO_COUNT: [&[&str]; 4] = [
     &["INCR K", "TTL K"],
 ];
 
-/// Has each client count `key_count` keys in one pipeline, and returns how many syncs that takes.
+/// Makes each client increment `key_count` keys in one pipeline, and returns how many syncs that
+/// takes.
 fn count_syncs(server: &Server, clients: &mut [Resp], key_count: usize, requests: &[&str]) -> u64 {
     let before = figure(&server.ask("info"), "syncs");
     for (client, connection) in clients.iter_mut().enumerate() {
@@ -149,18 +153,18 @@ fn count_syncs(server: &Server, clients: &mut [Resp], key_count: usize, requests
     figure(&server.ask("info"), "syncs") - before
 }
 
-/// Asserts that no way to count needs more than three times the syncs of plain `INCR`.
+/// Asserts that no way to increment needs more than three times the syncs of a simple `INCR`.
 fn assert_syncs_are_shared(server: &Server, shim: &Shim, client_count: usize, key_count: usize) {
     let mut clients: Vec<_> = (0..client_count).map(|_| Resp::connect(server.address())).collect();
     let mut count = |requests, delay_ms| {
         shim.delay_syncs(delay_ms);
         count_syncs(server, &mut clients, key_count, requests)
     };
-    // One sync more or less is chance.
+    // Allow one more sync for chance.
     let most = 3 * (count(WAYS_TO_COUNT[0], 100) + 1);
     for requests in &WAYS_TO_COUNT[1..] {
         // Requests share a sync only if they run while it lasts, so a slow machine needs longer
-        // syncs. Requests that wait for each other's syncs take too many at any length.
+        // syncs. Requests that wait for each other's syncs need too many at every delay.
         let mut sync_counts = [100, 300, 900].into_iter().map(|delay_ms| count(requests, delay_ms));
         assert!(sync_counts.any(|it| (1..=most).contains(&it)), "{requests:?} need over {most}");
     }

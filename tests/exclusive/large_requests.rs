@@ -1,4 +1,4 @@
-//! Requests with thousands of keys or pages, and tens of megabytes.
+//! Tests requests with thousands of keys or pages, and tens of megabytes.
 
 use harness::resp::Resp;
 use harness::wait::DEADLINE;
@@ -8,7 +8,7 @@ use crate::redis::large_requests::{FLAGS, assert_numbers, eval};
 use crate::redis::sweeps::{await_pages, page_count, push};
 use crate::server::line_transactions::{cluster, many};
 
-/// Makes 3,000 jobs, each of which names another key, sorts them, and removes them.
+/// Creates 3,000 jobs that each refer to another key, sorts them, and removes them.
 pub(super) fn use_many_keys(client: &mut Resp) {
     let fill = "for n = 1, 3000 do redis.call('rpush', 'q', n) redis.call('set', 'data:' .. n, -n)
         redis.call('hset', 'job:' .. n, 'data', 'data:' .. n) end return redis.call('llen', 'q')";
@@ -21,7 +21,7 @@ pub(super) fn use_many_keys(client: &mut Resp) {
     assert_numbers(client, &[("DBSIZE", 0)]);
 }
 
-/// Grows a list by 20 MB at once, and searches, moves, trims and empties it.
+/// Grows a list by 20 MB at once, and then searches, renames, trims and empties it.
 pub(super) fn use_many_pages(client: &mut Resp) {
     for (count, len) in [(10, 10), (2000, 2010)] {
         let push = format!(

@@ -1,4 +1,4 @@
-//! Load that saturates the processors removes no member.
+//! Tests that load which saturates the processors gets no member removed.
 
 use std::iter::repeat_with;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -52,10 +52,11 @@ fn fifty_clients_with_long_scripts_and_a_long_transaction_remove_nobody_r16() {
             .ask(&[b"EVAL", SCRIPT, b"1", b"probe", count.to_string().as_bytes()])
             .starts_with(b":")
     };
-    // A quarter to a half of what the time limit of 100 ms allows.
+    // Choose a loop that takes a quarter to a half of the time limit of 100 ms.
     let longest = (16..40).map(|power| 1 << power).take_while(&mut is_in_time).last().unwrap();
     let count = (longest / 2).to_string();
-    // These servers have the usual limit, so a script that is slower than the probe does not fail.
+    // These servers have the default time limit, so a script that runs slower than in the probe
+    // does not fail.
     let cluster = Cluster::of(3);
     let mut client = Resp::connect(cluster.servers[0].address());
     crowd(&cluster, 50, |_, server| {
@@ -79,7 +80,7 @@ fn many_scripts_that_run_to_their_time_limit_remove_nobody_r16() {
     crowd(&cluster, 48, |_, server| {
         let mut client = Resp::connect(server.address());
         let mut replies = repeat_with(|| client.ask(&["EVAL", "while true do end", "1", "k"]));
-        // One that has waited too long for its turn is refused before anything is done.
+        // Retry, because a script that has waited too long for its turn is refused without effect.
         let reply = replies.find(|reply| !reply.starts_with(b"-TRYAGAIN")).unwrap();
         assert!(reply.starts_with(b"-ERR the script took too long"), "{}", reply.escape_ascii());
     });

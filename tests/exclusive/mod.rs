@@ -1,8 +1,9 @@
-//! Tests that run one at a time, while no other test runs. They must meet a server's fixed time
-//! limits under load, or their many threads would starve the servers of other tests.
+//! Tests that run one at a time, while no other test runs. Some must meet a server's fixed time
+//! limits under load. Others have so many threads that they would starve the servers of other
+//! tests.
 //!
-//! [`harness::processors`] knows them by the name of this module. Tests start in the order of their
-//! names, so these come together, and wait only once for the other tests to end.
+//! [`harness::processors`] recognises these tests by the name of this module. Tests start in the
+//! order of their names, so these run consecutively, and wait only once for the other tests to end.
 
 mod backups;
 pub(crate) mod client_memory;

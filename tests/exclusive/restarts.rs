@@ -1,4 +1,4 @@
-//! Restarts under busy clients, which must need no failover.
+//! Tests that restarts under load need no failover.
 
 use std::time::Duration;
 
@@ -11,7 +11,8 @@ use rustix::process::Signal;
 
 use crate::cluster::restarts::{assert_orderly, setup_of, workers_at};
 
-/// Restarts each server `count` times, as the manual says, under workers and line clients.
+/// Restarts each server `count` times as the manual describes, while queue workers and line
+/// protocol clients run.
 fn roll(mut cluster: Cluster, count: usize) {
     let workers = workers_at(&cluster.servers);
     let mut crowd = Crowd::new(DEADLINE);
@@ -64,7 +65,7 @@ fn six_servers_on_slow_disks_are_restarted_and_lose_no_job() {
 fn servers_that_stop_together_lose_no_job_with_the_ecs_or_without() {
     for has_ecs in [true, false] {
         let mut cluster = setup_of(3).start();
-        // The third has no clients, so it is the first that could end.
+        // The third server has no clients, so it could be the first to exit.
         let mut workers = workers_at(&cluster.servers[..2]);
         if !has_ecs {
             cluster.ecs.kill();

@@ -1,4 +1,4 @@
-//! Scripts that run into their limits of time and memory.
+//! Tests scripts that reach their limits of time and memory.
 
 use harness::Server;
 use harness::resp::Resp;
@@ -7,14 +7,15 @@ use crate::redis::scripts::{SHORT_SCRIPTS, ask, exec, load, process_figure, tick
 
 const TOO_LONG: &str = "-ERR the script took too long, so nothing of it was done\r\n";
 
-/// How the errors of all limits end.
+/// The common ending of the errors for all limits.
 const UNDONE: &str = "so nothing of it was done\r\n";
 
-/// Makes `s` a text of 1 MiB from one byte, and `all` a table with 6,000 times that text.
+/// Lua code that defines `large(byte)`, which returns a string of 1 MiB of that byte, and a table
+/// with 6,000 references to it.
 const LARGE: &str = "local function large(byte) \
     local s, all = byte:rep(2^20), {} for n = 1, 6000 do all[n] = s end return s, all end ";
 
-/// Makes `holes` a table of 31 items whose length is 2^29.
+/// Lua code that defines `holes`, a table of 31 items whose reported length is 2^29.
 const HOLES: &str = "local keys = {} for n = 2, 29 do keys[n - 1] = '[' .. 2^n .. '] = 1' end \
     local holes = loadstring('return {1, 1, 1, ' .. table.concat(keys, ',') .. '}')() \
     assert(#holes == 2^29) ";
@@ -28,11 +29,11 @@ const ENDLESS: &[&str] = &[
      while true do pcall(turn) end",
     "while true do load(math.random) end",
     "error(setmetatable({}, {__tostring = function() while true do end end}))",
-    // Replies.
+    // Scripts with endless or huge replies.
     "local t = {} t[1], t[2], t[3] = t, t, t return t",
     "local t = {} t.map = {[t] = t, a = t} return t",
     "local s, all = large('x') return all",
-    // Patterns.
+    // Scripts with slow pattern matching.
     "string.find(('a'):rep(40), ('a*'):rep(20) .. 'b')",
     "local s = ('a'):rep(40) s:match(('a?'):rep(40) .. s .. 'b')",
     "for _ in string.gfind(large('a'), '.-b') do end",
@@ -65,7 +66,7 @@ const ENDLESS: &[&str] = &[
     "table.sort(holes, rawequal)",
     "table.foreachi(holes, math.randomseed)",
     "loadstring('local a return ' .. ('a or '):rep(1e5) .. 'a')",
-    // Redis's libraries.
+    // Scripts that use Redis's Lua libraries.
     "local t = {[large('x')] = 1} t[1] = t cjson.encode_max_depth(5000) cjson.encode(t)",
     "local t = {} for n = 1, 16000 do t[n] = t end cjson.encode(t)",
     "local s = large('x') struct.size(s .. s .. s .. s .. s .. s .. s .. s .. s .. s .. s .. s)",
@@ -112,7 +113,7 @@ fn the_scripts_of_a_transaction_share_their_limits_and_only_the_late_ones_are_un
     assert!(exec(&mut client, &requests).ends_with(&expected));
     assert!(tick_count(&server) - before < 500, "each late script has cost time");
 
-    // A short request must not copy a long source without limit.
+    // Short `EVALSHA` requests must not make the server copy a long source without limit.
     let long = load(&mut client, &" ".repeat(1 << 18));
     let reply = exec(&mut client, &vec![format!("EVALSHA {long} 0"); 513]);
     assert_eq!(reply.matches("too long together").count(), 1);

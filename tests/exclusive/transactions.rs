@@ -1,4 +1,4 @@
-//! Transactions at their limits, in crowds, and beside long scripts.
+//! Tests transactions at their limits, with many clients, and alongside long scripts.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
@@ -24,7 +24,7 @@ fn a_transaction_is_the_same_on_both_sides_of_the_sizes_at_which_it_goes_in_part
     let cluster = Setup::steady(3).with_servers(&NO_SYNC).start();
     let mut client = Resp::connect(cluster.servers[0].address());
     assert_eq!(client.words("SELECT 1"), "+OK\r\n");
-    // Each change counts 64 bytes more than its name and value.
+    // Each change counts as 64 bytes more than its name and value.
     let value = "v".repeat((3 << 20) - 64 - record_names::of_key(1, b"{large}0").len());
     for (request, reply, key_count) in [
         (command("MSET", "key", 1024, Some("1")), "+OK\r\n", 1024),
@@ -61,7 +61,8 @@ fn three_hundred_clients_move_units_between_few_keys_and_every_read_has_the_same
                 let request =
                     ["EVAL", TRANSFER, "2", &format!("account{from}"), &format!("account{to}")];
                 for _ in 0..3 {
-                    // A busy machine may let a request wait longer than it may.
+                    // Retry, because on a busy machine a request may reach its time limit while it
+                    // waits.
                     let mut replies = std::iter::repeat_with(|| ask(&mut client, &request));
                     let reply = replies.find(|reply| !reply.starts_with("-TRYAGAIN")).unwrap();
                     assert!(reply.starts_with(':'), "{reply}");
@@ -124,7 +125,8 @@ fn a_long_script_holds_up_only_the_writes_to_its_keys_and_its_own_pipeline() {
             };
             let ended = running.join().unwrap();
             assert!(ended.starts_with("-ERR the script took too long"), "{ended}");
-            // The limit counts processor time, so on a busy machine the script outlasts the write's wait.
+            // The script's limit counts CPU time, so on a busy machine the script may run longer
+            // than the write may wait. Accept both outcomes.
             let reply = String::from_utf8(other.reply()).unwrap();
             let expected = match Resp::connect(server.address()).words("GET k").as_str() {
                 "$1\r\n1\r\n" => format!("{refusal} a transaction keeps a key locked\r\n"),
@@ -133,7 +135,8 @@ fn a_long_script_holds_up_only_the_writes_to_its_keys_and_its_own_pipeline() {
             };
             assert_eq!(reply, expected);
         });
-        // Each try is half as long again, so one passes 100 ms and stays within the limit.
+        // Each try loops 1.5 times as long, so that one of them exceeds 100 ms but stays within the
+        // limit.
         let busy = "for\t_=1,ARGV[1]\tdo\tend\treturn(redis.call('append',KEYS[1],'b'))";
         let mut counts =
             std::iter::successors(Some(1_000_000_u64), |count| Some(count + count / 2));

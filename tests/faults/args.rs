@@ -1,4 +1,5 @@
-//! The command line: flags of its own, and those that cargo's test programs are given.
+//! The command line of the fault test: its own flags, and those that cargo passes to every test
+//! program.
 
 use std::path::PathBuf;
 
@@ -81,13 +82,14 @@ fn node_count(text: &str) -> Result<u8, &'static str> {
     text.parse().ok().filter(|count| [1, 3, 5].contains(count)).ok_or("1, 3 or 5 nodes have votes")
 }
 
-/// Reads the command line; ends the program if it is wrong, or asks for help.
+/// Parses the command line. Exits if it is invalid, or asks for help.
 pub(crate) fn read() -> Args {
     Args::parse()
 }
 
 impl Args {
-    /// Returns whether it is meant: other packages' test programs are run by the same command as this one.
+    /// Returns whether the arguments ask for this program to run. One cargo command passes the same
+    /// arguments to all test programs.
     pub(crate) fn is_asked(&self) -> bool {
         let is_own = self.seed.is_some() || self.minutes.is_some() || !self.has_everyday_events();
         let is_named =
@@ -101,7 +103,7 @@ impl Args {
         self.only.is_empty() && !self.no_everyday
     }
 
-    /// Returns whether the namespaces are there already.
+    /// Returns whether this process already runs inside the test's namespaces.
     pub(crate) fn is_inside(&self) -> bool {
         self.inside.is_some()
     }

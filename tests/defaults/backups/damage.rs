@@ -1,4 +1,5 @@
-//! A standalone server that has lost records starts only when an operator accepts that (R99).
+//! Tests that a standalone server which has lost records starts only when an operator accepts the
+//! loss (R99).
 
 use std::fs;
 use std::os::unix::fs::FileExt as _;
@@ -20,7 +21,7 @@ fn value(age: &str, number: usize) -> String {
     format!("{age}-{number:060}")
 }
 
-/// Gives all keys a value of this age.
+/// Sets all keys to values that begin with `age`, such as `old` or `new`.
 fn write(server: &Server, age: &str) {
     let set = |number| format!("SET key{number} {}", value(age, number));
     let mut redis = Resp::connect(server.address());
@@ -28,7 +29,7 @@ fn write(server: &Server, age: &str) {
     (0..KEY_COUNT).for_each(|_| assert_eq!(redis.gist(), "+OK"));
 }
 
-/// Returns how many keys have a value of this age, and how many reads fail.
+/// Returns how many keys have a value that begins with `age`, and how many reads fail.
 fn read(server: &Server, age: &str) -> (usize, usize) {
     let mut redis = Resp::connect(server.address());
     let replies: Vec<_> = (0..KEY_COUNT).map(|it| redis.last_of(&format!("GET key{it}"))).collect();
@@ -41,12 +42,12 @@ fn files(dir: &Path, extension: &str) -> Vec<PathBuf> {
     paths.filter(|path| path.extension().is_some_and(|it| it == extension)).collect()
 }
 
-/// Zeroes 512 bytes that begin within a key's value of this age.
+/// Zeroes 512 bytes of a data file, starting inside the `age` value of key `number`.
 fn zero(dir: &Path, age: &str, number: usize) {
     zero_within(dir, &value(age, number));
 }
 
-/// Zeroes 512 bytes that begin within a text in a server's data files.
+/// Zeroes 512 bytes of a server's data files, starting inside `text`.
 pub(crate) fn zero_within(dir: &Path, text: &str) {
     let find = |path: PathBuf| {
         let bytes = fs::read(&path).unwrap();
@@ -57,7 +58,8 @@ pub(crate) fn zero_within(dir: &Path, text: &str) {
     file.write_all_at(&[0; 512], offset as u64 + 10).unwrap();
 }
 
-/// Ends a server so that no hint file names its records. After a kill its newest file has no footer.
+/// Stops or kills a server, and deletes its hint files, so that nothing identifies a damaged
+/// record. After a kill, the newest file has no footer either.
 fn end(server: &mut Server, is_killed: bool) {
     if is_killed {
         kill_when_noted(server);
@@ -86,7 +88,7 @@ fn zeroed_records_refuse_every_start_until_that_very_loss_is_accepted_r99() {
         let checked = run(Command::new(binary("kvclient")).arg("verify").arg(server.dir()));
         assert!(checked.code() == 1 && checked.stdout.contains("damaged: "), "{checked:?}");
 
-        // The acceptance outlasts a kill, although a key is still unreadable.
+        // The acceptance survives a kill, although one key is still unreadable.
         server.start_again_as(accepting(&id));
         server.kill();
         server.start_again_as(Launch::new(&FLAGS));

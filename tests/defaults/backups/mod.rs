@@ -1,4 +1,5 @@
-//! A backup that succeeds is whole, and damage is never served unasked.
+//! Tests that a backup which succeeds is complete, and that damaged data is never served without an
+//! operator's consent.
 
 pub(crate) mod damage;
 mod snapshots;
@@ -8,7 +9,8 @@ use std::path::Path;
 
 use harness::Server;
 
-/// Returns whether a server has noted a backup, which silences the alert.
+/// Returns whether a server has recorded the time of a backup, which silences the alert about
+/// missing backups.
 fn has_noted(server: &Server) -> bool {
     !server.ask("info").contains("last_backup_at_s none")
 }

@@ -1,4 +1,5 @@
-//! Only a whole backup of one moment exits with 0 and is noted (R154).
+//! Tests that a backup exits with 0 and is recorded at the servers only if it is a complete
+//! snapshot (R154).
 
 use std::fs;
 use std::path::Path;
@@ -43,7 +44,7 @@ fn the_copy_of_one_of_five_servers_is_refused_and_one_made_by_request_says_what_
     let failed = kvclient(server, &["backup", &path_in(home.path(), "monday")]);
     assert!(failed.code() == 1 && failed.stderr.contains("`backup --cluster`"), "{failed:?}");
     assert_is_empty(home.path());
-    // A `kvclient` of 0.1.16 has made such folders.
+    // Create a partial folder like those that `kvclient` 0.1.16 left.
     let kept = path_in(home.path(), "monday.partial-1");
     assert!(server.ask(&format!("backup {kept}")).starts_with("backup_success"));
     assert!(!is_noted(&cluster));
@@ -56,7 +57,7 @@ fn the_copy_of_one_of_five_servers_is_refused_and_one_made_by_request_says_what_
     assert!(cluster.running().all(has_noted));
     assert_eq!(restored_count(&backup), 100);
 
-    // An operator gathers one copy of another day.
+    // Mix in one server's copy from another day, as a careless operator might.
     let later = path_in(home.path(), "wednesday");
     kvclient_succeeds(server, &["backup", "--cluster", &later]);
     let mut paths = fs::read_dir(&later).unwrap().map(|entry| entry.unwrap().path());
@@ -123,7 +124,7 @@ fn copies_of_a_busy_bank_keep_its_total_without_any_one_of_them_r154() {
         assert_eq!(balances.iter().sum::<i64>(), 0, "{}", backup.display());
     }
 
-    // Copies of two moments do not make one backup.
+    // Copies from two different snapshots must not be accepted as one backup.
     fs::rename(backups[1].join(&names[0]), backups[0].join(&names[0])).unwrap();
     let words = ["restore", "--cluster", backups[0].to_str().unwrap()];
     let mixed = kvclient(&Server::start(&FLAGS), &words);
@@ -135,7 +136,7 @@ fn a_damaged_copy_is_left_out_of_a_backup_that_the_others_make_whole_r154() {
     let cluster = Setup::steady(3).with_servers(&FLAGS).start();
     let server = &cluster.servers[0];
     fill(server);
-    // Without a read of it, nothing but the backup meets this damage.
+    // No client reads this value, so only the backup finds its damage.
     let text = "x".repeat(1_000);
     assert_eq!(Resp::connect(server.address()).last_of(&format!("SET victim {text}")), "+OK");
     let home = folder();

@@ -1,4 +1,4 @@
-//! `WAIT` and `WAITAOF` count the copies that have a connection's writes (R145).
+//! Tests that `WAIT` and `WAITAOF` count the copies that hold a connection's writes (R145).
 
 use harness::resp::Resp;
 use harness::{Cluster, Setup, eventually};
@@ -8,7 +8,8 @@ fn wait_and_waitaof_count_no_copy_that_another_primarys_slot_lacks_r145() {
     let mut cluster = Cluster::steady(6);
     let keys: Vec<_> = (0..100).map(|number| format!("key{number}")).collect();
     let members: Vec<_> = keys.iter().map(|key| cluster.members(key)).collect();
-    // The asked server's own slots keep their copies, if the ring has such a pair of servers.
+    // Choose the pair of servers so that stopping one costs the asked server's own slots as few
+    // copies as possible, ideally none.
     let harm = |&(asked, stopped): &(usize, usize)| {
         members.iter().filter(|it| it[..2].contains(&asked) && it.contains(&stopped)).count()
     };

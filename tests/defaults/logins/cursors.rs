@@ -1,20 +1,22 @@
-//! Cursors survive the numbers of Lua (R152).
+//! Tests that scan cursors survive being converted to Lua numbers and back (R152).
 
 use std::collections::BTreeSet;
 
 use harness::resp::Resp;
 use harness::{Server, Setup, eventually};
 
-/// More than a slot returns in one page.
+/// More items than a slot returns in one page.
 const COUNT: usize = 1500;
 
-/// One step of the scan in ARGV, whose cursor `$` passes through a number.
+/// A script that runs one step of the scan in `ARGV`. It converts the cursor to a number and back,
+/// and puts it in place of `$`.
 const STEP: &str = "for at, word in ipairs(ARGV) do
         if word == '$' then ARGV[at] = tostring(tonumber(KEYS[1])) end
     end
     return redis.call(unpack(ARGV))";
 
-/// Scans with steps that are plain and in a script in turn, and asserts that each item comes once.
+/// Runs a full scan whose steps alternate between direct commands and scripts. Asserts that each
+/// item is returned once.
 fn assert_whole_scan(client: &mut Resp, request: &str, count: usize) {
     let mut cursor = "0".to_owned();
     let mut found = Vec::new();
@@ -38,7 +40,8 @@ fn assert_whole_scan(client: &mut Resp, request: &str, count: usize) {
     assert_eq!((found.len(), BTreeSet::from_iter(found).len()), (count, count), "{request}");
 }
 
-/// Fills the selected database with single keys, a large slot and collections, and scans them.
+/// Fills the selected database with separate keys, many keys of one slot, and collections. Then
+/// scans them all.
 fn assert_all_scans(client: &mut Resp) {
     let mut fill = |head: &str, words_of: fn(usize) -> String| {
         let words: Vec<_> = (0..COUNT).map(words_of).collect();

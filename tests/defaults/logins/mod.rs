@@ -1,5 +1,5 @@
-//! A connection never ends up in a database that it did not ask for, and is told nothing wrong of its
-//! keys or their copies.
+//! Tests that a connection never ends up in a database that it did not ask for, and gets no wrong
+//! information about its keys or their copies.
 
 mod copies;
 mod cursors;

@@ -1,4 +1,5 @@
-//! A mangled password of an application leads into no shared database (R119).
+//! Tests that a client with a mangled application password cannot write to a shared database
+//! (R119).
 
 use harness::applications::add;
 use harness::resp::Resp;

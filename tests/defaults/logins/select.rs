@@ -1,4 +1,4 @@
-//! A client that ignores the reply to `SELECT` reaches no other database (R119).
+//! Tests that a client which ignores a failed `SELECT` cannot access another database (R119).
 
 use harness::Server;
 use harness::applications::{add, log_in};
@@ -7,8 +7,8 @@ use harness::secrets::Secrets;
 
 const ADVICE: &str = "`kvclient app set shop --databases 2` adds it";
 
-/// Calls `check` with a server, its administrator, and the password of an application that has one
-/// database with a job in it. It does so without users and with them.
+/// Calls `check` with a server, an administrator's connection, and the password of an application
+/// whose only database contains a job. This runs once without users and once with them.
 fn with_shop(check: impl Fn(&Server, &mut Resp, &str)) {
     let secrets = Secrets::new(&[]);
     for (flags, login) in [("", "PING"), ("USERS", "AUTH root root-word")] {

@@ -1,4 +1,4 @@
-//! Searches, aggregations and JSON commands, with the answers of Redis.
+//! Compares the replies to searches, aggregations and JSON commands with those of Redis.
 //!
 //! | file | what it has |
 //! |---|---|
@@ -6,9 +6,10 @@
 //! | `chosen.jsonl` | single cases, also those in which Redis 8 or Ringcask differs from that |
 //! | `aggregations.jsonl`, `altering.jsonl` | the same for aggregations; for `FT.ALTER` and aliases |
 //!
-//! A line is `[request, reply]`, and sees the writes of the lines before it. A status begins with
-//! `+`. `{"error": …}` has a part of an error, and `{"document": …}` is a JSON text whose members
-//! may have any order. `{"rows": …}` is the reply to an aggregation, whatever its total.
+//! Each line is `[request, reply]`, and sees the writes of the lines before it. A status reply
+//! begins with `+`. `{"error": …}` gives a part of an error's text, and `{"document": …}` is a JSON
+//! text whose members may be in any order. `{"rows": …}` gives the rows of an aggregation's reply,
+//! whose total is not checked.
 
 use cluster::Level;
 use harness::resp::Resp;
@@ -51,7 +52,7 @@ fn is_expected(found: &Value, expected: &Value) -> bool {
     }
 }
 
-/// Sends the requests to the servers in turn.
+/// Sends the request of each line to the servers in turn, and checks the replies.
 fn replay(lines: &str, servers: &[Server]) {
     let mut clients: Vec<_> = servers.iter().map(|it| Resp::connect(it.address())).collect();
     let cases = lines.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));

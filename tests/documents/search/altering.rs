@@ -1,4 +1,5 @@
-//! `FT.ALTER` and aliases in whole servers (R174). `answers/altering.jsonl` has their replies.
+//! Tests `FT.ALTER` and index aliases in real servers (R174). `answers/altering.jsonl` checks their
+//! replies.
 
 use std::thread;
 
@@ -75,12 +76,12 @@ fn fields_that_do_not_fit_into_memory_are_taken_back_r175() {
     let server = Server::start(&["--sync=never", "--max-memory=64MiB"]);
     let client = &mut Resp::connect(server.address());
     client.last_of("FT.CREATE all SCHEMA none TAG,FT.ALIASADD alias all");
-    // Each word is new, and takes far more memory than disk.
+    // Every word is unique, so the index uses far more memory than the data uses disk space.
     let text = |number| Vec::from_iter((0..1000).map(|word| format!("{number}x{word}"))).join(".");
     send_all(client, (0..100).map(|number| format!("HSET k{number} text {}", text(number))));
     let fields = Vec::from_iter((0..6).map(|number| format!("text AS t{number} TEXT NOSTEM")));
     let alter = format!("FT.ALTER all SCHEMA ADD {}", fields.join(" "));
-    // On a busy machine the command may end before the memory is used up.
+    // Retry, because on a busy machine the command may return before the memory is used up.
     eventually("the command sees that", || {
         let reply = client.last_of(&alter);
         if reply == "+OK" {

@@ -1,4 +1,4 @@
-//! The replies of `FT.*`, and who may see what.
+//! Tests the replies of the `FT.*` commands, and which documents each user may see.
 
 use harness::resp::Resp;
 use harness::secrets::Secrets;
@@ -103,7 +103,8 @@ fn options_that_the_last_release_lacks_wait_for_format_level_10_r48() {
     assert!(client.last_of(create).starts_with("-ERR GEO needs format level 10"));
     assert!(client.last_of(search).starts_with("-ERR fuzzy matching with % needs format level 10"));
     assert_eq!(client.last_of("FT._LIST"), "books");
-    // An aggregation sends the primaries only a search, which the last release knows.
+    // An aggregation works at this level, because it sends the primaries only a search, which the
+    // previous release supports.
     let count = "FT.AGGREGATE books * GROUPBY 0 REDUCE COUNT 0 AS n";
     assert_eq!(client.last_of(count), ":1 n 2");
     let later = [
@@ -182,7 +183,7 @@ fn dropping_an_index_spares_the_strings_that_replace_its_documents_meanwhile() {
     client.send_together(&writes);
     writes.iter().for_each(|_| assert_eq!(client.gist(), ":1"));
     client.send(&["FT.DROPINDEX", "all", "DD"]);
-    // The index deletes in the order of the keys, so these are among its last.
+    // The documents are deleted in key order, so these keys are among the last.
     let keys: Vec<_> = (900..1000).map(|number| format!("k{number}")).collect();
     keys.iter().for_each(|key| assert_eq!(other.last_of(&format!("SET {key} text")), "+OK"));
     assert_eq!(client.gist(), "+OK");

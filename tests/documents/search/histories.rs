@@ -1,5 +1,6 @@
-//! Random writes and searches give the model's answers, standalone, pinned and spread, through
-//! kills and a join (R176). Each search follows its write at once, at another server.
+//! Tests that random writes and searches give the same results as a model (R176). They run in
+//! standalone, pinned and spread databases, through kills and a join. Each search follows its write
+//! at once, at another server.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -17,7 +18,8 @@ use super::model::{self, Item, Question, Row, Words, words_of};
 
 const KEY_COUNT: usize = 60;
 
-/// A client of any running server, and what it has written: the hashes, then the JSON documents.
+/// A client that uses all running servers. It tracks the hashes and the JSON documents that it has
+/// written, in that order.
 struct Driver {
     password: Option<String>,
     connections: Vec<Resp>,
@@ -54,7 +56,7 @@ impl Driver {
         let rng = Rng::with_seed(seed);
         let mut driver = Self { password, connections: Vec::new(), items: Default::default(), rng };
         driver.connect(servers);
-        // The first documents are older than their indexes.
+        // Write some documents before the indexes exist.
         (0..KEY_COUNT).for_each(|_| driver.write());
         driver.create_indexes();
         driver
@@ -69,13 +71,13 @@ impl Driver {
         self.connections = running.map(|server| connect(server.address())).collect();
     }
 
-    /// Sends requests that may be repeated, until the last has a reply that is no error.
+    /// Sends idempotent requests, and repeats them until the last one's reply is not an error.
     fn ask(&mut self, requests: &[Words]) -> Vec<u8> {
         eventually_some("a server answers", || {
             let index = self.rng.usize(..self.connections.len());
             let replies = requests.iter().map(|it| self.connections[index].ask(it));
             let reply = replies.collect::<Vec<_>>().pop()?;
-            // A search inside a transaction fails by itself.
+            // A search inside a transaction can fail on its own, so look for nested errors too.
             if reply.starts_with(b"-") || reply.windows(4).any(|it| it == b"\r\n-E") {
                 println!("{}", reply.escape_ascii());
                 return None;
@@ -103,7 +105,7 @@ impl Driver {
         self.items.each_mut().map(|items| items.remove(key))
     }
 
-    /// Returns the commands that replace a key with a random document, and notes that.
+    /// Returns the commands that replace a key with a random document, and updates the model.
     fn replacement(&mut self) -> Vec<Words> {
         let key = self.key();
         let item = Item::random(&mut self.rng);
@@ -115,7 +117,7 @@ impl Driver {
         } else {
             write = words_of(&format!("HSET {key}"));
             write.extend(item.to_hash().into_iter().flat_map(|(name, value)| [name, value]));
-            // Half of the hashes have pages.
+            // Make half of the hashes large enough to be stored in pages.
             for number in 0..self.rng.u8(..2) * 10 {
                 write.extend([format!("filler{number}").into_bytes(), vec![b'x'; 400]]);
             }
@@ -191,7 +193,8 @@ impl Driver {
         self.check_totals();
     }
 
-    /// Checks that both indexes have all their documents, which few random queries ask for.
+    /// Checks that both indexes contain all their documents, since few random queries match
+    /// everything.
     fn check_totals(&mut self) {
         for is_json in [false, true] {
             let count =
@@ -227,7 +230,7 @@ fn a_standalone_server_gives_the_answers_of_the_model_through_a_kill_and_a_flush
     driver.run(50);
 }
 
-/// Kills each server in turn, and then lets one join.
+/// Runs random steps while each server in turn is killed, and then while another joins.
 fn run_through_kills_and_a_join(seed: u64, is_pinned: bool) {
     let mut cluster = Setup::of(3).with_servers(&["--sync=never"]).start();
     let password = is_pinned.then(|| {

@@ -1,4 +1,4 @@
-//! Indexes beside eviction and the limit of memory (R175), and their other limits.
+//! Tests how indexes interact with eviction and the memory limit (R175), and their other limits.
 
 use std::thread;
 
@@ -36,7 +36,7 @@ fn an_index_that_outgrows_the_memory_is_freed_and_writes_go_on_r175() {
     let server = &cluster.servers[0];
     let client = &mut Resp::connect(server.address());
     client.last_of("FT.CREATE small SCHEMA none TAG,FT.CREATE large SCHEMA text TEXT NOSTEM");
-    // Each word is new, and takes far more memory than disk.
+    // Every word is unique, so the index uses far more memory than the data uses disk space.
     let text =
         |number| (0..2000).map(|word| format!("{number}x{word}")).collect::<Vec<_>>().join(".");
     send_all(client, (0..700).map(|number| format!("HSET k{number} text {}", text(number))));
@@ -93,7 +93,8 @@ fn the_deepest_query_fits_on_the_stacks_of_connections_scripts_and_links() {
     }
 }
 
-/// Has 40 clients send each request at once, and checks that the server stays within its limit.
+/// Makes 40 clients send each request at once, and checks that the server stays within its memory
+/// limit.
 fn ask_from_forty_clients(server: &Server, requests: &[(&str, &str)]) {
     let mut clients: Vec<_> =
         (0..40).map(|_| eventually_some("a place is free", || try_connect(server))).collect();
@@ -103,7 +104,7 @@ fn ask_from_forty_clients(server: &Server, requests: &[(&str, &str)]) {
             let readers = Vec::from_iter(clients.iter_mut().map(|it| scope.spawn(|| it.gist())));
             readers.into_iter().map(|reader| reader.join().unwrap()).collect()
         });
-        // On a busy machine a request may also reach one of its limits of time.
+        // On a busy machine a request may also reach one of its time limits.
         let refusals =
             ["-OOM", "-ERR the search takes too long", "-ERR the command was not executed"];
         for reply in &replies {
@@ -120,7 +121,8 @@ fn ask_from_forty_clients(server: &Server, requests: &[(&str, &str)]) {
 fn forty_searches_and_reads_of_one_large_document_wait_for_their_memory_r78() {
     let server = Server::start(&["--sync=never", "--max-memory=128MiB", "--request-timeout-s=60"]);
     let client = &mut Resp::connect(server.address());
-    // The text needs a claim, and parsed it takes twenty times as much.
+    // The text is large enough that a request must reserve memory for it. Parsed, it takes twenty
+    // times as much.
     let objects = vec![r#"{"n":1,"s":"text","t":true}"#; 10_000].join(",");
     let document = format!(r#"{{"v":7,"a":[{objects}]}}"#);
     assert_eq!(client.ask(&["JSON.SET", "j", "$", &document]), b"+OK\r\n");
@@ -172,7 +174,8 @@ fn a_cache_evicts_for_an_index_beside_it_r175() {
         client.last_of(&format!("HSET k{number} text {},FT.INFO all", words.join(".")));
     }
 
-    // The cache gets three quarters of what the index leaves. Alone, it could have more.
+    // The cache gets three quarters of the memory that the index leaves. Without the index, it
+    // could use more.
     let left_len = len_max - info(&server, "index_memory_bytes") * 4 / 3;
     client.last_of("SELECT 1");
     let mut key_count = 0;
@@ -192,7 +195,7 @@ fn a_new_index_waits_until_a_full_cache_has_made_room_r175() {
     let server = Server::start(&["--sync=never", "--max-memory=96MiB"]);
     let client = &mut Resp::connect(server.address());
     let len_max = info(&server, "key_memory_max_bytes");
-    // Each word is new, and takes far more memory than disk.
+    // Every word is unique, so the index uses far more memory than the data uses disk space.
     let text = |number| Vec::from_iter((0..100).map(|word| format!("{number}x{word}"))).join(".");
     let count = len_max / 2 / 6000;
     send_all(client, (0..count).map(|number| format!("HSET k{number} text {}", text(number))));

@@ -1,4 +1,5 @@
-//! `FT.*` in whole servers (R174 to R176). `crates/search/tests` has the meaning of queries.
+//! Tests the `FT.*` commands in real servers (R174 to R176). `crates/search/tests` tests the
+//! semantics of queries.
 
 mod altering;
 mod commands;

@@ -1,4 +1,5 @@
-//! Sends each command that can hold much memory from 40 clients at once. `commands.txt` has them.
+//! Sends each command that can use much memory from 40 clients at once. The table `commands.txt`
+//! lists the commands.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,23 +14,23 @@ const TABLE: &str = include_str!("commands.txt");
 
 const CLIENT_COUNT: usize = 40;
 
-/// The elements of a large collection, and the words of a long request.
+/// The number of elements in a large collection, and of arguments in a long request.
 const ELEMENT_COUNT: usize = 1000;
 
 const SCRIPT: &str = "return(redis.call('lrange','l',0,-1))";
 
-/// Returns the lines of the table that begin with a word, without it.
+/// Returns the lines of the table that begin with the word `kind`, without that word.
 fn lines_of(kind: &str) -> impl Iterator<Item = &'static str> {
     TABLE.lines().filter_map(move |line| line.strip_prefix(kind)?.strip_prefix(' '))
 }
 
-/// The words of the table that stand for one argument.
+/// The table's placeholders that stand for one argument, with their values.
 #[derive(Default)]
 struct Words(BTreeMap<&'static str, Vec<u8>>);
 
 impl Words {
-    /// Returns the arguments for which a word stands. `<own>` is a key of the client's own. `<a,b>`
-    /// repeats its words, in which `#` is a short number and `@` a long one.
+    /// Expands a word of the table into arguments. `<own>` is a key that only this client uses.
+    /// `<a,b>` repeats its words, in which `#` becomes a short number and `@` a long one.
     fn expand(&self, word: &str, client: usize) -> Vec<Vec<u8>> {
         if let Some(argument) = self.0.get(word) {
             return vec![argument.clone()];
@@ -56,11 +57,11 @@ impl Words {
     }
 }
 
-/// Stores the table's data, and returns its words.
+/// Stores the table's data, and returns the values of its placeholders.
 fn store_data(client: &mut Resp) -> Words {
     let mut words = Words::default();
     words.0.insert("<value>", vec![b'v'; MIB]);
-    // Parsed, it takes several MiB.
+    // Parsed, this document takes several MiB.
     let objects = vec![r#"{"n":1,"s":"text","t":true}"#; 10 * ELEMENT_COUNT].join(",");
     words.0.insert("<document>", format!(r#"{{"a":[{objects}]}}"#).into());
     words.0.insert("<script>", SCRIPT.into());
@@ -84,7 +85,8 @@ fn store_data(client: &mut Resp) -> Words {
     words
 }
 
-/// Returns those of `names` that the table lacks. A subcommand stands behind a bar.
+/// Returns the commands in `names` that the table lacks. A subcommand is written as
+/// `command|subcommand`.
 pub(crate) fn unlisted(mut names: Vec<String>) -> Vec<String> {
     let requests = lines_of("heavy").chain(lines_of("lasting")).flat_map(|it| it.split(" ; "));
     let mut known: BTreeSet<_> =
@@ -97,7 +99,8 @@ pub(crate) fn unlisted(mut names: Vec<String>) -> Vec<String> {
     names
 }
 
-/// Has 40 clients send each of these lines to a new server, and then stores a key.
+/// Makes 40 clients send each of these lines to a new server, and checks after each that the server
+/// is unharmed.
 fn send_from_all_clients(lines: &[&str], is_lasting: bool) {
     let server = Server::start(&["--max-memory=128MiB", "--sync=never", "--request-timeout-s=60"]);
     let mut owner = Resp::connect(server.address());
@@ -118,7 +121,8 @@ fn send_from_all_clients(lines: &[&str], is_lasting: bool) {
 
 #[test]
 fn no_command_of_forty_clients_at_once_takes_a_server_past_its_limit_r78() {
-    // The tombstones of many lines would fill a server, which then refuses the next ones' writes.
+    // Use a new server for every six lines. The tombstones of more lines would fill it, and it
+    // would refuse later writes.
     for lines in Vec::from_iter(lines_of("heavy")).chunks(6) {
         send_from_all_clients(lines, false);
     }

@@ -1,4 +1,4 @@
-//! Clients fill all kinds of memory at once, and their sum stays within the limit.
+//! Tests that clients which use all kinds of memory at once stay within the limit together.
 
 use std::collections::BTreeSet;
 
@@ -18,14 +18,14 @@ const KINDS: [fn(&mut Resp); 8] =
 /// The default of `--max-value-bytes`.
 const LARGEST_LEN: usize = 16 * MIB;
 
-/// Checks that a reply begins as `expected`, or is a refusal for want of memory.
+/// Checks that a reply begins with `expected`, or is a refusal for lack of memory.
 fn assert_served_or_refused(reply: &[u8], expected: &str) {
     let text = String::from_utf8_lossy(&reply[..reply.len().min(99)]);
     let beginnings = [expected, "-OOM", "-ERR the script needs too much memory"];
     assert!(beginnings.iter().any(|it| text.starts_with(it)), "{text}");
 }
 
-/// Adds to a transaction that is never executed.
+/// Queues commands in a transaction that is never executed.
 fn queue(client: &mut Resp) {
     client.words("MULTI");
     for _ in 0..4 {
@@ -59,7 +59,7 @@ fn write_large(client: &mut Resp) {
     let reply = client.ask(&["SET", "other", &"v".repeat(2_000_000)]);
     assert_served_or_refused(&reply, "+OK");
     if reply.starts_with(b"-OOM this request") {
-        // Such a refusal may close the connection.
+        // This refusal may close the connection, so reconnect.
         *client = Resp::connect(address);
     }
 }
@@ -72,7 +72,8 @@ fn rewrite_largest(client: &mut Resp) {
     assert_served_or_refused(&client.ask(&["EXPIRE", "largest", "1000"]), ":1");
 }
 
-/// Sends the largest value on a new connection, which a refusal closes. Returns the reply.
+/// Writes the largest value, and returns the reply. It uses a new connection, because a refusal
+/// closes it.
 fn write_largest(server: &Server) -> Vec<u8> {
     clients_of(server, 1)[0].ask(&["SET", "largest", &"v".repeat(LARGEST_LEN)])
 }
@@ -88,7 +89,7 @@ fn start(flags: &[&str]) -> Server {
     server
 }
 
-/// Runs all kinds of clients at once, beside subscribers that do not read.
+/// Runs all kinds of clients at once, along with subscribers that do not read.
 fn load(server: &Server) {
     let mut subscribers = clients_of(server, CLIENT_COUNT_OF_KIND);
     for (channel, subscriber) in subscribers.iter_mut().enumerate() {
@@ -139,13 +140,15 @@ fn a_value_that_a_full_server_has_no_memory_for_is_refused_until_it_has_room_r78
     let line = server.ask("get largest");
     assert!(line.contains("needs more memory than --max-memory leaves"), "{line:.99}");
 
-    // The allocator may keep the memory of the keys, and then the value must not come on top of it.
+    // The allocator may keep the memory of the flushed keys. In that case the server must refuse
+    // the value, and not exceed its limit.
     assert_eq!(client.words("FLUSHALL"), "+OK\r\n");
     eventually("the server has room", || !is_full(&server));
     assert_served_or_refused(&write_largest(&server), "+OK");
     assert_unharmed(&server);
 
-    // A start loads the flushed keys that no merge has removed yet, and the allocator keeps that too.
+    // A restart loads the flushed keys that no merge has removed yet, and the allocator keeps that
+    // memory too.
     server.kill();
     server.start_again();
     assert_served_or_refused(&write_largest(&server), "+OK");
@@ -178,7 +181,7 @@ fn a_primary_refuses_a_forwarded_value_that_only_its_client_s_server_has_memory_
 fn a_pipeline_of_values_that_each_fit_is_stored_whole_r78() {
     let server = Server::start(&LIMITED);
     let mut client = Resp::connect(server.address());
-    // The spare memory holds one such value, and not two.
+    // The spare memory holds one such value, but not two.
     let value = "v".repeat(14_000_000);
     let requests: Vec<_> = (0..4).map(|key| format!("SET k{key} {value}")).collect();
     client.send_together(&requests);

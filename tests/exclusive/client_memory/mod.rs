@@ -1,4 +1,4 @@
-//! What all clients together make a server hold fits into its limit (R78).
+//! Tests that the memory which a server holds for all clients together fits within its limit (R78).
 
 pub(crate) mod every_command;
 mod mixed;
@@ -21,12 +21,13 @@ fn under_rlimit() -> Launch {
     Launch::new(&["--sync=never"]).wrapped_by(&["prlimit", "--data=268435456"])
 }
 
-/// Returns connections. A server takes them gradually when its memory is small.
+/// Opens `count` connections. This retries, because a server with little memory admits them
+/// gradually.
 fn clients_of(server: &Server, count: usize) -> Vec<Resp> {
     (0..count).map(|_| eventually_some("a place is free", || try_connect(server))).collect()
 }
 
-/// Has all clients work at once.
+/// Runs `work` for all clients at once.
 fn at_once(clients: &mut [Resp], work: impl Fn(usize, &mut Resp) + Sync) {
     thread::scope(|scope| {
         for (index, client) in clients.iter_mut().enumerate() {
@@ -36,7 +37,8 @@ fn at_once(clients: &mut [Resp], work: impl Fn(usize, &mut Resp) + Sync) {
     });
 }
 
-/// Checks that a server has never passed its limit, and takes a new client's write.
+/// Checks that a server has never exceeded its memory limit, and still accepts a new client's
+/// write.
 fn assert_unharmed(server: &Server) {
     let limit_len = info(server, "max_memory_bytes");
     let peak_len = peak_len(server);
@@ -48,7 +50,7 @@ fn assert_unharmed(server: &Server) {
     println!("peak {} MiB, a write after {:.1?}", peak_len / MIB, begun_at.elapsed());
 }
 
-/// Has 30 clients each pipeline `first` and 128 reads of 200 KB, and checks the replies.
+/// Makes 30 clients each pipeline `first` and 128 reads of 200 KB, and checks the replies.
 fn pipeline_large_reads(server: &Server, first: &str) {
     let value = "v".repeat(200_000);
     let mut clients = clients_of(server, 30);
@@ -142,7 +144,7 @@ fn thirty_clients_dump_8_mb_of_functions_at_once_r78() {
     let server = Server::start(&LIMITED);
     let mut clients = clients_of(&server, 30);
     for name in ["a", "b", "c", "d"] {
-        // Without optimization, so long a source comes near the time limit of a script.
+        // Retry, because in a debug build such a long source comes close to a script's time limit.
         eventually("the library is loaded", || {
             clients[0].send(&["FUNCTION", "LOAD", &library(name, 2_000_000)]);
             let reply = clients[0].gist();
@@ -205,7 +207,8 @@ fn forty_monitors_that_do_not_read_end_no_server_r78() {
 fn clients_that_read_late_get_every_confirmation_of_long_commands_r78() {
     let server = Server::start(&LIMITED);
     let mut clients = clients_of(&server, 8);
-    // The confirmations of all clients have 50 MB, and take several times that in a queue.
+    // The confirmations of all clients total 50 MB, and would take several times as much in a
+    // queue.
     let count = 200_000;
     let request: Vec<_> = ["UNSUBSCRIBE"].into_iter().chain(vec!["c"; count]).collect();
     at_once(&mut clients, |_, client| client.send(&request));
@@ -243,7 +246,8 @@ fn a_full_cluster_that_never_syncs_restarts_within_its_limit_and_is_emptied_r78(
     let health = kvclient(&cluster.servers[0], &["cluster", "health"]);
     assert!(!health.stderr.contains("because the disk"), "{health:?}");
 
-    // As a drain, the library would be stored, or wait ten seconds for space.
+    // Loading a library must be refused at once. If it counted as a drain (a request that frees
+    // space), it would be stored, or would wait ten seconds for space.
     let mut client = Resp::connect(cluster.servers[0].address());
     let reply = client.ask(&["FUNCTION", "LOAD", &library("a", 10)]);
     let has_room = || !cluster.servers.iter().any(is_full);
@@ -276,7 +280,8 @@ fn a_long_command_that_blocks_holds_up_no_large_write_r78() {
     let keys = vec!["k".repeat(200); 200].join(" ");
     clients[0].send_together(&[format!("BLPOP {keys} 0")]);
     eventually("it blocks", || clients[1].words("INFO clients").contains("blocked_clients:1"));
-    // This is longer than the limit of all input, so it needs the turn.
+    // This request exceeds the limit of all input together, so it needs the turn that only one such
+    // request gets at a time.
     assert_eq!(clients[1].ask(&["SET", "large", &"v".repeat(12 * MIB)]), b"+OK\r\n");
 }
 

@@ -1,20 +1,22 @@
-//! A script that fits alone waits for its memory in a crowd (R78).
+//! Tests that a script which fits into memory alone waits for its memory when many run at once
+//! (R78).
 
 use harness::resp::Resp;
 use harness::{Server, Setup};
 
 use super::{assert_unharmed, at_once, clients_of};
 
-/// The processor time of a script must decide nothing here.
+/// The time limit is so high that no script reaches it.
 const FLAGS: [&str; 2] = ["--max-memory=256MiB", "--max-script-ms=60000"];
 
-/// Counts in a document, and returns the count.
+/// A script that increments a counter inside a JSON document, and returns the count.
 const COUNT: &str = "local all = cjson.decode(redis.call('GET', KEYS[1]))
     all[1].id = all[1].id + 1
     redis.call('SET', KEYS[1], cjson.encode(all))
     return all[1].id";
 
-/// Does the same, but would take a lack of memory for a broken document.
+/// Like `COUNT`, but deletes the document if decoding fails. So it would mistake a lack of memory
+/// for a broken document.
 const COUNT_OR_DELETE: &str =
     "local is_valid, all = pcall(cjson.decode, redis.call('GET', KEYS[1]))
     if not is_valid then return -redis.call('DEL', KEYS[1]) end
@@ -26,7 +28,7 @@ fn run(client: &mut Resp, script: &str, index: usize) -> String {
     String::from_utf8(client.ask(&["EVAL", script, "1", &format!("document{index}")])).unwrap()
 }
 
-/// Has eight clients at once decode and encode a megabyte of JSON, each in a key of its own.
+/// Makes eight clients at once decode and encode a megabyte of JSON, each in its own key.
 fn count_in_a_crowd(server: &Server) {
     let items = (0..30_000).map(|id| format!(r#"{{"id":{id},"n":"u{id}","t":[1,2]}}"#));
     let document = format!("[{}]", items.collect::<Vec<_>>().join(","));
