@@ -1,4 +1,4 @@
-//! The bank: clients that move money between accounts in transactions, and add up all accounts.
+//! The bank workload: clients move money between accounts in transactions, and add up all accounts.
 //!
 //! | clients | transfer with | add up with |
 //! |---|---|---|
@@ -6,8 +6,8 @@
 //! | ten, by Redis's protocol | `WATCH`, `MGET` and `MULTI`; or a script | `MGET` |
 //! | eighty, in [bursts](crate::bursts) | the same, from a few accounts | |
 //!
-//! All share the same accounts, and Redis clients have different [`users`].
-//! [`ledger`](harness::workloads::ledger) judges what they were told.
+//! All clients share the same accounts, and the Redis clients log in as different [`users`].
+//! [`ledger`](harness::workloads::ledger) checks the replies that they got.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,46 +27,48 @@ use crate::users::{self, User};
 use harness::workloads::ledger::{self, ACCOUNT_COUNT, Ledger, OPENING_BALANCE, Transfer};
 
 const CLIENT_COUNT: u32 = 100;
-/// Those of them that work steadily.
+/// The number of clients that work continuously. The others work only in bursts.
 const STEADY_COUNT: u32 = 20;
-/// The accounts that pay in a burst: few, so that requests at one server share a key.
+/// The number of accounts that pay in a burst. It is small, so that requests at one server share a
+/// key.
 const HOT_ACCOUNT_COUNT: usize = 5;
-/// Between two turns of a steady client.
+/// The pause between two turns of a steady client.
 const PAUSE: Duration = Duration::from_millis(80);
-/// In one of so many turns a client adds up all accounts.
+/// A client adds up all accounts in one of this many turns.
 const TOTAL_EVERY: u32 = 8;
-/// How long a client of the library tries.
+/// How long a client of the client library keeps trying a request.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the cluster may take to serve all slots when no fault is left.
 const SERVED_MAX: Duration = Duration::from_secs(60);
-/// How long an account may stay locked after that.
+/// How long an account may stay locked after all slots are served again.
 const LOCKED_MAX: Duration = Duration::from_secs(2);
-/// How long a write is tried that tests for a lock: a little longer than a server lets it wait.
+/// The timeout of a write that probes for a lock. It is a little longer than a server lets the
+/// write wait.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(250);
-/// Most keys of a snapshot.
+/// The largest number of keys in one snapshot.
 const SNAPSHOT_KEY_COUNT: usize = 1024;
-/// The transfer as a script. It does not declare its receipt, and writes it first, so that a denial
-/// changes nothing.
+/// The transfer as a script. It writes its receipt, a key that proves that the transfer happened,
+/// without declaring it. The receipt comes first, so that a denied permission changes nothing.
 const SCRIPT: &str = "local\tcount=redis.call('INCR',ARGV[2]);redis.call('DECRBY',KEYS[1],ARGV[1]);\
                       redis.call('INCRBY',KEYS[2],ARGV[1]);return(count)";
-/// How the errors begin that say that nothing was done.
+/// The prefixes of the errors that guarantee that a request had no effect.
 pub(crate) const REFUSALS: [&str; 4] =
     ["TRYAGAIN", "OOM", "NOREPLICAS", "ERR the command was not executed"];
 
-/// The bank of one round, with its clients at work.
+/// The bank of one round, with its running clients.
 #[derive(Debug)]
 pub(crate) struct Bank {
     accounts: Arc<[String]>,
     addresses: Vec<String>,
     is_over: Arc<AtomicBool>,
-    /// Whether clients begin no turns.
+    /// While this is set, clients begin no new turns.
     is_paused: Arc<AtomicBool>,
     threads: Vec<JoinHandle<Ledger>>,
 }
 
-/// A client.
+/// One client of the bank.
 struct Customer {
-    /// Its receipts have this in their keys.
+    /// The client's name, which is part of the keys of its receipts.
     name: String,
     teller: Teller,
     accounts: Arc<[String]>,
@@ -74,7 +76,7 @@ struct Customer {
     ledger: Ledger,
 }
 
-/// A client's way to the servers.
+/// A client's connection to the servers, in one of the two protocols.
 enum Teller {
     Lines(Box<Client>),
     Redis(Caller),
@@ -92,10 +94,10 @@ fn number(bytes: &[u8]) -> i64 {
 }
 
 impl Bank {
-    /// Opens the accounts, and sets clients to work.
+    /// Opens the accounts, and starts the clients.
     ///
     /// # Errors
-    /// If the cluster takes no transaction.
+    /// If the cluster accepts no transaction.
     pub(crate) fn open(round: u32, addresses: &[String], bursts: Bursts) -> Result<Self, String> {
         let accounts: Arc<[_]> = (0..ACCOUNT_COUNT).map(|n| format!("b{round}-{n}")).collect();
         let (mut opener, balance) = (client(addresses, 0, TIMEOUT), OPENING_BALANCE.to_string());
@@ -136,9 +138,9 @@ impl Bank {
     /// [`LOCKED_MAX`] later. Call it after the last fault.
     ///
     /// # Errors
-    /// An account that takes no write although its *twin*, another key of its slot, does.
+    /// If an account accepts no write although its *twin*, another key of the same slot, does.
     pub(crate) fn check_locks(&self) -> Result<(), String> {
-        // New transactions would take locks of their own.
+        // Pause the clients, because new transactions would take locks of their own.
         self.is_paused.store(true, Ordering::Relaxed);
         let ring = Ring::new(SLOTS.parse().expect("a number"));
         let slot = |key: &str| ring.slot_of(Token::of_key(key.as_bytes()));
@@ -147,7 +149,7 @@ impl Bank {
         };
         let twins: Vec<_> = self.accounts.iter().filter_map(twin).collect();
         let mut client = client(&self.addresses, 0, PROBE_TIMEOUT);
-        // It waits for locks like any write, and changes no account.
+        // This conditional put waits for locks like any write, but changes no account.
         let mut is_free = |key: &str| {
             let options = PutOptions { condition: Some(Condition::Absent), ttl: None };
             let outcome = client.put_with(key.as_bytes(), b"0", options);
@@ -168,10 +170,11 @@ impl Bank {
         Ok(())
     }
 
-    /// Stops the clients, reads what there is now, and judges. Returns what they were told.
+    /// Stops the clients, reads the final state, and checks it. Returns the replies that the
+    /// clients got.
     ///
     /// # Errors
-    /// What cannot be.
+    /// If the replies and the final state contradict each other.
     pub(crate) fn judge(self) -> Result<Ledger, String> {
         self.is_over.store(true, Ordering::Relaxed);
         let mut all = Ledger::default();
@@ -187,7 +190,8 @@ impl Bank {
             parts.map(|it| it.concat()).map_err(|error| format!("all is healed, and {error}"))
         };
         let receipts: Vec<_> = all.transfers.iter().map(|it| it.receipt.clone()).collect();
-        // A transfer whose outcome is unknown may still happen, and that changes the accounts' versions.
+        // A transfer with an unknown outcome may still take effect. So read again until the
+        // accounts' versions stop changing.
         let mut accounts = read(&self.accounts)?;
         loop {
             let receipts: Vec<_> = read(&receipts)?.iter().map(Option::is_some).collect();
@@ -221,7 +225,7 @@ impl Customer {
         self.ledger
     }
 
-    /// Tries a transfer from one of the first `payer_count` accounts, and notes its outcome.
+    /// Tries a transfer from one of the first `payer_count` accounts, and records its outcome.
     fn pay(&mut self, payer_count: usize) {
         let Self { name, teller, accounts, rng, ledger } = self;
         let (kind, owner) = match teller {
@@ -235,7 +239,8 @@ impl Customer {
         let transfer = Transfer { kind, from, to, sum: rng.i64(1..1000), receipt, is_done: None };
         let keys = [&*accounts[from], &*accounts[to]];
         let is_done = match teller {
-            // A trespass must leave no trace, even if no reply comes.
+            // This script uses another user's key. It must be denied and change nothing, even if no
+            // reply arrives.
             Teller::Redis(caller) if caller.user != owner => {
                 let reply = caller.ask(&script(&transfer, keys));
                 let is_done = reply.is_some_and(|it| !it.starts_with(b"-"));
@@ -249,7 +254,7 @@ impl Customer {
 }
 
 impl Teller {
-    /// Returns the total of all accounts with its kind, if they can be read.
+    /// Returns the kind of read and the total of all accounts, if they can be read.
     fn total(&mut self, accounts: &[String]) -> Option<(&'static str, i64)> {
         Some(match self {
             Self::Lines(client) => {
@@ -260,7 +265,7 @@ impl Teller {
         })
     }
 
-    /// Tries a transfer. Returns whether it is done; `None` if that is unknown.
+    /// Tries a transfer. Returns whether it took effect, or `None` if that is unknown.
     fn transfer(&mut self, transfer: &Transfer, [from, to]: [&str; 2]) -> Option<bool> {
         let (caller, request) = match self {
             Self::Lines(client) => return txn(client, transfer, [from, to].map(str::as_bytes)),
@@ -305,7 +310,7 @@ fn txn(client: &mut Client, transfer: &Transfer, [from, to]: [&[u8]; 2]) -> Opti
     (!outcome.is_unknown()).then_some(outcome.is_done())
 }
 
-/// Sends all of a transfer but its `EXEC`. Returns `None` if anything fails.
+/// Sends all commands of a transfer except its `EXEC`. Returns `None` if any fails.
 fn queue(caller: &mut Caller, transfer: &Transfer, [from, to]: [&str; 2]) -> Option<()> {
     caller.ask(&format!("WATCH {from} {to}")).filter(|reply| reply == b"+OK\r\n")?;
     let balances = mget(caller, &format!("{from} {to}"))?;

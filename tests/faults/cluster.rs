@@ -1,4 +1,4 @@
-//! The ECS and the servers: started, watched, and asked for joins, leaves and rebalances.
+//! Starts and watches the ECS and the servers, and requests joins, leaves and rebalances.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -13,60 +13,67 @@ use crate::node::Node;
 use crate::timeouts::wait_for;
 use harness::records::copy_files;
 
-/// Slots of the ring: few, so that each has many keys, and moves by the dozen.
+/// The number of slots. It is small, so that each slot has many keys, and a join or leave moves
+/// dozens of slots.
 pub(crate) const SLOTS: &str = "64";
-/// What a server keeps free of its disk: less than the default, since these disks are small.
+/// The disk space that a server keeps free. It is less than the default, because these disks are
+/// small.
 pub(crate) const RESERVE_LEN: u64 = 16 << 20;
-/// Length of a data file: small, so that files are sealed and merged during a run.
+/// The length of a data file. It is small, so that files are sealed and merged during a run.
 const FILE_LEN: &str = "4MiB";
-/// The disk of the process that uses this path. A backup is hard links, so it must lie there.
+/// A path that leads each process to its own disk. A backup consists of hard links, so it must be
+/// on that disk.
 pub(crate) const OWN_DISK: &str = "/proc/self/cwd";
 /// How long the ECS may take to answer.
 const ECS_TIMEOUT: Duration = Duration::from_secs(2);
-/// Servers that stay on the ring.
+/// The smallest number of servers on the ring.
 pub(crate) const RING_COUNT_MIN: usize = 3;
-/// How long a server may stay away until the ECS takes it off the ring: longer than most faults, short enough for a round.
+/// How long a server may be absent before the ECS takes it off the ring. This is longer than most
+/// faults, but short enough for a round.
 pub(crate) const REJOIN_GRACE: Duration = Duration::from_secs(5);
-/// How long the cluster may take until it is whole: longer than a server that was taken off the ring needs to come back.
+/// How long the cluster may take to become whole (see `lacks`). This is longer than a server that
+/// was taken off the ring needs to rejoin.
 const WHOLE_MAX: Duration = Duration::from_secs(60);
 
-/// A cluster.
+/// The cluster under test.
 #[derive(Debug)]
 pub(crate) struct Cluster {
     /// The machines' network.
     pub(crate) network: Network,
-    /// The nodes of the ECS, the first with the number 1.
+    /// The nodes of the ECS. The first has the number 1.
     pub(crate) ecs: Vec<Node>,
-    /// The servers, the first with the number 1.
+    /// The servers. The first has the number 1.
     pub(crate) servers: Vec<Node>,
-    /// Numbers of the servers that were last asked to be on the ring.
+    /// The numbers of the servers that should be on the ring.
     pub(crate) on_ring: BTreeSet<u8>,
-    /// Numbers of those that were killed while they left, and started again: they go on leaving, or come back like new ones if the
-    /// others had taken all from them by then.
+    /// The numbers of the servers that were killed while leaving, and then restarted. Such a server
+    /// continues to leave, or rejoins like a new one if it had already handed everything over.
     pub(crate) undecided: BTreeSet<u8>,
-    /// Whether the ECS decides who is on the ring; then all count as asked for.
+    /// Whether the ECS decides by itself which servers are on the ring. If so, any set of servers
+    /// is accepted.
     pub(crate) is_elastic: bool,
-    /// The servers' file of users.
+    /// The servers' user file.
     pub(crate) users: PathBuf,
 }
 
-/// What changes who holds what, while faults come.
+/// A change of the ring that runs while faults are injected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Movement {
-    /// Nothing.
+    /// The ring does not change.
     Still,
-    /// A server comes onto the ring.
+    /// A server joins the ring.
     Join(u8),
-    /// A server goes.
+    /// A server leaves the ring.
     Leave(u8),
-    /// The shares are made level.
+    /// The servers' shares are rebalanced.
     Rebalance,
     /// The ECS makes the ring grow and shrink by itself.
     Elastic,
 }
 
 impl Cluster {
-    /// Starts `node_count` nodes and `count` servers below `top`, from the folder `binaries`; does not wait for their slots.
+    /// Starts `node_count` nodes and `count` servers, with their disks below `top` and their
+    /// programs from `binaries`. Does not wait until the slots are served.
     pub(crate) fn start(top: &Path, binaries: &Path, count: u8, node_count: u8) -> Self {
         let network = Network::new(count, node_count);
         let secret = top.join("secret");
@@ -136,18 +143,18 @@ impl Cluster {
         self.ecs.iter().map(|node| node.place).collect()
     }
 
-    /// Returns their addresses, with commas between them.
+    /// Returns the comma-separated addresses of the ECS's nodes.
     pub(crate) fn ecs_addresses(&self) -> String {
         listed(&self.ecs)
     }
 
-    /// Returns the place of the node that leads, if one answers.
+    /// Returns the place of the ECS's leader, if the ECS answers.
     pub(crate) fn leader(&self) -> Option<Place> {
         let leader = self.status()?.group?.leader?;
         self.ecs_places().into_iter().find(|place| place.address() == leader)
     }
 
-    /// Returns what the ECS says of the cluster, if it answers.
+    /// Returns the cluster's status, if the ECS answers.
     pub(crate) fn status(&self) -> Option<Status> {
         status(&self.ecs_addresses())
     }
@@ -158,7 +165,7 @@ impl Cluster {
         serde_json::from_str(reply.strip_prefix("map_success ")?).ok()
     }
 
-    /// Starts all nodes of the ECS again, with these flags besides.
+    /// Restarts all nodes of the ECS with these additional flags.
     pub(crate) fn restart_ecs(&mut self, more_flags: &[&str]) {
         self.ecs.iter_mut().for_each(Node::kill);
         for node in &mut self.ecs {
@@ -168,10 +175,10 @@ impl Cluster {
         self.ecs.iter().for_each(Node::wait_until_it_listens);
     }
 
-    /// Waits until nothing is missing.
+    /// Waits until the cluster is whole, which means that `lacks` finds nothing missing.
     ///
     /// # Errors
-    /// What is missing still, or how a process ended that nobody ended.
+    /// What is still missing at the deadline, or how a process has ended unexpectedly.
     pub(crate) fn wait_until_whole(&mut self) -> Result<(), String> {
         let (mut death, mut lacks) = (None, None);
         wait_for(WHOLE_MAX, || {
@@ -186,7 +193,8 @@ impl Cluster {
         }
     }
 
-    /// Returns what is missing until every node votes, every slot has its ideal members, and every server asked for is on the ring.
+    /// Describes what keeps the cluster from being whole. It is whole when every node votes, every
+    /// slot has its ideal members, and the ring has exactly the expected servers.
     fn lacks(&mut self) -> Option<String> {
         let Some(status) = self.status() else { return Some("the ECS does not answer".to_owned()) };
         let nodes = &status.group.as_ref().expect("the status has the nodes").nodes;
@@ -204,7 +212,8 @@ impl Cluster {
         if slots.complete != usize::from(status.slot_count) || !status.moves.is_empty() {
             return Some(format!("{slots:?}, {} moves, {:?}", status.moves.len(), status.hints));
         }
-        // The map alone says nothing of servers that have all just been started again: it is as it was before they were killed.
+        // Also require that the ECS sees the servers. If all have just been restarted, the map
+        // still looks as it did before they were killed.
         if let Some(unseen) =
             status.servers.iter().find(|server| server.owned > 0 && !server.is_seen)
         {
@@ -229,7 +238,7 @@ impl Cluster {
         all.filter(|number| !self.on_ring.contains(number)).collect()
     }
 
-    /// Draws a movement that the ring allows.
+    /// Chooses a random movement that the ring allows.
     pub(crate) fn draw(&self, rng: &mut fastrand::Rng) -> Movement {
         let away = self.away();
         match rng.u8(0..5) {
@@ -244,13 +253,14 @@ impl Cluster {
         }
     }
 
-    /// Begins a movement: a server that left has ended, and joins when it is started; the others are the ECS's to order.
+    /// Begins a movement. A server that has left has also exited, so it joins by being started.
+    /// Leaves and rebalances are commands to the ECS.
     ///
     /// # Panics
-    /// When the ECS refuses: all is whole when it is asked.
+    /// If the ECS refuses, which it must not, because the cluster is whole at this point.
     pub(crate) fn begin(&mut self, movement: Movement) {
         let line = match movement {
-            // The second is begun by the round, which also ends it.
+            // The round itself begins and ends an elastic movement.
             Movement::Still | Movement::Elastic => return,
             Movement::Join(number) => {
                 self.on_ring.insert(number);
@@ -266,13 +276,13 @@ impl Cluster {
         assert!(reply.contains("_success"), "{line}: {reply}");
     }
 
-    /// Returns how the ECS says that a server stands, if it answers.
+    /// Returns a server's entry in the status, if the ECS answers.
     pub(crate) fn standing(&self, number: u8) -> Option<ServerStatus> {
         let servers = self.status()?.servers;
         servers.into_iter().find(|server| number_of(server) == Some(number))
     }
 
-    /// Returns whether a server is off the ring, and the others hold all.
+    /// Returns whether a server is off the ring, and all slots are complete without it.
     pub(crate) fn is_off(&self, number: u8) -> bool {
         let Some(status) = self.status() else { return false };
         let server = status.servers.iter().find(|server| number_of(server) == Some(number));
@@ -280,7 +290,8 @@ impl Cluster {
         is_off && status.slots.complete == usize::from(status.slot_count)
     }
 
-    /// Returns whether what is not whole has its last copy on a server that is down: nobody but that server can make it whole.
+    /// Returns whether every incomplete slot has its last copy on a server that is down. Only that
+    /// server can then make the cluster whole.
     pub(crate) fn waits_for_the_dead(&self) -> bool {
         let Some(status) = self.status() else { return false };
         let dead = status.servers.iter().filter(|server| !server.is_seen && server.owned == 0);
@@ -295,7 +306,8 @@ impl Cluster {
         numbered.filter(|(_, number)| !on_ring.contains(number)).map(|(node, _)| node)
     }
 
-    /// Returns how a process ended that nobody ended, with the end of its log. Who was asked to leave ends by itself.
+    /// Describes a process that has ended unexpectedly, with the end of its log. A server that was
+    /// asked to leave is expected to exit.
     pub(crate) fn deaths(&mut self) -> Option<String> {
         for node in self.leavers() {
             if node.ended().is_some_and(|status| status.success()) {
@@ -315,7 +327,7 @@ impl Cluster {
         None
     }
 
-    /// Returns the panics that the logs tell of.
+    /// Returns the lines of the logs that report a panic.
     pub(crate) fn panics(&self) -> Vec<String> {
         let nodes = self.servers.iter().chain(&self.ecs);
         let told = nodes.flat_map(|node| {
@@ -333,7 +345,8 @@ impl Cluster {
             let path: PathBuf = folder.join(format!("{}.log", node.place));
             fs::write(path, node.log()).expect("a log can be kept");
             let data = folder.join(node.place.to_string());
-            // A file of a running server may go while it is copied: the rest is worth having all the same.
+            // Ignore errors. A running server may delete a file during the copy, and the other
+            // files are still useful.
             let _kept = fs::create_dir_all(&data).and_then(|()| copy_files(&node.data(), &data));
         }
     }
@@ -343,7 +356,7 @@ fn listed(nodes: &[Node]) -> String {
     nodes.iter().map(|node| node.place.address()).collect::<Vec<_>>().join(",")
 }
 
-/// Returns what the ECS at the addresses `ecs` says of the cluster, if it answers.
+/// Returns the status from the ECS at the addresses `ecs`, if it answers.
 pub(crate) fn status(ecs: &str) -> Option<Status> {
     serde_json::from_str(ask(ecs, "status")?.strip_prefix("status_success ")?).ok()
 }
@@ -358,7 +371,7 @@ pub(crate) fn owners(status: &Status) -> BTreeSet<u8> {
     status.servers.iter().filter(|server| server.owned > 0).filter_map(number_of).collect()
 }
 
-/// Returns the number of a server that the ECS tells of, by its address.
+/// Returns the number of a server in the status, which is derived from its address.
 pub(crate) fn number_of(server: &ServerStatus) -> Option<u8> {
     server.address.split(':').next()?.rsplit('.').next()?.parse().ok()
 }

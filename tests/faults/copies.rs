@@ -1,7 +1,8 @@
-//! Each server's own copy of each slot, read from its own files, and compared.
+//! Reads each server's copy of each slot from its own files, and compares the copies.
 //!
-//! A server is paused while its folder is copied, and the engine opens the copy: what it finds is what this one server would have
-//! after a crash, and nobody else has a say. What is compared is said in [`records`](harness::records).
+//! Each server is paused while its folder is copied, and the storage engine then opens the copy. So
+//! the result is what this one server would have after a crash, without help from any other.
+//! [`records`](harness::records) describes what is compared.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,10 +14,10 @@ use cluster::ServerId;
 use crate::cluster::{Cluster, number_of};
 use harness::records::{self, copy_files};
 
-/// Compares all copies; returns how many records were compared.
+/// Compares all copies, and returns how many records were compared.
 ///
 /// # Errors
-/// What differs.
+/// A description of the first difference.
 pub(crate) fn compare(cluster: &Cluster, scratch: &Path) -> Result<usize, String> {
     let status = cluster.status().ok_or("the ECS does not answer")?;
     let map = cluster.map().ok_or("the ECS does not tell its map")?;
@@ -42,7 +43,7 @@ pub(crate) fn compare(cluster: &Cluster, scratch: &Path) -> Result<usize, String
 fn open_copy(cluster: &Cluster, number: u8, scratch: &Path) -> Result<Store, String> {
     let server = &cluster.servers[usize::from(number) - 1];
     let copy = scratch.join(number.to_string());
-    // One that differed may be left from the last look.
+    // Remove the folder that an earlier, failed comparison may have left.
     fs::remove_dir_all(&copy).unwrap_or_default();
     fs::create_dir_all(&copy).map_err(|error| error.to_string())?;
     server.pause();

@@ -1,4 +1,5 @@
-//! Redis clients: they count up and want locks, through whichever server answers, and note what they are told.
+//! The counter workload: Redis clients increment counters and compete for locks, through any server
+//! that answers, and record the replies.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -13,20 +14,20 @@ use crate::users::{PASSWORD, User};
 use harness::resp::Resp;
 use harness::workloads::tallies::{Count, Grab, Tallies};
 
-/// Clients.
+/// The number of clients.
 const CLIENT_COUNT: u32 = 6;
-/// Counters that all of them share in a round.
+/// The number of counters that all clients share in a round.
 const COUNTER_COUNT: u32 = 8;
-/// Clients that want the same lock.
+/// The number of clients that compete for the same lock.
 const RIVAL_COUNT: u32 = 3;
 /// How long a reply may take.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Between two requests of a client.
+/// The pause between two requests of a client.
 const PAUSE: Duration = Duration::from_millis(5);
-/// How long a cluster that is whole may take to answer.
+/// How long a cluster without faults may take to answer.
 const WHOLE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Redis clients at work.
+/// The running clients of one round.
 #[derive(Debug)]
 pub(crate) struct Counters {
     round: u32,
@@ -35,7 +36,7 @@ pub(crate) struct Counters {
     threads: Vec<JoinHandle<Tallies>>,
 }
 
-/// A client that goes to the next server when one fails it.
+/// A Redis client that switches to the next server when a connection fails.
 #[derive(Debug)]
 pub(crate) struct Caller {
     addresses: Vec<SocketAddr>,
@@ -62,7 +63,7 @@ impl Caller {
         (reply == b"+OK\r\n").then_some(connection)
     }
 
-    /// Connects to the next server unless it has a connection. Returns whether it has one now.
+    /// Connects to the next server, unless a connection is open. Returns whether one is open now.
     pub(crate) fn connect(&mut self) -> bool {
         if self.connection.is_none() {
             self.next += 1;
@@ -72,7 +73,7 @@ impl Caller {
         self.connection.is_some()
     }
 
-    /// Returns the reply to a request; `None`: none came.
+    /// Returns the reply to a request, or `None` if none arrived.
     pub(crate) fn ask(&mut self, request: &str) -> Option<Vec<u8>> {
         self.connect();
         let mut connection = self.connection.take()?;
@@ -87,7 +88,7 @@ impl Caller {
         self.connection = None;
     }
 
-    /// Returns the bytes of a reply from a cluster that is whole.
+    /// Reads a key's value after all faults have been healed, retrying until a server answers.
     fn get(&mut self, key: &str) -> Option<String> {
         let mut found = None;
         let is_found = wait_for(WHOLE_TIMEOUT, || {
@@ -107,7 +108,7 @@ impl Caller {
 }
 
 impl Counters {
-    /// Sets clients to work.
+    /// Starts the clients.
     pub(crate) fn start(round: u32, addresses: &[String]) -> Self {
         let addresses: Vec<SocketAddr> =
             addresses.iter().map(|address| address.parse().expect("an address")).collect();
@@ -121,10 +122,11 @@ impl Counters {
         Self { round, addresses, is_over, threads }
     }
 
-    /// Stops the clients, reads what there is now, and judges; returns what was told.
+    /// Stops the clients, reads the final state, and checks it. Returns the replies that the
+    /// clients got.
     ///
     /// # Errors
-    /// What cannot be.
+    /// If the replies and the final state contradict each other.
     pub(crate) fn judge(self) -> Result<Tallies, String> {
         self.is_over.store(true, Ordering::Relaxed);
         let mut all = Tallies::default();
@@ -158,7 +160,7 @@ fn work(
         let told = match read_reply(reply.as_deref().unwrap_or(b"-ERR no reply\r\n")) {
             Ok(Some((Reply::Integer(number), _))) => Some((Instant::now(), number)),
             Ok(Some((Reply::Error(text), _))) if text.starts_with(b"ERR") => None,
-            // It was refused.
+            // The request was refused, so it had no effect.
             _ => continue,
         };
         tallies.counts.push(Count { counter, sent_at, told });

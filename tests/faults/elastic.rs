@@ -1,4 +1,4 @@
-//! Rounds in which the ECS makes the ring grow and shrink by itself, and the load that has it do so.
+//! Rounds in which the ECS grows and shrinks the ring by itself, and the load that makes it do so.
 //!
 //! ```text
 //! bytes ▲   ┌──────┐      ┌────── ballast: large values beside the judged ones
@@ -6,10 +6,13 @@
 //! down ─┼───┘      └──────┘       one is drained
 //! ```
 //!
-//! The ECS is started again with `--elastic on`, limits a little above what is stored, and a cool-down of a second; all servers that are
-//! not on the ring are started with `--standby`. While faults come, a thread of its own stores ballast until the ring has grown,
-//! deletes it until the ring has shrunk, and so on. At the end it must have grown and shrunk once at least; what was not to be
-//! seen under faults is waited for without. Then the ECS is started again as it was, and who is on standby ends.
+//! The ECS is restarted with `--elastic on`, limits a little above the stored data, and a cool-down
+//! of a second. All servers that are off the ring are started with `--standby`.
+//!
+//! During the faults, a thread stores ballast (large filler values) until the ring has grown,
+//! deletes it until the ring has shrunk, and so on. By the end, the ring must have grown and shrunk
+//! at least once. If it has not done so under faults, the round waits for that without faults. Then
+//! the ECS is restarted with its usual flags, and the standby servers are stopped.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,29 +27,30 @@ use crate::cluster::{Cluster, RING_COUNT_MIN, owners, status};
 use crate::node::Node;
 use crate::timeouts::wait_for;
 
-/// Bytes of each value of the ballast.
+/// The length of each ballast value.
 const VALUE_LEN: usize = 64 << 10;
-/// Bytes of the ballast, besides a third of what is stored already.
+/// The size of the ballast, to which a third of the data already stored is added.
 const BALLAST_LEN: u64 = 12 << 20;
-/// What is stored in a round besides, at most. Up to 2 MiB of it are the bank's receipts and replies,
-/// and up to 1 MiB the queue's jobs and replies.
+/// The most that the other workloads store in a round. Up to 2 MiB of it are the bank's receipts
+/// and replies, and up to 1 MiB are the queue's jobs and replies.
 const ROUND_LEN: u64 = 7 << 20;
-/// How long the thread waits for the ring to follow before it goes on all the same: a few faults.
+/// How long the thread waits for the ring to follow the load before it continues anyway. This spans
+/// a few faults.
 const FOLLOW_MAX: Duration = Duration::from_secs(8);
-/// How long the ring may take to follow when there are no faults.
+/// How long the ring may take to follow the load when there are no faults.
 const END_MAX: Duration = Duration::from_secs(60);
 
 /// A round in which the ring grows and shrinks.
 #[derive(Debug)]
 pub(crate) struct Tide {
-    /// How often it had grown and shrunk before.
+    /// How often the ring had grown and shrunk before this round.
     before: (usize, usize),
     ballast: Ballast,
     is_over: Arc<AtomicBool>,
     thread: JoinHandle<()>,
 }
 
-/// Large values that are stored and deleted.
+/// Large values that are stored and deleted to make the ring grow and shrink.
 #[derive(Clone, Debug)]
 struct Ballast {
     addresses: Vec<String>,
@@ -54,11 +58,12 @@ struct Ballast {
 }
 
 impl Tide {
-    /// Has the ECS decide by itself, and begins.
+    /// Turns automatic scaling on, and starts the thread that changes the load.
     pub(crate) fn begin(cluster: &mut Cluster) -> Self {
         let before = decided(cluster);
         let stored = stored_len(&cluster.status().expect("all is whole"));
-        // On three servers each stores everything: with the ballast more than `up`, without it less than `down`.
+        // With three servers, each stores everything. That is more than `up` with the ballast, and
+        // less than `down` without it.
         let down = stored + ROUND_LEN;
         let up = down + down / 4 + (1 << 20);
         let (up, down) = (up.to_string(), down.to_string());
@@ -88,11 +93,12 @@ impl Tide {
         Self { before, ballast, is_over, thread }
     }
 
-    /// Waits until the ring has grown and shrunk, and has the ECS decide nothing by itself any more; returns how often it grew and
-    /// shrank.
+    /// Waits until the ring has grown and shrunk, and turns automatic scaling off. Returns how
+    /// often the ring grew and shrank.
     ///
     /// # Errors
-    /// If it does not follow the load without faults, or is not whole.
+    /// If the ring does not follow the load even without faults, or the cluster does not become
+    /// whole.
     pub(crate) fn end(self, cluster: &mut Cluster) -> Result<(usize, usize), String> {
         self.is_over.store(true, Ordering::Relaxed);
         self.thread.join().expect("no thread panics");
@@ -100,7 +106,8 @@ impl Tide {
         cluster.wait_until_whole()?;
         let has_grown = |cluster: &Cluster| decided(cluster).0 > self.before.0;
         if !has_grown(cluster) {
-            // A server that was taken off the ring while it was away comes back onto it by itself: so all may be on it.
+            // All servers may be on the ring already, because one that was taken off during a fault
+            // rejoins by itself. So shrink the ring first.
             self.ballast.delete(&never);
             if !follow(&ecs, RING_COUNT_MIN, END_MAX, &never) {
                 return Err("the ring did not shrink before it grew".to_owned());
@@ -133,13 +140,13 @@ impl Tide {
 }
 
 impl Ballast {
-    /// Stores all of it, unless it is over before.
+    /// Stores all ballast. Stops retrying when `is_over` is set.
     fn store(&self, is_over: &AtomicBool) {
         let value = vec![b'b'; VALUE_LEN];
         self.each(is_over, |client, key| client.put(key, &value).is_done());
     }
 
-    /// Deletes all of it, unless it is over before.
+    /// Deletes all ballast. Stops retrying when `is_over` is set.
     fn delete(&self, is_over: &AtomicBool) {
         self.each(is_over, |client, key| client.delete(key).is_done());
     }
@@ -153,23 +160,24 @@ impl Ballast {
     }
 }
 
-/// Waits until so many servers share the slots; returns whether they do.
+/// Waits until `count` servers share the slots, and returns whether they do.
 fn follow(ecs: &str, count: usize, limit: Duration, is_over: &AtomicBool) -> bool {
     let is_so = || status(ecs).is_some_and(|status| owners(&status).len() == count);
     wait_for(limit, || is_so() || is_over.load(Ordering::Relaxed)) && is_so()
 }
 
-/// Returns how often the ECS made the ring grow and shrink so far.
+/// Returns how often the ECS has grown and shrunk the ring so far.
 fn decided(cluster: &Cluster) -> (usize, usize) {
     let log: String = cluster.ecs.iter().map(Node::log).collect();
-    // Every node logs each decision, with the version of its map.
+    // Every node logs each decision with the version of its map, so a set of the lines counts each
+    // decision once.
     let lines: BTreeSet<_> =
         log.lines().filter_map(|line| Some(line.split_once("] ")?.1)).collect();
     let count = |words| lines.iter().filter(|line| line.contains(words)).count();
     (count("elastic: add "), count("elastic: drain "))
 }
 
-/// Returns the bytes of one copy of everything.
+/// Returns the bytes of one copy of all data.
 fn stored_len(status: &Status) -> u64 {
     status.servers.iter().map(|server| server.bytes).sum::<u64>() / status.replica_count as u64
 }

@@ -1,7 +1,8 @@
-//! Everyday events: what operators do to a healthy cluster, while clients work at the server concerned.
+//! Everyday events: what operators do to a healthy cluster, while clients use the affected server.
 //!
-//! They are the first round of a run. Besides that round's usual clients, thirty [workers](Workers)
-//! share a queue. They must get no error and lose no job, and no server may be accused.
+//! These events are the first round of a run. In addition to a round's usual clients, thirty
+//! [workers](Workers) share a queue. They must get no error and lose no job, and no server may be
+//! accused.
 
 use std::fs;
 use std::io::Write as _;
@@ -17,14 +18,14 @@ use crate::node::Node;
 use harness::wait::{eventually, eventually_some};
 use harness::workers::{ACCUSATION, Workers};
 
-/// Jobs that are done before and after each event.
+/// The number of jobs that must complete before and after each event.
 const JOB_COUNT: usize = 30;
 
-/// Upgrades the cluster to the programs in `binaries`, and lets each other event happen to server
-/// `number`.
+/// Upgrades the cluster to the programs in `binaries`, and then applies each of the other events to
+/// server `number`.
 ///
 /// # Errors
-/// What an event has done wrong.
+/// A description of the harm that an event has done.
 pub(crate) fn run(cluster: &mut Cluster, binaries: &Path, number: u8) -> Result<(), String> {
     upgrade(cluster, binaries)?;
     let place = Place::Server(number);
@@ -51,7 +52,7 @@ pub(crate) fn run(cluster: &mut Cluster, binaries: &Path, number: u8) -> Result<
     event(cluster, "a backup", |cluster| back_up(cluster, binaries, place))
 }
 
-/// Lets one event happen under workers at all servers.
+/// Runs one event while workers use all servers.
 fn event(
     cluster: &mut Cluster,
     name: &str,
@@ -74,8 +75,8 @@ fn event(
     Ok(())
 }
 
-/// Upgrades the cluster of the last release as the guide says: the servers one at a time, and then the
-/// nodes.
+/// Upgrades a cluster of the previous release as the guide describes: first the servers, one at a
+/// time, and then the nodes.
 fn upgrade(cluster: &mut Cluster, binaries: &Path) -> Result<(), String> {
     for place in cluster.on_ring.clone().into_iter().map(Place::Server) {
         event(cluster, &format!("an upgrade of {place}"), |cluster| {
@@ -108,7 +109,7 @@ fn terminate(node: &mut Node) {
     node.forget();
 }
 
-/// Changes the file of users, and sends the signal of logrotate.
+/// Changes the user file, and sends SIGHUP, as logrotate does.
 fn reload(cluster: &mut Cluster, place: Place) {
     let users = fs::File::options().append(true).open(&cluster.users);
     users.and_then(|mut it| it.write_all(b"# changed\n")).expect("a file can be written");

@@ -1,4 +1,4 @@
-//! The faults: how each is made, shown to be there, and undone.
+//! The faults: how each is injected, verified and undone.
 //!
 //! | name | what happens | shown by |
 //! |---|---|---|
@@ -20,8 +20,8 @@
 //! | `slow-disk` | each sync of a server takes 20 to 200 ms longer | strace says so |
 //! | `failed-sync` | a server's next syncs fail; then it is killed and started again | strace says so |
 //!
-//! *The ECS* stands for all its nodes. A fault of nodes includes the leader three times in four,
-//! unless another node has a fault already.
+//! *The ECS* stands for all its nodes. A fault of nodes includes the leader three times out of
+//! four, unless another node already has a fault.
 
 use std::fs;
 use std::process::{Child, Command, Stdio};
@@ -37,10 +37,12 @@ use crate::network::{Direction, Place, reached};
 use crate::relay::Delay;
 use crate::timeouts::wait_for;
 
-/// How long strace may take to get hold of a process and meet a sync: clients write all the time.
+/// How long strace may take to attach to a process and see a sync. Syncs are frequent, because
+/// clients write all the time.
 const TRACE_MAX: Duration = Duration::from_secs(8);
 
-/// How late packets may be at most, in milliseconds; one of these is drawn. The longest is as long as a lease.
+/// The longest delays of packets, in milliseconds, of which each fault draws one. The largest is as
+/// long as a lease.
 const LATE_MILLIS: [u64; 5] = [20, 50, 100, 200, 400];
 
 /// A kind of fault.
@@ -76,12 +78,12 @@ pub(crate) enum Kind {
     FailedSync,
 }
 
-/// What undoes a fault.
+/// The action that undoes a fault.
 #[derive(Debug)]
 enum Undo {
     Nothing,
     Start(Vec<Place>),
-    /// When the ECS has taken it off the ring.
+    /// Restart the server, but only after the ECS has taken it off the ring.
     StartLate(Place),
     Resume(Place),
     Mend(Vec<Direction>),
@@ -91,51 +93,51 @@ enum Undo {
     Replace(Place),
 }
 
-/// A fault that is there.
+/// An active fault.
 #[derive(Debug)]
 pub(crate) struct Fault {
-    /// Its kind.
+    /// The kind of the fault.
     pub(crate) kind: Kind,
-    /// Whom it concerns.
+    /// The machines that the fault affects.
     pub(crate) places: Vec<Place>,
-    /// When it is to be undone.
+    /// When the fault should be undone.
     pub(crate) until: Instant,
     undo: Undo,
 }
 
 impl Kind {
-    /// Returns its name.
+    /// Returns the name of this kind on the command line.
     pub(crate) fn name(self) -> String {
         self.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())
     }
 
-    /// Returns whether all must be whole before: who loses its disk must not be the last that holds something, and nobody comes or
-    /// goes while others do.
+    /// Returns whether the cluster must be whole before this fault. A server that loses its disk
+    /// must not hold the last copy of a slot, and only one server may join or leave at a time.
     pub(crate) fn needs_wholeness(self) -> bool {
         self.stays_alone() || self.moves_servers()
     }
 
-    /// Returns whether no other fault may come while it is there.
+    /// Returns whether no other fault may be injected while this one is active.
     pub(crate) fn stays_alone(self) -> bool {
         self == Self::FailedSync
     }
 
-    /// Returns whether a server joins or leaves for it.
+    /// Returns whether this fault makes a server join or leave.
     pub(crate) fn moves_servers(self) -> bool {
         matches!(self, Self::KillJoiner | Self::KillLeaver)
     }
 
-    /// Returns whether it makes no sense with a single ECS.
+    /// Returns whether this fault needs an ECS of several nodes.
     pub(crate) fn needs_several_nodes(self) -> bool {
         matches!(self, Self::OneWayNodes | Self::KillMajority)
     }
 
-    /// Returns whether it makes packets late.
+    /// Returns whether this fault delays packets.
     pub(crate) fn is_delay(self) -> bool {
         matches!(self, Self::DelayServers | Self::DelayEcs | Self::DelayClients | Self::Lag)
     }
 
-    /// Draws whom it concerns; none if there is nobody free.
+    /// Chooses random machines for this fault, or returns `None` if too few are free of faults.
     pub(crate) fn draw(
         self,
         cluster: &Cluster,
@@ -174,10 +176,11 @@ impl Kind {
         }
     }
 
-    /// Makes it, and shows that it is there; `None` if it came too late for that, and all goes on as if it had not been meant.
+    /// Injects the fault, and verifies that it is in effect. Returns `None` if it came too late to
+    /// have an effect. The run then continues as if it had not been attempted.
     ///
     /// # Errors
-    /// If it cannot be shown.
+    /// If the fault's effect cannot be verified.
     pub(crate) fn inject(
         self,
         cluster: &mut Cluster,
@@ -255,7 +258,7 @@ impl Kind {
         Ok(Some(Fault { kind: self, places, until: Instant::now() + hold, undo }))
     }
 
-    /// Returns from whom it separates the first of `places`.
+    /// Returns the machines from which this fault separates the first of `places`.
     fn others(self, cluster: &Cluster, places: &[Place]) -> Vec<Place> {
         match self {
             Self::CutEcs | Self::OneWayEcs | Self::DelayEcs => cluster.ecs_places(),
@@ -311,7 +314,8 @@ impl Kind {
         let after = counts(cluster);
         let is_as_ever =
             |index: &usize| before[*index].is_some() && before[*index] == after[*index];
-        // Where the way there is cut, nothing comes back.
+        // If the outbound direction is cut, no reply travels back, so the return direction cannot
+        // be checked.
         let is_asked =
             |index: &usize| index.is_multiple_of(2) || reached.contains(&others[index / 2]);
         match (0..late.len()).find(|index| is_asked(index) && is_as_ever(index)) {
@@ -324,7 +328,7 @@ impl Kind {
 }
 
 impl Fault {
-    /// Returns the number of a server that must be off the ring before it is undone.
+    /// Returns the number of the server that must be off the ring before this fault is undone.
     pub(crate) fn must_be_off(&self) -> Option<u8> {
         match self.undo {
             Undo::StartLate(place) => Some(place.number()),
@@ -332,7 +336,7 @@ impl Fault {
         }
     }
 
-    /// Undoes it.
+    /// Undoes the fault.
     pub(crate) fn undo(self, cluster: &mut Cluster) {
         match self.undo {
             Undo::Nothing => {}
@@ -363,7 +367,7 @@ impl Fault {
     }
 }
 
-/// Draws `count` nodes that have no fault; none if there are too few.
+/// Chooses `count` random nodes that have no fault, or returns `None` if there are too few.
 fn draw_nodes(
     cluster: &Cluster,
     busy: &[Place],
@@ -373,7 +377,8 @@ fn draw_nodes(
     let mut free = cluster.ecs_places();
     free.retain(|place| !busy.contains(place));
     rng.shuffle(&mut free);
-    // Beside a node with a fault the question could take long, and other faults would last too long.
+    // Ask for the leader only if no node has a fault. Otherwise the request could take long, and
+    // prolong the other faults.
     if rng.u8(0..4) > 0 && free.len() == cluster.ecs.len() {
         let leader = cluster.leader();
         free.sort_by_key(|place| Some(*place) != leader);
@@ -381,7 +386,7 @@ fn draw_nodes(
     free.get(..count).map(<[Place]>::to_vec)
 }
 
-/// Has strace meddle with the syncs of a process, and waits until it has.
+/// Makes strace delay or fail the syncs of a process, and waits until it has affected one.
 fn trace(cluster: &mut Cluster, place: Place, how: &str, word: &str) -> Result<Child, String> {
     let node = cluster.node(place);
     let (pid, out) = (node.pid().as_raw_pid().to_string(), node.beside("strace"));
@@ -400,9 +405,10 @@ fn trace(cluster: &mut Cluster, place: Place, how: &str, word: &str) -> Result<C
     Err(format!("strace met no sync of {place}"))
 }
 
-/// Has strace let go of its process.
+/// Makes strace detach from its process.
 fn end(mut strace: Child) {
-    // It lets go of all threads before it ends; killed, it would leave breakpoints behind.
+    // On SIGTERM, strace detaches from all threads before it exits. If it were killed, it would
+    // leave breakpoints behind.
     kill_process(Pid::from_child(&strace), Signal::TERM).unwrap_or_default();
     strace.wait().expect("a child can be waited for");
 }

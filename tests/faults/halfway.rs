@@ -1,8 +1,12 @@
-//! Kills in the middle of a join or a leave: of the server that comes or goes.
+//! Kills a server in the middle of its own join or leave.
 //!
-//! All is whole before. Where the ring does not allow it, a server is brought on or off it first. Then the movement begins; as soon as
-//! the ECS says that some slots are moved and some are not, the server is killed, and what the ECS says then shows that it was in the
-//! middle. A server that leaves is started again, or stays away for good: then the others must make its copies elsewhere.
+//! The cluster is whole beforehand. If the ring does not allow the movement, a server is first put
+//! on it or taken off it. Then the movement begins. As soon as the ECS reports that some slots have
+//! moved and some have not, the server is killed. The status after the kill proves that the
+//! movement was incomplete.
+//!
+//! A leaving server is either restarted or stays away for good. In the second case the other
+//! servers must recreate its copies.
 
 use std::time::Duration;
 
@@ -16,10 +20,11 @@ use crate::timeouts::wait_for;
 
 /// How long a movement may take to begin.
 const BEGIN_MAX: Duration = Duration::from_secs(10);
-/// Slots of which a server is a member that has just begun to join, at most.
+/// A server counts as having just begun to join while it is a member of at most this many slots.
 const FEW_COUNT: usize = 12;
 
-/// Begins a leave, and kills who leaves. Returns whether it is to be started again; `None` if it had gone already.
+/// Begins a leave, and kills the leaving server. Returns whether the server should be restarted, or
+/// `None` if it had already left.
 ///
 /// # Errors
 /// If something is wrong with the cluster.
@@ -35,7 +40,7 @@ pub(crate) fn kill_leaver(
     let before = cluster.standing(number).map(|server| held(&server));
     let before = before.ok_or("the ECS does not answer")?;
     cluster.begin(Movement::Leave(number));
-    // Neither at the very beginning nor at the very end.
+    // Kill the server neither at the very beginning nor at the very end of its leave.
     let enough = rng.usize(before / 4..before);
     wait_for(BEGIN_MAX, || cluster.standing(number).is_some_and(|server| held(&server) <= enough));
     if cluster.node(Place::Server(number)).ended().is_some() {
@@ -55,7 +60,8 @@ pub(crate) fn kill_leaver(
     Ok(Some(is_back))
 }
 
-/// Begins a join, and kills who joins. Returns whether it was in time; else it is started again.
+/// Begins a join, and kills the joining server. Returns whether the kill came before the join was
+/// complete. If it did not, the server is restarted.
 ///
 /// # Errors
 /// If something is wrong with the cluster.
@@ -87,7 +93,7 @@ pub(crate) fn kill_joiner(
     Ok(is_halfway)
 }
 
-/// Returns the slots of which a server is a member.
+/// Returns the number of slots of which a server is a member.
 fn held(server: &ServerStatus) -> usize {
     server.primary + server.backup
 }

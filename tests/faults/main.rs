@@ -1,5 +1,5 @@
-//! The fault suite: real processes in network namespaces, killed, paused, cut off, held up and starved, under clients whose
-//! histories are judged.
+//! The fault suite. It runs real processes in network namespaces, and kills, pauses, partitions,
+//! delays and starves them, while clients record histories that are then checked.
 //!
 //! ```text
 //! cargo test --release -p integration --test faults -- --ignored               two minutes, another seed each time
@@ -12,14 +12,18 @@
 //! … -- --help
 //! ```
 //!
-//! A run is made of *rounds*: clients work, faults come and go, alone and two at a time, quiet or during a join, a leave, a
-//! rebalance, or while the ring grows and shrinks by itself; all is healed; every slot must get its ideal members; the clients stop; every key is read; the history is
-//! judged by the checkers of the simulator; and the copies of each slot, read from each server's own files, must be equal.
+//! A run consists of *rounds*. In each round, clients work while faults come and go, singly or two
+//! at a time. Meanwhile the ring either stays as it is, or changes by a join, a leave, a rebalance
+//! or automatic scaling.
+//!
+//! Then all faults are healed, and every slot must reach its ideal members. The clients stop, every
+//! key is read, and the simulator's checkers check the history. Finally the copies of each slot,
+//! which are read from each server's own files, must be equal.
 //!
 //! | module | |
 //! |---|---|
 //! | [`args`] | the command line |
-//! | [`shelter`] | namespaces around the whole run, that take everything with them when it ends, however it ends |
+//! | [`shelter`] | namespaces around the whole run, so that nothing outlives it |
 //! | [`network`] | a bridge, a namespace for each machine, cuts and delays in one and both directions |
 //! | [`relay`] | a machine that passes packets on late and out of order |
 //! | [`node`] | a process on a machine of its own, with a disk of its own |
@@ -38,14 +42,18 @@
 //! | [`metrics`] | what was done, and whether it is enough |
 //!
 //! The clients of the line protocol and the checkers are in [`harness::workloads`].
-//! That the judges can find something is tried in `tests/self_checks/checkers.rs`, on any machine.
+//! `tests/self_checks/checkers.rs`, which runs on any machine, tests that the checkers can find
+//! errors.
 //!
-//! A run fails also if it did not try what it was to try: a fault that cannot be shown to have been there, a kind of fault that
-//! never came (in runs of two minutes and more), fewer than a hundred operations for each fault, more than two in a hundred
-//! unknown outcomes. The seed decides which faults come when; processes decide the rest, so a seed shows a
-//! mistake again often, not always.
+//! A run also fails if it has tested too little: if a fault's effect cannot be verified, if a kind
+//! of fault never occurred (in runs of two minutes or more), if there were fewer than a hundred
+//! operations for each fault, or if more than 2 % of the outcomes were unknown.
 //!
-//! Without root, `unshare` or `/dev/net/tun` it says SKIPPED and passes; with `CI=true` it fails.
+//! The seed decides which faults occur when, and the timing of the processes decides the rest. So a
+//! seed often reproduces a bug, but not always.
+//!
+//! Without root, `unshare` or `/dev/net/tun`, the suite prints SKIPPED and passes. With `CI=true`
+//! it fails instead.
 //!
 //! To narrow a failure down, try some faults only (`--only`), one at a time (`--alone`), and
 //! without moves (`--still`). The logs and histories stay in `target/tmp/faults-SEED`.

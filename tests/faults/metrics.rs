@@ -1,4 +1,4 @@
-//! What a run did, and whether it is enough to say anything.
+//! Counts what a run has done, and checks whether that is enough to be meaningful.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,56 +10,56 @@ use harness::workloads::jobs;
 use harness::workloads::ledger;
 use sim::check::history::{Operation, Status, Told};
 
-/// Operations that must have been done for each fault, or the history says little about it. This is no speed: a slow machine
-/// does ten times as many.
+/// How many operations must succeed for each fault, so that the history says something about it.
+/// This is no test of speed: even a slow machine does ten times as many.
 const OK_COUNT_PER_FAULT_MIN: usize = 100;
-/// The same of Redis clients, which are few.
+/// How many operations of the Redis clients, which are few, must succeed for each fault.
 const REDIS_COUNT_PER_FAULT_MIN: usize = 10;
-/// Unknown outcomes in a hundred operations.
+/// The largest percentage of operations whose outcome may be unknown.
 const UNKNOWN_PERCENT_MAX: f64 = 2.0;
-/// How long a run must be for every kind of fault to come.
+/// A run that is at least this long must include every kind of fault.
 const COMPLETE_FROM: Duration = Duration::from_secs(115);
 
-/// Counts of a run.
+/// The counts of a run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Metrics {
-    /// Rounds.
+    /// The number of rounds.
     pub(crate) round_count: usize,
-    /// How long clients worked, without the time in which no server ran.
+    /// How long clients worked, excluding the time in which no server ran.
     pub(crate) worked: Duration,
-    /// Done under faults.
+    /// The operations that succeeded under faults.
     pub(crate) ok_count: usize,
-    /// Refused: nothing was done.
+    /// The operations that were refused without effect.
     pub(crate) refused_count: usize,
-    /// Of unknown outcome.
+    /// The operations whose outcome is unknown.
     pub(crate) unknown_count: usize,
-    /// Done for Redis clients.
+    /// The successful operations of the Redis clients.
     pub(crate) redis_count: usize,
-    /// What the bank's clients have done, by kind.
+    /// The operations of the bank's clients, by kind.
     pub(crate) bank_counts: BTreeMap<&'static str, usize>,
-    /// The same of the queue's clients.
+    /// The operations of the queue's clients, by kind.
     pub(crate) queue_counts: BTreeMap<&'static str, usize>,
-    /// All that was judged, reads at the end among it.
+    /// All operations that were checked, including the final reads.
     pub(crate) judged_count: usize,
-    /// Faults, by kind.
+    /// The number of faults of each kind.
     pub(crate) faults: BTreeMap<Kind, usize>,
-    /// Joins, leaves and rebalances.
+    /// The number of joins, leaves and rebalances.
     pub(crate) movement_count: usize,
     /// How often the ring grew and shrank by itself.
     pub(crate) grown_count: usize,
     pub(crate) shrunk_count: usize,
-    /// Faults that were there together with another one.
+    /// The number of faults that overlapped with another.
     pub(crate) together_count: usize,
-    /// Packets that were held up, and those of them that came after a later one.
+    /// How many packets were delayed, and how many of those were overtaken by a later one.
     pub(crate) late_counts: (u64, u64),
-    /// Records of copies that were compared.
+    /// The number of records that were compared between copies.
     pub(crate) record_count: usize,
-    /// The longest that a round took to be whole again.
+    /// The longest time that the cluster took to become whole after a round.
     pub(crate) healed_max: Duration,
 }
 
 impl Metrics {
-    /// Counts what clients noted under faults.
+    /// Counts the operations that clients recorded under faults.
     pub(crate) fn note(&mut self, operations: &[Operation], worked: Duration) {
         let count = |status| operations.iter().filter(|o| o.status == status).count();
         let is_conflict = |o: &&Operation| o.told == Some(Told::Condition);
@@ -69,12 +69,12 @@ impl Metrics {
         self.worked += worked;
     }
 
-    /// Returns all faults.
+    /// Returns the total number of faults.
     pub(crate) fn fault_count(&self) -> usize {
         self.faults.values().sum()
     }
 
-    /// Returns why the run says too little, or went against a bound.
+    /// Returns the reasons why the run has tested too little or has exceeded a limit.
     pub(crate) fn complaints(&self, deck: &[Kind], length: Duration) -> Vec<String> {
         let mut complaints = Vec::new();
         if self.ok_count < OK_COUNT_PER_FAULT_MIN * self.fault_count() {

@@ -1,4 +1,5 @@
-//! A bridge and a network namespace for each machine, with cuts and delays between any two, in one direction or both.
+//! A bridge, and a network namespace for each machine. Traffic between any two machines can be cut
+//! or delayed, in one direction or both.
 //!
 //! ```text
 //!             clients: 10.77.0.254 on the bridge itself
@@ -6,10 +7,13 @@
 //!             s1: 10.77.0.1   s2: 10.77.0.2   ecs1: 10.77.0.101
 //! ```
 //!
-//! Each machine is told the hardware address of each other one, so nobody asks. A cut from A to B gives A a wrong one for
-//! B: what A sends to B goes out and is taken by nobody. The sender sees silence, not an error, as behind a switch that
-//! drops; what B sends to A still arrives. A delay gives A the address of the [`relay`](crate::relay) for B, which is on the bridge, too,
-//! and passes on what it gets after a while. No packet filter is needed. Where both are wanted, the cut wins.
+//! Each machine has a static ARP entry for every other, so none sends ARP requests. A cut from A to
+//! B gives A a wrong hardware address for B, so A's packets go out but reach nobody. A sees silence
+//! instead of an error, as behind a switch that drops packets. B's packets to A still arrive.
+//!
+//! A delay gives A the address of the [`relay`](crate::relay) in place of B's. The relay is also on
+//! the bridge, and forwards each packet after a while. No packet filter is needed. If a direction
+//! is both cut and delayed, the cut wins.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,23 +21,24 @@ use std::process::{Child, Command, Stdio};
 
 use crate::relay::{self, Delay, Relay};
 
-/// Where processes listen, each on an address of its own.
+/// The port on which every process listens, each at its own IP address.
 pub(crate) const PORT: u16 = 7000;
-/// A port where nobody listens: who gets through is told so at once.
+/// A port on which nothing listens. A probe that gets through is refused at once.
 const CLOSED_PORT: u16 = 9;
-/// How long a connection may take to be refused before it counts as lost: longer than the longest delay there and back.
+/// How long a probe waits for its refusal before it counts as lost. This is longer than the longest
+/// round-trip delay.
 const PROBE_SECONDS: &str = "0.9";
-/// A hardware address that nobody has.
+/// A hardware address that no machine has.
 const NOBODY: &str = "02:00:00:00:01:00";
 
 /// A machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Place {
-    /// Where all clients are.
+    /// The machine of all clients.
     Clients,
-    /// That of a node of the ECS, counted from 1.
+    /// The machine of a node of the ECS, numbered from 1.
     Ecs(u8),
-    /// A server's, counted from 1.
+    /// The machine of a server, numbered from 1.
     Server(u8),
 }
 
@@ -48,7 +53,7 @@ impl fmt::Display for Place {
 }
 
 impl Place {
-    /// Returns the last byte of its addresses: a server's own number.
+    /// Returns the last byte of the machine's addresses. For a server, this is its number.
     pub(crate) fn number(self) -> u8 {
         match self {
             Self::Clients => 254,
@@ -57,17 +62,17 @@ impl Place {
         }
     }
 
-    /// Returns whether a node of the ECS runs there.
+    /// Returns whether this machine runs a node of the ECS.
     pub(crate) fn is_ecs(self) -> bool {
         matches!(self, Self::Ecs(_))
     }
 
-    /// Returns its address.
+    /// Returns the machine's IP address.
     pub(crate) fn ip(self) -> String {
         format!("10.77.0.{}", self.number())
     }
 
-    /// Returns where its process listens.
+    /// Returns the address at which the machine's process listens.
     pub(crate) fn address(self) -> String {
         format!("{}:{PORT}", self.ip())
     }
@@ -80,7 +85,8 @@ impl Place {
         if self == Self::Clients { "bridge" } else { "eth0" }
     }
 
-    /// Returns a command that runs `program` on this machine, as the process that is started.
+    /// Returns a command that runs `program` on this machine. The started process becomes the
+    /// program itself.
     pub(crate) fn command(self, program: &str) -> Command {
         if self == Self::Clients {
             return Command::new(program);
@@ -91,16 +97,16 @@ impl Place {
     }
 }
 
-/// From one machine to another.
+/// A direction of traffic: the sender and the receiver.
 pub(crate) type Direction = (Place, Place);
 
-/// All machines, and what is cut or late.
+/// All machines, and the directions that are cut or delayed.
 #[derive(Debug)]
 pub(crate) struct Network {
     places: Vec<Place>,
-    /// How many faults cut this direction.
+    /// How many active faults cut each direction.
     cuts: BTreeMap<Direction, u32>,
-    /// How late this direction is, by fault: the newest counts.
+    /// The delays of the active faults in each direction. The newest one applies.
     delays: BTreeMap<Direction, Vec<Delay>>,
     relay: Relay,
 }
@@ -128,7 +134,8 @@ impl Network {
         }
         let device = relay::device();
         ip(&format!("link set {} master bridge up", relay::DEVICE));
-        // Else the bridge would send to the relay whatever is for somebody whose frames it passed on.
+        // Turn learning off. Otherwise the bridge would send the relay all traffic for any machine
+        // whose frames the relay has forwarded.
         ip(&format!("link set {} type bridge_slave learning off", relay::DEVICE));
         let relay = Relay::start(device);
         let network = Self { places, cuts: BTreeMap::new(), delays: BTreeMap::new(), relay };
@@ -144,7 +151,7 @@ impl Network {
         all.filter(|(from, to)| from != to).collect()
     }
 
-    /// Loses what goes in this direction.
+    /// Drops all traffic in this direction.
     pub(crate) fn cut(&mut self, direction: Direction) {
         *self.cuts.entry(direction).or_default() += 1;
         self.tell(direction);
@@ -160,13 +167,13 @@ impl Network {
         self.cuts.get(&direction).is_some_and(|count| *count > 0)
     }
 
-    /// Holds up what goes in this direction.
+    /// Delays all traffic in this direction.
     pub(crate) fn delay(&mut self, direction: Direction, delay: Delay) {
         self.delays.entry(direction).or_default().push(delay);
         self.tell(direction);
     }
 
-    /// Undoes one delay. What is held already comes when it was to come.
+    /// Undoes one delay. Frames that are already held still arrive at their scheduled times.
     pub(crate) fn hasten(&mut self, direction: Direction, delay: Delay) {
         let delays = self.delays.get_mut(&direction).expect("it was late");
         let index = delays.iter().rposition(|other| *other == delay).expect("it was late");
@@ -174,18 +181,21 @@ impl Network {
         self.tell(direction);
     }
 
-    /// Returns how many frames of this direction were held up so far; `None` where it is cut besides.
+    /// Returns how many frames of this direction have been delayed so far, or `None` if it is also
+    /// cut.
     pub(crate) fn held_count(&self, direction: Direction) -> Option<u64> {
         let numbers = (direction.0.number(), direction.1.number());
         (!self.is_cut(direction)).then(|| self.relay.held_count(numbers))
     }
 
-    /// Returns how many frames were held up so far, and how many of them came after a later one.
+    /// Returns how many frames have been delayed so far, and how many of them were overtaken by a
+    /// later one.
     pub(crate) fn late_counts(&self) -> (u64, u64) {
         self.relay.counts()
     }
 
-    /// Tells the first of a direction the hardware address by which it is to reach the second.
+    /// Sets the hardware address at which a direction's sender reaches its receiver, according to
+    /// the active faults.
     fn tell(&self, direction: Direction) {
         let (from, to) = direction;
         let delay = self.delays.get(&direction).and_then(|delays| delays.last().copied());
@@ -198,7 +208,8 @@ impl Network {
     }
 }
 
-/// Connects `from` with each of `others`; returns those to whom that does not get lost: the way there and the way back are whole.
+/// Probes each of `others` from `from`. Returns the machines that answer, which means that both
+/// directions work.
 pub(crate) fn reached(from: Place, others: &[Place]) -> Vec<Place> {
     let connect = |to: &Place| {
         let connect = format!("exec 3<>/dev/tcp/{}/{CLOSED_PORT}", to.ip());
@@ -208,7 +219,7 @@ pub(crate) fn reached(from: Place, others: &[Place]) -> Vec<Place> {
     };
     let probes: Vec<_> = others.iter().map(connect).collect();
     let is_through = |(to, mut probe): (Place, Child)| {
-        // The exit code of `timeout` when the time was over.
+        // `timeout` exits with 124 if the time ran out.
         let code = probe.wait().expect("a child can be waited for").code();
         (code != Some(124)).then_some(to)
     };
@@ -220,7 +231,7 @@ fn hardware(head: &[u8; 5], place: Place) -> String {
     bytes.map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(":")
 }
 
-/// Tells `from` the hardware address of `to`.
+/// Sets the ARP entry of `from` for `to`.
 fn neighbour(from: Place, to: Place, hardware: &str) {
     let within = if from == Place::Clients { String::new() } else { format!("-n {from} ") };
     let (ip_to, device) = (to.ip(), from.device());

@@ -1,7 +1,7 @@
-//! A process on a machine of its own, with a disk of its own.
+//! A process with its own machine (a network namespace) and its own disk.
 //!
-//! The disk is a file system in memory: it can be filled, and what `kill -9` leaves in it is what a disk would have. The log goes
-//! elsewhere, so that a full disk does not silence it.
+//! The disk is a file system in memory. It can be filled, and after `kill -9` it contains what a
+//! real disk would. The log is stored elsewhere, so that a full disk does not silence it.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::Write as _;
@@ -13,27 +13,27 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::network::Place;
 use harness::wait::eventually;
 
-/// Length of a machine's disk, in bytes.
+/// The size of a machine's disk, in bytes.
 const DISK_LEN: u64 = 384 << 20;
-/// Written at a time to fill a disk.
+/// How many bytes are written at a time to fill a disk.
 const FILL_LEN: usize = 256 << 10;
 
-/// A process that runs, or was ended and can be started again on the same disk.
+/// A process that is running, or that has stopped and can be restarted on the same disk.
 #[derive(Debug)]
 pub(crate) struct Node {
-    /// Its machine.
+    /// The machine on which the process runs.
     pub(crate) place: Place,
-    /// Its program, from its next start on.
+    /// The program that the next start runs.
     pub(crate) binary: PathBuf,
     flags: Vec<String>,
-    /// Flags besides, from its next start on.
+    /// Additional flags for the next start.
     pub(crate) more_flags: Vec<String>,
     home: PathBuf,
     child: Option<Child>,
 }
 
 impl Node {
-    /// Makes the machine's disk below `top`; nothing is started.
+    /// Creates the machine's disk below `top`. Does not start the process.
     pub(crate) fn new(top: &Path, place: Place, binary: PathBuf, flags: &[&str]) -> Self {
         let home = top.join(place.to_string());
         let disk = home.join("disk");
@@ -46,23 +46,23 @@ impl Node {
         Self { place, binary, flags, more_flags: Vec::new(), home, child: None }
     }
 
-    /// Returns the folder of its data.
+    /// Returns the process's data folder.
     pub(crate) fn data(&self) -> PathBuf {
         self.home.join("disk/data")
     }
 
-    /// Returns a file beside the disk.
+    /// Returns the path of a file of this process that is outside its disk.
     pub(crate) fn beside(&self, name: &str) -> PathBuf {
         self.home.join(name)
     }
 
-    /// Returns the log, over all starts.
+    /// Returns the log of all runs of the process.
     pub(crate) fn log(&self) -> String {
         let bytes = fs::read(self.beside("log")).unwrap_or_default();
         String::from_utf8_lossy(&bytes).into_owned()
     }
 
-    /// Starts the process; does not wait for anything.
+    /// Starts the process, without waiting for it to be ready.
     pub(crate) fn start(&mut self) {
         assert!(self.child.is_none(), "{} runs already", self.place);
         let log = OpenOptions::new().append(true).create(true).open(self.beside("log"));
@@ -76,12 +76,12 @@ impl Node {
         self.child = Some(command.stderr(log).spawn().expect("nsenter can be run"));
     }
 
-    /// Returns whether it was started and not killed.
+    /// Returns whether the process was started and has not been killed.
     pub(crate) fn is_running(&self) -> bool {
         self.child.is_some()
     }
 
-    /// Waits until it says that it listens.
+    /// Waits until the process reports that it is listening.
     pub(crate) fn wait_until_it_listens(&self) {
         let stdout = self.beside("stdout");
         eventually(&format!("{} listens", self.place), || {
@@ -89,29 +89,29 @@ impl Node {
         });
     }
 
-    /// Returns its process id.
+    /// Returns the process id.
     pub(crate) fn pid(&self) -> Pid {
         Pid::from_child(self.child.as_ref().expect("it runs"))
     }
 
-    /// Returns how it ended, if it ended by itself.
+    /// Returns the exit status, if the process has ended by itself.
     pub(crate) fn ended(&mut self) -> Option<ExitStatus> {
         self.child.as_mut()?.try_wait().expect("a child can be waited for")
     }
 
-    /// Kills it as `kill -9` does.
+    /// Kills the process with SIGKILL.
     pub(crate) fn kill(&mut self) {
         let mut child = self.child.take().expect("it runs");
         child.kill().expect("a child can be killed");
         child.wait().expect("a child can be waited for");
     }
 
-    /// Takes notice of its own end, which was expected.
+    /// Records that the process has ended by itself, as expected.
     pub(crate) fn forget(&mut self) {
         self.child = None;
     }
 
-    /// Stops it where it stands: returns when none of its threads runs.
+    /// Pauses the process, and returns when all its threads have stopped.
     pub(crate) fn pause(&self) {
         kill_process(self.pid(), Signal::STOP).expect("it runs");
         let threads = format!("/proc/{}/task", self.pid().as_raw_pid());
@@ -121,12 +121,12 @@ impl Node {
         });
     }
 
-    /// Lets it go on.
+    /// Resumes the paused process.
     pub(crate) fn resume(&self) {
         kill_process(self.pid(), Signal::CONT).expect("it runs");
     }
 
-    /// Fills its disk but for `left_len` bytes. Returns whether it is full.
+    /// Fills the disk until only `left_len` bytes are free. Returns whether that succeeded.
     pub(crate) fn fill(&self, left_len: u64) -> bool {
         let mut file = File::create(self.filler()).expect("a file can be made");
         let block = vec![0_u8; FILL_LEN];
@@ -155,7 +155,7 @@ impl Node {
     }
 }
 
-/// Whether the thread at `path` below `/proc` is stopped, or gone.
+/// Returns whether the thread at `path` below `/proc` is stopped or gone.
 fn is_stopped(path: &Path) -> bool {
     let stat = fs::read_to_string(path.join("stat")).unwrap_or_default();
     stat.rsplit(") ")

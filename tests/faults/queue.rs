@@ -1,11 +1,13 @@
-//! The queue: Redis clients that push jobs, move them to a second list, and pop them from both.
+//! The queue workload: Redis clients push jobs, move them to a second list, and pop them from both
+//! lists.
 //!
-//! Each job takes a page of its own, and the first list begins with enough for two levels of pages below its head.
-//! Reading all of it is therefore a transaction. [`jobs`](harness::workloads::jobs) judges what clients were told.
+//! Each job fills a page of its own, and the first list begins with enough jobs for two levels of
+//! pages below its head. Reading the whole list therefore needs a transaction.
+//! [`jobs`](harness::workloads::jobs) checks the replies that the clients got.
 //!
-//! The clients have different [`users`], and most work in [bursts](crate::bursts). Each pop with an
-//! unknown outcome excuses a lost job, and a burst could have dozens. So a burst pops by a script
-//! that leaves the job in a receipt.
+//! The clients log in as different [`users`], and most work in [bursts](crate::bursts). The checker
+//! must tolerate one missing job for each pop with an unknown outcome, and a burst could have
+//! dozens of those. So a burst pops with a script that also stores the job in a receipt key.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -24,26 +26,28 @@ use crate::users::{self, DENIALS};
 use harness::workloads::jobs::{self, Jobs};
 
 const CLIENT_COUNT: usize = 100;
-/// Those of them that work steadily.
+/// The number of clients that work continuously. The others work only in bursts.
 const STEADY_COUNT: usize = 6;
-/// Between two turns of a steady client.
+/// The pause between two turns of a steady client.
 const PAUSE: Duration = Duration::from_millis(50);
-/// Bytes of a job: more than half a leaf.
+/// The length of a job, which is more than half a leaf page.
 const JOB_LEN: usize = 520;
-/// The jobs that are there at first. An inner page has about 50 children.
+/// The number of jobs at the start. An inner page has about 50 children.
 const FIRST_COUNT: usize = 300;
-/// How long the cluster may take to serve the lists when no fault is there.
+/// How long the cluster may take to serve the lists when no fault is active.
 const SERVED_MAX: Duration = Duration::from_secs(60);
-/// Pops a job into a receipt. It uses the receipt first, so that a denial changes nothing.
+/// A script that pops a job and stores it in a receipt key. It touches the receipt first, so that a
+/// denied permission changes nothing.
 const POP_SCRIPT: &str = "redis.call('DEL',ARGV[1]);local\tjob=redis.call('RPOP',KEYS[1]);\
                           if(job)then\tredis.call('SET',ARGV[1],job)end;return(job)";
-/// Reads both lists, and the receipts that follow them. `MGET` returns nothing for a list.
+/// A script that reads both lists, and the receipts whose keys follow them. `MGET` returns nothing
+/// for a list.
 const READ_SCRIPT: &str = "return{redis.call('LRANGE',KEYS[1],0,-1),\
                            redis.call('LRANGE',KEYS[2],0,-1),redis.call('MGET',unpack(KEYS))}";
 /// The name under which the pops of [`POP_SCRIPT`] are counted.
 const SCRIPT_POPS: &str = "pops by script";
 
-/// The queue of one round, with its clients at work.
+/// The queue of one round, with its running clients.
 #[derive(Debug)]
 pub(crate) struct Queue {
     opener: Worker,
@@ -51,18 +55,18 @@ pub(crate) struct Queue {
     threads: Vec<JoinHandle<Result<Worker, String>>>,
 }
 
-/// A client.
+/// One client of the queue.
 #[derive(Debug)]
 struct Worker {
     number: usize,
     caller: Caller,
     lists: [String; 2],
     jobs: Jobs,
-    /// The receipts of its scripts whose outcome is unknown.
+    /// The receipt keys of this client's scripts whose outcome is unknown.
     open_receipts: Vec<String>,
 }
 
-/// How a command has ended. One that is done has the jobs of its reply.
+/// The outcome of a command. `Done` holds the jobs in the reply.
 enum Told {
     Done(Vec<String>),
     Refused,
@@ -73,7 +77,8 @@ fn padded(job: &str) -> String {
     format!("{job:.<JOB_LEN$}")
 }
 
-/// Returns the jobs in a reply, without their padding. One with wrong padding is kept as it is.
+/// Returns the jobs in a reply, without their padding. A job with the wrong padding is returned
+/// unchanged.
 fn jobs_in(reply: &Reply<'_>) -> Vec<String> {
     match reply {
         Reply::Bulk(job) if job.len() != JOB_LEN => vec![job.escape_ascii().to_string()],
@@ -84,10 +89,10 @@ fn jobs_in(reply: &Reply<'_>) -> Vec<String> {
 }
 
 impl Queue {
-    /// Pushes the first jobs, and sets clients to work.
+    /// Pushes the first jobs, and starts the clients.
     ///
     /// # Errors
-    /// If the cluster takes no list.
+    /// If the cluster does not accept the first jobs.
     pub(crate) fn open(round: u32, addresses: &[String], bursts: Bursts) -> Result<Self, String> {
         let sockets: Vec<SocketAddr> =
             addresses.iter().map(|it| it.parse().expect("an address")).collect();
@@ -119,10 +124,11 @@ impl Queue {
         Ok(Self { opener, is_over, threads })
     }
 
-    /// Stops the clients, reads and deletes the lists, and judges. Returns what clients were told.
+    /// Stops the clients, reads and deletes the lists, and checks the result. Returns the replies
+    /// that the clients got.
     ///
     /// # Errors
-    /// What cannot be.
+    /// If the replies and the final state contradict each other.
     pub(crate) fn judge(self) -> Result<Jobs, String> {
         let Self { mut opener, is_over, threads } = self;
         is_over.store(true, Ordering::Relaxed);
@@ -132,7 +138,7 @@ impl Queue {
             opener.jobs.add(worker.jobs);
             keys.extend(worker.open_receipts);
         }
-        // A move whose outcome is unknown may still happen, so all keys are read at one moment.
+        // A move with an unknown outcome may still take effect, so read all keys atomically.
         let lists = opener.lists.join(" ");
         let read = format!("EVAL_RO {READ_SCRIPT} {} {}", keys.len(), keys.join(" "));
         let left = opener.insist("reading", |it| it.ask(&read))?;
@@ -164,7 +170,7 @@ impl Worker {
         }
     }
 
-    /// Tries something until it is done, and returns its jobs.
+    /// Repeats `attempt` until it succeeds, and returns the jobs in its reply.
     fn insist(
         &mut self,
         what: &str,
@@ -196,7 +202,8 @@ impl Worker {
         Ok(told)
     }
 
-    /// Sends one command in each burst. Pushes balance what leaves the first list.
+    /// Sends one command in each burst. On average, pushes replace the jobs that leave the first
+    /// list.
     fn work_in_bursts(mut self, mut bursts: Bursts, rng: &mut Rng) -> Result<Self, String> {
         let [waiting, active] = self.lists.clone();
         while bursts.wait_for_next() {
@@ -209,7 +216,8 @@ impl Worker {
         Ok(self)
     }
 
-    /// Pops a job into its own receipt, or trespasses.
+    /// Pops a job into a receipt key. Sometimes that key belongs to another user, and the script
+    /// must be denied.
     fn pop_by_script(&mut self, rng: &mut Rng) -> Result<(), String> {
         let user = self.caller.user;
         let owner = user.draw_owner(rng);
@@ -249,7 +257,7 @@ impl Worker {
         match self.ask(&request)? {
             Told::Done(mut found) => {
                 self.jobs.count(kind, usize::from(!found.is_empty()));
-                // `BRPOP` names the list first.
+                // Take the last item, because the reply to `BRPOP` begins with the list's name.
                 self.jobs.popped.extend(found.pop().filter(|_| kind == jobs::POPS));
             }
             Told::Unknown if kind == jobs::POPS => self.jobs.count(jobs::UNKNOWN_POPS, 1),

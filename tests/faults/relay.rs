@@ -1,15 +1,20 @@
-//! A machine on the bridge that passes on what it is sent, late, and not in the order in which it came.
+//! A machine on the bridge that forwards the frames it receives late and out of order.
 //!
 //! ```text
 //! s1 ──frame to 02:00:00:00:02:05──▶ relay: holds it for a drawn time ──frame to 02:00:00:00:00:05──▶ s5
 //! ```
 //!
-//! Who is to reach another one late only is told an address of the relay for it ([`Network::delay`](crate::network::Network::delay)).
-//! The last byte says for whom a frame is; the sender's last byte says from whom it comes. Each frame is held for a time of its
-//! own between the two bounds of its direction, so a later one overtakes it: TCP sees reordering, acknowledgements
-//! that come twice, and time-outs of its own. The relay itself loses nothing as long as fewer than [`HELD_COUNT_MAX`] frames wait.
+//! To delay traffic to a machine, the sender is given one of the relay's addresses in place of that
+//! machine's ([`Network::delay`](crate::network::Network::delay)). The last byte of that address
+//! identifies the receiver, and the last byte of the source address identifies the sender.
 //!
-//! The bridge must not learn from the frames that leave here, which bear the address of who sent them first.
+//! Each frame is held for a random time between the two bounds of its direction, so later frames
+//! can overtake it. TCP then sees reordering, duplicate acknowledgements and retransmission
+//! timeouts. The relay itself drops nothing as long as fewer than [`HELD_COUNT_MAX`] frames are
+//! waiting.
+//!
+//! The bridge must not learn addresses from the frames that leave the relay, because they carry the
+//! original sender's address.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -19,30 +24,31 @@ use std::time::{Duration, Instant};
 
 use tun_tap::{Iface, Mode};
 
-/// The name of its network device.
+/// The name of the relay's network device.
 pub(crate) const DEVICE: &str = "relay";
 /// Longer than any frame.
 const FRAME_LEN_MAX: usize = 2048;
-/// Frames that wait, at most: some 60 MB, seconds of all that a run sends. More are lost, as in a full switch.
+/// The most frames that may wait. That is about 60 MB, or several seconds of a run's traffic.
+/// Further frames are dropped, as in a full switch.
 const HELD_COUNT_MAX: usize = 1 << 15;
-/// First bytes of the addresses that belong to it; a machine's number follows.
+/// The prefix of the relay's hardware addresses. The receiving machine's number follows it.
 pub(crate) const ADDRESSES: [u8; 5] = [2, 0, 0, 0, 2];
-/// First bytes of the machines' own addresses.
+/// The prefix of the machines' own hardware addresses.
 pub(crate) const MACHINES: [u8; 5] = [2, 0, 0, 0, 0];
 
-/// How long frames of one direction are held: any time between the two.
+/// The range from which the delay of each frame in one direction is drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Delay {
-    /// The shortest.
+    /// The shortest delay.
     pub(crate) least: Duration,
-    /// The longest.
+    /// The longest delay.
     pub(crate) most: Duration,
 }
 
-/// From whom to whom, by the numbers of the machines.
+/// The numbers of the sending and the receiving machine.
 type Direction = (u8, u8);
 
-/// A frame that waits: those due first, and of these the one that came first.
+/// A waiting frame. Frames are ordered by due time, and then by arrival.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Held {
     due_at: Instant,
@@ -53,10 +59,11 @@ struct Held {
 #[derive(Debug, Default)]
 struct Inside {
     delays: BTreeMap<Direction, Delay>,
-    /// Frames of each direction that were held so far.
+    /// How many frames of each direction have been delayed so far.
     held_counts: BTreeMap<Direction, u64>,
     held: BinaryHeap<Reverse<Held>>,
-    /// The number of the newest that was passed on, and how many were passed on after a newer one.
+    /// The number of the newest frame that was forwarded. The next field counts the frames that
+    /// were forwarded after a newer one.
     newest: u64,
     overtaken_count: u64,
     number: u64,
@@ -72,13 +79,13 @@ struct Shared {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Relay(Arc<Shared>);
 
-/// Makes its device, which somebody must connect with the bridge and switch on.
+/// Creates the relay's device. The caller must attach it to the bridge and bring it up.
 pub(crate) fn device() -> Iface {
     Iface::without_packet_info(DEVICE, Mode::Tap).expect("a network device can be made")
 }
 
 impl Relay {
-    /// Sets to work with a device that is on.
+    /// Starts the relay on a device that is up.
     pub(crate) fn start(tap: Iface) -> Self {
         let tap = Arc::new(tap);
         let relay = Self::default();
@@ -89,7 +96,7 @@ impl Relay {
         relay
     }
 
-    /// Sets how late frames of a direction are from now on; `None`: no longer than it takes.
+    /// Sets the delay of a direction's future frames. With `None`, they are forwarded at once.
     pub(crate) fn set(&self, direction: Direction, delay: Option<Delay>) {
         let delays = &mut self.inside().delays;
         match delay {
@@ -98,12 +105,13 @@ impl Relay {
         }
     }
 
-    /// Returns how many frames of a direction were held so far.
+    /// Returns how many frames of a direction have been delayed so far.
     pub(crate) fn held_count(&self, direction: Direction) -> u64 {
         self.inside().held_counts.get(&direction).copied().unwrap_or_default()
     }
 
-    /// Returns how many frames were held so far, and how many were passed on after one that came later.
+    /// Returns how many frames have been delayed so far, and how many were overtaken by a later
+    /// one.
     pub(crate) fn counts(&self) -> (u64, u64) {
         let inside = self.inside();
         (inside.held_counts.values().sum(), inside.overtaken_count)
@@ -113,7 +121,7 @@ impl Relay {
         self.0.inside.lock().expect("nobody panics while it is locked")
     }
 
-    /// Takes frames until the program ends.
+    /// Receives frames until the program ends.
     fn take(&self, tap: &Iface) {
         let (mut buffer, mut rng) = ([0; FRAME_LEN_MAX], fastrand::Rng::new());
         loop {
@@ -122,7 +130,7 @@ impl Relay {
         }
     }
 
-    /// Keeps a frame until its time, if it is one to pass on.
+    /// Queues a frame until it is due, if it is addressed to the relay.
     fn hold(&self, frame: &[u8], rng: &mut fastrand::Rng) {
         let Some((direction, frame)) = readdressed(frame) else { return };
         let mut inside = self.inside();
@@ -140,7 +148,7 @@ impl Relay {
         self.0.has_come.notify_one();
     }
 
-    /// Passes on what is due, and waits for what comes next.
+    /// Forwards each frame when it is due, until the program ends.
     fn give(&self, tap: &Iface) {
         let mut inside = self.inside();
         loop {
@@ -152,7 +160,7 @@ impl Relay {
                     inside.overtaken_count += u64::from(held.number < inside.newest);
                     inside.newest = inside.newest.max(held.number);
                     drop(inside);
-                    // Who does not want it loses it.
+                    // A frame that cannot be sent is simply lost.
                     tap.send(&held.frame).unwrap_or_default();
                     inside = self.inside();
                 }
@@ -166,8 +174,8 @@ impl Relay {
     }
 }
 
-/// Returns a frame as its receiver shall see it, with its direction; `None` if it is not for the relay: bridges send
-/// what they know no receiver for to everybody.
+/// Returns a frame's direction, and the frame with its real receiver's address. Returns `None` if
+/// the frame is not for the relay, since a bridge floods frames for unknown addresses to all ports.
 fn readdressed(frame: &[u8]) -> Option<(Direction, Vec<u8>)> {
     let to = *frame.get(..6)?.strip_prefix(&ADDRESSES)?.first()?;
     let from = *frame.get(6..12)?.strip_prefix(&MACHINES)?.first()?;

@@ -1,4 +1,5 @@
-//! The order of it all: rounds of load, movement and faults, healing, and judgement.
+//! The main loop of a run: rounds of load, ring changes and faults, each followed by healing and
+//! checks.
 //!
 //! ```text
 //! whole ─▶ clients start ─▶ a movement? ─▶ faults come and go ─▶ all undone ─▶ whole? ─▶ clients stop
@@ -6,7 +7,8 @@
 //!   └───── copies equal? ◀── history right? ◀── every key read twice ◀───────────────────────┘
 //! ```
 //!
-//! Kinds of faults are dealt like cards: each comes once before any comes again.
+//! The kinds of faults are dealt like cards from a deck, so each occurs once before any is
+//! repeated.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -38,35 +40,37 @@ use harness::workloads::load::{Load, Plan};
 use sim::check;
 use sim::check::history::{History, Status};
 
-/// How long a run is unless it is said, in minutes.
+/// The default length of a run, in minutes.
 const MINUTES_DEFAULT: f64 = 2.0;
-/// How long faults come in a round.
+/// How long faults are injected in a round.
 const ROUND: Duration = Duration::from_secs(20);
-/// Faults at a time.
+/// The most faults that are active at once.
 const TOGETHER_COUNT_MAX: usize = 2;
-/// How long the ECS may take, after its grace, to take a server off the ring and have its copies made elsewhere.
+/// How long the ECS may take, after the rejoin timeout, to take a server off the ring and recreate
+/// its copies elsewhere.
 const OFF_MAX: Duration = Duration::from_secs(40);
-/// How often the ECS is asked whether it has.
+/// How often the ECS is asked whether a server is off the ring.
 const OFF_ASKED_EVERY: Duration = Duration::from_millis(100);
-/// Of so many rounds one is elastic.
+/// One in this many rounds is elastic.
 const ELASTIC_EVERY: usize = 4;
-/// How long copies may take to be alike, when nobody writes any more.
+/// How long copies may take to become equal after all writes have stopped.
 const ALIKE_MAX: Duration = Duration::from_secs(10);
-/// How long after the start of all servers nobody expects them to serve.
+/// How long the servers are not expected to serve after all were restarted.
 const START: Duration = Duration::from_secs(2);
-/// Where the run has its disks: a file system of its own is mounted there.
+/// The folder that holds the run's disks. A separate file system is mounted there.
 const TOP: &str = "/run";
 
 /// What happens in a round.
 #[derive(Clone, Copy)]
 enum Events {
     Everyday,
-    /// Faults, for so long.
+    /// Faults are injected for this long.
     Faults(Duration),
 }
 
 impl Events {
-    /// Everyday events have no bursts: they have workers of their own, which nothing may refuse.
+    /// Returns the round's bursts. Everyday events have none, because they have their own workers,
+    /// whose requests must never be refused.
     fn bursts(self) -> Bursts {
         match self {
             Self::Everyday => Bursts::during(Duration::ZERO),
@@ -75,23 +79,23 @@ impl Events {
     }
 }
 
-/// A run.
+/// The state of a run.
 struct Run {
     args: Args,
     seed: u64,
     rng: Rng,
     cluster: Cluster,
     began_at: Instant,
-    /// The kinds that may come.
+    /// The kinds of faults that this run may inject.
     kinds: Vec<Kind>,
-    /// Those that come next, the last first.
+    /// The kinds that come next, in reverse order.
     deck: Vec<Kind>,
-    /// When the ECS was asked last whether a server is off the ring.
+    /// When the ECS was last asked whether a server is off the ring.
     asked_at: Instant,
     metrics: Metrics,
 }
 
-/// Runs until the time is over, or something is wrong.
+/// Runs rounds until the time is over or a check fails.
 pub(crate) fn run(args: &Args) -> ExitCode {
     shelter::end_with_the_outer_one();
     let seed = args.seed.unwrap_or_default();
@@ -114,7 +118,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     let ended = catch_unwind(AssertUnwindSafe(|| run.rounds()));
     let found = match ended {
         Ok(found) => found.err(),
-        // The message was written when it happened.
+        // The panic has already printed its message.
         Err(_) => Some("the suite itself gave up".to_owned()),
     };
     run.report(found)
@@ -241,7 +245,8 @@ impl Run {
         movement
     }
 
-    /// Lets faults come and go, and undoes the last; returns how long no server ran.
+    /// Injects and undoes faults for `length`, and undoes the remaining ones. Returns for how long
+    /// no server was running.
     fn faults(&mut self, length: Duration, load: &Load) -> Result<Duration, String> {
         let (end_at, mut down) = (Instant::now() + length, Duration::ZERO);
         let mut there: Vec<Fault> = Vec::new();
@@ -271,10 +276,10 @@ impl Run {
         Ok(down)
     }
 
-    /// Returns the index of a fault that is to be undone.
+    /// Returns the index of a fault that is due to be undone.
     ///
     /// # Errors
-    /// If a server stays on the ring that is to be off it.
+    /// If a server stays on the ring although it should have been taken off.
     fn find_over(&mut self, there: &[Fault], end_at: Instant) -> Result<Option<usize>, String> {
         let now = Instant::now();
         let is_late = |fault: &Fault| fault.until <= now;
@@ -301,13 +306,15 @@ impl Run {
         Ok(is_off.then_some(index))
     }
 
-    /// A server whose syncs fail may end; nobody else may.
+    /// Describes a process that has ended unexpectedly. Deaths are tolerated while a server's syncs
+    /// are failing.
     fn unexpected_death(&mut self, there: &[Fault]) -> Option<String> {
         let may_end = there.iter().any(|fault| fault.kind == Kind::FailedSync);
         if may_end { None } else { self.cluster.deaths() }
     }
 
-    /// Draws what comes next: the next card that can be played. Those that cannot stay until they can.
+    /// Draws the next fault from the deck that can be injected now. The others stay in the deck
+    /// until they can.
     fn deal(&mut self, there: &[Fault]) -> Option<(Kind, Vec<Place>)> {
         let busy: Vec<Place> =
             there.iter().flat_map(|fault| fault.places.iter().copied()).collect();
@@ -327,7 +334,8 @@ impl Run {
             let mut fresh: Vec<Kind> =
                 self.kinds.iter().copied().filter(|kind| !self.deck.contains(kind)).collect();
             self.rng.shuffle(&mut fresh);
-            // The cards that could not be played stay on top, or a short run may never reach them.
+            // The kinds that could not be injected stay on top of the deck, or a short run might
+            // never reach them.
             self.deck.splice(..0, fresh);
         }
         None
@@ -352,18 +360,20 @@ impl Run {
         let told = match kind.inject(&mut self.cluster, places, &mut self.rng) {
             Ok(Some(fault)) => return Ok(Some(fault)),
             Ok(None) => "it came too late".to_owned(),
-            // Beside another fault nothing may be written that a disk could be slow at.
+            // Tolerate this during another fault, which may stop all the writes that a slow disk
+            // would delay.
             Err(error) if !there.is_empty() => error,
             Err(error) => return Err(format!("{} was not there: {error}", kind.name())),
         };
         println!("          it does not count: {told}");
-        // A kind that has never come is tried again first.
+        // A kind that has never occurred goes to the top of the deck, to be tried again first.
         let index = if self.metrics.faults.contains_key(&kind) { 0 } else { self.deck.len() };
         self.deck.insert(index, kind);
         Ok(None)
     }
 
-    /// Judges what clients saw, and what servers hold; returns how many records they hold alike.
+    /// Checks the clients' history, and compares the servers' copies. Returns how many records were
+    /// compared.
     fn judge(&self, history: &History) -> Result<usize, String> {
         match check::check(history)?.unread_count {
             0 => self.compare(),
@@ -371,7 +381,7 @@ impl Run {
         }
     }
 
-    /// Compares copies, until they are alike: what was under way last is to be settled, but not at once.
+    /// Compares the copies until they are equal. The last requests may take a moment to settle.
     fn compare(&self) -> Result<usize, String> {
         let mut compared = Err(String::new());
         wait_for(ALIKE_MAX, || {
@@ -381,21 +391,21 @@ impl Run {
         compared
     }
 
-    /// Keeps a round's history.
+    /// Saves a round's history to a file.
     fn keep(&self, history: &History) {
         let path = self.kept().join(format!("history-{}.jsonl", self.metrics.round_count));
         let file = File::create(&path).expect("a file can be made");
         history.write(&mut BufWriter::new(file)).expect("a history can be kept");
     }
 
-    /// Returns the folder of what is kept.
+    /// Returns the folder in which logs and histories are kept.
     fn kept(&self) -> PathBuf {
         let folder = scratch().join(format!("faults-{}", self.seed));
         fs::create_dir_all(&folder).expect("a folder can be made");
         folder
     }
 
-    /// Says what was done and found.
+    /// Prints what the run has done and found, and returns the exit code.
     fn report(&mut self, found: Option<String>) -> ExitCode {
         self.metrics.late_counts = self.cluster.network.late_counts();
         println!("\n{}", self.metrics);
