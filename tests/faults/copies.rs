@@ -17,7 +17,7 @@ use harness::records::{self, copy_files};
 /// Compares all copies, and returns how many records were compared.
 ///
 /// # Errors
-/// A description of the first difference.
+/// If the copies differ or cannot be read.
 pub(crate) fn compare(cluster: &Cluster, scratch: &Path) -> Result<usize, String> {
     let status = cluster.status().ok_or("the ECS does not answer")?;
     let map = cluster.map().ok_or("the ECS does not tell its map")?;

@@ -25,21 +25,21 @@
 //! | [`args`] | the command line |
 //! | [`shelter`] | namespaces around the whole run, so that nothing outlives it |
 //! | [`network`] | a bridge, a namespace for each machine, cuts and delays in one and both directions |
-//! | [`relay`] | a machine that passes packets on late and out of order |
-//! | [`node`] | a process on a machine of its own, with a disk of its own |
-//! | [`cluster`] | the ECS and the servers, what the ECS says of them, and what it is asked to do |
-//! | [`counters`] | Redis clients that count up and want locks, and whether what they were told is right |
-//! | [`bank`] | clients that move money in transactions, and whether it adds up |
+//! | [`relay`] | a machine that forwards packets late and out of order |
+//! | [`node`] | a process with its own machine and disk |
+//! | [`cluster`] | the ECS and the servers: their status, and commands to them |
+//! | [`counters`] | Redis clients that increment counters and compete for locks |
+//! | [`bank`] | clients that move money in transactions, and check the total |
 //! | [`queue`] | Redis clients that push, move and pop jobs, and whether each is popped once |
-//! | [`bursts`] | when most clients of these two send a request together |
-//! | [`users`] | their users, and what each must be denied |
+//! | [`bursts`] | when most clients of the bank and the queue send a request together |
+//! | [`users`] | the clients' users, and what each must be denied |
 //! | [`everyday`] | the first round: an upgrade, restarts, a reload and a backup, which must harm nobody |
-//! | [`fault`] | the faults: how each is made, proven and undone |
+//! | [`fault`] | the faults: how each is injected, verified and undone |
 //! | [`halfway`] | kills in the middle of a join or a leave |
 //! | [`elastic`] | rounds in which the ring grows and shrinks by itself |
-//! | [`round`] | the order of it all |
+//! | [`round`] | the main loop of a run |
 //! | [`copies`] | each server's own copy of each slot, compared |
-//! | [`metrics`] | what was done, and whether it is enough |
+//! | [`metrics`] | counts of what was done, and whether that is enough |
 //!
 //! The clients of the line protocol and the checkers are in [`harness::workloads`].
 //! `tests/self_checks/checkers.rs`, which runs on any machine, tests that the checkers can find

@@ -1,13 +1,17 @@
-//! Namespaces around the whole run: of network, mounts and processes.
+//! Runs the whole suite inside its own network, mount and process namespaces, so that nothing
+//! outlives it.
 //!
 //! ```text
 //! this program ──pipe──▶ unshare ──▶ this program again, as process 1 of its namespaces ──▶ ecs, kvservers, strace …
 //! ```
 //!
-//! When process 1 ends, for whatever reason, the kernel kills all others of its namespace; then the last user of the network and
-//! mount namespaces is gone, and with it every bridge, cut, mount and file of the run, which all lie on a file system in
-//! memory that only the run sees. The inner program ends when the pipe from the outer one closes: so nothing is
-//! left after Ctrl-C or `kill -9` of the outer one either. What is to be kept goes below `target/tmp`.
+//! When process 1 ends for any reason, the kernel kills all other processes of its namespace. The
+//! network and mount namespaces then have no users left, so every bridge, cut, mount and file of
+//! the run disappears. The files are on a file system in memory that only the run sees.
+//!
+//! The inner program ends when the pipe from the outer one closes. So nothing is left after Ctrl-C
+//! or `kill -9` of the outer program either. Files that must be kept are written below
+//! `target/tmp`.
 
 use std::env;
 use std::io::Read as _;
@@ -19,13 +23,13 @@ use crate::args::Args;
 use harness::binaries::{LAST_RELEASE, binary, released};
 use harness::wait::{has_command, is_root, skip};
 
-/// Commands that the run stands on.
+/// The commands that a run needs.
 const NEEDED: [&str; 5] = ["unshare", "nsenter", "ip", "mount", "strace"];
 
-/// What makes network devices whose other end is a program.
+/// The device file that creates network devices whose other end is a program.
 const TUN: &str = "/dev/net/tun";
 
-/// Builds what is needed, and runs this program again inside.
+/// Builds the binaries, and runs this program again inside new namespaces.
 pub(crate) fn enter(args: &Args) -> ExitCode {
     if !is_root() {
         skip("faults: namespaces need root");
@@ -57,7 +61,7 @@ pub(crate) fn enter(args: &Args) -> ExitCode {
         inside.args(["--seed", &harness::draws::seeds().u32(..).to_string()]);
     }
     let mut child = inside.stdin(Stdio::piped()).spawn().expect("unshare can be run");
-    // Held until the end: it closes when this program ends.
+    // Keep the pipe open. It closes when this program ends, which ends the inner one.
     let _pipe = child.stdin.take();
     let status = child.wait().expect("a child can be waited for");
     if status.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
@@ -69,7 +73,7 @@ fn unshared() -> Command {
     command
 }
 
-/// Ends this program when the outer one has ended.
+/// Makes the inner program exit when the outer one has ended.
 pub(crate) fn end_with_the_outer_one() {
     thread::spawn(|| {
         let mut byte = [0];

@@ -1,12 +1,12 @@
-//! Waiting for conditions that may not come.
+//! Waits for conditions that may never become true.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How often a condition is looked at.
+/// How often a condition is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(5);
 
-/// Waits until `condition` holds, for `limit` at most; returns whether it does.
+/// Waits for at most `limit` until `condition` holds. Returns whether it does.
 pub(crate) fn wait_for(limit: Duration, mut condition: impl FnMut() -> bool) -> bool {
     let begun_at = Instant::now();
     loop {

@@ -1,26 +1,29 @@
-//! The users of the bank and the queue.
+//! The users as which the clients of the bank and the queue log in.
 //!
-//! All may use the accounts and the lists. Besides these, a restricted user has only the keys that
-//! begin with its name. Scripts write a receipt there without declaring it, so the permission is
-//! checked while they run. Some *trespass*: they name another user's receipt, and must be denied.
-//! A request that runs as another member of its group is therefore wrongly denied, or wrongly done.
+//! All users may use the accounts and the lists. Apart from those, a restricted user may use only
+//! the keys that begin with its name. Scripts write a receipt there without declaring it, so the
+//! permission is checked while they run.
+//!
+//! Some scripts *trespass*: they name another user's receipt, and must be denied. So if a request
+//! ran with the permissions of another member of its group, it would be wrongly denied or wrongly
+//! executed.
 
 use fastrand::Rng;
 
-/// Everybody's password.
+/// The password of all users.
 pub(crate) const PASSWORD: &str = "password";
-/// Its hash, a cheap one: `printf password | argon2 somesalt -id -t 2 -m 8 -e`.
+/// A cheap hash of the password: `printf password | argon2 somesalt -id -t 2 -m 8 -e`.
 const HASH: &str =
     "$argon2id$v=19$m=256,t=2,p=1$c29tZXNhbHQ$nf65EOgLrQMR/uIPnA4rEsF5h7TKyQwu9U1bMCHGi/4";
-/// Six and the default user make seven, which no number of servers divides. So each server has
-/// clients of all users.
+/// The restricted users. With the default user there are seven, which no number of servers divides.
+/// So each server gets clients of all users.
 const RESTRICTED: [&str; 6] = ["u1", "u2", "u3", "u4", "u5", "u6"];
-/// One of so many scripts of a restricted user trespasses.
+/// One in this many scripts of a restricted user trespasses.
 const TRESPASS_EVERY: u32 = 5;
 /// The name under which denials are counted.
 pub(crate) const DENIALS: &str = "denied scripts";
 
-/// Returns the text of the servers' file of users.
+/// Returns the text of the servers' user file.
 pub(crate) fn file() -> String {
     let line =
         |name| format!("{name} {HASH} read=b write=b read=q write=q read={name} write={name}\n");
@@ -32,10 +35,10 @@ pub(crate) fn is_denial(error: &[u8]) -> bool {
     String::from_utf8_lossy(error).contains("NOPERM")
 }
 
-/// A user.
+/// The user as which a client logs in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum User {
-    /// It needs no login, and may do everything.
+    /// The default user, who needs no login and may do everything.
     Default,
     Restricted(&'static str),
 }
@@ -55,7 +58,7 @@ impl User {
         }
     }
 
-    /// Draws whose receipt a script of this user writes: mostly its own.
+    /// Chooses the user whose receipt a script of this user writes. Usually that is this user.
     pub(crate) fn draw_owner(self, rng: &mut Rng) -> Self {
         if self == Self::Default || rng.u32(..TRESPASS_EVERY) > 0 {
             return self;

@@ -1,24 +1,27 @@
-//! What must hold of the line parser for any received bytes.
+//! The properties that the line parser must have for any received bytes.
 //!
 //! ```text
 //!   data: [ cut | received bytes … ]      cut: where a first chunk ends, so that chunks are found too
 //! ```
 //!
-//! 1. The bytes in two chunks give the same lines as in one.
-//! 2. Each line is a request or an error of one line, in every dialect; the column of an error is on the line.
-//! 3. A request that was read is written so that it is read as the same.
-//! 4. Each line is a reply or an error; a reply that was read is written so that it is read as the same.
+//! 1. The bytes yield the same lines whether they arrive in one chunk or in two.
+//! 2. In every dialect, each line parses as a request or yields a one-line error. An error's column
+//!    lies within the line.
+//! 3. A parsed request that is written and parsed again is unchanged.
+//! 4. Each line parses as a reply or yields an error. A parsed reply that is written and parsed
+//!    again is unchanged.
 //!
-//! Used by the fuzz target, which makes up inputs, and by the tests of `protocol`, which replay the corpus.
+//! This check is used by the fuzz target, which generates inputs, and by the tests of `protocol`,
+//! which replay the corpus.
 
 use protocol::{Dialect, Error, Framer, Limits, Reply, Request};
 
-/// Small, so that inputs of a few bytes reach and pass them.
+/// Small limits, so that inputs of a few bytes reach and exceed them.
 const LIMITS: Limits = Limits { key_len_max: 8, value_len_max: 24 };
-/// Longest line: shorter than what the limits would give, so that inputs pass it.
+/// The longest line. It is shorter than the limits would allow, so that inputs exceed it.
 const LINE_LEN_MAX: usize = 128;
 
-/// Panics if a promise of the parser is broken for `data`.
+/// Panics if the parser violates one of the properties for `data`.
 pub(crate) fn check(data: &[u8]) {
     let Some((&cut, received)) = data.split_first() else { return };
     let lines = frame(&[received]);
@@ -32,7 +35,7 @@ pub(crate) fn check(data: &[u8]) {
     }
 }
 
-/// Returns the lines of `chunks`; `None` for one that was too long.
+/// Splits `chunks` into lines. A line that was too long is `None`.
 fn frame(chunks: &[&[u8]]) -> Vec<Option<Vec<u8>>> {
     let mut framer = Framer::new(LINE_LEN_MAX);
     let mut buffer = Vec::new();
@@ -84,7 +87,7 @@ fn check_reply(line: &[u8]) {
     assert_eq!(again, sent, "a second writing changes nothing");
 }
 
-/// Returns the line that `sent` is, without its end.
+/// Returns the single line in `sent`, without its line ending.
 fn only_line(sent: &[u8]) -> &[u8] {
     let mut framer = Framer::new(usize::MAX);
     let mut lines = framer.lines(sent);

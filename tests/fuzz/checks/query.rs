@@ -1,8 +1,8 @@
-//! What must hold for any bytes as the text of a query, in both dialects:
+//! The properties that must hold for any bytes as the text of a query, in both dialects:
 //!
 //! * Neither the parser nor the search panics.
-//! * An error's place lies within the text.
-//! * A search finds no more documents than there are, and its answer survives its bytes.
+//! * An error's position lies within the text.
+//! * A search finds no more documents than exist, and its result survives encoding and decoding.
 
 use std::sync::Arc;
 

@@ -1,12 +1,12 @@
-//! What must hold of the readers of Redis's dumps for any bytes: they end without a panic, and each
-//! value that they accept is read back the same after it has been written.
+//! The properties that the readers of Redis's dumps must have for any bytes. They never panic, and
+//! each value that they accept is unchanged after it is written and read again.
 
 use crc::{CRC_64_REDIS, Crc};
 use rdb::{Element, Error, FileReader, Item, Kind, PayloadReader, PayloadWriter, STRING_LEN_MAX};
 
 static CRC: Crc<u64> = Crc::<u64>::new(&CRC_64_REDIS);
 
-/// Reads `data` as a file, and as the body of a payload of Redis and of Valkey.
+/// Reads `data` as a dump file, and as the body of a `DUMP` payload of Redis and of Valkey.
 pub(crate) fn check(data: &[u8]) {
     drop(check_file(data));
     for version in [14, 80] {
@@ -16,7 +16,7 @@ pub(crate) fn check(data: &[u8]) {
     }
 }
 
-/// Returns a body with the footer of a payload.
+/// Returns `body` with a payload's footer appended.
 pub(crate) fn sealed(body: &[u8], version: u16) -> Vec<u8> {
     let mut payload = [body, &version.to_le_bytes()].concat();
     payload.extend(CRC.checksum(&payload).to_le_bytes());
@@ -42,7 +42,8 @@ fn check_file(data: &[u8]) -> Result<(), Error> {
 }
 
 fn check_value(kind: Kind, mut elements: Vec<Element>) {
-    // The writer sorts groups and drops needless counters, so only the rest is compared.
+    // The writer sorts consumer groups and drops needless counters, so only the other elements are
+    // compared.
     let is_compared = |element: &Element| match element {
         Element::Field { expires_at_ms, .. } => *expires_at_ms != Some(0),
         other => kind != Kind::Stream || matches!(other, Element::Entry { .. }),

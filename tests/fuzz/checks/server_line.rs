@@ -1,15 +1,18 @@
-//! What must hold of the readers of what servers and the coordinator say, for any lines.
+//! The properties that the readers of messages from servers and the coordinator must have for any
+//! lines.
 //!
 //! ```text
 //!   data: [ kind | lines, parted by LF … ]      kind: which reader, its remainder of five
 //! ```
 //!
-//! 1. Each line is taken or is an error of one line whose column is on the line.
-//! 2. What was taken is written so that it is read as the same.
-//! 3. It is written as it was spelled, if it holds no escape, nothing that should be one, and no JSON.
-//! 4. What is kept between lines is no more than what was received.
+//! 1. Each line is accepted, or yields a one-line error whose column lies within the line.
+//! 2. An accepted message that is written and parsed again is unchanged.
+//! 3. A message is written exactly as it was received, unless it contains an escape, a byte that
+//!    needs one, or JSON.
+//! 4. A reader buffers no more between lines than it has received.
 //!
-//! Used by the fuzz target, which makes up inputs, and by the tests of `cluster`, which replay the corpus.
+//! This check is used by the fuzz target, which generates inputs, and by the tests of `cluster`,
+//! which replay the corpus.
 
 use std::fmt::Debug;
 
@@ -19,10 +22,10 @@ use cluster::lines::{
 };
 use protocol::Limits;
 
-/// Small, so that inputs of a few bytes reach and pass them.
+/// Small limits, so that inputs of a few bytes reach and exceed them.
 const LIMITS: Limits = Limits { key_len_max: 8, value_len_max: 24 };
 
-/// Panics if a promise of the readers is broken for `data`.
+/// Panics if a reader violates one of the properties for `data`.
 pub(crate) fn check(data: &[u8]) {
     let Some((kind, text)) = data.split_first() else { return };
     let lines = text.split(|byte| *byte == b'\n');
@@ -64,7 +67,7 @@ fn check_messages<'a>(lines: impl Iterator<Item = &'a [u8]>) {
     }
 }
 
-/// Returns the only message of `written`.
+/// Parses `written`, which must contain exactly one message.
 fn read_only(written: &[u8]) -> cluster::Message {
     let mut reader = Reader::new(LIMITS);
     let text = written.strip_suffix(b"\n").expect("a line ends in LF");

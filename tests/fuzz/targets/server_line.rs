@@ -1,5 +1,5 @@
-//! Fuzz target of the readers of what servers and the coordinator say: see `checks/server_line.rs` for what must hold of any
-//! input.
+//! Fuzz target of the readers of messages from servers and the coordinator: see
+//! `checks/server_line.rs` for what must hold of any input.
 
 #![no_main]
 

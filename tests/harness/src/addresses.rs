@@ -1,4 +1,5 @@
-//! Applications as their users meet them: by the address that `kvclient app` prints.
+//! Adds applications with `kvclient app`, and connects to them by the address that it prints, as
+//! users do.
 
 use std::net::SocketAddr;
 
@@ -6,13 +7,13 @@ use super::resp::Resp;
 use super::server::Server;
 use super::tool::kvclient_succeeds;
 
-/// The kinds of application whose databases are pinned, and spread.
+/// Two kinds of application: the first has pinned databases, and the second has spread ones.
 pub const KINDS: [&str; 2] = ["--queue", "--store"];
 
-/// The highest stored database.
+/// The highest number of a stored database.
 const LAST_DATABASE: u64 = 63;
 
-/// An address of an application.
+/// The parsed address of an application.
 #[derive(Clone, Debug)]
 pub struct Address {
     /// The whole address, as it was printed.
@@ -41,23 +42,24 @@ impl Address {
         output.split_whitespace().find_map(parse).unwrap_or_else(|| panic!("no address: {output}"))
     }
 
-    /// Runs `kvclient app add` with these words.
+    /// Runs `kvclient app add` with these arguments, and returns the printed address.
     pub fn add(server: &Server, words: &[&str]) -> Self {
         Self::printed_in(&kvclient_succeeds(server, &[&["app", "add"], words].concat()).stdout)
     }
 
-    /// Adds the first application of a cluster, so that its database 0 is stored as 63. A number
-    /// that is not translated, or a mask that is too short, then misses its keys.
+    /// Adds the first application of a cluster, in such a way that its database 0 is stored as
+    /// database 63. A bug that fails to translate a number, or uses too short a mask, then misses
+    /// its keys.
     pub fn add_fresh(server: &Server, flags: &[&str]) -> Self {
         let admin = &mut Resp::connect(server.address());
-        // Numbers are given in turn from 16, so these take all but the last.
+        // Database numbers are assigned in turn from 16, so these fillers take all but the last.
         let fillers = [("first", 16), ("second", 16), ("third", 15)];
         for (name, count) in fillers {
             let options = format!(r#"{{"kind":"store","database_count":{count}}}"#);
             let reply = admin.ask(&["APP", "RESERVE", name, &options]);
             assert!(reply.starts_with(b"$"), "{}", reply.escape_ascii());
         }
-        // Its further databases get the numbers of this one.
+        // Remove one filler, so that its numbers are free for the application's further databases.
         assert_eq!(admin.last_of("APP REMOVE first"), "+OK");
         let address = Self::add(server, &[&["fresh"], flags].concat());
 
@@ -68,7 +70,7 @@ impl Address {
         address
     }
 
-    /// Returns what stands before the host in the address: `NAME:PASSWORD@`.
+    /// Returns the part of the address before the host: `NAME:PASSWORD@`.
     pub fn login(&self) -> String {
         format!("{}:{}@", self.name, self.password)
     }
@@ -85,7 +87,7 @@ impl Address {
         }
     }
 
-    /// Returns a connection without TLS that has logged in at any server.
+    /// Connects to `server` without TLS, and logs in to the application.
     pub fn connect_at(&self, server: SocketAddr) -> Resp {
         self.log_in(Resp::connect(server)).expect("the application lets its client in")
     }

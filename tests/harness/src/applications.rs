@@ -1,4 +1,5 @@
-//! Adds applications with the command `APP` alone, so they are pinned only if a test pins them.
+//! Adds applications with only the command `APP`, without `kvclient`. So they are pinned only if a
+//! test pins them.
 
 use std::net::SocketAddr;
 
@@ -13,7 +14,7 @@ pub fn add(admin: &mut Resp, name: &str, options: &str) -> String {
     add_password(admin, name)
 }
 
-/// Gives an application a further password, and returns that.
+/// Adds a password to an application, and returns it.
 pub fn add_password(admin: &mut Resp, name: &str) -> String {
     let password = application_password::generate().unwrap();
     let digest = application_password::digest(password.as_bytes());

@@ -1,11 +1,13 @@
 //! The project's binaries, built once for each run of the tests.
 //!
-//! The package `integration` contains no binaries, so cargo tells it no `CARGO_BIN_EXE_…`. Instead the first
-//! test to need one asks cargo to build them all, in the profile and target folder of the tests themselves, and
-//! takes the paths from cargo's own messages. When nothing has changed this costs a tenth of a second.
+//! The package `integration` contains no binaries, so cargo sets no `CARGO_BIN_EXE_…` for it.
+//! Instead, the first test that needs a binary asks cargo to build them all, in the profile and
+//! target folder of the tests. It takes the paths from cargo's messages. When nothing has changed,
+//! this costs a tenth of a second.
 //!
-//! `cargo build` would compile the engine and all above it a second time, without the features that only tests use. So the binaries
-//! are those that cargo builds for the tests of their own packages. With `--release` they are built as they are shipped.
+//! `cargo build` would compile the engine and every crate that depends on it a second time, without
+//! the features that only tests use. So the tests use the binaries that cargo builds for the tests
+//! of their own packages. With `--release`, the binaries are built as they are shipped.
 
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -16,7 +18,8 @@ use std::process::{Command, Stdio};
 use std::sync::{LazyLock, OnceLock};
 use tempfile::TempDir;
 
-/// The commit of the last release: the only one whose clusters are upgraded while they run.
+/// The commit of the last release, which is the only release whose clusters can be upgraded while
+/// they run.
 pub const LAST_RELEASE: &str = "7c9437f9";
 
 /// The programs that run and operate a cluster.
@@ -57,8 +60,9 @@ pub fn released(commit: &str) -> Option<PathBuf> {
     }
     let built = build_released(commit);
     for name in PROGRAMS {
-        // A program gets its name only when it is complete. Another process writes it: a child
-        // that a test forks meanwhile would inherit the open file, and then it could not be run.
+        // Copy to a temporary name, so that a program appears only when it is complete. Let another
+        // process do the copying: a child that a test forks meanwhile would inherit the open file,
+        // and then the program could not be run.
         let partial = folder.join("partial");
         assert!(succeeds(Command::new("cp").arg(built.join(name)).arg(&partial)), "copying {name}");
         fs::rename(partial, folder.join(name)).expect("the cache can be written");
@@ -79,15 +83,16 @@ pub fn obtain_commit(repository: &Path, commit: &str) -> bool {
     has_commit() || (git(&["fetch", "--quiet", "--unshallow"]) && has_commit())
 }
 
-/// Builds the programs of `commit`, and returns their folder. All releases share it, so that the
-/// libraries that they have in common are built once. The caller holds the cache's lock.
+/// Builds the programs of `commit`, and returns their folder. All releases share that folder, so
+/// that their common libraries are built once. The caller holds the cache's lock.
 fn build_released(commit: &str) -> PathBuf {
     let sources = tempfile::tempdir_in(scratch()).expect("the target folder can be written");
     let archive = sources.path().join("sources.tar");
     let mut git = Command::new("git");
     git.args(["archive", "--format=tar", "-o"]).arg(&archive).arg(commit).current_dir(top());
     assert!(succeeds(&mut git), "git writes the sources of {commit}");
-    // With the files' old times, cargo would take another release's crates for up to date.
+    // Give the files new times. With their old ones, cargo would consider the crates that it built
+    // for another release up to date.
     let mut tar = Command::new("tar");
     tar.args(["--touch", "-xf"]).arg(&archive).current_dir(&sources);
     assert!(succeeds(&mut tar), "tar reads the sources of {commit}");
@@ -124,8 +129,8 @@ pub fn top() -> &'static Path {
 
 /// Returns a folder on a real disk, below the target folder, that tests may fill.
 pub fn scratch() -> &'static Path {
-    // Cargo tells a library no `CARGO_TARGET_TMPDIR`. A test program is
-    // `TARGET/PROFILE/build/PACKAGE/HASH/out/NAME`.
+    // Cargo sets no `CARGO_TARGET_TMPDIR` for a library. So derive the folder from the test
+    // program's path, which is `TARGET/PROFILE/build/PACKAGE/HASH/out/NAME`.
     static SCRATCH: LazyLock<PathBuf> = LazyLock::new(|| {
         let program = env::current_exe().expect("a program knows itself");
         let scratch = program.ancestors().nth(6).expect("it lies in the target folder").join("tmp");
@@ -156,7 +161,7 @@ fn build() -> BTreeMap<String, PathBuf> {
     messages.lines().filter_map(executable).collect()
 }
 
-/// Returns name and path of the executable that one of cargo's messages announces.
+/// Returns the name and path of the executable that one of cargo's messages announces.
 fn executable(message: &str) -> Option<(String, PathBuf)> {
     let message: Value = serde_json::from_str(message).ok()?;
     let path = message["executable"].as_str()?;

@@ -1,4 +1,5 @@
-//! A Chromium without a window, driven through its debugging protocol: JSON messages that end in a zero byte, over two pipes.
+//! A headless Chromium, driven through its debugging protocol: zero-terminated JSON messages over
+//! two pipes.
 
 use super::binaries::scratch;
 use super::tool::Group;
@@ -13,7 +14,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use tempfile::TempDir;
 
-/// Keeps it from connecting to anything but the page.
+/// Flags that keep Chromium from connecting to anything but the page.
 const FLAGS: [&str; 9] = [
     "--headless",
     "--remote-debugging-pipe",
@@ -30,7 +31,8 @@ const FLAGS: [&str; 9] = [
 #[derive(Debug)]
 pub struct Browser {
     orders: File,
-    /// Kept open, so that the thread that reads it can be ended.
+    /// The pipe of Chromium's replies. It is kept open, so that `drop` can end the thread that
+    /// reads it.
     answers: File,
     messages: Receiver<Value>,
     number: u64,
@@ -40,7 +42,7 @@ pub struct Browser {
 }
 
 impl Browser {
-    /// Opens `url`. `None`: there is no Chromium here, which was said.
+    /// Opens `url`. If Chromium is not installed, reports the test as skipped and returns `None`.
     pub fn open(url: &str) -> Option<Self> {
         if !has_command("chromium") {
             skip("`chromium` is not here");
@@ -50,7 +52,8 @@ impl Browser {
         let pipe = |name: &str| {
             let path = home.path().join(name);
             mknodat(CWD, &path, FileType::Fifo, Mode::RWXU, 0).expect("a pipe can be made");
-            // Open for both, so that it does not wait for the other side.
+            // Open the pipe for both reading and writing, so that this does not wait for the other
+            // side.
             OpenOptions::new().read(true).write(true).open(path).expect("a pipe can be opened")
         };
         let (orders, answers) = (pipe("orders"), pipe("answers"));
@@ -58,7 +61,7 @@ impl Browser {
         command.args(["-c", "exec chromium \"$@\" 3<orders 4>answers", "chromium"]).args(FLAGS);
         command.arg(format!("--user-data-dir={}", home.path().join("profile").display()));
         if is_root() {
-            // It does not start as root otherwise.
+            // Chromium does not start as root without this flag.
             command.arg("--no-sandbox");
         }
         command.current_dir(home.path()).stdout(Stdio::null()).stderr(Stdio::null());
@@ -80,7 +83,7 @@ impl Browser {
         Some(browser)
     }
 
-    /// Gives an order and returns its result.
+    /// Sends a command of the debugging protocol, and returns its result.
     pub fn order(&mut self, method: &str, params: Value) -> Value {
         self.number += 1;
         let mut order = json!({ "id": self.number, "method": method, "params": params });
@@ -108,7 +111,7 @@ impl Browser {
         eventually(&format!("the page says {expression}"), || self.value(expression) == true);
     }
 
-    /// Shows the page in a window of this width, light or dark.
+    /// Shows the page in a window of this width, with the colour scheme `light` or `dark`.
     pub fn look(&mut self, width: u32, scheme: &str) {
         let size = json!({ "width": width, "height": 1000, "deviceScaleFactor": 1, "mobile": width < 600 });
         self.order("Emulation.setDeviceMetricsOverride", size);
@@ -116,7 +119,8 @@ impl Browser {
         self.order("Emulation.setEmulatedMedia", json!({ "features": features }));
     }
 
-    /// Writes a picture of the whole page into the file `name` of the tests' folder, for people to look at.
+    /// Saves a screenshot of the whole page as the file `name` in the tests' folder, for people to
+    /// look at.
     pub fn take_picture(&mut self, name: &str) {
         let order = json!({ "format": "png", "captureBeyondViewport": true });
         let picture = self.order("Page.captureScreenshot", order);
@@ -127,19 +131,19 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        // An empty message ends the thread that reads.
+        // An empty message ends the reading thread.
         self.answers.write_all(b"\0").unwrap_or_default();
     }
 }
 
-/// Starts a thread that reads messages until an empty one comes.
+/// Starts a thread that reads messages until it gets an empty one.
 fn read_messages(answers: File) -> Receiver<Value> {
     let (sender, messages) = channel();
     thread::spawn(move || {
         let messages = BufReader::new(answers).split(0).map_while(Result::ok);
         for message in messages.take_while(|message| !message.is_empty()) {
             let message = serde_json::from_slice(&message).expect("the browser writes JSON");
-            // The test may have ended.
+            // Ignore the error, because the test may have ended.
             sender.send(message).unwrap_or_default();
         }
     });

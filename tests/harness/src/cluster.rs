@@ -1,11 +1,12 @@
 //! A cluster: an `ecs` and several `kvserver`s, each in a folder of its own.
 //!
-//! The ring has few slots, so that all of them have their copies within a moment. Servers stay members when they are told to end
-//! (`--stay`), as in a restart. [`Cluster::wait_until_level`] waits until nothing is left to do: every server that runs has its share,
-//! every slot its copies at the right servers.
+//! The ring has few slots, so that all of them get their copies quickly. Servers run with `--stay`,
+//! so they remain members when they are stopped, as in a restart. [`Cluster::wait_until_level`]
+//! waits until the cluster is *level*: every running server owns its share of the ring, and every
+//! slot has its copies at the right servers.
 //!
-//! Servers listen at whatever port the system gives them, also when they are started again. The ECS must be found again where it
-//! was, so its port is one of those that the system gives to nobody by itself.
+//! Servers listen on whatever port the system assigns, even after a restart. The ECS must keep its
+//! address across restarts, so its port comes from a range that the system never assigns by itself.
 
 use super::info::figure;
 use super::line::Line;
@@ -20,12 +21,12 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-/// Slots of the ring.
+/// The number of slots on the ring.
 pub const SLOT_COUNT: u16 = 16;
-/// Ports among which the ECS's is drawn: below those that the system gives to connections.
+/// The range of the ECS's ports, which is below the ephemeral ports that the system assigns.
 const ECS_PORTS: std::ops::Range<u16> = 10_000..32_000;
 
-/// Leases and failure timeouts that no busy machine reaches.
+/// Flags for leases and failure timeouts so long that they never expire on a busy machine.
 pub const STEADY: [&str; 5] = [
     "--lease-ms=9000",
     "--read-lease-ms=9000",
@@ -34,7 +35,7 @@ pub const STEADY: [&str; 5] = [
     "--stall-ms=60000",
 ];
 
-/// How a cluster is to be started.
+/// The options with which a cluster is started.
 #[derive(Clone, Debug)]
 pub struct Setup {
     pub(super) ecs: Launch,
@@ -45,7 +46,7 @@ pub struct Setup {
 }
 
 impl Setup {
-    /// A cluster of `count` servers.
+    /// Returns the setup of a cluster of `count` servers.
     pub fn of(count: usize) -> Self {
         let ecs = Launch::new(&["--slots", &SLOT_COUNT.to_string()]).of("ecs");
         Self {
@@ -57,25 +58,25 @@ impl Setup {
         }
     }
 
-    /// A cluster of `count` servers for a test without a failover. On a busy machine its leases do
-    /// not lapse, and its slots keep their primaries.
+    /// Returns the setup of a cluster of `count` servers for a test without a failover. Even on a
+    /// busy machine its leases do not expire, and its slots keep their primaries.
     pub fn steady(count: usize) -> Self {
         Self::of(count).with_servers(&STEADY)
     }
 
-    /// Cuts the ring into so many slots that copying them takes a while.
+    /// Divides the ring into so many slots that copying them takes a while.
     pub fn with_many_slots(mut self) -> Self {
         self.ecs = Launch::new(&["--slots", "256"]).of("ecs");
         self
     }
 
-    /// Cuts the ring into as many slots as a server alone has.
+    /// Divides the ring into as many slots as a standalone server has.
     pub fn with_whole_ring(mut self) -> Self {
         self.ecs = Launch::new(&[]).of("ecs");
         self
     }
 
-    /// Gives the ECS `flags` besides.
+    /// Adds `flags` to those of the ECS.
     pub fn with_ecs(mut self, flags: &[&str]) -> Self {
         self.ecs = self.ecs.with_flags(flags.iter().map(|&flag| flag.to_owned()));
         self
@@ -86,26 +87,26 @@ impl Setup {
         Self { node_count, ..self }
     }
 
-    /// Keeps the ECS's decisions in `dir`, which may hold a cluster's already.
+    /// Stores the ECS's data in `dir`, which may already hold that of a cluster.
     pub fn with_ecs_on(mut self, dir: &Path) -> Self {
         self.ecs = self.ecs.on(dir);
         self
     }
 
-    /// Starts ECS and servers from `binaries`, where another version's are.
+    /// Starts the ECS and the servers from `binaries`, a folder with another version's programs.
     pub fn of_version(mut self, binaries: &Path) -> Self {
         self.ecs = self.ecs.of_version(binaries);
         self.wrappers = self.wrappers.into_iter().map(|one| one.of_version(binaries)).collect();
         self
     }
 
-    /// Gives all servers `flags` besides.
+    /// Adds `flags` to those of all servers.
     pub fn with_servers(mut self, flags: &[&str]) -> Self {
         self.server.extend(flags.iter().map(|&flag| flag.to_owned()));
         self
     }
 
-    /// Gives the ECS and all servers `flags` besides.
+    /// Adds `flags` to those of the ECS and of all servers.
     pub fn with_all(mut self, flags: Vec<String>) -> Self {
         self.server.extend(flags.clone());
         Self { ecs: self.ecs.with_flags(flags), ..self }
@@ -116,13 +117,14 @@ impl Setup {
         Self { config, ..self }
     }
 
-    /// Starts server `index` as `launch` says: wrapped, at an address, on a folder. Flags come from here.
+    /// Starts server `index` with the wrapper, address and folder of `launch`. The setup adds the
+    /// cluster's flags.
     pub fn with_launch(mut self, index: usize, launch: Launch) -> Self {
         self.wrappers[index] = launch;
         self
     }
 
-    /// Starts the cluster and waits until it is level and serves.
+    /// Starts the cluster, and waits until it is level and serves requests.
     pub fn start(self) -> Cluster {
         let cluster = self.start_only();
         cluster.wait_until_level();
@@ -130,7 +132,7 @@ impl Setup {
         cluster
     }
 
-    /// Starts the cluster and waits for nothing but its processes and the ECS's voters.
+    /// Starts the cluster, and waits only until its processes run and the ECS has its voters.
     pub fn start_only(self) -> Cluster {
         let mut cluster = Cluster {
             ecs_flags: self.ecs.flags().to_vec(),
@@ -154,18 +156,18 @@ impl Setup {
     }
 }
 
-/// A cluster that runs.
+/// A running cluster.
 #[derive(Debug)]
 pub struct Cluster {
-    /// The configuration service, or its first node.
+    /// The ECS, or its first node.
     pub ecs: Server,
-    /// Its other nodes.
+    /// The other nodes of the ECS.
     pub(super) joined: Vec<Server>,
     pub(super) ecs_flags: Vec<String>,
     flags: Vec<String>,
     /// The servers; some may have been killed.
     pub servers: Vec<Server>,
-    /// The settings of its clients.
+    /// The settings of the cluster's clients.
     pub config: Config,
 }
 
@@ -186,7 +188,7 @@ impl Cluster {
         self.servers.len() - 1
     }
 
-    /// Returns how a server of this cluster is started that has nothing special.
+    /// Returns the launch options of an ordinary server of this cluster.
     pub fn launch(&self) -> Launch {
         Launch::new(&[]).with_flags(self.server_flags())
     }
@@ -195,7 +197,7 @@ impl Cluster {
         ["--bootstrap".to_owned(), self.node_addresses()].into_iter().chain(self.flags.clone())
     }
 
-    /// Has servers that are started from now on leave the ring when they are told to end.
+    /// Makes servers that are started from now on leave the ring on SIGTERM.
     pub fn leave_when_told_to_end(&mut self) {
         self.flags.retain(|flag| flag != "--stay");
     }
@@ -215,7 +217,7 @@ impl Cluster {
         Client::new(self.addresses(), Config { timeout, ..self.config.clone() })
     }
 
-    /// Sends a line to one of its processes, with the settings of its clients.
+    /// Sends a line to one of the cluster's processes, using the settings of the cluster's clients.
     pub fn ask(&self, process: &Server, line: &str) -> String {
         let timeout = super::wait::DEADLINE;
         let config = Config {
@@ -227,29 +229,31 @@ impl Cluster {
         Coordinator::new(process.address().to_string(), config).ask(line).expect("it answers")
     }
 
-    /// Sends a line to the ECS. A single one must answer at once.
+    /// Sends a line to the ECS. An ECS of one node must answer at the first try.
     fn ask_ecs(&self, line: &str) -> String {
         if self.joined.is_empty() { self.ask(&self.ecs, line) } else { self.ask_leader(line) }
     }
 
-    /// Returns what the ECS says of the cluster.
+    /// Returns the cluster's status from the ECS.
     pub fn status(&self) -> Status {
         let reply = self.ask_ecs("status");
         let json = reply.strip_prefix("status_success ").unwrap_or_else(|| panic!("{reply}"));
         serde_json::from_str(json).unwrap_or_else(|e| panic!("{e}: {json}"))
     }
 
-    /// Waits until every server that runs has its share and every slot its copies where they belong, and says so itself.
+    /// Waits until the ECS reports that every running server owns its share, and every slot has its
+    /// copies at the right servers.
     pub fn wait_until_level(&self) {
         eventually("every slot has its copies", || self.is_level(&self.status()));
     }
 
-    /// Waits until every server reads all slots that the ECS lists for it: it has the map, and leases
-    /// of its peers.
+    /// Waits until every server can read all slots that the ECS lists for it, which means that it
+    /// has the map and leases from its peers.
     pub(super) fn wait_until_served(&self) {
         let serves = |server: &Server, status: &Status| {
             let info = self.ask(server, "info");
-            // A server that has no map yet holds no slots, and so reads all of them.
+            // Compare with the ECS's count, because a server without a map holds no slots, and so
+            // can trivially read all of them.
             let listed = listed_slot_count(server, status);
             ["slots", "slots_readable"].iter().all(|name| Some(figure(&info, name)) == listed)
         };
@@ -269,7 +273,8 @@ impl Cluster {
             && self.running().all(is_placed)
     }
 
-    /// Waits until the cluster is level and every server has dropped what is held elsewhere now, which it does once a second.
+    /// Waits until the cluster is level, and every server has dropped the slots that have moved
+    /// away. Servers do that once a second.
     pub fn wait_until_settled(&self) {
         let has_its_own_only = |server: &Server, status: &Status| {
             listed_slot_count(server, status) == Some(figure(&server.ask("info"), "slots"))
@@ -280,7 +285,8 @@ impl Cluster {
         });
     }
 
-    /// Has the ECS take the order `order`, of the server at `index`, which may have ended.
+    /// Sends the ECS the command `order` for the server at `address`, which may have stopped.
+    /// Asserts that it succeeds.
     pub fn order(&self, order: &str, address: SocketAddr) {
         let reply = self.ask_ecs(&format!("{order} {address}"));
         assert!(reply.starts_with(&format!("{order}_success")), "{reply}");
@@ -305,7 +311,7 @@ impl Cluster {
         self.servers.iter().position(|s| s.is_running() && s.address() == address)
     }
 
-    /// Returns a key for each of the servers, of which that one is primary.
+    /// Returns, for each server, a key of which that server is the primary.
     pub fn keys(&self) -> Vec<String> {
         let own = |index| {
             let mut names = (0..10_000).map(|n| format!("own{n}"));
@@ -314,7 +320,7 @@ impl Cluster {
         (0..self.servers.len()).map(own).collect()
     }
 
-    /// Waits until the server at `index` answers `request` with what `is_it` accepts.
+    /// Repeats `request` at the server at `index` until `is_it` accepts the reply.
     pub fn wait_for(&self, index: usize, request: &str, is_it: impl Fn(&str) -> bool) {
         let mut line: Line = self.servers[index].connect();
         let mut said = String::new();
@@ -330,20 +336,21 @@ pub fn free_address() -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()))
 }
 
-/// Returns a port that is free, of those that no connection gets by itself. Ports are given out in
-/// turn, so no other test takes this one or its two neighbours while its server is down.
+/// Returns a free port outside the ephemeral range. Ports are handed out in turn, so no other test
+/// takes this one or its two neighbours while its server is down.
 pub fn free_port() -> u16 {
     static NEXT: LazyLock<AtomicUsize> =
         LazyLock::new(|| fastrand::usize(..ECS_PORTS.len()).into());
-    // The port might not stay free during a later wait.
+    // Wait for this test's turn first, because the port might not stay free during a later wait.
     crate::processors::acquire();
     let indexes = std::iter::repeat_with(|| NEXT.fetch_add(3, Ordering::Relaxed) % ECS_PORTS.len());
     let mut ports = indexes.filter_map(|index| ECS_PORTS.clone().nth(index));
     ports.find(|port| is_free(*port)).expect("there are twenty thousand")
 }
 
-/// Binds the port and does not listen. A child that another test forks meanwhile inherits the socket
-/// for a moment, and a listening one would keep the server from its port.
+/// Returns whether a port is free, by binding it without listening. A child that another test forks
+/// meanwhile inherits the socket for a moment, and a listening socket would keep the server from
+/// using its port.
 fn is_free(port: u16) -> bool {
     let socket =
         net::socket_with(AddressFamily::INET, SocketType::STREAM, SocketFlags::CLOEXEC, None)

@@ -8,7 +8,7 @@ use crate::resp::Resp;
 /// A command that needs no subcommand, or a subcommand.
 #[derive(Debug)]
 pub struct Listed {
-    /// The name in lower case. A subcommand stands behind a bar.
+    /// The name in lower case. A subcommand is written as `command|subcommand`.
     pub name: String,
     /// Whether a client must log in first.
     pub needs_login: bool,

@@ -1,6 +1,7 @@
-//! What servers hold, read from their folders after they have ended.
+//! Reads what stopped servers have stored in their folders.
 //!
-//! Servers that are quiet and hold the same slots hold the same [`records`], lsn by lsn and byte for byte.
+//! Idle servers that hold the same slots must hold the same [`records`], with the same lsns and
+//! bytes.
 
 use super::cluster::{Cluster, SLOT_COUNT};
 use super::{Server, eventually, figure, records};
@@ -11,13 +12,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::SystemTime;
 
-/// Opens the folder of a server that has ended.
+/// Opens the folder of a stopped server.
 fn open(folder: &Path) -> Store {
     let opened = Store::open(folder, Config::default());
     opened.unwrap_or_else(|e| panic!("{} cannot be read: {e}", folder.display())).0
 }
 
-/// Returns the value that the folder of a server that has ended holds for `key`, committed or not.
+/// Returns the value of `key` in a stopped server's folder, whether it is committed or not.
 pub fn held(folder: &Path, key: &str) -> Option<String> {
     let store = open(folder);
     let slots = (0..SLOT_COUNT).filter_map(SlotId::new).filter(|slot| store.has_slot(*slot));
@@ -26,8 +27,8 @@ pub fn held(folder: &Path, key: &str) -> Option<String> {
     Some(String::from_utf8_lossy(&value).into_owned())
 }
 
-/// Returns whether a running server has records that it will delete by itself: those of a
-/// transaction that is not settled, pages without a head, or expired fields of a hash.
+/// Returns whether a running server has records that it will delete by itself: those of an
+/// unsettled transaction, pages without a head, or expired fields of a hash.
 fn has_garbage(server: &Server) -> bool {
     let folder = tempfile::tempdir_in(server.dir().parent().unwrap()).unwrap();
     let backup = folder.path().join("backup");
@@ -48,15 +49,17 @@ fn has_garbage(server: &Server) -> bool {
     })
 }
 
-/// Waits until a server has deleted what it deletes by itself, such as the records of transactions.
+/// Waits until a server has deleted its garbage, such as the records of transactions.
 pub fn wait_until_tidy(server: &Server) {
     eventually("the garbage of Redis clients is deleted", || !has_garbage(server));
 }
 
-/// Asserts that all servers of a quiet cluster of as many servers as there are copies hold the same, and ends them for that.
+/// Stops all servers, and asserts that they hold the same records. The cluster must be idle, and
+/// have as many servers as copies.
 pub fn assert_equal(cluster: &mut Cluster) {
     cluster.wait_until_settled();
-    // The servers stop one after the other, so the first would miss what the others still delete.
+    // Wait for garbage collection first. The servers stop one after the other, so the first would
+    // miss the deletes that the others still make.
     for server in cluster.running().filter(|server| figure(&server.ask("info"), "pages") > 0) {
         wait_until_tidy(server);
     }

@@ -1,15 +1,16 @@
-//! Clients that write and read while something befalls the cluster, and remember what they were told.
+//! Clients that write and read while a test disrupts the cluster, and that check every reply.
 //!
-//! Each has keys of its own: one key for each write, never written again, and one counter that it writes in turn. So it knows at
-//! every moment what must be there:
+//! Each client has its own keys: a new key for each write, which is never written again, and one
+//! counter that it keeps overwriting. So it always knows what the cluster must contain:
 //!
 //! | it reads | and must see |
 //! |---|---|
 //! | its counter | what it wrote last; if that is unknown, that or what it wrote before |
 //! | any of its keys whose write was done | the value of that write |
 //!
-//! Anything else is a stale read, a lost write or a damaged one. It is noted, and fails the test when the load ends. Clients send request
-//! ids, so an *unknown* needs a deadline that has passed; tests say how many of those, and how many refusals, they allow.
+//! Anything else is a stale read, a lost write or a damaged one. It is recorded, and fails the test
+//! when the load ends. Clients send request ids, so an outcome is *unknown* only if its deadline
+//! has passed. Each test decides how many unknown outcomes and refusals it allows.
 
 use super::cluster::Cluster;
 use super::copies::assert_equal;
@@ -20,10 +21,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Clients at once.
+/// The number of concurrent clients.
 const CLIENT_COUNT: usize = 4;
 
-/// What one client was told.
+/// The outcomes of one client's operations.
 #[derive(Debug, Default)]
 struct Memory {
     name: String,
@@ -31,39 +32,41 @@ struct Memory {
     done: Vec<u64>,
     unknown: Vec<u64>,
     refused: Vec<u64>,
-    /// What the counter may hold: the last write that was done, and unknown ones after it.
+    /// The values that the counter may hold: that of the last successful write, and those of later
+    /// writes with unknown outcomes.
     counter: Vec<u64>,
-    /// Whether a write of the counter was done, so that it must be there.
+    /// Whether a write of the counter has succeeded, so that the counter must exist.
     has_counter: bool,
-    /// Operations that were not done, in words.
+    /// Descriptions of the operations that did not succeed.
     failed: Vec<String>,
-    /// What must not be seen, and was.
+    /// Descriptions of the replies that violate a guarantee.
     wrong: Vec<String>,
 }
 
-/// Several clients, and what they were told so far.
+/// Several clients, and the outcomes of their operations so far.
 #[derive(Debug)]
 pub struct Crowd {
     memories: Vec<Memory>,
     timeout: Duration,
 }
 
-/// What is known while the load is on.
+/// The progress of a running load.
 #[derive(Debug)]
 pub struct Progress<'a> {
     done: &'a AtomicU64,
 }
 
 impl Progress<'_> {
-    /// Waits until `count` more writes are done.
+    /// Waits until `count` more writes have succeeded.
     pub fn wait_for(&self, count: u64) {
         let enough = self.done.load(Ordering::Relaxed) + count;
         eventually("writes are done", || self.done.load(Ordering::Relaxed) >= enough);
     }
 }
 
-/// Has clients whose operations may take up to `timeout` write and read while `meanwhile` runs. Asserts that every operation was done,
-/// that nothing is lost, and that all copies are the same, for which the servers end.
+/// Makes clients write and read while `meanwhile` runs. Each operation may take up to `timeout`.
+/// Asserts that every operation succeeded, that nothing is lost, and that all copies are equal. The
+/// last check stops the servers.
 pub fn assert_serves_while(
     cluster: &mut Cluster,
     timeout: Duration,
@@ -77,13 +80,13 @@ pub fn assert_serves_while(
 }
 
 impl Crowd {
-    /// Clients whose operations may take up to `timeout` each.
+    /// Returns clients whose operations may each take up to `timeout`.
     pub fn new(timeout: Duration) -> Self {
         let memory = |n| Memory { name: format!("c{n}"), ..Memory::default() };
         Self { memories: (0..CLIENT_COUNT).map(memory).collect(), timeout }
     }
 
-    /// Has all clients write and read while `meanwhile` runs.
+    /// Makes all clients write and read while `meanwhile` runs.
     pub fn run(&mut self, cluster: &mut Cluster, meanwhile: impl FnOnce(&mut Cluster, &Progress)) {
         let (done, is_over) = (AtomicU64::new(0), AtomicBool::new(false));
         thread::scope(|scope| {
@@ -102,19 +105,19 @@ impl Crowd {
         self.assert_right();
     }
 
-    /// Asserts that nobody saw what must not be seen.
+    /// Asserts that no reply has violated a guarantee.
     fn assert_right(&self) {
         let wrong: Vec<_> = self.memories.iter().flat_map(|memory| &memory.wrong).collect();
         assert!(wrong.is_empty(), "{wrong:#?}");
     }
 
-    /// Asserts that every operation was done within its deadline.
+    /// Asserts that every operation succeeded within its timeout.
     pub fn assert_all_done(&self) {
         let failed: Vec<_> = self.memories.iter().flat_map(|memory| &memory.failed).collect();
         assert!(failed.is_empty(), "{failed:#?}");
     }
 
-    /// Asserts that the cluster still has all that was done, and nothing of what was refused.
+    /// Asserts that the cluster still contains every successful write, and no refused one.
     pub fn judge(&mut self, cluster: &Cluster) {
         let mut client = cluster.client(crate::wait::DEADLINE);
         for memory in &mut self.memories {
@@ -125,7 +128,7 @@ impl Crowd {
 }
 
 impl Memory {
-    /// Writes a key of its own and the counter, and reads the counter and some older key.
+    /// Writes a new key and the counter, and then reads the counter and an older key.
     fn step(&mut self, client: &mut Client, done: &AtomicU64) {
         let number = self.written;
         self.written += 1;
@@ -228,7 +231,7 @@ impl Memory {
     }
 }
 
-/// What became of a write that was not refused.
+/// The outcome of a write that was not refused.
 enum Fate {
     Done(Stored),
     Unknown,

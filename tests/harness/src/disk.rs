@@ -1,7 +1,7 @@
-//! Small file systems of a test's own, to be filled or cut off.
+//! Small private file systems, which a test can fill or cut the power of.
 //!
-//! Mounting needs root. A mount is undone on drop, lazily, so that a process that still has a file open there
-//! cannot keep it; the server that used it is to be dropped first.
+//! Mounting needs root. A mount is undone when it is dropped. The unmount is lazy, so that a
+//! process with an open file cannot prevent it. Drop the server that used the mount first.
 
 use super::binaries::scratch;
 use super::keeper::{self, Item};
@@ -12,12 +12,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
 
-/// Bytes of a disk in a file: the smallest that `mkfs.xfs` makes is 300 MiB.
+/// The size of a disk image. The smallest that `mkfs.xfs` accepts is 300 MiB.
 const IMAGE_LEN: u64 = 320 << 20;
 
-/// Bytes of a file system that is to be filled.
+/// The size of a file system that a test fills.
 pub const SMALL_DISK_LEN: usize = 48 << 20;
-/// Flags of a server that leave most of such a disk to the puts.
+/// Server flags that leave most of such a small disk to the data.
 pub const SMALL_DISK_FLAGS: [&str; 6] =
     ["--file-bytes", "2MiB", "--reserve-bytes", "8MiB", "--merge-rate", "256MiB"];
 
@@ -29,7 +29,7 @@ pub struct Mount {
 }
 
 impl Mount {
-    /// Mounts an empty file system in memory of `len` bytes.
+    /// Mounts an empty in-memory file system of `len` bytes.
     pub fn memory(len: usize) -> Self {
         let mount = Self::of(home(), None);
         let size = format!("size={len}");
@@ -37,7 +37,7 @@ impl Mount {
         mount
     }
 
-    /// Mounts an empty XFS on a disk that is a file.
+    /// Mounts an empty XFS file system from an image file.
     pub fn xfs() -> Self {
         let home = home();
         let image = home.path().join("image");
@@ -49,19 +49,20 @@ impl Mount {
         mount
     }
 
-    /// A mount that is still to be made; it will be undone whatever happens.
+    /// Returns a mount that has not been made yet, and registers it so that it is undone whatever
+    /// happens.
     fn of(home: TempDir, image: Option<PathBuf>) -> Self {
         let mount = Self { home, image };
         keeper::keep(Item::Mount(&mount.path()));
         mount
     }
 
-    /// Returns the folder it is mounted at.
+    /// Returns the mount point.
     pub fn path(&self) -> PathBuf {
         self.home.path().join("mounted")
     }
 
-    /// Takes every free byte, as another program might; returns the file that has them.
+    /// Fills all free space with one file, as another program might. Returns that file's path.
     pub fn fill(&self) -> PathBuf {
         let path = self.path().join("filler");
         let mut file = File::create(&path).expect("a file can be made");
@@ -71,14 +72,16 @@ impl Mount {
         path
     }
 
-    /// Drops all that has not reached the disk and refuses all further work, as a power cut does, and then
-    /// mounts what is left. Nobody may have a file open by the time `meanwhile` returns, which runs in between.
+    /// Simulates a power cut: drops all data that has not reached the disk, and refuses further
+    /// I/O. Then runs `meanwhile`, and mounts what is left. All files must be closed by the time
+    /// `meanwhile` returns.
     ///
-    /// Who writes there must be paused first. A sync that is under way when XFS is shut down returns success
-    /// now and then for what it has just thrown away (5 of 100 cuts under a bare loop of `pwrite` and
-    /// `fdatasync`, Linux 6.18), which a disk without power does not: nobody is left to be told.
+    /// Pause all processes that write to this disk first. A sync that is in progress when XFS shuts
+    /// down sometimes reports success for data that was just discarded (5 of 100 cuts under a bare
+    /// loop of `pwrite` and `fdatasync`, on Linux 6.18). A real power cut cannot do that, because
+    /// no process is left to get the result.
     pub fn cut_power(&self, meanwhile: impl FnOnce()) {
-        // Without -f: the log in memory is not flushed, it is lost too.
+        // Without `-f`, the file system's log in memory is not flushed, so it is lost too.
         command("xfs_io", &["-x", "-c", "shutdown"], &self.path()).succeeded();
         meanwhile();
         command("umount", &[], &self.path()).succeeded();
@@ -94,7 +97,8 @@ impl Mount {
 
 impl Drop for Mount {
     fn drop(&mut self) {
-        // It is not mounted if a test failed between two mounts.
+        // Ignore errors, because nothing is mounted if a test failed between an unmount and a
+        // mount.
         let _ended = command("umount", &["-l"], &self.path());
         keeper::forget(Item::Mount(&self.path()));
     }
@@ -110,7 +114,7 @@ fn command(name: &str, arguments: &[&str], last: &Path) -> Ended {
     run(Command::new(name).args(arguments).arg(last).env("PATH", search_path()))
 }
 
-/// Returns the search path with the folders of the administrator's commands.
+/// Returns `PATH` with the folders of administrative commands added.
 fn search_path() -> String {
     format!("{}:/usr/sbin:/sbin", std::env::var("PATH").unwrap_or_default())
 }

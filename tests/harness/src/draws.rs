@@ -1,14 +1,14 @@
-//! What may differ from run to run: which of the slow cases are tried, and the seeds.
+//! The random choices that differ from run to run: which slow cases are tried, and the seeds.
 
 use fastrand::Rng;
 use std::env;
 
-/// Returns the generator that chooses among slow cases. `RINGCASK_DRAW` fixes it.
+/// Returns the generator that chooses among slow cases. `RINGCASK_DRAW` sets its seed.
 pub fn choices() -> Rng {
     generator_of("RINGCASK_DRAW")
 }
 
-/// Returns the generator of seeds. `RINGCASK_SEED_BASE` fixes it.
+/// Returns the generator of seeds. `RINGCASK_SEED_BASE` sets its seed.
 pub fn seeds() -> Rng {
     generator_of("RINGCASK_SEED_BASE")
 }

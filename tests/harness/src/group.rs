@@ -1,8 +1,8 @@
-//! The nodes of a cluster's ECS: started, found and asked.
+//! Starts, finds and queries the nodes of a cluster's ECS.
 //!
 //! Node 0 is [`Cluster::ecs`], which founded the group. Each node keeps its index and its port,
-//! also while it is down. On a busy machine an election can come at any time, so a test asks for
-//! [`Cluster::leader`] whenever it needs it.
+//! even while it is down. On a busy machine an election can happen at any time, so a test calls
+//! [`Cluster::leader`] whenever it needs the leader.
 
 use super::cluster::{Cluster, free_address};
 use super::server::{Launch, Server};
@@ -13,11 +13,11 @@ use std::iter;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// How long a node may take to answer before it is asked again: several elections.
+/// How long a node may take to answer before it is asked again. This spans several elections.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 
 impl Cluster {
-    /// Returns all nodes, also those that were killed.
+    /// Returns all nodes, including those that were killed.
     pub fn nodes(&self) -> impl Iterator<Item = &Server> {
         iter::once(&self.ecs).chain(&self.joined)
     }
@@ -27,7 +27,7 @@ impl Cluster {
         self.nodes().nth(index).expect("there is such a node")
     }
 
-    /// Returns the node at `index`, to be ended or started.
+    /// Returns the node at `index` mutably, so that it can be stopped or started.
     pub fn node_mut(&mut self, index: usize) -> &mut Server {
         match index {
             0 => &mut self.ecs,
@@ -35,12 +35,12 @@ impl Cluster {
         }
     }
 
-    /// Returns the addresses of all nodes, with commas between them.
+    /// Returns the comma-separated addresses of all nodes.
     pub fn node_addresses(&self) -> String {
         listed(self.nodes())
     }
 
-    /// Returns how a node is started that listens at `address` and joins the others.
+    /// Returns the launch options of a node that listens at `address` and joins the others.
     pub fn joining(&self, address: SocketAddr) -> Launch {
         let others = listed(self.nodes().filter(|node| node.given_address() != address));
         let flags = self.ecs_flags.iter().cloned().chain(["--join".to_owned(), others]);
@@ -76,7 +76,7 @@ impl Cluster {
         self.awake().find(|index| *index != leader).expect("another node runs")
     }
 
-    /// Returns the leader's answer to `line`. It may be asked several times.
+    /// Returns the leader's answer to `line`. The line may be sent several times.
     pub fn ask_leader(&self, line: &str) -> String {
         let is_open = |reply: &String| {
             let starts = ["error not the leader", "error no leader", "error unknown outcome"];
@@ -87,8 +87,8 @@ impl Cluster {
         })
     }
 
-    /// Waits until the group consists of so many voters and learners, all of which run and have
-    /// every decision. Returns the leader's view.
+    /// Waits until the group has these numbers of voters and learners, all of which are running and
+    /// have every decision. Returns the leader's view.
     pub fn wait_for_group(&self, voter_count: usize, learner_count: usize) -> GroupStatus {
         let what = format!("the group has {voter_count} voters and {learner_count} learners");
         eventually_some(&what, || {

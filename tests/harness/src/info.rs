@@ -1,4 +1,4 @@
-//! Figures out of the reply to `info`.
+//! Reads metrics from the reply to `info`.
 
 /// Returns the number that `info` gives under `name`.
 pub fn figure(info: &str, name: &str) -> u64 {

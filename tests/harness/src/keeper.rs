@@ -1,10 +1,12 @@
-//! A small shell that outlives the test run just long enough to clear away what the run leaves behind.
+//! The keeper: a small shell that outlives the test run just long enough to clean up after it.
 //!
-//! Every process a test starts leads a process group of its own and is ended and reaped when its handle is
-//! dropped, also by a panic; so are mounted file systems undone. What a drop cannot see to is the end of the test
-//! run itself by Ctrl-C or `kill -9`. So the run tells a shell what there is, over a pipe; when the pipe closes,
-//! for whatever reason, the shell kills the groups and undoes the mounts that remain. It has a group of its own,
-//! lest Ctrl-C end it first.
+//! Every process that a test starts leads its own process group. It is killed and reaped when its
+//! handle is dropped, even in a panic, and mounts are undone in the same way. But no destructor
+//! runs if the test run itself is ended by Ctrl-C or `kill -9`.
+//!
+//! So the run reports its process groups and mounts to a shell, over a pipe. When the pipe closes
+//! for any reason, the shell kills the remaining groups and undoes the remaining mounts. The shell
+//! has its own process group, so that Ctrl-C does not end it first.
 
 use std::io::Write as _;
 use std::os::unix::process::CommandExt as _;
@@ -30,21 +32,21 @@ done
 
 static KEEPER: OnceLock<Mutex<Child>> = OnceLock::new();
 
-/// What a run must not leave behind.
+/// A resource that a run must not leave behind.
 #[derive(Clone, Copy, Debug)]
 pub enum Item<'a> {
-    /// The processes of a group.
+    /// A process group.
     Group(u32),
     /// A mounted file system.
     Mount(&'a Path),
 }
 
-/// Says that `item` is there.
+/// Registers `item` for clean-up.
 pub fn keep(item: Item) {
     tell("keep", item);
 }
 
-/// Says that `item` is gone.
+/// Unregisters `item`, which no longer exists.
 pub fn forget(item: Item) {
     tell("forget", item);
 }

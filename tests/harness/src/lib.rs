@@ -1,4 +1,4 @@
-//! What every test of real processes stands on.
+//! The shared harness of all tests that run real processes.
 //!
 //! | module | what it gives |
 //! |---|---|
@@ -8,30 +8,30 @@
 //! | [`browser`] | a Chromium that shows a page |
 //! | [`cluster`] | an `ecs` and several servers: [`Cluster`] |
 //! | [`commands`] | the Redis commands that a server lists |
-//! | [`copies`] | what servers hold, read from their folders |
-//! | [`crowd`] | clients that know what they must see, while something befalls a cluster: [`Crowd`] |
-//! | [`disk`] | small file systems that can be filled or cut off |
+//! | [`copies`] | the data of stopped servers, read from their folders |
+//! | [`crowd`] | clients that check every reply while a test disrupts a cluster: [`Crowd`] |
+//! | [`disk`] | small file systems that can be filled, or lose power |
 //! | [`draws`] | random choices that a run can repeat |
 //! | [`group`] | the nodes of a cluster's ECS |
-//! | [`http`] | what a program shows to monitors and browsers |
-//! | [`info`] | figures out of the reply to `info`: [`figure`] |
-//! | [`keeper`] | the promise that no process is left behind, even by a test run that is killed |
-//! | [`line`](mod@line) | a client that sees bytes: [`Line`] |
+//! | [`http`] | the HTTP pages for monitoring systems and browsers |
+//! | [`info`] | metrics from the reply to `info`: [`figure`] |
+//! | [`keeper`] | clean-up of processes and mounts, even after a test run is killed |
+//! | [`line`](mod@line) | a raw client of the line protocol: [`Line`] |
 //! | [`oracle`] | writers that remember what was acknowledged |
 //! | [`past`] | a cluster that has seen departures, a new disk and another leader: [`Setup::start_with_past`] |
 //! | [`processors`] | a lock that lets the tests of `exclusive` run alone |
-//! | [`records`] | the records of a folder, compared with those of others; the fault suite compares so too |
+//! | [`records`] | compares the records of servers' folders, for the fault suite too |
 //! | [`resp`] | a client of Redis's protocol: [`Resp`](resp::Resp) |
 //! | [`secrets`] | certificates and users |
 //! | [`server`] | a `kvserver` or `ecs` in a folder of its own: [`Server`] |
 //! | [`shim`], [`throttle`] | a slow disk, a wrong clock and a slow network for one server |
 //! | [`soak`], [`workloads`] | the clients and checkers of the soak test and the fault suite |
-//! | [`tool`] | a command that is run to its end: [`run`] |
+//! | [`tool`] | runs a command to completion: [`run`] |
 //! | [`wait`] | [`eventually`], deadlines, and [`skip`] |
 //! | [`workers`] | a job queue that must lose nothing while servers are restarted |
 //!
-//! Power cuts are real for the file system: `xfs_io -x -c shutdown` makes XFS drop what has not
-//! reached its disk. `strace` makes syncs fail, and the preloaded `shim.c` makes them slow.
+//! Power cuts are real for the file system: `xfs_io -x -c shutdown` makes XFS drop all data that
+//! has not reached its disk. `strace` makes syncs fail, and the preloaded `shim.c` makes them slow.
 
 #![allow(
     clippy::unwrap_used,

@@ -1,14 +1,16 @@
-//! A client that sees bytes.
+//! A raw client of the line protocol.
 //!
-//! It sends what it is given as it stands, in one write, and takes replies line by line, each with a deadline.
-//! A reply must end in CR LF and is returned without it. Nothing is parsed, so a wrong space is seen.
+//! The client sends exactly the bytes that it is given, in one write, and reads replies line by
+//! line, each with a deadline. A reply must end in CR LF, and is returned without it. Nothing is
+//! parsed, so even a wrong space is noticed.
 
 use super::wait::DEADLINE;
 use std::io::{BufRead as _, BufReader, ErrorKind, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// Returns a request of a backup or a recorder as today's `kvclient` sends it (R191).
+/// Prefixes a request of a backup or a recorder with the format level, as the current `kvclient`
+/// does (R191).
 pub fn stated(request: &str) -> String {
     format!("{} {request}", cluster::Level::OWN.statement())
 }
@@ -62,14 +64,15 @@ impl Line {
         line[..line.len() - 2].to_vec()
     }
 
-    /// Returns the next line with its end, or the rest before the server closed, or `None` at once at its end.
+    /// Returns the next line with its ending. If the server has closed the connection, returns the
+    /// remaining bytes, or `None` if there are none.
     ///
     /// # Panics
-    /// When nothing comes within the deadline.
+    /// If nothing arrives before the deadline.
     pub fn next(&mut self) -> Option<Vec<u8>> {
         let mut line = Vec::new();
         match self.reader.read_until(b'\n', &mut line) {
-            // A connection that was reset is closed.
+            // A reset connection counts as closed.
             Err(error) if error.kind() != ErrorKind::ConnectionReset => {
                 panic!("no whole line within {DEADLINE:?}: {error}")
             }
@@ -77,13 +80,14 @@ impl Line {
         }
     }
 
-    /// Asserts that the server says nothing more and closes the connection.
+    /// Asserts that the server closes the connection without sending anything more.
     pub fn expect_end(&mut self) {
         let line = self.next().map(|line| String::from_utf8_lossy(&line).into_owned());
         assert_eq!(line, None, "the server closes and says nothing more");
     }
 
-    /// Asserts that nothing comes for `time`: for silence, which no condition announces.
+    /// Asserts that nothing arrives for `time`. This needs a fixed wait, because no condition
+    /// signals silence.
     pub fn expect_silence(&mut self, time: Duration) {
         assert!(self.reader.buffer().is_empty(), "a line is waiting");
         self.stream().set_read_timeout(Some(time)).expect("an open socket takes options");
@@ -93,7 +97,7 @@ impl Line {
         assert!(outcome.as_ref().is_err_and(|e| is_silent(e.kind())), "no silence: {outcome:?}");
     }
 
-    /// Returns the socket, for what a line client does not do.
+    /// Returns the socket, for operations that this client does not offer.
     pub fn stream(&self) -> &TcpStream {
         self.reader.get_ref()
     }

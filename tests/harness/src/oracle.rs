@@ -1,7 +1,7 @@
-//! Writers that remember what was acknowledged, and the judgement after a crash.
+//! Writers that record which writes were acknowledged, and check the store after a crash.
 //!
-//! Each [`Writer`] has a connection of its own and keys that nobody else writes. It pipelines numbered puts and
-//! deletes and notes each before it is sent, with what is known of it:
+//! Each [`Writer`] has its own connection and its own keys. It pipelines numbered puts and deletes.
+//! It records each write before sending it, and later adds its outcome:
 //!
 //! ```text
 //!   history:   put k1 #1   put k2 #2   delete k1 #3   put k3 #4   put k1 #5 …
@@ -9,10 +9,11 @@
 //!                                          ▲ must survive  ▲ may survive
 //! ```
 //!
-//! Writes of one connection reach the log in their order, so after a crash the store must look as after some
-//! first part of the history: no shorter than what was acknowledged (else a write is lost), no longer than what was
-//! sent (else one is invented), and the same part for all keys (else there is a hole). Refused writes are taken
-//! out of the history: *refused* promises that nothing was done.
+//! The writes of one connection reach the log in order. So after a crash, the store must equal the
+//! state after some prefix of the history. If that prefix is shorter than the acknowledged writes,
+//! a write was lost. If it is longer than the sent writes, one was invented. If it differs between
+//! keys, there is a hole. Refused writes are removed from the history, because a refusal guarantees
+//! that nothing was done.
 
 use super::Line;
 use std::collections::BTreeMap;
@@ -20,17 +21,17 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 
-/// Keys of a writer: few, so that most writes replace.
+/// The number of keys of a writer. It is small, so that most writes replace a value.
 const KEY_COUNT: u64 = 25;
-/// Writes a writer has under way at most.
+/// The most writes that a writer has in flight.
 const DEPTH_MAX: u64 = 8;
-/// Bytes that fill a value up to a random length below this.
+/// Each value is padded with a random number of bytes below this.
 const FILL_LEN_MAX: usize = 600;
 
-/// What is known of a write.
+/// The outcome of a write, as far as it is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
-    /// Sent, and not answered or answered *unknown*.
+    /// The write was sent, but got no reply, or the reply *unknown*.
     Open,
     /// Acknowledged.
     Done,
@@ -38,7 +39,7 @@ enum Fate {
     Refused,
 }
 
-/// A write: the number that it gives its key, or nothing for a delete.
+/// A write of `number` to a key, or a delete if `number` is `None`.
 #[derive(Clone, Copy, Debug)]
 struct Write {
     key: u64,
@@ -46,7 +47,7 @@ struct Write {
     fate: Fate,
 }
 
-/// One client that writes, and what it knows.
+/// One writing client, and its history.
 #[derive(Debug)]
 pub struct Writer {
     name: String,
@@ -57,7 +58,7 @@ pub struct Writer {
     history: Vec<Write>,
 }
 
-/// Several writers at once.
+/// Several concurrent writers.
 #[derive(Debug)]
 pub struct Load {
     writers: Vec<Writer>,
@@ -72,14 +73,15 @@ impl Load {
         Self { writers, acknowledged: AtomicU64::new(0), is_over: AtomicBool::new(false) }
     }
 
-    /// Has all write to the server at `address` until their connections break or no longer acknowledge, while
-    /// `meanwhile` runs, which may look at what has been acknowledged. A writer also ends when `meanwhile` has.
+    /// Makes all writers write to the server at `address` while `meanwhile` runs, which can observe
+    /// their progress. A writer stops when its connection breaks, when its writes are no longer
+    /// acknowledged, or when `meanwhile` returns.
     pub fn run(&mut self, address: SocketAddr, meanwhile: impl FnOnce(&Progress)) {
         let Self { writers, acknowledged, is_over } = self;
         is_over.store(false, Ordering::Relaxed);
         let progress = Progress { acknowledged, is_over };
         thread::scope(|scope| {
-            // All are connected before the server may be killed.
+            // Connect all writers first, before the server may be killed.
             let lines: Vec<_> = writers.iter().map(|_| Line::connect(address)).collect();
             for (writer, line) in writers.iter_mut().zip(lines) {
                 scope.spawn(move || writer.write(line, &progress));
@@ -89,10 +91,11 @@ impl Load {
         });
     }
 
-    /// Judges what the server at `address` holds after a restart, and goes on from there.
+    /// Checks the data of the server at `address` after a restart. That data becomes the starting
+    /// point of the next run.
     ///
     /// # Panics
-    /// When an acknowledged write is lost, one was invented, or there is a hole.
+    /// If an acknowledged write is lost, a write was invented, or there is a hole.
     pub fn judge(&mut self, address: SocketAddr) {
         for writer in &mut self.writers {
             writer.judge(Line::connect(address));
@@ -105,7 +108,8 @@ impl Load {
     }
 }
 
-/// Ends the writers when it goes, also by a panic, which otherwise would wait for them for ever.
+/// Sets a stop flag when it is dropped. Without that, a panic would wait forever for the writers'
+/// threads.
 pub struct End<'a>(pub &'a AtomicBool);
 
 impl Drop for End<'_> {
@@ -143,7 +147,8 @@ impl Writer {
         }
     }
 
-    /// Writes batches until the connection breaks, the load is over, or nothing is acknowledged any more.
+    /// Writes batches until the connection breaks, the load ends, or a whole batch goes
+    /// unacknowledged.
     fn write(&mut self, mut line: Line, progress: &Progress) {
         while !progress.is_over() {
             let count = self.random.u64(1..=DEPTH_MAX);
@@ -164,7 +169,7 @@ impl Writer {
         }
     }
 
-    /// Notes the next write and returns its line.
+    /// Records the next write, and returns its request line.
     fn next_write(&mut self) -> String {
         let key = self.random.u64(..KEY_COUNT);
         let is_delete = self.random.u8(..10) == 0;
@@ -189,7 +194,7 @@ impl Writer {
         self.judge_found(found);
     }
 
-    /// Judges the number that each key holds, where it has one.
+    /// Checks `found`, the number that each existing key holds, against the history.
     fn judge_found(&mut self, found: BTreeMap<u64, u64>) {
         self.history.retain(|write| write.fate != Fate::Refused);
         let is_done = |write: &Write| write.fate == Fate::Done;
@@ -247,7 +252,7 @@ impl Writer {
     }
 }
 
-/// Returns the value that the write `number` puts: its number, then letters that follow from it.
+/// Returns the value of write `number`: the number, followed by padding that depends on the writer.
 fn value(writer: &str, number: u64, fill_len: usize) -> String {
     let fill: String = writer.chars().chain('a'..='z').cycle().take(fill_len).collect();
     format!("{number} {fill}")

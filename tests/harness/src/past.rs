@@ -1,4 +1,5 @@
-//! A cluster with a past. Some faults show only where the map remembers more than what runs.
+//! A cluster with a past. Some bugs appear only if the map remembers servers and settings that no
+//! longer exist.
 //!
 //! | what has happened | what is left of it |
 //! |---|---|
@@ -15,7 +16,8 @@ use super::resp::Resp;
 use super::server::{Launch, Server};
 use super::wait::eventually;
 
-/// Only the founder has this flag. It forgets the lost disk at once, and not after ten seconds.
+/// A flag for the founding node only. It makes the node forget the lost disk at once, instead of
+/// after ten seconds.
 const FOUNDER_FLAG: &str = "--rejoin-grace-ms=200";
 
 impl Setup {
@@ -59,7 +61,8 @@ impl Cluster {
 
     fn add_and_remove_application(&self) {
         let mut admin = self.connect_as_admin(&self.servers[0]);
-        // It adopts a database, so the tests' applications get the same ones as in a new cluster.
+        // The application adopts a database, so that the tests' applications get the same database
+        // numbers as in a new cluster.
         applications::add(&mut admin, "former", r#"{"kind":"store","adopted":[15]}"#);
         assert_eq!(admin.last_of("APP REMOVE former"), "+OK");
     }
@@ -76,7 +79,7 @@ impl Cluster {
         admin
     }
 
-    /// Starts `launch` in the place of server 0, and waits until the ECS has forgotten that one.
+    /// Replaces server 0 with `launch`, and waits until the ECS has forgotten the old server.
     fn replace_first_disk(&mut self, launch: Launch) {
         let address = self.servers[0].address();
         // With a single copy, the server must hand its slots over first.
@@ -101,7 +104,7 @@ impl Cluster {
         assert!(last.ended().success());
     }
 
-    /// Removes the founder, and of the two other nodes the one that does not lead then.
+    /// Removes the founding node, and then whichever of the two other nodes is not the leader.
     fn replace_founder(&mut self) {
         self.wait_for_group(3, 0);
         self.remove_node(0);
@@ -111,7 +114,8 @@ impl Cluster {
 
     fn remove_node(&mut self, index: usize) {
         let request = format!("remove_node {}", self.node(index).address());
-        // An answer that a change of leader has lost leaves the node unknown to the next request.
+        // If a change of leader loses the reply, the repeated request finds no such node. That
+        // counts as success too.
         eventually("the node is removed", || {
             let reply = self.ask_leader(&request);
             reply.starts_with("remove_node_success") || reply.ends_with("no such node")

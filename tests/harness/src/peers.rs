@@ -1,4 +1,4 @@
-//! Reference servers of other versions than Debian's.
+//! Installs reference servers in versions that Debian does not ship.
 
 use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
@@ -11,8 +11,8 @@ use super::cluster::free_address;
 use super::tool::Group;
 use super::wait::{eventually, skip};
 
-/// Returns the program of `redis6`, `redis74`, `redis8`, `valkey9` or `kvrocks`, and installs it.
-/// Where that is not possible, it reports the test as skipped.
+/// Installs `redis6`, `redis74`, `redis8`, `valkey9` or `kvrocks`, and returns the program's path.
+/// If that is not possible, reports the test as skipped.
 pub fn peer(name: &str) -> Option<PathBuf> {
     let mut script = Command::new(top().join("tests/clients/peers.sh"));
     let output = script.arg(name).output().expect("the script runs");
@@ -25,14 +25,14 @@ pub fn peer(name: &str) -> Option<PathBuf> {
 
 /// A running Kvrocks, which ends when it is dropped.
 pub struct Kvrocks {
-    /// Where it listens.
+    /// The address at which Kvrocks listens.
     pub address: SocketAddr,
     _process: Group,
     _home: TempDir,
 }
 
 impl Kvrocks {
-    /// Starts one, or reports the test as skipped.
+    /// Starts Kvrocks, or reports the test as skipped.
     pub fn start() -> Option<Self> {
         let mut start = Command::new(peer("kvrocks")?);
         let address = free_address();

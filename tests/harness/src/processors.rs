@@ -1,7 +1,8 @@
 //! Lets each test of the module `exclusive` run alone.
 //!
-//! A test holds the processors from its first process until its thread ends. An exclusive test waits
-//! for all that hold them, and meanwhile no other begins.
+//! Every test takes a read-write lock when it starts its first process, and holds it until its
+//! thread ends. An exclusive test takes it for writing, so it waits for all running tests, and no
+//! other test begins meanwhile.
 
 use std::any::Any;
 use std::cell::OnceCell;
@@ -11,14 +12,15 @@ use std::thread;
 static PROCESSORS: RwLock<()> = RwLock::new(());
 
 thread_local! {
-    /// This test's guard of [`PROCESSORS`], of either kind.
+    /// This test's read or write guard of [`PROCESSORS`].
     static GUARD: OnceCell<Box<dyn Any>> = const { OnceCell::new() };
 }
 
-/// Waits until this test may begin, unless it has begun. The harness calls it for each process, so
-/// only a test that starts them all on other threads needs to.
+/// Waits until this test may begin, unless it already has. The harness calls this for each process.
+/// So a test needs to call it only if it starts all its processes on other threads.
 pub fn acquire() {
-    // A test's thread has the test's name. A thread without a name was started by a test.
+    // A test's thread has the test's name. A thread without a name was started by a test, and takes
+    // no lock.
     if let Some(name) = thread::current().name() {
         GUARD.with(|guard| {
             guard.get_or_init(|| lock(&PROCESSORS, name));

@@ -1,4 +1,4 @@
-//! A real Prometheus with the rules of `docs/alerts.yml`, which scrapes twice a second.
+//! A real Prometheus that scrapes twice a second, with the rules of `docs/alerts.yml`.
 
 use super::binaries::{scratch, top};
 use super::cluster::free_port;
@@ -16,7 +16,8 @@ use tempfile::TempDir;
 /// For how many scrapes the expected alerts must be the only ones.
 const STEADY_COUNT: usize = 4;
 
-/// Alerts that a busy machine rightly raises, for minutes. They count only where they are expected.
+/// Alerts that a busy machine may rightly raise for minutes. They are ignored unless a test expects
+/// them.
 const OF_LOAD: [&str; 3] = ["DiskSlow", "EcsElectsOften", "Slow"];
 
 /// A running Prometheus.
@@ -28,7 +29,8 @@ pub struct Prometheus {
 }
 
 impl Prometheus {
-    /// Starts one that scrapes `targets`, by HTTPS if there is an `authority`. Returns `None` if it is not installed.
+    /// Starts a Prometheus that scrapes `targets`, over HTTPS if a CA file is given as `authority`.
+    /// Returns `None` if Prometheus is not installed.
     pub fn watch<'s>(
         targets: impl IntoIterator<Item = &'s Server>,
         authority: Option<&str>,
@@ -49,7 +51,8 @@ impl Prometheus {
         Some(prometheus)
     }
 
-    /// Starts one with this `prometheus.yml`, and `alerts.yml` next to it. Returns `None` if it is not installed.
+    /// Starts a Prometheus with `settings` as its `prometheus.yml`, and `alerts.yml` next to it.
+    /// Returns `None` if Prometheus is not installed.
     pub fn start(settings: &str) -> Option<Self> {
         if !has_command("prometheus") {
             skip("install Debian's prometheus");
@@ -73,13 +76,13 @@ impl Prometheus {
         Some(Self { _group: Group::spawn(&mut command), _folder: folder, port })
     }
 
-    /// Waits until it has scraped so many targets with success.
+    /// Waits until `count` targets have been scraped successfully.
     pub fn wait_for_targets(&self, count: usize) {
         eventually("all targets are scraped", || self.query("up==1").len() == count);
     }
 
-    /// Waits until exactly the `expected` alerts are pending or fire, and stay so. Each is its name without `Ringcask`, with a `!` if
-    /// it is critical.
+    /// Waits until exactly the `expected` alerts are pending or firing, and stay so. Each is given
+    /// by its name without `Ringcask`, with a `!` if it is critical.
     pub fn expect(&self, expected: &[&str]) {
         let expected: BTreeSet<String> = expected.iter().map(|name| (*name).to_owned()).collect();
         let (mut since, mut last) = (self.scrapes(), BTreeSet::new());

@@ -1,7 +1,8 @@
-//! What folders of servers hold, record by record, and whether it is the same.
+//! Reads the records in servers' folders, and compares them.
 //!
-//! Of each key the newest record counts, published or pending, with its lsn; a tombstone and a value whose time is over are as good
-//! as nothing, since servers forget them at different times. A folder with damage is no copy at all.
+//! For each key, the newest record and its lsn count, whether it is published or pending.
+//! Tombstones and expired values are ignored, because servers drop them at different times. A
+//! damaged folder is an error.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,18 +11,19 @@ use std::time::SystemTime;
 
 use bitcask::{Lsn, Record, SlotId, Store};
 
-/// Differences that are told.
+/// The most differences that are reported.
 const TOLD_COUNT_MAX: usize = 10;
-/// Characters that are told of a record.
+/// The most characters of a record that are reported.
 const RECORD_LEN_MAX: usize = 200;
 
 /// The newest live records of a slot.
 pub type Copy = BTreeMap<Vec<u8>, (Lsn, Vec<u8>)>;
 
-/// Compares the copies of each of `slots` in the stores of the servers with these numbers; returns how many records they hold.
+/// Compares the copies of `slots`, each of which comes with the numbers of the servers that hold
+/// it. Returns how many records the copies contain.
 ///
 /// # Errors
-/// What differs, or cannot be read.
+/// If the copies differ or cannot be read.
 pub fn compare(stores: &BTreeMap<u8, Store>, slots: &[(SlotId, Vec<u8>)]) -> Result<usize, String> {
     let (mut record_count, mut differences) = (0, Vec::new());
     for (slot, numbers) in slots {
@@ -62,7 +64,7 @@ pub fn open(folder: &Path) -> Result<Store, String> {
     }
 }
 
-/// Copies the plain files of a folder.
+/// Copies the regular files of a folder.
 pub fn copy_files(from: &Path, to: &Path) -> std::io::Result<()> {
     for entry in fs::read_dir(from)? {
         let entry = entry?;
