@@ -1,8 +1,9 @@
-//! Tests of the whole: real processes, driven from outside over real sockets.
+//! End-to-end tests: real processes, driven from outside over real sockets.
 //!
-//! One executable holds them all, for linking each file by itself would cost more than running it. A module is
-//! about one behaviour; the package `harness` is what they stand on. Tests that take minutes are `#[ignore]`d with the word
-//! *heavy*. `tests/tiers.txt` gives them, and other slow tests, a tier; docs/internals/testing.md says what runs each tier.
+//! One executable contains them all, because linking each file separately would take longer than
+//! running it. Each module covers one behaviour, and all use the package `harness`. Tests that take
+//! minutes are `#[ignore]`d with the word *heavy*. `tests/tiers.txt` assigns them and other slow
+//! tests to tiers, and docs/internals/testing.md says what runs each tier.
 
 #![cfg(test)]
 

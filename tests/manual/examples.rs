@@ -21,10 +21,10 @@ mod hello {
     }
 }
 
-/// Set for a second process of these tests, which then is the Rust example.
+/// An environment variable that makes a second process of these tests act as the Rust example.
 const IS_EXAMPLE: &str = "RINGCASK_IS_EXAMPLE";
 
-/// A cluster, and the variables with which the examples reach it.
+/// A cluster, and the environment variables with which the examples reach it.
 struct Deployment {
     variables: Vec<(&'static str, String)>,
     _cluster: Cluster,
@@ -65,7 +65,8 @@ impl Deployment {
         self.variables.push(("REDIS_URL", address.url));
     }
 
-    /// Returns a command line that runs in the examples' folder, with the clients at hand.
+    /// Returns a shell command that runs in the examples' folder, with the client libraries on its
+    /// paths.
     fn command(&self, line: &str) -> Command {
         let usual = || top().join("target/clients");
         let clients = env::var_os("CLIENTS_DIR").map_or_else(usual, PathBuf::from);
@@ -82,12 +83,13 @@ impl Deployment {
         run(&mut self.command(line)).succeeded().stdout
     }
 
-    /// Runs the producer and the worker that the first line of a queue's example names.
+    /// Runs the producer and the worker that the first line of a queue's example names. Asserts
+    /// that the worker prints `greeting`.
     fn assert_greets(&self, example: &str, greeting: &str) {
         self.assert_greets_under("", example, greeting);
     }
 
-    /// Does the same, with both commands as the arguments of `wrapper`.
+    /// Like `assert_greets`, but runs both commands as arguments of `wrapper`.
     fn assert_greets_under(&self, wrapper: &str, example: &str, greeting: &str) {
         let text = read(&format!("docs/examples/{example}"));
         let (_, commands) = text.lines().next().unwrap().split_once("Worker: ").unwrap();

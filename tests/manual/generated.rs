@@ -1,4 +1,4 @@
-//! Makes the reference's lists from what the programs say, and fails if a page differs.
+//! Generates the reference's lists from the programs' output, and fails if a page differs.
 //!
 //! | page | comes from |
 //! |---|---|
@@ -35,7 +35,7 @@ fn assert_file_current(path: &str, text: &str) {
     assert!(read(path) == text, "{path} is stale: run scripts/generate-docs.sh");
 }
 
-/// Returns text that Markdown shows as it is, also in a table.
+/// Escapes text so that Markdown shows it literally, even in a table.
 fn escaped(text: &str) -> String {
     let escape = |(index, part): (usize, &str)| {
         let is_code = index % 2 == 1;
@@ -45,9 +45,9 @@ fn escaped(text: &str) -> String {
     parts.join("`").replace('|', r"\|")
 }
 
-/// Returns the names and meanings in a paragraph of help, such as the one headed `Options:`.
+/// Returns the names and descriptions in a paragraph of help, such as the one headed `Options:`.
 fn entries(paragraph: &str) -> Vec<(&str, String)> {
-    /// A meaning that has a line of its own is indented so far.
+    /// The indentation of a description that has a line of its own.
     const INDENT: &str = "          ";
     let mut entries: Vec<(&str, String)> = Vec::new();
     for line in paragraph.lines().skip(1) {
@@ -63,14 +63,15 @@ fn entries(paragraph: &str) -> Vec<(&str, String)> {
 
 /// Returns the sections for a command and its subcommands.
 ///
-/// It leaves out the `inherited` items, which the commands above it have. A long item that the page
-/// has `explained` already gets only its name, and the command that has it first.
+/// The `inherited` items, which the parent commands already list, are left out. A long item that
+/// the page has already `explained` gets only its name, and a reference to the command that
+/// explains it.
 fn flag_sections(
     words: &[&str],
     inherited: &BTreeSet<String>,
     explained: &mut BTreeMap<String, String>,
 ) -> String {
-    /// A shorter meaning is quicker to read than to look up.
+    /// A description shorter than this is repeated, because it is quicker to read than to look up.
     const LONG_LEN_MIN: usize = 40;
     let title = words.join(" ");
     let mut command = Command::new(binary(words[0]));
@@ -101,7 +102,7 @@ fn flag_sections(
             continue;
         }
         let first = explained.entry(item.clone()).or_insert_with(|| title.clone());
-        // The arguments without a flag keep their order, so they are never left out.
+        // Positional arguments are always listed in full, so that they keep their order.
         if *first == title || meaning.len() < LONG_LEN_MIN || !name.starts_with('-') {
             list += &item;
         } else {
@@ -204,7 +205,8 @@ fn metric_table(processes: &[&Server]) -> String {
 
 #[test]
 fn the_pages_of_metrics_are_current() {
-    // Some metrics exist only with a certificate, after a backup, or with a history.
+    // Some metrics exist only with a certificate, after a backup, or with a history, so set all of
+    // these up.
     let secrets = Secrets::new(&[]);
     let flags = secrets.flags("TLS SECRET --tls-mode allow --metrics-port 0");
     let cluster = Setup::steady(1).with_all(flags).start();
@@ -213,7 +215,7 @@ fn the_pages_of_metrics_are_current() {
     let backup = backups.path().join("backup").display().to_string();
     kvclient(&standalone, &["backup", "--to", &backup]).succeeded();
     crate::operations::history::watching::report_history(&standalone, 1, Some(1));
-    // Only a sample shows a metric's labels.
+    // Add an application, because only a sample shows a metric's labels.
     crate::operations::monitoring::add_application(&cluster.servers[0]);
     harness::eventually("the ECS knows it", || !cluster.status().applications.is_empty());
 

@@ -1,4 +1,4 @@
-//! The manual says what the programs do. `tidy` checks its links.
+//! Tests that the manual matches what the programs do. `tidy` checks its links.
 //!
 //! | file | checks |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! A client of Redis's protocol that sees bytes.
+//! A raw client of Redis's protocol, which returns replies as bytes.
 
 use super::wait::DEADLINE;
 use resp::{Reply, read_reply, write_request};
@@ -7,13 +7,13 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 use tls::{Connector, Socket};
 
-/// Bytes asked for in one read.
+/// The size of one read from the socket.
 const READ_LEN: usize = 64 * 1024;
 
-/// How long a server may be silent in the middle of what it says.
+/// How long a pause in a server's output must be before `raw` treats the output as complete.
 const SILENCE: Duration = Duration::from_millis(100);
 
-/// How long a server may take before it says anything.
+/// How long `raw` waits for a server's first byte.
 const FIRST_SILENCE: Duration = Duration::from_secs(2);
 
 /// A connection to a server.
@@ -29,7 +29,8 @@ impl Resp {
         Self::open(address, DEADLINE).unwrap_or_else(|e| panic!("no connection to {address}: {e}"))
     }
 
-    /// Connects to `address`, where nobody may be, or soon be silent for longer than `limit`.
+    /// Connects to `address`, or returns an error if nothing listens there. `limit` is the timeout
+    /// of the connect and of each read.
     pub fn open(address: SocketAddr, limit: Duration) -> io::Result<Self> {
         let stream = TcpStream::connect_timeout(&address, limit)?;
         stream.set_nodelay(true)?;
@@ -37,7 +38,7 @@ impl Resp {
         Ok(Self { socket: stream.into(), unread: Vec::new() })
     }
 
-    /// Returns the address of its server.
+    /// Returns the server's address.
     pub fn peer_address(&self) -> SocketAddr {
         self.socket.tcp().peer_addr().expect("the connection has a peer")
     }
@@ -51,12 +52,12 @@ impl Resp {
         Ok(connection)
     }
 
-    /// Returns the address that the server sees.
+    /// Returns this client's address, as the server sees it.
     pub fn own_address(&self) -> SocketAddr {
         self.socket.tcp().local_addr().expect("it is connected")
     }
 
-    /// Sends a request, and returns the whole reply as it came.
+    /// Sends a request, and returns the raw bytes of the whole reply.
     pub fn ask(&mut self, args: &[impl AsRef<[u8]>]) -> Vec<u8> {
         self.try_ask(args).expect("a reply in time")
     }
@@ -67,27 +68,29 @@ impl Resp {
         self.try_reply()
     }
 
-    /// Sends a request of words without spaces, and returns the reply as text.
+    /// Sends `request`, split at spaces into arguments, and returns the reply as text.
     pub fn words(&mut self, request: &str) -> String {
         let words: Vec<_> = request.split(' ').collect();
         String::from_utf8_lossy(&self.ask(&words)).into_owned()
     }
 
-    /// Returns the next reply in one line: its texts and numbers, without lengths.
+    /// Returns the *gist* of the next reply: its strings and numbers on one line, without their
+    /// lengths.
     pub fn gist(&mut self) -> String {
         let reply = String::from_utf8_lossy(&self.reply()).into_owned();
         let is_length = |line: &&str| line.starts_with(['*', '>', '$']) && !line.ends_with("-1");
         reply.lines().filter(|line| !is_length(line)).collect::<Vec<_>>().join(" ")
     }
 
-    /// Sends requests of words without spaces, separated by commas, and returns the [gist](Self::gist) of the last reply.
+    /// Sends comma-separated requests, each split at spaces into arguments. Returns the
+    /// [gist](Self::gist) of the last reply.
     pub fn last_of(&mut self, requests: &str) -> String {
         let requests: Vec<_> = requests.split(',').map(str::to_owned).collect();
         self.send_together(&requests);
         requests.iter().fold(String::new(), |_, _| self.gist())
     }
 
-    /// Sends a request whose reply is a number, and returns that; `None`: the reply is something else.
+    /// Sends a request, and returns its reply if that is an integer.
     pub fn number(&mut self, request: &str) -> Option<i64> {
         match read_reply(self.words(request).as_bytes()) {
             Ok(Some((Reply::Integer(number), _))) => Some(number),
@@ -100,7 +103,7 @@ impl Resp {
         self.try_send(args).expect("the server reads what is sent to it");
     }
 
-    /// Sends requests of words without spaces, in one write.
+    /// Sends requests in one write, each split at spaces into arguments.
     pub fn send_together(&mut self, requests: &[String]) {
         let mut bytes = Vec::new();
         for request in requests {
@@ -155,7 +158,8 @@ impl Resp {
         }
     }
 
-    /// Sends these bytes, and returns all that comes until the server is silent, and `<closed>` if it closes the connection.
+    /// Sends these bytes, and returns everything that arrives until the server falls silent.
+    /// Appends `<closed>` if the server closes the connection.
     pub fn raw(&mut self, bytes: &[u8]) -> Vec<u8> {
         self.send_bytes(bytes);
         self.set_read_timeout(FIRST_SILENCE);
@@ -178,12 +182,12 @@ impl Resp {
         self.socket.tcp().set_read_timeout(Some(timeout)).expect("a socket takes options");
     }
 
-    /// Reads once, and returns how many bytes have come.
+    /// Reads once, and returns how many bytes arrived.
     fn read_more(&mut self) -> io::Result<usize> {
         let mut bytes = vec![0; READ_LEN];
         let len = loop {
             match self.socket.read(&mut bytes) {
-                // Only a part of a TLS record has come.
+                // Only a part of a TLS record has arrived, so read again.
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 read => break read?,
             }
@@ -193,15 +197,15 @@ impl Resp {
     }
 }
 
-/// Returns the length of the reply with which `bytes` begin, if it is whole.
+/// Returns the length of the reply at the start of `bytes`, if it is complete.
 pub fn reply_len(bytes: &[u8]) -> Option<usize> {
     let found =
         read_reply(bytes).unwrap_or_else(|error| panic!("{error}: {}", bytes.escape_ascii()));
     found.map(|(_, len)| len)
 }
 
-/// Returns the members and scores of a reply, with each score as the float that it stands for.
-/// Redis 7.0 and the released versions write more digits.
+/// Returns the members and scores of a reply. Each score is normalised as a float, because Redis
+/// 7.0 and the released versions print more digits.
 pub fn scored(reply: &str) -> Vec<String> {
     let texts = reply.lines().filter(|line| !line.starts_with('$'));
     texts.map(|it| it.parse::<f64>().map_or(it.to_owned(), |score| score.to_string())).collect()

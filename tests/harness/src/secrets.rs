@@ -1,4 +1,5 @@
-//! Certificates, users and a cluster's secret in a folder, made as people make them.
+//! A folder with certificates, users and a cluster's secret, created with the same commands that
+//! operators use.
 
 use super::binaries::{binary, scratch};
 use super::{Server, eventually, run, run_fed};
@@ -8,12 +9,13 @@ use std::process::Command;
 use std::time::{Duration, UNIX_EPOCH};
 use tempfile::TempDir;
 
-/// A folder with `certs/`, `secret` and `users`. The user `root` has all rights, and each password is the user's name with `-word`.
+/// A folder with `certs/`, `secret` and `users`. The user `root` has all permissions, and each
+/// password is the user's name followed by `-word`.
 #[derive(Debug)]
 pub struct Secrets(TempDir);
 
 impl Secrets {
-    /// Makes the folder. Each of `users` is a name followed by rights.
+    /// Creates the folder. Each of `users` is a name followed by permissions.
     pub fn new(users: &[&str]) -> Self {
         let secrets = Self(TempDir::new_in(scratch()).expect("a folder can be made"));
         run(&mut secrets.command("kvclient local certs --dir . ring.test")).succeeded();
@@ -22,13 +24,13 @@ impl Secrets {
         secrets
     }
 
-    /// Returns the path of one of its files.
+    /// Returns the path of a file in the folder.
     pub fn path(&self, name: &str) -> String {
         self.0.path().join(name).display().to_string()
     }
 
-    /// Returns a command of words without spaces that runs in the folder. With `--user`, it has the
-    /// password of `root` at hand.
+    /// Returns a command that runs `line`, split at spaces, in the folder. If it contains `--user`,
+    /// the password of `root` is set in its environment.
     pub fn command(&self, line: &str) -> Command {
         let (program, words) = line.split_once(' ').expect("it has arguments");
         let is_ours = program.starts_with("kv") || program == "ecs";
@@ -47,7 +49,7 @@ impl Secrets {
         run_fed(&mut passwd, password.as_bytes()).succeeded();
     }
 
-    /// Changes the text of the file of users.
+    /// Edits the text of the user file.
     pub fn edit_users(&self, change: impl FnOnce(String) -> String) {
         let text = fs::read_to_string(self.path("users")).expect("there are users");
         fs::write(self.path("users"), change(text)).expect("a file can be written");
@@ -75,12 +77,13 @@ impl Secrets {
         super::Launch::new(&["--sync", "never"]).with_flags(self.flags(words)).start()
     }
 
-    /// Replaces the server's certificate and the authority with a self-signed certificate that is valid between two days from now.
+    /// Replaces the server's certificate and the CA with a self-signed certificate. `days` gives
+    /// the start and the end of its validity, in days from now.
     pub fn sign_itself(&self, days: (i32, i32), is_authority: bool) {
         self.sign_itself_as("127.0.0.1", days, is_authority);
     }
 
-    /// Does the same for another host.
+    /// Like `sign_itself`, for another host name.
     pub fn sign_itself_as(&self, host: &str, (from_day, to_day): (i32, i32), is_authority: bool) {
         let mut params = rcgen::CertificateParams::new([host.to_owned()]).expect("it is a name");
         let now = rcgen::date_time_ymd(1970, 1, 1) + UNIX_EPOCH.elapsed().expect("it is later");
@@ -103,7 +106,7 @@ impl Secrets {
         }
     }
 
-    /// Returns the settings of `root`, with TLS and a client certificate.
+    /// Returns the client settings of `root`, with TLS and a client certificate.
     pub fn config(&self) -> Config {
         let [certificate, key] =
             ["certs/client.pem", "certs/client.key"].map(|f| self.path(f).into());

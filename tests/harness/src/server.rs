@@ -1,4 +1,4 @@
-//! A `kvserver`, or an `ecs`, in a folder of its own.
+//! Runs a `kvserver` or an `ecs` in its own folder.
 //!
 //! [`Server::start`] returns when the server has printed `listening <ip:port>`, or fails with what it wrote
 //! instead. The port is the system's choice at every start, so a test asks for [`Server::address`] again after
@@ -17,10 +17,10 @@ use std::process::{Command, ExitStatus};
 use std::thread;
 use tempfile::TempDir;
 
-/// Characters of a server's log that are shown when a test fails: its last.
+/// How many characters from the end of a server's log are shown when a test fails.
 const SHOWN_COUNT: usize = 16 * 1024;
 
-/// How a server is to be started.
+/// The options with which a server is started.
 #[derive(Clone, Debug)]
 pub struct Launch {
     program: &'static str,
@@ -33,14 +33,15 @@ pub struct Launch {
 }
 
 impl Launch {
-    /// A server with the flags `flags` besides address, port and folder.
+    /// Returns the options of a server with `flags`, in addition to those for its address, port and
+    /// folder.
     pub fn new(flags: &[&str]) -> Self {
         let flags = flags.iter().map(|&flag| flag.to_owned()).collect();
         let at = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         Self { program: "kvserver", version: None, at, flags, wrapper: Vec::new(), dir: None }
     }
 
-    /// Takes the program from `binaries`, where another version's are.
+    /// Takes the program from `binaries`, a folder with another version's programs.
     pub fn of_version(mut self, binaries: &Path) -> Self {
         self.version = Some(binaries.to_path_buf());
         self
@@ -51,37 +52,38 @@ impl Launch {
         Self { version: other.launch.version.clone(), ..self }
     }
 
-    /// Starts `program` and not a `kvserver`: one that takes the same flags for address, port and folder.
+    /// Starts `program` instead of `kvserver`. It must take the same flags for address, port and
+    /// folder.
     pub fn of(mut self, program: &'static str) -> Self {
         self.program = program;
         self
     }
 
-    /// Gives it `flags` besides.
+    /// Adds `flags`.
     pub fn with_flags(mut self, flags: impl IntoIterator<Item = String>) -> Self {
         self.flags.extend(flags);
         self
     }
 
-    /// Returns its flags besides address, port and folder.
+    /// Returns the flags other than those for address, port and folder.
     pub fn flags(&self) -> &[String] {
         &self.flags
     }
 
-    /// Has it listen at `address`.
+    /// Makes the server listen at `address`.
     pub fn at(mut self, address: SocketAddr) -> Self {
         self.at = address;
         self
     }
 
-    /// Has `wrapper` start the server: a command that takes the server's own command as its last arguments and
-    /// becomes that process.
+    /// Starts the server through `wrapper`, a command that takes the server's command line as its
+    /// last arguments and executes it in place.
     pub fn wrapped_by(mut self, wrapper: &[&str]) -> Self {
         self.wrapper = wrapper.iter().map(OsString::from).collect();
         self
     }
 
-    /// Keeps the data in `dir` and not in a folder that goes with the server.
+    /// Stores the data in `dir`, instead of a temporary folder that is deleted with the server.
     pub fn on(mut self, dir: &Path) -> Self {
         self.dir = Some(dir.to_path_buf());
         self
@@ -124,7 +126,7 @@ impl Launch {
     }
 }
 
-/// A server that listens, or one that has been stopped and can be started again on the same folder.
+/// A server that is listening, or that has been stopped and can be restarted on the same folder.
 #[derive(Debug)]
 pub struct Server {
     launch: Launch,
@@ -133,7 +135,7 @@ pub struct Server {
     running: Option<(Group, SocketAddr)>,
 }
 
-/// A server that somebody is to refuse.
+/// A server that was started with the expectation that it will not serve.
 #[derive(Debug)]
 pub struct Refused {
     group: Group,
@@ -141,30 +143,30 @@ pub struct Refused {
 }
 
 impl Refused {
-    /// Asks it to end, and returns how it did.
+    /// Sends SIGTERM, and returns the exit status.
     pub fn terminate(&mut self) -> ExitStatus {
         self.group.signal(Signal::TERM);
         self.ended()
     }
 
-    /// Waits until it ends.
+    /// Waits until the process exits.
     pub fn ended(&mut self) -> ExitStatus {
         eventually_some("it ends", || self.group.ended())
     }
 
-    /// Returns all it has written to standard error.
+    /// Returns everything that the process has written to standard error.
     pub fn log(&self) -> String {
         self.server.log()
     }
 }
 
 impl Server {
-    /// Starts a server with `flags` besides address, port and folder, and waits until it listens.
+    /// Starts a server with these additional flags, and waits until it listens.
     pub fn start(flags: &[&str]) -> Self {
         Launch::new(flags).start()
     }
 
-    /// Starts a server that has been stopped, on the same folder, and waits until it listens.
+    /// Restarts a stopped server on the same folder, and waits until it listens.
     pub fn start_again(&mut self) {
         assert!(self.running.is_none(), "stop it first");
         let mut group = Group::spawn(&mut self.redirected());
@@ -177,87 +179,89 @@ impl Server {
         }
     }
 
-    /// Starts it again on the same folder, otherwise as `launch` says.
+    /// Restarts a stopped server on the same folder, with the other options of `launch`.
     pub fn start_again_as(&mut self, launch: Launch) {
         self.launch = launch;
         self.start_again();
     }
 
-    /// Starts a server that has been stopped with today's program, on the same folder and otherwise as before.
+    /// Restarts a stopped server with the current version of the program. Its folder and options
+    /// stay the same.
     pub fn upgrade(&mut self) {
         self.launch.version = None;
         self.start_again();
     }
 
-    /// Returns the address it listens at.
+    /// Returns the address at which the server listens.
     pub fn address(&self) -> SocketAddr {
         self.running.as_ref().expect("the server runs").1
     }
 
-    /// Returns the address of [`Launch::at`], also while it does not run.
+    /// Returns the address that was set with [`Launch::at`], even while the server is not running.
     pub fn given_address(&self) -> SocketAddr {
         self.launch.at
     }
 
-    /// Connects to it.
+    /// Opens a connection in the line protocol.
     pub fn connect(&self) -> Line {
         Line::connect(self.address())
     }
 
-    /// Connects, asks one question and returns the answer.
+    /// Sends one request on a new connection, and returns the reply.
     pub fn ask(&self, request: &str) -> String {
         self.connect().ask(request)
     }
 
-    /// Returns whether it was started and neither killed nor awaited since.
+    /// Returns whether the server was started, and has been neither killed nor waited for since.
     pub fn is_running(&self) -> bool {
         self.running.is_some()
     }
 
-    /// Returns whether it is stopped, as by [`pause`](Self::pause).
+    /// Returns whether the server is paused, as by [`pause`](Self::pause).
     pub fn is_paused(&self) -> bool {
         is_stopped(Path::new(&format!("/proc/{}", self.pid().as_raw_pid())))
     }
 
-    /// Returns the folder of its data.
+    /// Returns the server's data folder.
     pub fn dir(&self) -> &Path {
         &self.dir
     }
 
-    /// Returns its process id.
+    /// Returns the server's process id.
     pub fn pid(&self) -> Pid {
         self.group().pid()
     }
 
-    /// Returns all it has written to standard error, over all its starts.
+    /// Returns everything that the server has written to standard error, in all its runs.
     pub fn log(&self) -> String {
         let bytes = fs::read(self.path("stderr")).unwrap_or_default();
         String::from_utf8_lossy(&bytes).into_owned()
     }
 
-    /// Kills it as `kill -9` does.
+    /// Kills the server with SIGKILL.
     pub fn kill(&mut self) {
         let (mut group, _) = self.running.take().expect("the server runs");
         group.kill();
     }
 
-    /// Asks it to end, and returns how it did.
+    /// Sends SIGTERM, and returns the exit status.
     pub fn terminate(&mut self) -> ExitStatus {
         self.signal(Signal::TERM);
         self.ended()
     }
 
-    /// Waits until it ends.
+    /// Waits until the server exits.
     pub fn ended(&mut self) -> ExitStatus {
         let (mut group, _) = self.running.take().expect("the server runs");
         eventually_some("the server ends", || group.ended())
     }
 
-    /// Has every thread of it hang that makes the system call `call` from now on, until the value is dropped. Needs `strace`.
+    /// Makes every thread of the server hang when it enters the system call `call`, until the
+    /// returned value is dropped. Needs `strace`.
     pub fn hang(&self, call: &str) -> Group {
         let mut strace = Command::new("strace");
         strace.args(["-f", "-qq", "-o", "/dev/null", "-e", &format!("trace={call}")]);
-        // In microseconds: longer than any test.
+        // The delay is in microseconds, and is longer than any test.
         strace.arg(format!("--inject={call}:delay_enter=600000000"));
         strace.args(["-p", &self.pid().as_raw_pid().to_string()]);
         let group = Group::spawn(&mut strace);
@@ -265,7 +269,8 @@ impl Server {
         group
     }
 
-    /// Stops it where it stands: returns when none of its threads runs. `CONT` resumes it.
+    /// Pauses the server, and returns when all its threads have stopped. The signal `CONT` resumes
+    /// it.
     pub fn pause(&self) {
         self.signal(Signal::STOP);
         self.wait_for_threads("every thread is stopped", is_stopped);
@@ -279,7 +284,7 @@ impl Server {
         });
     }
 
-    /// Sends it a signal.
+    /// Sends a signal to the server.
     pub fn signal(&self, signal: Signal) {
         self.group().signal(signal);
     }
@@ -296,7 +301,7 @@ impl Server {
         fs::read_to_string(self.path("stdout")).unwrap_or_default()
     }
 
-    /// Returns the command that starts it, with its output going to files.
+    /// Returns the command that starts the server, with its output redirected to files.
     fn redirected(&self) -> Command {
         let stdout = File::create(self.path("stdout")).expect("a file can be made");
         let log = OpenOptions::new().append(true).create(true).open(self.path("stderr"));
@@ -319,19 +324,19 @@ impl Drop for Server {
     }
 }
 
-/// Whether the thread at `path` below `/proc` is stopped, or gone.
+/// Returns whether the thread at `path` below `/proc` is stopped or gone.
 fn is_stopped(path: &Path) -> bool {
     let stat = fs::read_to_string(path.join("stat")).unwrap_or_default();
     stat.rsplit(") ").next().is_none_or(|fields| fields.is_empty() || fields.starts_with('T'))
 }
 
-/// Whether somebody traces the thread at `path` below `/proc`, or it is gone.
+/// Returns whether the thread at `path` below `/proc` is being traced or is gone.
 fn is_traced(path: &Path) -> bool {
     let status = fs::read_to_string(path.join("status")).unwrap_or_default();
     !status.contains("TracerPid:\t0\n")
 }
 
-/// Returns the address that a server's output announces, once the line is whole.
+/// Returns the address that a server's output announces, once that line is complete.
 fn listening(stdout: &str) -> Option<SocketAddr> {
     let line = stdout.strip_prefix("listening ")?.strip_suffix('\n')?;
     Some(line.parse().unwrap_or_else(|e| panic!("`{line}` is no address: {e}")))

@@ -17,7 +17,7 @@ pub struct Shim {
 }
 
 impl Shim {
-    /// Compiles the library. It changes nothing until it is told to.
+    /// Compiles the library. It has no effect until one of the methods below changes a setting.
     pub fn new() -> Self {
         let folder = TempDir::new_in(scratch()).expect("a folder can be made");
         let mut cc = Command::new("cc");
@@ -28,7 +28,7 @@ impl Shim {
         Self { folder, settings }
     }
 
-    /// Returns how to start a server with the library.
+    /// Returns launch options that preload the library into a server.
     pub fn launch(&self) -> Launch {
         let folder = self.folder.path().display();
         let variables =
@@ -36,33 +36,33 @@ impl Shim {
         Launch::new(&[]).wrapped_by(&["env", &variables[0], &variables[1]])
     }
 
-    /// Returns the environment variables that give the library to any program.
+    /// Returns the environment variables that preload the library into any program.
     pub fn variables(&self) -> [(&'static str, PathBuf); 2] {
         let folder = self.folder.path();
         [("LD_PRELOAD", folder.join("shim.so")), ("RINGCASK_SHIM", folder.join("settings"))]
     }
 
-    /// Makes each sync take so many milliseconds longer.
+    /// Makes each sync take `ms` milliseconds longer.
     pub fn delay_syncs(&self, ms: i64) {
         self.set(0, ms);
     }
 
-    /// Makes syncs wait, or lets them go on.
+    /// Blocks or unblocks all syncs.
     pub fn hold_syncs(&self, are_held: bool) {
         self.delay_syncs(if are_held { i64::MAX } else { 0 });
     }
 
-    /// Makes writes to files hang, or lets them go on.
+    /// Blocks or unblocks all writes to files.
     pub fn hang_writes(&self, are_hung: bool) {
         self.set(1, are_hung.into());
     }
 
-    /// Sets the time of day ahead by so many seconds.
+    /// Sets the wall clock ahead by `seconds`.
     pub fn set_clock_ahead(&self, seconds: i64) {
         self.set_clock_ahead_ms(seconds * 1000);
     }
 
-    /// Sets the time of day ahead by so many milliseconds.
+    /// Sets the wall clock ahead by `ms` milliseconds.
     pub fn set_clock_ahead_ms(&self, ms: i64) {
         self.set(2, ms);
     }

@@ -1,5 +1,5 @@
-//! A slow network in front of a server: a relay whose connections share one limit of bytes a second,
-//! or have a delay.
+//! A slow network in front of a server: a relay whose connections either share a bandwidth limit or
+//! are delayed.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -15,12 +15,12 @@ pub struct Throttle {
 }
 
 impl Throttle {
-    /// Starts a relay that passes `rate` bytes a second.
+    /// Starts a relay that forwards `rate` bytes a second.
     pub fn new(rate: u32) -> Self {
         Self::start(rate, Duration::ZERO)
     }
 
-    /// Starts a relay that makes each round trip last at least so long.
+    /// Starts a relay that makes each round trip take at least `round_trip`.
     pub fn with_round_trip(round_trip: Duration) -> Self {
         Self::start(u32::MAX, round_trip / 2)
     }
@@ -43,12 +43,12 @@ impl Throttle {
         Self { address, target }
     }
 
-    /// Returns the flags with which a server is reached through the relay.
+    /// Returns the flags that make a server advertise the relay's address.
     pub fn flags(&self) -> [String; 2] {
         ["--advertise".to_owned(), self.address.to_string()]
     }
 
-    /// Says where the server listens.
+    /// Sets the server to which the relay forwards.
     pub fn lead_to(&self, server: SocketAddr) {
         self.target.set(server).expect("it leads to one server");
     }

@@ -1,6 +1,7 @@
-//! Commands that are run to their end, with a deadline.
+//! Runs commands to completion, with a deadline.
 //!
-//! Output goes to files and not through pipes, so that no command can block on a reader that waits for it.
+//! Output goes to files instead of pipes, so that a command cannot block on a full pipe while the
+//! test waits for it to exit.
 
 use super::Server;
 use super::binaries::binary;
@@ -12,14 +13,14 @@ use std::io::{Read as _, Seek as _, Write as _};
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, ExitStatus, Stdio};
 
-/// What a command that ended has said.
+/// The result of a command that has exited.
 #[derive(Debug)]
 pub struct Ended {
-    /// How it ended.
+    /// The exit status.
     pub status: ExitStatus,
-    /// What it wrote to its standard output.
+    /// The command's standard output.
     pub stdout: String,
-    /// What it wrote to its standard error.
+    /// The command's standard error.
     pub stderr: String,
 }
 
@@ -27,30 +28,30 @@ impl Ended {
     /// Returns the exit code.
     ///
     /// # Panics
-    /// When a signal ended it.
+    /// If a signal ended the command.
     pub fn code(&self) -> i32 {
         self.status.code().unwrap_or_else(|| panic!("ended by a signal: {self:?}"))
     }
 
-    /// Returns itself if the command succeeded.
+    /// Asserts that the command succeeded, and returns `self`.
     ///
     /// # Panics
-    /// When it failed; shows what it said.
+    /// If the command failed. The message shows its output.
     pub fn succeeded(self) -> Self {
         assert!(self.status.success(), "{}\n{}\n{}", self.status, self.stdout, self.stderr);
         self
     }
 }
 
-/// Runs `command` to its end with nothing on its standard input.
+/// Runs `command` to completion, with an empty standard input.
 pub fn run(command: &mut Command) -> Ended {
     run_fed(command, b"")
 }
 
-/// Runs `command` to its end with `input` on its standard input.
+/// Runs `command` to completion, with `input` as its standard input.
 ///
 /// # Panics
-/// When it cannot be run, or does not end within the deadline.
+/// If the command cannot be run, or does not exit before the deadline.
 pub fn run_fed(command: &mut Command, input: &[u8]) -> Ended {
     let file = || tempfile::tempfile().expect("a temporary file can be made");
     let (mut stdin, mut stdout, mut stderr) = (file(), file(), file());
@@ -71,7 +72,8 @@ fn text(file: &mut File) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-/// A child that leads a process group; the group is killed and the child reaped on drop.
+/// A child that leads a process group. When this is dropped, the group is killed and the child is
+/// reaped.
 #[derive(Debug)]
 pub struct Group {
     child: Child,
@@ -88,7 +90,7 @@ impl Group {
         Self { child, ended: None }
     }
 
-    /// Returns how the leader ended, if it has.
+    /// Returns the leader's exit status, if it has exited.
     pub fn ended(&mut self) -> Option<ExitStatus> {
         if self.ended.is_none() {
             self.ended = self.child.try_wait().expect("a child can be waited for");
@@ -96,19 +98,19 @@ impl Group {
         self.ended
     }
 
-    /// Returns the process id of the leader, which is the group's.
+    /// Returns the leader's process id, which is also the group's id.
     pub fn pid(&self) -> Pid {
         Pid::from_child(&self.child)
     }
 
-    /// Sends `signal` to all of the group; a group that is gone is no error.
+    /// Sends `signal` to the whole group. It is not an error if the group no longer exists.
     pub fn signal(&self, signal: Signal) {
         if self.ended.is_none() {
             kill_process_group(self.pid(), signal).unwrap_or_default();
         }
     }
 
-    /// Kills all of the group and reaps the leader.
+    /// Kills the whole group, and reaps the leader.
     pub fn kill(&mut self) -> ExitStatus {
         self.signal(Signal::KILL);
         let status = self.child.wait().expect("a child can be waited for");
@@ -120,19 +122,19 @@ impl Group {
 impl Drop for Group {
     fn drop(&mut self) {
         self.kill();
-        // The leader may have ended before what it started.
+        // Kill the group even if the leader has exited, because its children may still run.
         kill_process_group(self.pid(), Signal::KILL).unwrap_or_default();
         keeper::forget(Item::Group(self.child.id()));
     }
 }
 
-/// Runs `kvclient` with these words against a server.
+/// Runs `kvclient` with these arguments against a server.
 pub fn kvclient(server: &Server, words: &[&str]) -> Ended {
     let mut command = Command::new(binary("kvclient"));
     run(command.args(["-s", &server.address().to_string()]).args(words))
 }
 
-/// Runs a `kvclient` that must succeed. Its operations may take as long as any wait of a test.
+/// Runs a `kvclient` command that must succeed. Its timeout is as long as any wait of a test.
 pub fn kvclient_succeeds(server: &Server, words: &[&str]) -> Ended {
     kvclient(server, &[&["--timeout", &DEADLINE.as_secs().to_string()], words].concat()).succeeded()
 }

@@ -1,4 +1,4 @@
-//! Waiting for conditions, and saying that a test cannot be made here.
+//! Waits for conditions, and skips tests that cannot run on this machine.
 
 use std::env;
 use std::io::{Write as _, stderr};
@@ -7,18 +7,19 @@ use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How long anything may take, also a script that takes a minute on an idle machine. Only a failing
-/// test waits so long.
+/// The timeout of every wait. It allows even for a script that takes a minute on an idle machine.
+/// Only a failing test waits this long.
 pub const DEADLINE: Duration = Duration::from_secs(180);
-/// The shortest and the longest pause between two checks of a condition. In between it is a tenth of
-/// the time waited: a check often asks several processes, and waiting must leave them the processor.
+/// The shortest and the longest pause between two checks of a condition. Within these bounds, the
+/// pause is a tenth of the time already waited. A check often queries several processes, so polling
+/// must leave them CPU time.
 const PAUSE_MIN: Duration = Duration::from_millis(2);
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
 /// Waits until `condition` holds.
 ///
 /// # Panics
-/// When it does not within [`DEADLINE`]; `what` says what was waited for.
+/// If it does not hold within [`DEADLINE`]. `what` describes the condition in the message.
 pub fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     eventually_some(what, || condition().then_some(()));
 }
@@ -26,7 +27,7 @@ pub fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
 /// Waits until `look` returns something, and returns it.
 ///
 /// # Panics
-/// When it does not within [`DEADLINE`]; `what` says what was waited for.
+/// If it returns nothing within [`DEADLINE`]. `what` describes the condition in the message.
 pub fn eventually_some<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     let begun_at = Instant::now();
     loop {
@@ -38,10 +39,11 @@ pub fn eventually_some<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T 
     }
 }
 
-/// Says loudly that a test cannot be made on this machine, past the capture of test output. The caller returns.
+/// Prints that the test cannot run on this machine, bypassing the capture of test output. The
+/// caller must then return.
 ///
 /// # Panics
-/// In continuous integration (`CI=true`), where everything a test needs is to be installed.
+/// In continuous integration (`CI=true`), where everything that a test needs must be installed.
 pub fn skip(reason: &str) {
     assert!(env::var_os("CI").is_none_or(|ci| ci != "true"), "may not be skipped in CI: {reason}");
     let name = thread::current().name().unwrap_or("a test").to_owned();

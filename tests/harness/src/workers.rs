@@ -1,8 +1,8 @@
-//! Redis clients that share a job queue, and expect that no server fails.
+//! Redis clients that share a job queue, and expect servers to stop only in an orderly way.
 //!
-//! Each prefers one server, and uses the next while that is away. A server that stops in good order
-//! answers all that it executes. So a request whose connection ends was not executed, and the jobs
-//! that are popped are exactly those whose push was acknowledged.
+//! Each client prefers one server, and uses the next while that one is down. A server that stops in
+//! an orderly way answers every request that it executes. So a request whose connection closes was
+//! not executed, and the jobs that are popped must be exactly those whose push was acknowledged.
 
 use super::resp::Resp;
 use super::wait::{DEADLINE, eventually};
@@ -12,14 +12,14 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 
-/// What a server logs when it accuses another.
+/// The text that a server logs when it asks for another's removal.
 pub const ACCUSATION: &str = "asking the ECS to replace";
 
 const PRODUCER_COUNT: usize = 6;
 const WORKER_COUNT: usize = 30;
-/// So many queues have their primaries at all servers.
+/// Enough queues for every server to be the primary of some.
 const QUEUE_COUNT: usize = 7;
-/// Requests after which a client that is at another server tries its own again.
+/// The number of requests after which a client at another server tries its preferred one again.
 const AWAY_COUNT_MAX: usize = 5;
 
 /// Producers and workers that are running.
@@ -36,7 +36,7 @@ struct Shared {
     told: Mutex<Told>,
 }
 
-/// What the clients were told.
+/// The replies that the clients got.
 #[derive(Debug, Default)]
 struct Told {
     pushed: BTreeSet<String>,
@@ -69,8 +69,8 @@ impl Workers {
         self.threads.drain(..).for_each(|thread| thread.join().expect("no client panics"));
     }
 
-    /// Stops the clients and empties the queues at `server`. Asserts that no client got an error,
-    /// and that each job came once.
+    /// Stops the clients, and empties the queues through `server`. Asserts that no client got an
+    /// error, and that each job was popped once.
     pub fn assert_nothing_lost(mut self, server: SocketAddr) {
         self.stop();
         let mut told = self.shared.told.lock().unwrap();
@@ -145,7 +145,7 @@ impl Told {
     }
 }
 
-/// Repeats `connect` until the test is over, with the pause of a client library.
+/// Repeats `connect` until the test is over, pausing in between as a client library would.
 fn eventually_over(is_over: &AtomicBool, mut connect: impl FnMut()) {
     while !is_over.load(Relaxed) {
         connect();

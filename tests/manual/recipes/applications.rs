@@ -1,4 +1,5 @@
-//! docs/guide/several-applications.md and docs/guide/cache.md: the life of applications.
+//! Runs the recipes of docs/guide/several-applications.md and docs/guide/cache.md, which add,
+//! change and remove applications.
 
 use std::collections::VecDeque;
 
@@ -14,7 +15,7 @@ use super::site::Site;
 /// The shared database that the page adopts.
 const ADOPTED: u8 = 6;
 
-/// Returns a page's commands. Those that ask a reader get the answer as a flag.
+/// Returns a page's commands, with `--yes` added to those that would ask for confirmation.
 fn commands_of(page: &str) -> VecDeque<String> {
     let answered = |command: String| {
         let asks = command.ends_with("--drop-old") || command.contains("app remove");
@@ -47,7 +48,7 @@ pub(super) fn add_change_adopt_and_remove(site: &mut Site) {
     site.protect(adopted);
 }
 
-/// Has a busy queue switch to a new password between the page's two commands.
+/// Makes a busy queue switch to a new password between the page's two commands.
 fn change_password(
     site: &Site,
     shell: &mut Shell<'_>,
@@ -65,7 +66,8 @@ fn change_password(
     queue.stop().assert_kept();
 }
 
-/// Adopts a database while its queue runs. Then the worker switches, and the producer stays.
+/// Adopts a database while its queue runs. Then the worker switches to the application, and the
+/// producer keeps its old connection.
 fn adopt_database(site: &Site, shell: &mut Shell<'_>, commands: &mut VecDeque<String>) -> ColdKeys {
     assert_eq!(site.admin().last_of(&format!("CACHE SET {ADOPTED} 0 noeviction")), "+OK");
     let keys = ColdKeys { home: Home::Application("billing"), count: 100 };

@@ -1,11 +1,12 @@
-//! docs/guide/back-up.md: backups of the busy cluster come back into it, and into a new one.
+//! Runs the recipes of docs/guide/back-up.md: backups of the busy cluster are restored into it, and
+//! into a new one.
 
 use super::neighbours::Queue;
 use super::page::Page;
 use super::production::{Home, Production};
 use super::site::{QUEUE, Site};
 
-/// Asserts that a cluster has all protected keys, and the busy queue as it was at one moment.
+/// Asserts that a cluster contains all protected keys, and a consistent snapshot of the busy queue.
 pub(super) fn assert_restored(site: &Site, cluster: &Production) {
     for keys in site.protected() {
         keys.assert_kept(&mut cluster.connect_to(keys.home));
@@ -27,7 +28,7 @@ pub(super) fn back_up_and_restore(site: &mut Site) {
     }
     shell.run(restore("--keep-existing"));
 
-    // The reader goes on in the same folder, with the variables of a new cluster.
+    // The guide's reader continues in the same folder, with the variables of a new cluster.
     let new = Production::start();
     new.log_in(&mut shell);
     shell.run_all(commands.drain(..));

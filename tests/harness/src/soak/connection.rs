@@ -1,4 +1,4 @@
-//! A connection with TLS that speaks either protocol, and returns replies as they came.
+//! A TLS connection that speaks either protocol, and returns raw replies.
 
 use std::io;
 use std::net::SocketAddr;
@@ -22,7 +22,7 @@ impl Connection {
         Ok(Self { inner: Resp::open_encrypted(address, tls)?, protocol, unsent: Vec::new() })
     }
 
-    /// Adds a request to those that are sent next.
+    /// Queues a request for the next `flush`.
     pub fn queue(&mut self, words: &[Vec<u8>]) {
         match self.protocol {
             Protocol::Redis => {

@@ -1,4 +1,5 @@
-//! Dialogues: requests with the replies that they must get. `redis.txt` and `lines.txt` have them.
+//! Dialogues: sequences of requests with their expected replies. `redis.txt` and `lines.txt` define
+//! them.
 //!
 //! ```text
 //! = counters; every 50 ms; pipelined      a name, the mean time between two turns, and options
@@ -20,14 +21,14 @@ use std::time::Duration;
 
 use super::template::Template;
 
-/// What a connection speaks.
+/// The protocol of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
     Redis,
     Lines,
 }
 
-/// What must follow a request.
+/// The expected reaction to a request.
 #[derive(Debug)]
 pub enum Expected {
     Reply(Template),
@@ -35,10 +36,10 @@ pub enum Expected {
     Closed,
 }
 
-/// A request, and what must follow it.
+/// A request, and its expected reaction.
 #[derive(Debug)]
 pub struct Request {
-    /// As it was written, with its reply.
+    /// The line of the file, with the request and its reply.
     pub text: &'static str,
     pub words: Vec<Template>,
     pub expected: Expected,
@@ -50,7 +51,7 @@ pub enum Step {
     Wait(Duration),
 }
 
-/// What one client does in each turn.
+/// The steps that one client performs in each turn.
 #[derive(Debug)]
 pub struct Dialogue {
     pub name: String,

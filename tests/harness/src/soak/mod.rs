@@ -3,7 +3,7 @@
 //! | module | |
 //! |---|---|
 //! | [`dialogue`] | the requests and their replies, from `redis.txt` and `lines.txt` |
-//! | [`template`] | text with variables, to fill in or to compare with |
+//! | [`template`] | text with variables, from which requests are built and replies are checked |
 //! | [`target`] | the cluster, and connections to it |
 //! | [`connection`] | one connection with TLS, of either protocol |
 //! | [`worker`] | a client that repeats one dialogue |

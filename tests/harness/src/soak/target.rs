@@ -14,9 +14,10 @@ use crate::secrets::Secrets;
 use crate::wait::DEADLINE;
 use crate::{Cluster, Server, Setup};
 
-/// Users besides `root`, with their permissions.
+/// The users other than `root`, with their permissions.
 const USERS: [&str; 2] = ["reader read", "shop read=cart: write=cart:"];
-/// What no log may say once the cluster has formed: an error, a bug, or a change of the map that a server asked for.
+/// Text that no log may contain once the cluster has formed: an error, a panic, or a change of the
+/// map that a server asked for.
 const TROUBLES: [&str; 3] = [" ERROR ", "panicked", " asked: "];
 
 /// A cluster that has formed.
@@ -77,7 +78,7 @@ impl Target {
         logs.map(|((name, process), len)| (name, process.log().split_off(*len)))
     }
 
-    /// Returns the first line of each log that tells of trouble.
+    /// Returns the first line of each log that reports trouble.
     pub fn logged_troubles(&self) -> Vec<String> {
         let first = |(name, log): (String, String)| {
             let line = log.lines().find(|line| TROUBLES.iter().any(|word| line.contains(word)))?;
@@ -86,7 +87,8 @@ impl Target {
         self.logs().filter_map(first).collect()
     }
 
-    /// Returns a complaint if the map has changed. Every removal and every new epoch changes it.
+    /// Returns an error message if the map has changed. Every removal and every new epoch changes
+    /// it.
     pub fn map_change(&self) -> Option<String> {
         let (first, now) = (self.version, self.cluster.status().version);
         (now != first).then(|| format!("the map changed from version {first} to {now}"))

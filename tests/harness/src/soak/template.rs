@@ -1,4 +1,5 @@
-//! Text with variables. A request is filled in from it, and a reply is compared with it.
+//! Templates: text with variables. A template either builds a request, or is matched against a
+//! reply.
 //!
 //! | in a template | stands for |
 //! |---|---|
@@ -9,7 +10,7 @@
 
 use std::collections::HashMap;
 
-/// Values by their names.
+/// The values of variables, by name.
 pub type Variables = HashMap<String, Vec<u8>>;
 
 #[derive(Debug)]
@@ -24,7 +25,7 @@ enum Part {
 /// A parsed template.
 #[derive(Debug)]
 pub struct Template {
-    /// As it was written.
+    /// The template's source text.
     pub text: String,
     parts: Vec<Part>,
 }
@@ -40,7 +41,7 @@ impl Template {
         Self { text: text.to_owned(), parts }
     }
 
-    /// Returns the names of the variables that it reads.
+    /// Returns the names of the variables that the template reads.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.parts.iter().filter_map(|part| match part {
             Part::Variable(name) => Some(name.as_str()),
@@ -48,7 +49,7 @@ impl Template {
         })
     }
 
-    /// Returns the text with the variables' values.
+    /// Returns the text with the variables' values filled in.
     pub fn fill(&self, variables: &Variables) -> Vec<u8> {
         let pieces = self.parts.iter().map(|part| match part {
             Part::Text(text) => text.as_bytes(),
@@ -59,7 +60,8 @@ impl Template {
         pieces.collect::<Vec<_>>().concat()
     }
 
-    /// Returns whether it describes the whole `reply`, and sets the variables that it captures.
+    /// Returns whether the template matches the whole `reply`, and sets the variables that it
+    /// captures.
     pub fn matches(&self, reply: &[u8], variables: &mut Variables) -> bool {
         matches(&self.parts, reply, variables)
     }
@@ -92,7 +94,8 @@ fn matches(parts: &[Part], bytes: &[u8], variables: &mut Variables) -> bool {
             variables.insert(name.clone(), bytes[..len].to_vec());
             (len > 0).then(|| &bytes[len..])
         }
-        // From the end, because what follows it is mostly the end of the reply.
+        // Try the longest match first, because a wildcard is usually followed only by the end of
+        // the reply.
         Part::Any => {
             return (0..=bytes.len()).rev().any(|len| matches(parts, &bytes[len..], variables));
         }

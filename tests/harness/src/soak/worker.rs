@@ -1,6 +1,7 @@
-//! A client that repeats one dialogue, at one server after the other.
+//! A client that repeats one dialogue, at each server in turn.
 //!
-//! It keeps a connection to each server for the whole run. Now and then it takes a turn on a new connection, and drops that afterwards.
+//! The client keeps a connection to each server for the whole run. Now and then it takes a turn on
+//! a new, short-lived connection instead.
 //!
 //! | variable | value in each turn |
 //! |---|---|
@@ -12,7 +13,8 @@
 //! | `number` | a random number of 18 digits |
 //! | `folder` | a path that does not exist. It is removed after the turn |
 //!
-//! In the line protocol, the keys are those of the server that is asked. Redis clients ask any server for any key.
+//! In the line protocol, the keys belong to the server that is asked. Redis clients ask any server
+//! for any key.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::PoisonError;
@@ -26,22 +28,23 @@ use super::dialogue::{Dialogue, Expected, Protocol, Request, Step};
 use super::target::Target;
 use super::template::Variables;
 
-/// Bytes of a small value: a session's.
+/// The length of a small value, which is typical of a session.
 const VALUE_LEN: usize = 200;
-/// Bytes of large values: above what the cache takes, above what a connection buffers by itself, and two that wait for the memory of
-/// large replies.
+/// The lengths of large values. The first is too large for the cache, the second exceeds a
+/// connection's own buffer, and the last two must wait for the memory of large replies.
 const LARGE_LENS: [usize; 4] = [5_000, 70_000, 300_000, 2_000_000];
-/// Keys whose values stay over many merges.
+/// The number of keys whose values survive many merges.
 const KEPT_COUNT: usize = 2_000;
-/// Pairs of keys for each server. Servers remember a client for an hour in each slot that it wrote to, so a rare dialogue with ever new keys
-/// would take memory for longer than a run.
+/// The number of key pairs for each server, which are reused. Servers remember a client for an hour
+/// in each slot that it wrote to. So with ever new keys, even a rare dialogue would keep taking
+/// more memory for longer than a run lasts.
 const PAIR_COUNT: usize = 4;
-/// The least time between two short connections of a client.
+/// The shortest time between two short-lived connections of a client.
 const SHORT_EVERY: Duration = Duration::from_secs(2);
-/// Bytes of a wrong reply that are shown.
+/// How many bytes of a wrong reply are shown.
 const SHOWN_LEN: usize = 500;
 
-/// Sleeps for a time that belongs to the load.
+/// Sleeps for a pause that is part of the workload.
 pub fn wait_out(time: Duration) {
     thread::sleep(time);
 }
@@ -60,7 +63,7 @@ pub struct Worker<'a> {
     kept: HashMap<Vec<u8>, (u64, Vec<u8>)>,
     turn_count: usize,
     connection_count: usize,
-    /// When it last took a short connection.
+    /// When the client last used a short-lived connection.
     short_at: Instant,
 }
 
@@ -83,12 +86,12 @@ impl<'a> Worker<'a> {
         worker
     }
 
-    /// Returns how many connections it has opened.
+    /// Returns how many connections the client has opened.
     pub fn connection_count(&self) -> usize {
         self.connection_count
     }
 
-    /// Goes through the dialogue once. Returns the mean time of a request, or what went wrong.
+    /// Runs the dialogue once. Returns the mean time of a request, or what went wrong.
     pub fn take_turn(&mut self) -> Result<Duration, String> {
         let server = self.turn_count % self.target.server_count();
         self.turn_count += 1;
@@ -163,7 +166,8 @@ impl<'a> Worker<'a> {
         all.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
     }
 
-    /// Returns a key that was never used, and that the server at `server` takes.
+    /// Returns a key that was never used, and for which the server with index `server` accepts
+    /// writes.
     fn new_key(&self, server: usize) -> Vec<u8> {
         let is_any = self.dialogue.protocol == Protocol::Redis;
         let mut keys = iter::repeat_with(|| [&b"soak:"[..], &letters(16)].concat());
@@ -216,7 +220,7 @@ fn converse(
     Ok(time.div_f64(dialogue.requests().count() as f64))
 }
 
-/// Reads what follows a request, and compares it with what must.
+/// Reads the reaction to a request, and compares it with the expected one.
 fn check(
     request: &Request,
     connection: &mut Connection,

@@ -1,4 +1,4 @@
-//! What one client asks, and what it notes of the answers.
+//! One client of the fault suite: the requests that it sends, and the history that it records.
 //!
 //! | keys of round *r* | |
 //! |---|---|
@@ -6,9 +6,10 @@
 //! | `c<r>-<i>` | counters, one up at a time on the condition of the version that was read |
 //! | `u<r>-<client>-<n>` | put once by one client, some deleted once, read at once and at the end |
 //!
-//! Values and what is certain are as the simulator's: see its `history.rs` and `key_workload.rs`. A
-//! definite refusal is `fail`, an unknown outcome `info` with no end, everything else `ok`.
-//! Conditional puts name a version that this client just read.
+//! Values and outcomes are recorded as in the simulator: see its `history.rs` and
+//! `key_workload.rs`. A definite refusal is `fail`, an unknown outcome is `info` without an end
+//! time, and everything else is `ok`. Conditional puts use a version that this client has just
+//! read.
 
 use std::time::{Duration, Instant};
 
@@ -19,15 +20,15 @@ use fastrand::Rng;
 use sim::check::history::{If, Kind, Operation, Status, Told, Version};
 use sim::workloads::key_workload::count_of;
 
-/// How long puts may still be refused after a full disk has room again.
+/// How long puts may still be refused after a full disk has free space again.
 const ROOM_TOLD: Duration = Duration::from_secs(2);
 
-/// Keys that all clients share in a round: a few hundred.
+/// The number of keys that all clients share in a round.
 pub const SHARED_COUNT: u32 = 240;
-/// Counters in a round.
+/// The number of counters in a round.
 pub const COUNTER_COUNT: u32 = 24;
 
-/// A client that notes what it asks.
+/// A client that records its operations.
 #[derive(Debug)]
 pub struct Asker {
     number: u32,
@@ -39,12 +40,12 @@ pub struct Asker {
     unique_count: u32,
     /// Unique keys that may still be deleted or read.
     unique_open: Vec<String>,
-    /// What was asked and told.
+    /// The recorded operations, with their outcomes.
     pub noted: Vec<Operation>,
 }
 
 impl Asker {
-    /// A client with a number of its own in this round.
+    /// Returns a client. Its `number` must be unique in this round.
     pub fn new(number: u32, round: u32, client: Client, began_at: Instant, seed: u64) -> Self {
         let rng = Rng::with_seed(seed ^ (u64::from(round) << 32) ^ u64::from(number));
         let (noted, unique_open) = (Vec::new(), Vec::new());
@@ -61,7 +62,7 @@ impl Asker {
         }
     }
 
-    /// Asks for something.
+    /// Performs one random operation.
     pub fn ask(&mut self) {
         let shared = format!("h{}-{}", self.round, self.rng.u32(..SHARED_COUNT));
         match self.rng.u32(..100) {
@@ -78,7 +79,7 @@ impl Asker {
         }
     }
 
-    /// Reads a key with its version; returns what was read, unless it failed.
+    /// Reads a key with its version. Returns `None` if the read failed.
     pub fn read(&mut self, key: &str) -> Option<Option<(Lsn, Vec<u8>)>> {
         let operation = self.begin(key, Kind::Get, None, None);
         let found = self.client.read(key.as_bytes());
@@ -92,12 +93,13 @@ impl Asker {
         Some(found.ok()?.map(|found| (Lsn(found.version), found.value)))
     }
 
-    /// Puts a key that nobody else puts.
+    /// Puts a key that no other client writes.
     pub fn put_last(&mut self, index: u32) {
         let key = format!("h{}-last-{index}", self.round);
         let until = Instant::now() + ROOM_TOLD;
         self.put(&key, None);
-        // That a disk has room again is seen four times a second and told with the next beacon.
+        // Retry for a while. A server checks its free space four times a second, and reports it
+        // only with its next lease renewal.
         while self.noted.last().is_some_and(|o| o.status == Status::Fail) && Instant::now() < until
         {
             std::thread::park_timeout(Duration::from_millis(20));

@@ -1,11 +1,11 @@
-//! Whether each job of the queue is popped once, or is still there.
+//! Checks that each job of the queue was popped once, or is still in a list.
 //!
-//! A pop whose outcome its client does not know may have taken a job. So as many jobs may be missing as
-//! there are such pops, and no more. A move takes none, whatever its outcome.
+//! A pop with an unknown outcome may have taken a job. So at most as many jobs may be missing as
+//! there are such pops. A move never takes a job, whatever its outcome.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What clients do. Each must succeed often enough.
+/// The kinds of operation. Each must succeed often enough in a run.
 pub const KINDS: [&str; 4] = [PUSHES, POPS, MOVES, READS];
 pub const PUSHES: &str = "pushes";
 pub const POPS: &str = "pops";
@@ -13,13 +13,13 @@ pub const MOVES: &str = "moves";
 pub const READS: &str = "reads";
 pub const UNKNOWN_POPS: &str = "unknown pops";
 
-/// What clients were told.
+/// The replies that the queue's clients got.
 #[derive(Debug, Default)]
 pub struct Jobs {
-    /// Each job, and whether its push was done; `None` if that is unknown.
+    /// Each job, and whether its push succeeded, or `None` if that is unknown.
     pub pushed: BTreeMap<String, Option<bool>>,
     pub popped: Vec<String>,
-    /// What has succeeded, by kind, and the pops whose outcome is unknown.
+    /// The number of successful operations of each kind, and of pops whose outcome is unknown.
     pub counts: BTreeMap<&'static str, usize>,
 }
 
@@ -28,17 +28,17 @@ impl Jobs {
         *self.counts.entry(kind).or_default() += count;
     }
 
-    /// Adds what another client was told.
+    /// Adds another client's replies.
     pub fn add(&mut self, other: Self) {
         self.pushed.extend(other.pushed);
         self.popped.extend(other.popped);
         other.counts.into_iter().for_each(|(kind, count)| self.count(kind, count));
     }
 
-    /// Judges it by the jobs that are left in the lists.
+    /// Checks the replies against `left`, the jobs that remain in the lists.
     ///
     /// # Errors
-    /// The first thing that cannot be.
+    /// The first violation that is found.
     pub fn check(&self, left: &[String]) -> Result<(), String> {
         let mut seen = BTreeSet::new();
         for job in self.popped.iter().chain(left) {

@@ -1,17 +1,17 @@
-//! Whether the bank's money adds up.
+//! Checks that the bank's money adds up.
 //!
-//! Each transfer also writes a *receipt*, a key of its own. So the receipts say which transfers have
-//! happened, and the balances must follow from these, each taken once.
+//! Each transfer also writes a *receipt*, which is a key of its own. So the receipts show which
+//! transfers have happened, and the balances must be the result of applying each of those once.
 
 use std::collections::BTreeMap;
 
-/// The accounts.
+/// The number of accounts.
 pub const ACCOUNT_COUNT: usize = 100;
 
-/// What each has at first. It may be overdrawn.
+/// The initial balance of each account. Accounts may be overdrawn.
 pub const OPENING_BALANCE: i64 = 1000;
 
-/// What clients do. Each must succeed often enough.
+/// The kinds of operation. Each must succeed often enough in a run.
 pub const KINDS: [&str; 5] = [TXN, MULTI, SCRIPT, SNAPSHOT, MGET];
 pub const TXN: &str = "transfers by txn";
 pub const MULTI: &str = "transfers by MULTI";
@@ -27,23 +27,24 @@ pub struct Transfer {
     pub to: usize,
     pub sum: i64,
     pub receipt: String,
-    /// Whether the client was told that it is done; `None` if its outcome is unknown.
+    /// Whether the reply said that the transfer took effect, or `None` if its outcome is unknown.
     pub is_done: Option<bool>,
 }
 
-/// What clients were told.
+/// The replies that the bank's clients got.
 #[derive(Debug, Default)]
 pub struct Ledger {
     pub transfers: Vec<Transfer>,
-    /// The totals of all accounts that they have read, each with its kind.
+    /// Each total of all accounts that a client has read, with the kind of the read.
     pub totals: Vec<(&'static str, i64)>,
 }
 
 impl Ledger {
-    /// Judges it by the last balances, and by whether each transfer has its receipt.
+    /// Checks the replies against the final balances. `receipts` says for each transfer whether its
+    /// receipt exists.
     ///
     /// # Errors
-    /// The first thing that cannot be.
+    /// The first violation that is found.
     pub fn check(&self, balances: &[i64], receipts: &[bool]) -> Result<(), String> {
         let mut expected = [OPENING_BALANCE; ACCOUNT_COUNT];
         let total: i64 = expected.iter().sum();
@@ -67,7 +68,7 @@ impl Ledger {
         }
     }
 
-    /// Counts what has succeeded, by kind, and the transfers whose outcome is unknown.
+    /// Counts the successful operations of each kind, and the transfers whose outcome is unknown.
     pub fn add_counts_to(&self, counts: &mut BTreeMap<&'static str, usize>) {
         let kind = |it: &Transfer| it.is_done.map_or(Some("unknown"), |is| is.then_some(it.kind));
         let kinds = self.transfers.iter().filter_map(kind).chain(self.totals.iter().map(|it| it.0));

@@ -1,4 +1,5 @@
-//! Client threads: they ask, no faster than they are told, until they are stopped; then some read everything once more.
+//! Client threads that send requests at a limited rate until they are stopped. Afterwards, other
+//! clients read every key again.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -10,31 +11,32 @@ use client::{Client, Config};
 use crate::workloads::asks::Asker;
 use sim::check::history::{Operation, Status};
 
-/// How long an operation may take, all retries together.
+/// How long an operation may take, including all retries.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Keys that are put when all is healed: so many that hardly a slot has none.
+/// The number of keys that are put after all faults are healed. It is so large that almost every
+/// slot gets one.
 const LAST_COUNT: u32 = 400;
-/// How far behind its pace a client may be before it gives up catching up.
+/// How far a client may fall behind its schedule before it stops trying to catch up.
 const BEHIND_MAX: Duration = Duration::from_millis(200);
 
-/// What the clients of a round have in common.
+/// The settings that the clients of a round share.
 #[derive(Clone, Debug)]
 pub struct Plan {
     /// The round's number.
     pub round: u32,
-    /// Threads.
+    /// The number of client threads.
     pub count: u32,
-    /// Operations a second, all threads together.
+    /// The operations a second of all threads together.
     pub rate: u32,
     /// The run's seed.
     pub seed: u64,
-    /// When times begin.
+    /// The instant from which the history's times are measured.
     pub began_at: Instant,
-    /// Where servers listen.
+    /// The servers' addresses.
     pub addresses: Vec<String>,
 }
 
-/// Clients at work.
+/// The running clients.
 #[derive(Debug)]
 pub struct Load {
     is_over: Arc<AtomicBool>,
@@ -49,7 +51,7 @@ impl Plan {
         Asker::new(number, self.round, client, self.began_at, self.seed)
     }
 
-    /// Sets the clients to work.
+    /// Starts the clients.
     pub fn start(&self) -> Load {
         let (is_over, ok_count) = (Arc::<AtomicBool>::default(), Arc::<AtomicU64>::default());
         let pause = Duration::from_secs(1) * self.count / self.rate;
@@ -62,14 +64,15 @@ impl Plan {
         Load { is_over, ok_count, threads }
     }
 
-    /// Puts a few keys into every slot; returns what came of it.
+    /// Puts a few keys into every slot, and returns the recorded operations.
     pub fn write_some(&self) -> Vec<Operation> {
         let mut asker = self.asker(2 * self.count);
         (0..LAST_COUNT).for_each(|index| asker.put_last(index));
         asker.noted
     }
 
-    /// Reads every key twice, wherever the client library goes; returns what was read.
+    /// Reads every key twice, at whichever servers the client library chooses. Returns the recorded
+    /// operations.
     pub fn read_all(&self, keys: &[String]) -> Vec<Operation> {
         let part_len = keys.len().div_ceil(self.count as usize).max(1);
         thread::scope(|scope| {
@@ -94,12 +97,12 @@ impl Plan {
 }
 
 impl Load {
-    /// Returns how many operations were done so far.
+    /// Returns how many operations have succeeded so far.
     pub fn ok_count(&self) -> u64 {
         self.ok_count.load(Ordering::Relaxed)
     }
 
-    /// Stops the clients and returns all they noted.
+    /// Stops the clients, and returns all operations that they recorded.
     pub fn stop(self) -> Vec<Operation> {
         self.is_over.store(true, Ordering::Relaxed);
         let threads = self.threads.into_iter();
@@ -107,7 +110,7 @@ impl Load {
     }
 }
 
-/// Asks at its pace until it is over; waits in between.
+/// Performs operations until `is_over` is set, and sleeps in between to keep to the rate.
 fn wait_while_asking(
     mut asker: Asker,
     pause: Duration,

@@ -5,7 +5,7 @@
 //! | [`load`], [`asks`] | client threads that record a history |
 //! | [`jobs`], [`ledger`], [`tallies`] | checkers for a queue, a bank, and counters with locks |
 //!
-//! **Owns** what its clients have asked and were told.
+//! **Owns** the history of its clients' requests and replies.
 //!
 //! **May call** the crates `client` and `sim`.
 

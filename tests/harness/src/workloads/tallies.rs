@@ -1,7 +1,9 @@
-//! Whether counters and locks of Redis clients are right.
+//! Checks the replies that Redis clients got for counters and locks.
 //!
-//! A counter that goes up by one tells each `INCR` a number of its own. So its order is known, and a history is right if nobody was told a
-//! lower number after a higher one, and the last number is all that was done, and at most what is unknown besides.
+//! Each `INCR` of a counter returns a unique number, so the order of the increments is known. A
+//! history is correct if no increment got a lower number than one that had finished before it
+//! began. In addition, the final value must count all successful increments, plus at most those
+//! with unknown outcomes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -9,45 +11,45 @@ use std::time::Instant;
 /// An `INCR` that was not refused.
 #[derive(Clone, Copy, Debug)]
 pub struct Count {
-    /// Which counter.
+    /// The number of the counter.
     pub counter: u32,
-    /// When it was sent.
+    /// When the request was sent.
     pub sent_at: Instant,
-    /// When the reply came, and the number in it; `None`: nobody knows whether it was done.
+    /// When the reply arrived, and the number in it. `None` means that the outcome is unknown.
     pub told: Option<(Instant, i64)>,
 }
 
-/// A `SET … NX` of a client's name.
+/// An attempt to take a lock, by a `SET … NX` of the client's name.
 #[derive(Clone, Copy, Debug)]
 pub struct Grab {
-    /// Which lock.
+    /// The number of the lock.
     pub lock: u32,
-    /// Who asked for it.
+    /// The client that tried to take the lock.
     pub client: u32,
-    /// Whether he was told that it is his.
+    /// Whether the reply said that the client got the lock.
     pub is_told: bool,
 }
 
-/// What Redis clients were told.
+/// The replies that the Redis clients got.
 #[derive(Clone, Debug, Default)]
 pub struct Tallies {
-    /// All that counted up.
+    /// All increments.
     pub counts: Vec<Count>,
-    /// All who wanted locks.
+    /// All attempts to take a lock.
     pub grabs: Vec<Grab>,
 }
 
 impl Tallies {
-    /// Returns how many were told what came of it.
+    /// Returns how many operations are known to have succeeded.
     pub fn known_count(&self) -> usize {
         let counts = self.counts.iter().filter(|count| count.told.is_some());
         counts.count() + self.grabs.iter().filter(|grab| grab.is_told).count()
     }
 
-    /// Judges all, with what counters and locks hold at the end.
+    /// Checks all replies against the final values of the counters and locks.
     ///
     /// # Errors
-    /// The first thing that cannot be.
+    /// The first violation that is found.
     pub fn check(
         &self,
         mut last_of: impl FnMut(u32) -> i64,
@@ -109,7 +111,8 @@ mod tests {
     use super::*;
     use std::time::Duration;
 
-    /// Returns the verdict on counts of which each was sent and told at these milliseconds.
+    /// Checks increments that are given by the times, in milliseconds, at which they were sent and
+    /// answered.
     fn judge(counts: &[(u64, Option<(u64, i64)>)], last: i64) -> Result<(), String> {
         let begin = Instant::now();
         let at = |ms| begin + Duration::from_millis(ms);
