@@ -9,7 +9,7 @@
 //! | `…` | any number of lines of output |
 //! | any other | a line of output, in which `…` stands for any text |
 //!
-//! The shell has its own network, so the ports are those of the page.
+//! The shell has its own network namespace, so it can use the ports that the page shows.
 
 use super::read;
 use harness::binaries::{binary, folder, top};
@@ -23,13 +23,13 @@ const PROMPT: &str = "127.0.0.1:5153> ";
 /// The command that runs this test.
 const TEST_COMMAND: &str = "scripts/test.sh";
 
-/// Debug builds take long to move the usual 4,096 slots.
+/// Fewer slots than the usual 4,096, which debug builds take long to move.
 const SLOT_COUNT: &str = "64";
 
-/// Finds an application's password in the files with the output of the steps so far.
+/// Shell code that finds an application's password in the output files of the steps so far.
 const PRINTED_PASSWORD: &str = "$(grep -ho 'rca_[[:alnum:]]*' [0-9]* | tail -n 1)";
 
-/// Has `redis-cli` print what it prints on a terminal.
+/// Shell code that prepares the session, and makes `redis-cli` print as it does on a terminal.
 const PRELUDE: &str = r#"
 set -e
 ip link set lo up
@@ -44,18 +44,20 @@ struct Step<'a> {
 }
 
 impl Step<'_> {
-    /// Returns a quoted pattern for `grep` and `sed` that finds the last line of the output.
+    /// Returns a quoted pattern for `grep` and `sed` that matches the last line of the expected
+    /// output.
     fn last_line_pattern(&self) -> String {
         let line = self.output.last().expect("a process prints a line");
         format!("'^{}$'", line.replace('…', ".*"))
     }
 
-    /// Returns lines for the shell that leave the command's output in the file `path`.
+    /// Returns shell code that runs the command and saves its output in the file `path`.
     fn script(&self, path: &str) -> String {
         let input = &self.input;
         let command = self.command.replace("rca_…", PRINTED_PASSWORD);
         match command.strip_suffix(" &") {
-            // Of a process without output, the log is compared, up to the last line shown.
+            // If a background process prints nothing on its standard output, compare its log
+            // instead, up to the last line shown.
             Some(command) => format!(
                 "{command} >{path} 2>{path}.log &\n\
                  until grep -sq {last} {path} {path}.log; do\n\
@@ -114,7 +116,7 @@ fn assert_runs_as_shown(path: &str) {
     let steps = steps(&page);
     assert!(steps.len() > 10, "{steps:?}");
 
-    // A checkout whose programs are built already.
+    // Imitate a checkout whose programs are already built.
     let checkout = folder();
     let inside = |path: &str| checkout.path().join(path);
     let binaries = binary("kvserver").parent().unwrap();

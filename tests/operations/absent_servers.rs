@@ -1,4 +1,5 @@
-//! Health, the hints and the page name a dead server, and do not ask for further ones.
+//! Tests that health, the hints and the status page name a dead server, and do not advise starting
+//! more servers.
 
 use std::net::SocketAddr;
 
@@ -7,7 +8,8 @@ use harness::browser::Browser;
 use harness::http::site_of;
 use harness::{Cluster, Setup, eventually, kvclient};
 
-/// Returns three servers, of which the last is dead and has lost its copies' places, and its address.
+/// Returns a cluster of three servers, and the address of the last one. That server is dead, and
+/// has been removed from its slots.
 fn with_dead_server(rejoin_grace_ms: &str) -> (Cluster, SocketAddr) {
     let flags = ["--page-port", "0", "--rejoin-grace-ms", rejoin_grace_ms];
     let mut cluster = Setup::of(3).with_ecs(&flags).with_servers(&["--sync=never"]).start();

@@ -1,4 +1,5 @@
-//! Alerts by what happens: a real Prometheus watches real processes, and each fault raises exactly its alerts.
+//! Tests the alerts end to end: a real Prometheus watches real processes, and each fault must raise
+//! exactly its alerts.
 
 use cluster::Standing;
 use harness::prometheus::Prometheus;
@@ -38,7 +39,7 @@ fn copies_are_missing_for_as_long_as_servers_are_and_the_last_loss_is_critical()
     let second = cluster.servers[1].address();
     cluster.servers[1].kill();
     prometheus.expect(&["ProcessDown", "CopiesMissing", "WritesFail!"]);
-    // The last server takes writes again.
+    // After this leave, the last server accepts writes again.
     cluster.order("leave", second);
     prometheus.expect(&["ProcessDown", "CopiesMissing"]);
     cluster.servers[2].kill();
@@ -49,7 +50,7 @@ fn copies_are_missing_for_as_long_as_servers_are_and_the_last_loss_is_critical()
 
 #[test]
 fn a_server_that_is_lost_with_the_ecs_is_an_outage_that_the_others_report() {
-    // With one copy the others have nothing to do with its slots.
+    // Also test one copy, in which case the other servers share no slots with the lost one.
     for replicas in ["3", "1"] {
         let mut cluster = setup(3).with_ecs(&["--replicas", replicas]).start();
         let Some(prometheus) = watch(&cluster) else { return };
@@ -155,7 +156,8 @@ fn an_old_history_and_an_ended_chain_are_warnings_until_the_history_is_ended() {
 fn a_damaged_file_is_critical() {
     let mut server = Server::start(&METRICS);
     (0..100).for_each(|number| drop(server.ask(&format!("put key{number} value"))));
-    // A server does not start on a damaged file, and repairs a record that it has in its cache.
+    // Restart before the damage, to empty the cache. A server repairs a record that is in its
+    // cache, and does not start on a damaged file.
     server.terminate();
     server.start_again();
     for file in fs::read_dir(server.dir()).unwrap().map(|entry| entry.unwrap().path()) {
@@ -168,7 +170,8 @@ fn a_damaged_file_is_critical() {
         }
     }
     assert!(server.ask("get key50").starts_with("get_error"));
-    // A count that rises between two scrapes would bring a second alert.
+    // Wait before Prometheus starts, because a count that rises between two scrapes would raise a
+    // second alert.
     eventually("the file is counted", || server.ask("info").contains(" damage_found 1 "));
     let Some(prometheus) = Prometheus::watch([&server], None) else { return };
     prometheus.expect(&["DamageRemains!"]);

@@ -1,11 +1,12 @@
-//! The log says who did what (R190).
+//! Tests the audit lines in the log, which say who did what (R190).
 
 use harness::applications::{add, log_in};
 use harness::resp::Resp;
 use harness::secrets::Secrets;
 use harness::{Server, Setup, eventually, run};
 
-/// Returns the acts in a process's log, each with its actor and without its address.
+/// Returns the audited actions in a process's log, each with its user and without the client's
+/// address.
 fn acts_of(process: &Server) -> Vec<String> {
     let act_in = |line: &str| {
         let (_, rest) = line.split_once("] 127.0.0.1:")?;
@@ -24,7 +25,8 @@ fn await_act(process: &Server, act: &str) {
     eventually(act, || count_of(process, act) > 0);
 }
 
-/// Returns a server with the application `shop`, which has one key, and its password.
+/// Returns a server with the application `shop`, which contains one key, and the application's
+/// password.
 fn with_shop(secrets: &Secrets) -> (Server, String) {
     let server = secrets.server("USERS");
     let mut admin = Resp::connect(server.address());

@@ -1,4 +1,4 @@
-//! Backups that fail, are interrupted, lie on read-only media, or lack `cluster.json`.
+//! Tests backups that fail, are interrupted, are on read-only media, or lack `cluster.json`.
 
 use crate::operations::data_in_and_out::{assert_loaded, library, load, names};
 use harness::binaries::binary;
@@ -13,7 +13,7 @@ use std::fs::{self, File};
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::Command;
 
-/// Runs `kvclient` as one who must obey the modes of files, which root need not.
+/// Runs `kvclient` so that file permissions apply to it, even if the tests run as root.
 fn obedient(server: &Server, words: &[&str]) -> Ended {
     let mut command = Command::new(if is_root() { "setpriv" } else { "env" });
     command.args(is_root().then_some("--bounding-set=-dac_override")).arg(binary("kvclient"));
@@ -95,7 +95,8 @@ fn a_restore_that_gets_sigterm_leaves_nothing_and_says_how_to_continue() {
     let backup = path.to_str().unwrap();
     kvclient(&old, &["backup", "--cluster", backup]).succeeded();
     let (before, new) = (names(&path), shim.launch().start());
-    // The first write makes a data file, and `info` would wait for the sync of the manifest.
+    // Write once before the syncs are blocked. The first write creates a data file, and `info`
+    // would wait for the sync of the manifest.
     assert_eq!(new.ask("put first v"), "put_success first");
     assert_eq!(new.ask("delete first"), "delete_success first");
     shim.hold_syncs(true);

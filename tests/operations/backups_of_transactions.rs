@@ -1,4 +1,5 @@
-//! A cluster's backup never holds half a transaction, and votes that stay open are named.
+//! Tests that a cluster's backup never contains half a transaction, and that votes which stay open
+//! are reported.
 
 use harness::line::stated;
 use harness::oracle::End;
@@ -16,7 +17,7 @@ const CLIENT_COUNT: usize = 9;
 const TRANSFER: &str = "redis.call('decrby', KEYS[1], ARGV[1]) \
     return {redis.call('incrby', KEYS[2], ARGV[1])}";
 
-/// Clients that move money between accounts, which begin empty.
+/// Clients that move money between accounts, whose balances begin at zero.
 #[derive(Debug, Default)]
 pub(crate) struct Bank {
     done_count: AtomicU64,
@@ -24,7 +25,7 @@ pub(crate) struct Bank {
 }
 
 impl Bank {
-    /// Moves money by `MULTI` and by script until it is over. Returns the replies that are errors.
+    /// Moves money by `MULTI` and by script until the bank stops. Returns the error replies.
     fn transfer(&self, address: SocketAddr, seed: usize) -> Vec<String> {
         let (mut client, mut rng) = (Resp::connect(address), fastrand::Rng::with_seed(seed as u64));
         let mut errors = Vec::new();
@@ -78,7 +79,7 @@ pub(crate) fn balances(backup: &Path) -> Vec<i64> {
     balances_at(&server)
 }
 
-/// Returns the balances at a server, and writes each of them.
+/// Returns the balances at a server. It reads them with `INCRBY`, so it also writes each one.
 pub(crate) fn balances_at(server: &Server) -> Vec<i64> {
     let mut client = Resp::connect(server.address());
     (0..ACCOUNT_COUNT).map(|n| client.number(&format!("INCRBY account{n} 0")).unwrap()).collect()
@@ -153,7 +154,8 @@ fn a_vote_that_stays_open_is_named_and_no_backup_or_restore_takes_it_r49() {
     copy(other, "other");
     let (keys, mut line, mut numbers) = (cluster.keys(), server.connect(), 1..);
     let commit_count = || figure(&other.ask("info"), "transactions_committed");
-    // The other server must stop while it is the home of a transaction: that of the first key.
+    // Pause the other server while it is the home slot's primary for a transaction. The home is the
+    // slot of the first key.
     eventually("a vote stays open", || {
         other.signal(Signal::CONT);
         let before = commit_count();

@@ -1,4 +1,4 @@
-//! Certificates that are expired, not valid yet, or an authority's.
+//! Tests certificates that are expired, not yet valid, or a CA's own.
 
 use harness::secrets::{Secrets, until_logged};
 use harness::{Setup, eventually, run};

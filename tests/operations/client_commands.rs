@@ -1,4 +1,4 @@
-//! `kvclient` against a real server: one-shot commands, pipes, and moving data in and out.
+//! Tests `kvclient` against a real server: one-shot commands, pipes, imports and exports.
 
 use client::{Client, Config, Outcome};
 use harness::binaries::{binary, scratch};
@@ -6,7 +6,7 @@ use harness::{Ended, Launch, Server, figure, run, run_fed};
 use std::process::Command;
 use tempfile::TempDir;
 
-/// Records that are moved in and out.
+/// The number of records that are imported and exported.
 const RECORD_COUNT: usize = 2_500;
 
 fn client(server: &Server, words: &[&str]) -> Command {
@@ -130,7 +130,7 @@ fn library(server: &Server) -> Client {
     Client::new(vec![server.address().to_string()], Config::default())
 }
 
-/// Puts the records straight into a server.
+/// Puts the records into a server with the client library.
 fn load(server: &Server) {
     let records: Vec<_> = (0..RECORD_COUNT).map(record).collect();
     assert!(library(server).mput(&records).iter().all(Outcome::is_done));
@@ -160,7 +160,7 @@ fn a_backup_made_while_writes_go_on_restores_to_a_server_of_its_own() {
         one_shot(&server, &["backup", &path("backup")]).succeeded();
         writer.join().expect("writes go on");
     });
-    // What happens to the original afterwards is nothing to the backup.
+    // A later change to the original must not affect the backup.
     assert_eq!(server.ask("delete later0"), "delete_success later0");
     one_shot(&server, &["verify", &path("backup")]).succeeded();
     one_shot(&server, &["restore", &path("backup"), &path("restored")]).succeeded();
@@ -171,7 +171,8 @@ fn a_backup_made_while_writes_go_on_restores_to_a_server_of_its_own() {
     while line.ask(&format!("put later{later} x")).starts_with("put_update") {
         later += 1;
     }
-    // The backup holds some first part of what was written meanwhile; what was just put is taken out again.
+    // The backup contains some prefix of the concurrent writes. Delete those, and the key that the
+    // probe has just put.
     for n in 0..=later {
         assert!(line.ask(&format!("delete later{n}")).starts_with("delete_success"));
     }

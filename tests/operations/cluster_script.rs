@@ -1,6 +1,7 @@
-//! `scripts/cluster.sh`, from up to down, and on what is not its own.
+//! Tests `scripts/cluster.sh` from `up` to `down`, and that it leaves other files and processes
+//! alone.
 //!
-//! The ring has few slots, for a cluster of binaries with debug assertions takes a minute to make copies of 4,096.
+//! The ring has few slots, because a cluster of debug builds takes a minute to copy 4,096.
 
 use harness::binaries::{binary, scratch, top};
 use harness::http::get;
@@ -14,14 +15,15 @@ use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;
 
-/// What the first server that the ECS starts is called.
+/// The folder of the first server that the ECS spawns.
 const SPAWNED: &str = "ecs/data/spawned/1";
 
-/// A folder for the script, which is told to stop what it started there when the test ends.
+/// A folder for the script. When this is dropped, the script stops everything that it started
+/// there.
 #[derive(Debug)]
 struct Cluster {
     home: TempDir,
-    /// Flags for the ECS besides.
+    /// Additional flags for the ECS.
     ecs_flags: &'static str,
 }
 
@@ -38,7 +40,7 @@ impl Cluster {
         self.home.path()
     }
 
-    /// Runs the script from some other folder, with the binaries of this test run.
+    /// Runs the script from an unrelated working directory, with the binaries of this test run.
     fn run(&self, words: &[&str]) -> Ended {
         let mut script = Command::new(top().join("scripts/cluster.sh"));
         script.args(&words[..1]).arg("--dir").arg(self.dir()).args(&words[1..]).current_dir("/");
@@ -49,17 +51,17 @@ impl Cluster {
         ended
     }
 
-    /// Should the test run be killed, the processes are to go with it.
+    /// Registers the processes with the keeper, so that they are killed if the test run is.
     fn keep(&self) {
         self.pids().into_iter().for_each(|pid| keeper::keep(Item::Group(pid)));
     }
 
-    /// Runs the script, which must succeed, and returns what it said.
+    /// Runs the script, which must succeed, and returns its output.
     fn said(&self, words: &[&str]) -> String {
         self.run(words).succeeded().stdout
     }
 
-    /// Returns the process id that is written down for `name`.
+    /// Returns the process id in the pid file of `name`.
     fn pid(&self, name: &str) -> Option<u32> {
         let text = fs::read_to_string(self.dir().join(name).join("pid")).ok()?;
         text.lines().next()?.parse().ok()
@@ -72,7 +74,7 @@ impl Cluster {
             .collect()
     }
 
-    /// Runs a command of `kvclient` in the cluster.
+    /// Runs a `kvclient` command against the cluster.
     fn client(&self, words: &[&str]) -> Ended {
         let address = |number: &str| {
             let out = fs::read_to_string(self.dir().join(number).join("out")).unwrap_or_default();
@@ -91,7 +93,7 @@ impl Drop for Cluster {
     }
 }
 
-/// Returns the line of the table in `said` that is about `name`, as words.
+/// Returns the words of the row for `name` in the table that the script printed.
 fn row<'a>(said: &'a str, name: &str) -> Vec<&'a str> {
     let rows = said.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
     let mut rows = rows.filter(|words| words.first() == Some(&name) && words.len() > 3);
@@ -142,7 +144,7 @@ fn a_cluster_goes_up_lives_through_what_befalls_it_and_keeps_its_data() {
     for number in ["1", "2", "3"] {
         assert_eq!(row(&up, number)[3], "running", "{up}");
     }
-    // What it says to try works as it stands.
+    // The commands that the script suggests must work as printed.
     let tries: Vec<_> = up.lines().filter_map(|line| line.strip_prefix("  ")).collect();
     let tries = tries.iter().filter(|line| line.contains("kvclient") && line.contains(" greeting"));
     let replies = tries.map(|line| run(Command::new("sh").args(["-c", line])).succeeded().stdout);
@@ -197,7 +199,7 @@ fn servers_are_added_and_removed_and_the_ecs_may_be_away() {
     assert_eq!(cluster.client(&["get", "k"]).succeeded().stdout, "v");
 }
 
-/// Returns the state of the nodes `ecs 1` to `ecs 3` in a table.
+/// Returns the states of the nodes `ecs 1` to `ecs 3` in the script's table.
 fn node_states(said: &str) -> [String; 3] {
     ["ecs 1 ", "ecs 2 ", "ecs 3 "].map(|name| {
         let row = said.lines().find(|line| line.starts_with(&format!("  {name}")));
@@ -206,7 +208,7 @@ fn node_states(said: &str) -> [String; 3] {
     })
 }
 
-/// Returns the number of the node that leads, according to a table.
+/// Returns the number of the leading node in the script's table.
 fn leader(said: &str) -> String {
     let place = node_states(said).iter().position(|state| state == "running (leader)");
     (place.unwrap_or_else(|| panic!("no leader in:\n{said}")) + 1).to_string()
@@ -311,7 +313,7 @@ fn servers_on_standby_wait_and_come_up_again_on_standby() {
 
 #[test]
 fn servers_that_the_ecs_starts_are_shown_and_stopped_with_the_others_and_come_up_again() {
-    // Anything is too much for one server.
+    // With these limits, any data is too much for one server.
     let cluster =
         Cluster::with_ecs("--scale-up-bytes 2 --scale-down-bytes 1 --cool-down-s 1 --spawn-max 1");
     cluster.said(&["up", "1", "--spawn", "--port", "0"]);
@@ -358,7 +360,7 @@ fn what_a_reboot_leaves_behind_does_no_harm() {
         (cluster.run(&["status"]).code() == 1).then_some(())
     });
 
-    // Since the boot another process may have got the numbers that were written down.
+    // After a reboot, an unrelated process may have one of the recorded process ids.
     let stranger = Group::spawn(Command::new("sleep").arg("1000"));
     let number = stranger.pid().as_raw_pid().to_string();
     let write = || {
@@ -379,7 +381,7 @@ fn what_a_reboot_leaves_behind_does_no_harm() {
 fn a_port_that_is_taken_is_refused_with_a_reason() {
     let cluster = Cluster::new();
     let taken = TcpListener::bind("127.0.0.1:0").expect("some port is free");
-    // The ECS is to be one below the servers.
+    // The ECS uses the port just below the servers', so this makes it collide.
     let port = taken.local_addr().expect("it is bound").port();
     let ended = cluster.run(&["up", "1", "--port", &(port + 1).to_string()]);
     assert_eq!(ended.code(), 1);
@@ -421,7 +423,8 @@ fn without_a_checkout_the_programs_beside_kvclient_are_started() {
 fn programs_that_are_missing_are_named() {
     let cluster = Cluster::new();
     let alone = cluster.dir().join("kvclient");
-    // A child that another test forks would inherit the open file, and then it could not be run.
+    // Copy with another process. A child that another test forks would inherit a file that is open
+    // here, and then the copy could not be run.
     run(Command::new("cp").arg(binary("kvclient")).arg(&alone)).succeeded();
     let data = cluster.dir().join("data");
     let up = |path: &str| {
@@ -442,7 +445,8 @@ fn programs_that_are_missing_are_named() {
 #[test]
 fn what_up_was_told_holds_for_servers_that_are_added_and_is_not_changed_by_another_up() {
     let cluster = Cluster::new();
-    // The ECS needs the port below it, so it must not be among those that other tests' connections get.
+    // The ECS needs the port below this one, so neither may be an ephemeral port that other tests'
+    // connections could get.
     let port = harness::cluster::free_port().to_string();
     cluster.said(&["up", "1", "--port", &port, "--", "--dialect", "tum"]);
     let other = "1999";
@@ -476,12 +480,13 @@ fn what_is_suggested_works_in_the_dialect_that_was_chosen() {
 #[test]
 fn an_interrupted_up_leaves_no_process_behind() {
     let cluster = Cluster::new();
-    // Copies of so many slots take a while.
+    // Use many slots, so that `up` takes a while.
     let mut up = local(cluster.dir(), &["up", "3", "--port", "0"]);
     let up = Group::spawn(up.env("RINGCASK_ECS_FLAGS", "--slots 4096"));
     eventually_some("a server runs", || cluster.pid("1"));
     cluster.keep();
-    // Handled like SIGINT, which is ignored where a shell runs the tests in the background.
+    // Send SIGTERM, which is handled like SIGINT. SIGINT itself is ignored if a shell runs the
+    // tests in the background.
     run(Command::new("kill").args(["-TERM", &up.pid().as_raw_pid().to_string()])).succeeded();
     eventually_some("all processes have ended", || {
         (cluster.run(&["status"]).code() == 1 && cluster.pids().is_empty()).then_some(())
@@ -530,7 +535,7 @@ fn a_build_names_its_programs_and_its_time_and_shows_progress_without_a_terminal
 
 #[test]
 fn wrong_usage_is_said_and_nothing_is_started() {
-    // The script would build a kvclient if there were none.
+    // Build `kvclient` first, or the script would do so.
     binary("kvclient");
     for wrong in [
         &["up", "--port", "70000"][..],

@@ -1,8 +1,9 @@
 //! Runs a `kvserver` or an `ecs` in its own folder.
 //!
-//! [`Server::start`] returns when the server has printed `listening <ip:port>`, or fails with what it wrote
-//! instead. The port is the system's choice at every start, so a test asks for [`Server::address`] again after
-//! a restart, unless [`Launch::at`] says where. The server's standard error is kept in a file, over restarts, and shown when the test fails.
+//! `Server::start` returns when the server has printed `listening <ip:port>`, or else panics and
+//! shows the server's output. The system chooses a new port at every start, unless `Launch::at`
+//! fixes it. So a test calls `Server::address` again after a restart. The server's standard error
+//! is kept in a file across restarts, and is shown when the test fails.
 
 use super::binaries::{binary, scratch};
 use super::line::Line;

@@ -1,5 +1,5 @@
-//! docs/guide/back-up.md and docs/guide/restore.md: a history takes back the flush of Sidekiq's
-//! busy queue, and brings a lost site back from object storage.
+//! Runs the recipes of docs/guide/back-up.md and docs/guide/restore.md that use a history. They
+//! undo the flush of Sidekiq's busy queue, and restore a lost site from object storage.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -18,19 +18,19 @@ use super::site::Site;
 use crate::operations::history::watching::now_ms;
 use crate::operations::migrations::Running;
 
-/// Starts a program of Sidekiq for the application at `address`.
+/// Starts a Sidekiq producer or worker for the application at `address`.
 fn sidekiq(shell: &Shell<'_>, address: &Address, words: &str) -> Running {
     let jobs = top().join("tests/manual/recipes/sidekiq_jobs.rb");
     shell.start(&format!("env 'REDIS_URL={}' {words} {}", address.url, jobs.display()))
 }
 
-/// Returns the numbers in a file that a program of Sidekiq appends to.
+/// Returns the numbers in a file that a Sidekiq program appends to.
 fn numbers_in(shell: &Shell<'_>, file: &str) -> BTreeSet<usize> {
     let text = fs::read_to_string(shell.path(file)).unwrap_or_default();
     text.lines().map(|line| line.parse().unwrap()).collect()
 }
 
-/// Returns the numbers of the jobs that wait, the oldest first.
+/// Returns the numbers of the waiting jobs, oldest first.
 fn waiting_jobs(client: &mut Resp) -> Vec<usize> {
     let jobs = client.words("LRANGE queue:default 0 -1");
     let number_of = |line: &str| {
@@ -40,9 +40,10 @@ fn waiting_jobs(client: &mut Resp) -> Vec<usize> {
     jobs.lines().rev().filter_map(number_of).collect()
 }
 
-/// Waits until `folder` has a moment with all writes so far, and returns the time of its newest.
+/// Waits until the history in `folder` has a restore point with all writes so far. Returns the time
+/// of the newest restore point.
 fn wait_for_restore_point(shell: &Shell<'_>, folder: &str) -> u64 {
-    // A moment that has begun a little earlier may get a later time.
+    // Add a margin, because a restore point that began a little earlier may get a later time.
     let since_ms = now_ms() + 100;
     eventually_some("there is a new moment", || {
         let entries = fs::read_dir(shell.path(folder)).into_iter().flatten();
@@ -71,7 +72,8 @@ pub(super) fn take_back_a_flush_and_survive_the_site(site: &mut Site) {
     let page = Page::of_guide("restore");
     take_back_a_flush(site, &mut shell, &page);
 
-    // Another machine has only the key and the remote. The old recorder goes on sending.
+    // Restore on another machine, which has only the encryption key and the remote. The old
+    // recorder keeps uploading meanwhile.
     let last_jobs = waiting_jobs(&mut site.production.connect_to(Home::Application("mail")));
     wait_for_restore_point(&shell, "bucket/history");
     let new = Production::start();
@@ -85,7 +87,8 @@ pub(super) fn take_back_a_flush_and_survive_the_site(site: &mut Site) {
     drop(recorder);
     assert_restored(site, &new);
     let restored_jobs = waiting_jobs(&mut new.connect_to(Home::Application("mail")));
-    // The killed producer's last push and the worker's last pop may have come after the reading.
+    // Check only for one job, because the killed producer's last push and the worker's last pop may
+    // have come after the queue was read.
     assert!(restored_jobs.contains(last_jobs.last().unwrap()), "{restored_jobs:?} {last_jobs:?}");
 }
 
@@ -103,7 +106,8 @@ fn take_back_a_flush(site: &Site, shell: &mut Shell<'_>, page: &Page) {
     assert_eq!(client.last_of("FLUSHALL"), "+OK");
     wait_for_restore_point(shell, "past");
 
-    // The moment before has a backlog without a gap, and the live queue gets none of it.
+    // The restore point before the flush must have a backlog without gaps, and none of its jobs may
+    // reach the live queue.
     let mut commands = page.section("Somebody flushed a queue").commands();
     let restore = commands.pop_front().unwrap().replace("14:03", time.trim());
     let restore = restore.replace("$HISTORY --identity prod/backup.key", "past");
@@ -124,7 +128,7 @@ fn take_back_a_flush(site: &Site, shell: &mut Shell<'_>, page: &Page) {
     shell.run_all(commands.into_iter().map(|command| command + " --yes"));
     assert!(site.production.connect_by(&old).is_err(), "the copy is removed");
 
-    // The live programs have gone on. The producer would end at its first error.
+    // The live programs must have kept working. The producer would exit at its first error.
     let counts = || ["enqueued", "done"].map(|file| numbers_in(shell, file).len());
     let [enqueued_count, done_count] = counts();
     eventually("the live queue works", || {

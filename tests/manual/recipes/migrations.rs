@@ -1,5 +1,5 @@
-//! A queue under load moves from a Redis: into an application and back, as
-//! docs/guide/connect-and-migrate.md says, and into a shared database.
+//! Migrates a busy queue from a Redis: into an application and back, as
+//! docs/guide/connect-and-migrate.md describes, and into a shared database.
 
 use std::collections::VecDeque;
 

@@ -1,7 +1,8 @@
-//! Runs the guide's recipes, taken from its pages, on a cluster as it is in production.
+//! Runs the guide's recipes, taken from its pages, on a cluster that is set up as in production.
 //!
-//! A recipe can be right on an empty server, and lose data beside a limit or a neighbour. So the
-//! cluster has TLS, users and a memory limit, and other programs keep it busy.
+//! A recipe can work on an empty server, and still lose data on one with a limit or with other
+//! clients. So the cluster has TLS, users and a memory limit, and other programs (the *neighbours*)
+//! keep it busy.
 //!
 //! | file | what it has |
 //! |---|---|
@@ -13,13 +14,13 @@
 //! | `applications`, `migrations`, `pinning`, `backups`, `histories` | the recipes |
 //! | `monitoring`, `sizing` | recipes with tests of their own, which need no neighbours |
 //!
-//! **A new command on one of these pages runs by itself. A new page needs a function in
-//! [`RECIPES`].** It types the page's commands, does between them what the text asks of the reader,
-//! and gives [`Site::protect`] the keys that must outlast all later recipes.
+//! **A new command on one of these pages is run automatically. A new page needs a function in
+//! [`RECIPES`].** That function runs the page's commands, and between them does what the text asks
+//! of the reader. It passes the keys that must survive all later recipes to `Site::protect`.
 //!
 //! The test replaces only the addresses, `/etc/ringcask` and the passwords, and gives `kvclient` a
 //! longer `--timeout`. It answers questions with `--yes`, and repeats a command whose error says to
-//! try again. After each recipe it waits until the cache has turned over.
+//! try again. After each recipe, it waits until eviction has replaced the cache's whole contents.
 
 mod applications;
 mod backups;
@@ -39,12 +40,12 @@ use harness::{has_command, skip};
 
 use site::Site;
 
-/// The programs that the recipes call, besides ours.
+/// The external programs that the recipes call.
 const PROGRAMS: [&str; 6] = ["age", "rclone", "redis-cli", "redis-server", "sidekiq", "zstd"];
 
 type Recipe = fn(&mut Site);
 
-/// In their order: each finds what the earlier ones have left.
+/// The recipes in order. Each starts from the state that the earlier ones have left.
 const RECIPES: [(&str, Recipe); 8] = [
     ("several applications", applications::add_change_adopt_and_remove),
     ("a cache", applications::add_a_cache),

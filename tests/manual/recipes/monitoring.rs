@@ -1,4 +1,5 @@
-//! docs/guide/monitor.md on a cluster with TLS. `operations::monitoring` runs its commands for one without.
+//! Runs docs/guide/monitor.md on a cluster with TLS. `operations::monitoring` runs its commands for
+//! a cluster without TLS.
 
 use harness::prometheus::Prometheus;
 use harness::{has_command, skip};
@@ -21,7 +22,7 @@ fn curl_and_prometheus_reach_a_cluster_with_tls_as_the_guide_says() {
     assert!(of_server.contains("\nringcask_key_memory_bytes"), "{of_server}");
     assert!(of_node.contains("\nringcask_ecs_"), "{of_node}");
 
-    // By default the first scrape may come after a minute.
+    // Shorten the interval, because by default the first scrape may take a minute.
     let settings = production.place.localize(&page.text_in("yaml"));
     let settings = format!("global: {{scrape_interval: 1s}}\n{settings}");
     let Some(prometheus) = Prometheus::start(&settings) else { return };

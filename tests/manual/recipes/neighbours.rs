@@ -1,4 +1,5 @@
-//! What programs store and do while recipes run. Each panics at its first loss or error.
+//! The neighbours: programs that use the cluster while the recipes run. Each panics at its first
+//! loss or error.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -12,10 +13,10 @@ use harness::{eventually, eventually_some};
 
 use super::production::{Home, Login};
 
-/// Keys of one request.
+/// The number of keys in one pipeline.
 const BATCH_COUNT: usize = 50;
 
-/// Strings that are written once and never used, so eviction would take them first.
+/// Strings that are written once and never read, so eviction would remove them first.
 #[derive(Clone, Debug)]
 pub(super) struct ColdKeys {
     pub(super) home: Home,
@@ -29,7 +30,7 @@ impl ColdKeys {
         format!("{number:0len$}", len = Self::VALUE_LEN)
     }
 
-    /// Stores them. Every other one has a time to live, as sessions do.
+    /// Stores the keys. Every other one has a time to live, as sessions do.
     pub(super) fn write(&self, client: &mut Resp) {
         let set = |number: usize| {
             let expiry = if number.is_multiple_of(2) { " EX 86400" } else { "" };
@@ -49,7 +50,7 @@ impl ColdKeys {
     }
 }
 
-/// Returns the numbers for which `PREFIX:NUMBER` does not have its value.
+/// Returns the numbers for which the key `PREFIX:NUMBER` does not have its expected value.
 fn missing_keys(
     client: &mut Resp,
     prefix: &str,
@@ -65,7 +66,7 @@ fn missing_keys(
     missing
 }
 
-/// An application that repeats one turn in a thread of its own.
+/// A client program that repeats one turn in its own thread.
 pub(super) struct Busy<T> {
     thread: Option<JoinHandle<T>>,
     turn_count: Arc<AtomicUsize>,
@@ -87,7 +88,7 @@ impl<T: Send + 'static> Busy<T> {
         Self { thread: Some(thread), turn_count, is_over }
     }
 
-    /// Waits until it has had some more turns, none of which has failed.
+    /// Waits until the program has completed some more turns, and asserts that none has failed.
     pub(super) fn wait_for_progress(&self) {
         let name = std::any::type_name::<T>();
         let goal = self.turn_count.load(Relaxed) + 20;
@@ -109,16 +110,17 @@ impl<T> Drop for Busy<T> {
     }
 }
 
-/// Paces an application, so that it leaves the recipes some of the processors.
+/// Paces a program, so that it leaves some CPU time to the recipes.
 fn wait_out() {
     thread::sleep(Duration::from_millis(10));
 }
 
-/// A job queue with a backlog: the list `waiting` has numbers, and each job a key `job:NUMBER`.
+/// A job queue with a backlog. The list `waiting` holds job numbers, and each job has a key
+/// `job:NUMBER`.
 pub(super) struct Queue {
     producer: Resp,
     worker: Resp,
-    /// The jobs that wait.
+    /// The numbers of the waiting jobs.
     pub(super) waiting: Range<usize>,
 }
 
@@ -131,7 +133,8 @@ impl Queue {
         queue
     }
 
-    /// Returns the application after a restart with another address or database.
+    /// Returns this queue with new connections, as after a restart with another address or
+    /// database.
     pub(super) fn moved_to(self, producer: Resp, worker: Resp) -> Self {
         Self { producer, worker, ..self }
     }
@@ -151,8 +154,8 @@ impl Queue {
         wait_out();
     }
 
-    /// Asserts that the database has a backlog without a gap, whose jobs all have their keys.
-    /// Returns their numbers.
+    /// Asserts that the database has a backlog without gaps, and a key for each of its jobs.
+    /// Returns the jobs' numbers.
     pub(super) fn backlog_in(client: &mut Resp) -> Range<usize> {
         let listed = client.last_of("LRANGE waiting 0 -1");
         let numbers: Vec<usize> = listed.rsplit(' ').filter_map(|it| it.parse().ok()).collect();
@@ -176,7 +179,7 @@ pub(super) struct Cache {
 
 impl Cache {
     pub(super) const VALUE_LEN: usize = 8000;
-    /// Keys of one turn.
+    /// The number of keys that one turn writes.
     const PIPELINE_COUNT: usize = 4;
 
     pub(super) fn new(client: Resp) -> Self {
@@ -194,18 +197,18 @@ impl Cache {
     }
 }
 
-/// Hears of each job that a [`Queue`] stores.
+/// A subscriber that must receive an event for each job that a [`Queue`] stores.
 pub(super) struct Subscriber {
     client: Resp,
     heard: BTreeSet<usize>,
 }
 
 impl Subscriber {
-    /// The events that it needs: those of strings, on the channels of keys.
+    /// The event classes that the subscriber needs: string events, on the keyspace channels.
     pub(super) const LETTERS: &str = "$K";
 
-    /// Subscribes, and returns when events of all primaries arrive. Until then the server may
-    /// disconnect it, because notifications have only just been switched on.
+    /// Subscribes, and returns when events arrive from all primaries. Until then the server may
+    /// disconnect the subscriber, because notifications have only just been switched on.
     pub(super) fn new(login: &Login) -> Self {
         let probes: Vec<_> = (0..BATCH_COUNT).map(|number| format!("probe:{number}")).collect();
         let mut writer = login.open();
@@ -234,7 +237,7 @@ impl Subscriber {
         }
     }
 
-    /// Reads on until it has heard of all these jobs.
+    /// Keeps reading until the events of all these jobs have arrived.
     pub(super) fn hear_all(&mut self, jobs: Range<usize>) {
         for job in jobs {
             while !self.heard.contains(&job) {

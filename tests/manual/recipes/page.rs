@@ -1,4 +1,4 @@
-//! The commands of a page of the manual.
+//! Extracts the commands from a page of the manual.
 //!
 //! | in the page | is |
 //! |---|---|
@@ -54,7 +54,7 @@ impl Page {
         commands
     }
 
-    /// Returns the first code in a sentence or a table that has this start and this end.
+    /// Returns the first inline code span that begins with `start` and ends with `end`.
     pub(super) fn inline(&self, start: &str, end: &str) -> &str {
         let prose = self.0.split("```").step_by(2);
         let mut codes = prose.flat_map(|text| text.split('`').skip(1).step_by(2));

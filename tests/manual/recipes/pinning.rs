@@ -1,4 +1,5 @@
-//! docs/reference/shared-databases.md: a new program gets its database, and those with keys are pinned.
+//! Runs the recipes of docs/reference/shared-databases.md: a new program gets a database, and
+//! databases with keys are pinned.
 
 use std::collections::VecDeque;
 
@@ -22,7 +23,8 @@ fn assert_pinned(shell: &mut Shell<'_>, database: u8) {
     assert!(status.pinned.iter().any(|it| it.database == database), "{:?}", status.pinned);
 }
 
-/// Runs the page from behind its move. Database 0 has the queue that has come from Redis.
+/// Runs the rest of the page after its migration. Database 0 holds the queue that was migrated from
+/// Redis.
 pub(super) fn give_and_pin_databases(site: &mut Site) {
     let mut shell = site.production.shell();
     let commands = &mut page().commands();
@@ -44,7 +46,7 @@ pub(super) fn give_and_pin_databases(site: &mut Site) {
     site.protect(added);
 }
 
-/// Connects by the page's address, and returns the keys that the program has stored.
+/// Connects with the page's address, stores some keys, and returns them.
 fn use_new_database(site: &Site, shell: &mut Shell<'_>) -> ColdKeys {
     let address = page().inline("rediss://shop:", "/1").replace("PASSWORD", &password_of("shop"));
     let client = format!("redis-cli -e -u {address} --cacert /etc/ringcask/ca.pem");
@@ -59,7 +61,7 @@ fn use_new_database(site: &Site, shell: &mut Shell<'_>) -> ColdKeys {
     keys
 }
 
-/// Pins a queue of database 2, whose program has moved to the printed address.
+/// Pins a queue in database 2, whose program has switched to the printed address.
 fn pin_queue(site: &Site, shell: &mut Shell<'_>, commands: &mut VecDeque<String>) {
     assert_eq!(site.admin().last_of("CACHE SET 2 0 noeviction"), "+OK");
     let mut queue = Queue::with_backlog(site.client(2), site.client(2));

@@ -1,7 +1,7 @@
-//! The cluster of docs/reference/deployment.md and docs/guide/secure.md, started by their commands.
-//! It has a past: see [`Production::make_past`].
+//! The cluster of docs/reference/deployment.md and docs/guide/secure.md, started with the commands
+//! of those pages. It has also been used before: see [`Production::make_past`].
 //!
-//! It has a loopback network of its own, so it can use the ports of the pages:
+//! The cluster has its own loopback network, so it can use the ports that the pages show:
 //!
 //! | the pages say | here that is |
 //! |---|---|
@@ -24,16 +24,16 @@ use tls::Connector;
 use super::page::Page;
 use super::shell::{Shell, password_of};
 
-/// Whoever listens at this port of `127.X.Y.1` has that network.
+/// A test reserves a network by listening on this port of `127.X.Y.1`.
 const LOCK_PORT: u16 = 5150;
 const ECS_PORT: u16 = 5152;
 const SERVER_PORT: u16 = 5153;
 
-/// Debug builds take long to move the usual 4,096 slots.
+/// The ECS gets fewer slots, because debug builds take long to move the usual 4,096.
 const ECS_FLAGS: &str = "--metrics-port 9152 --slots 64";
 const SERVER_FLAGS: &str = "--metrics-port 9153 --max-memory 256MiB";
 
-/// What stands in for the pages' addresses and for `/etc/ringcask`.
+/// The network and the folder that replace the pages' addresses and `/etc/ringcask`.
 pub(super) struct Place {
     /// The first three numbers of each address, with their dots.
     network: String,
@@ -50,13 +50,13 @@ impl Place {
         })
     }
 
-    /// Returns a page's text with the addresses and the folder of this place.
+    /// Returns a page's text with its addresses and its folder replaced by this test's.
     pub(super) fn localize(&self, text: &str) -> String {
         let text = text.replace("127.0.0.", &self.network).replace("10.0.0.", &self.network);
         text.replace("/etc/ringcask", self.etc.path().to_str().unwrap())
     }
 
-    /// Returns the address that stands for one of the pages.
+    /// Returns the real address for one that the pages show.
     pub(super) fn address(&self, shown: &str) -> SocketAddr {
         self.localize(shown).parse().unwrap()
     }
@@ -104,7 +104,7 @@ impl Production {
         });
     }
 
-    /// Gives the cluster a past, as an operator would: an application is removed, a disk is
+    /// Gives the cluster a past with an operator's commands: an application is removed, a disk is
     /// replaced, a fourth server joins and leaves, and the ECS gets another leader.
     fn make_past(&mut self, server_flags: &str) {
         self.shell().run("kvclient app add former --queue && kvclient app remove former --yes");
@@ -118,7 +118,8 @@ impl Production {
                 && status.servers.iter().all(|server| server.is_seen)
         });
 
-        // The certificate has only the addresses of the three machines.
+        // Run the fourth server on the first machine, because the certificate lists only the three
+        // machines' addresses.
         let beside = SocketAddr::new(self.servers[0].address().ip(), SERVER_PORT + 1);
         let mut fourth = launch.at(beside).with_flags(["--metrics-port=0".to_owned()]).start();
         self.wait_until_settled();
@@ -152,7 +153,7 @@ impl Production {
         shell
     }
 
-    /// Sets those variables in any terminal, so that its `kvclient` goes to this cluster.
+    /// Sets the guide's variables in any terminal, so that its `kvclient` uses this cluster.
     pub(super) fn log_in(&self, shell: &mut Shell<'_>) {
         for command in securing().filter(|command| command.starts_with("export ")) {
             shell.run(&self.place.localize(&command).replace('…', &password_of("alice")));
@@ -164,7 +165,7 @@ impl Production {
         self.login(index, user, database).open()
     }
 
-    /// Connects to a place of keys without the password of an application.
+    /// Connects to the database or application `home`, without using an application's password.
     pub(super) fn connect_to(&self, home: Home) -> Resp {
         match home {
             Home::Database(database) => self.connect(1, "jobs", database),
@@ -176,21 +177,22 @@ impl Production {
         }
     }
 
-    /// Connects as a program does that is given an application's address. Returns the error of a
-    /// login that fails.
+    /// Connects with an application's address, as its program would. Returns the error if the login
+    /// fails.
     pub(super) fn connect_by(&self, address: &Address) -> Result<Resp, String> {
         assert!(address.has_tls, "{address:?}");
         address.log_in(Resp::open_encrypted(address.server, &self.tls).unwrap())
     }
 
-    /// Returns all that a user's connection needs, for a client that connects again by itself.
+    /// Returns everything that is needed to connect as `user`, for a client that reconnects by
+    /// itself.
     pub(super) fn login(&self, index: usize, user: &str, database: u8) -> Login {
         let address = self.servers[index].address();
         Login { address, tls: self.tls.clone(), user: user.to_owned(), database }
     }
 }
 
-/// Where keys lie.
+/// The database in which a set of keys is stored.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Home {
     /// A shared database.
@@ -217,7 +219,7 @@ impl Login {
     }
 }
 
-/// Returns the blocks of "Secure a new cluster": a line of flags, and then variables.
+/// Returns the code blocks of "Secure a new cluster": a line of flags, and then variables.
 fn securing() -> impl Iterator<Item = String> {
     Page::of_guide("secure").section("Secure a new cluster").commands().into_iter()
 }
@@ -234,7 +236,7 @@ fn launches(place: &Place, program: &'static str, port: u16, more_flags: &str) -
     let launch = |(machine, flags): (&str, &str)| {
         let all = format!("{flags} {secure_flags} {more_flags} --metrics-address {machine}");
         let all = place.localize(&all);
-        // The harness gives the address and a folder.
+        // Drop the page's address and folder, because the harness supplies those.
         let ["--address", _, "--dir", _, flags @ ..] = &all.split(' ').collect::<Vec<_>>()[..]
         else {
             panic!("{all}")

@@ -1,4 +1,5 @@
-//! docs/guide/restore.md and docs/guide/rewind.md: an application is rewound, reshaped and swapped.
+//! Runs the recipes of docs/guide/restore.md and docs/guide/rewind.md: an application is rewound,
+//! changed and swapped.
 
 use harness::addresses::Address;
 
@@ -13,7 +14,8 @@ pub(super) fn rewind_reshape_and_swap(site: &mut Site) {
     shell.run("kvclient backup --to books.backup --app books");
     shell.run("kvclient --app books put catalog bad");
 
-    // Each command with what clients find after it. A closed application would let them wait.
+    // The value that clients must find after each command. It is empty where the application is
+    // closed, because a read would wait.
     let found = ["good", "good", "bad", "bad", "bad", "bad", "bad", "new", "", "new"];
     let release = Page::of_guide("restore").section("A release spoilt the data");
     let mut commands = release.commands();

@@ -1,6 +1,6 @@
-//! A terminal in which a reader types the commands of a page.
+//! A terminal that runs a page's commands as a reader would type them.
 //!
-//! Each command runs in a Bash of its own, with the variables that the earlier ones have left.
+//! Each command runs in its own Bash, with the variables that the earlier commands have set.
 
 use std::collections::VecDeque;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
@@ -16,7 +16,7 @@ use tempfile::TempDir;
 use super::production::Place;
 use crate::operations::migrations::Running;
 
-/// Reads the pages' variables from a file, and writes them there at the end.
+/// Shell code that loads the pages' variables from a file, and saves them there on exit.
 const PRELUDE: &str = r"
 set -u -o pipefail
 source ~/.variables
@@ -40,7 +40,8 @@ impl<'p> Shell<'p> {
         let home = folder();
         fs::write(home.path().join(".variables"), "").unwrap();
         symlink(top().join("scripts"), home.path().join("scripts")).unwrap();
-        // On a busy machine an operation may take as long as any wait of a test.
+        // Wrap `kvclient` to give it a long timeout, because on a busy machine an operation may
+        // take as long as any wait of a test.
         let (program, seconds) = (binary("kvclient").display(), DEADLINE.as_secs());
         let script = format!("#!/bin/sh\nexec {program} --timeout {seconds} \"$@\"\n");
         let kvclient = home.path().join("kvclient");
@@ -49,7 +50,7 @@ impl<'p> Shell<'p> {
         Self { place, followers: Vec::new(), redises: Vec::new(), home }
     }
 
-    /// Returns where a file of this terminal's folder lies.
+    /// Returns the path of a file in this terminal's folder.
     pub(super) fn path(&self, name: &str) -> PathBuf {
         self.home.path().join(name)
     }
@@ -65,12 +66,13 @@ impl<'p> Shell<'p> {
         let mut bash = Command::new("bash");
         bash.args(["-c", &self.place.localize(script)]).current_dir(home);
         bash.env_clear().env("PATH", path).env("HOME", home).env("TMPDIR", home);
-        // The remote `s3:` is this terminal's folder.
+        // Make rclone's remote `s3:` point to this terminal's folder.
         bash.env("RCLONE_CONFIG", "/dev/null").env("RCLONE_CONFIG_S3_TYPE", "local");
         bash
     }
 
-    /// Runs a command to its end. If it is `kvclient passwd FILE USER`, it gets that user's password.
+    /// Runs a command to completion. `kvclient passwd FILE USER` gets that user's password as its
+    /// input.
     pub(super) fn try_run(&mut self, command: &str) -> Ended {
         eprintln!("$ {command}");
         let user = command.strip_prefix("kvclient passwd ").and_then(|it| it.split(' ').nth(1));
@@ -80,8 +82,8 @@ impl<'p> Shell<'p> {
         ended
     }
 
-    /// Runs a command that must succeed, and returns its output. One that does not end by itself
-    /// is left running once it is ready.
+    /// Runs a command that must succeed, and returns its output. A long-running command is left
+    /// running once it is ready.
     pub(super) fn run(&mut self, command: &str) -> String {
         let lasting = command.trim_end_matches(" &");
         if lasting.ends_with(" --follow") {
@@ -94,8 +96,8 @@ impl<'p> Shell<'p> {
             self.redises.push(redis);
             return String::new();
         }
-        // A change of placement gives the servers seconds to answer, which a busy machine may
-        // exceed.
+        // Retry on request, because a change of placement gives the servers only seconds to answer,
+        // which a busy machine may exceed.
         let ended = eventually_some("the command asks for no further try", || {
             Some(self.try_run(command)).filter(|ended| !ended.stderr.contains("try again when"))
         });
@@ -111,14 +113,15 @@ impl<'p> Shell<'p> {
         Running::start(&mut self.bash(&format!("source ~/.variables\nexec {command}")))
     }
 
-    /// Takes commands from the front and runs them, and stops before the first that has `words`.
+    /// Removes commands from the front and runs them. Stops before the first one that contains
+    /// `words`.
     pub(super) fn run_until(&mut self, commands: &mut VecDeque<String>, words: &str) {
         let count = commands.iter().position(|command| command.contains(words));
         let count = count.unwrap_or_else(|| panic!("none has `{words}`: {commands:#?}"));
         self.run_all(commands.drain(..count));
     }
 
-    /// Does the same, runs that command too, and returns its output.
+    /// Like `run_until`, but also runs the command that contains `words`, and returns its output.
     pub(super) fn run_through(&mut self, commands: &mut VecDeque<String>, words: &str) -> String {
         self.run_until(commands, words);
         self.run(&commands.pop_front().unwrap())
@@ -130,7 +133,7 @@ impl<'p> Shell<'p> {
         }
     }
 
-    /// Waits until each `import --follow` has ended with success.
+    /// Waits until each `import --follow` has exited successfully.
     pub(super) fn wait_for_followers(&mut self) {
         self.followers.drain(..).for_each(|follower| follower.ends(0, ""));
     }

@@ -1,4 +1,4 @@
-//! A cluster in production, with the clients without an application that no recipe may harm.
+//! A production cluster, with clients of shared databases that no recipe may harm.
 //!
 //! | database | has |
 //! |---|---|
@@ -65,7 +65,7 @@ impl Site {
         self.production.connect(0, "alice", 0)
     }
 
-    /// Has every later check look for these keys.
+    /// Makes every later check verify these keys.
     pub(super) fn protect(&mut self, keys: ColdKeys) {
         self.protected.push(keys);
     }
@@ -74,14 +74,15 @@ impl Site {
         &self.protected
     }
 
-    /// Waits until each neighbour has gone on without an error.
+    /// Waits until each neighbour has made progress without an error.
     pub(super) fn wait_for_neighbours(&self) {
         self.queue.wait_for_progress();
         self.cache.wait_for_progress();
         self.subscriber.wait_for_progress();
     }
 
-    /// Waits until as many keys are evicted as the cache holds. Older keys without protection are gone then.
+    /// Waits until as many keys have been evicted as the cache holds. By then, any older key that
+    /// is not protected from eviction is gone.
     pub(super) fn wait_for_evictions(&self) {
         let admin = &mut self.admin();
         let mut evicted_count = || -> usize {
@@ -96,7 +97,8 @@ impl Site {
         });
     }
 
-    /// Asserts that no protected key is missing, no other client has failed, and their settings stand.
+    /// Asserts that no protected key is missing, no neighbour has failed, and the neighbours'
+    /// settings are unchanged.
     pub(super) fn assert_unharmed(&self) {
         self.wait_for_evictions();
         self.wait_for_neighbours();
@@ -110,9 +112,10 @@ impl Site {
         assert!(channels.split([' ', ',']).any(|it| it == CHAT.to_string()), "{channels}");
     }
 
-    /// Stops the neighbours, and asserts that the queue has its jobs, and the subscriber their events.
+    /// Stops the neighbours. Asserts that the queue still has its jobs, and that the subscriber got
+    /// an event for each.
     pub(super) fn finish(self) {
-        // The subscriber's turn ends only with a message.
+        // Stop the subscriber before the queue, because its turn ends only when a message arrives.
         let mut subscriber = self.subscriber.stop();
         let mut queue = self.queue.stop();
         self.cache.stop();

@@ -1,4 +1,4 @@
-//! docs/guide/size.md: its measurement, and the memory of its example.
+//! Tests the measurement in docs/guide/size.md, and the memory that its example states.
 
 use harness::resp::Resp;
 use harness::{Server, eventually, figure};
@@ -15,7 +15,7 @@ fn the_guides_measurement_leaves_database_0_empty_for_a_pin() {
     let report: String = commands.iter().map(|command| shell.run(command)).collect();
     assert!(report.contains("loaded 100,000 keys"), "{report}");
     assert_eq!(production.connect(0, "alice", 0).number("DBSIZE"), Some(0));
-    // The ECS goes by counts that may be some seconds old.
+    // Retry, because the ECS uses key counts that may be a few seconds old.
     eventually("the database is pinned", || shell.try_run("kvclient cluster pin 0").code() == 0);
 }
 
@@ -32,7 +32,8 @@ fn a_key_of_the_example_takes_the_memory_that_the_guide_says() {
 
     for (database, expected) in [(0, in_database_0), (1, in_database_1)] {
         let server = Server::start(&["--sync", "never"]);
-        // Keys of 40 bytes. With one tag, what a database takes in each slot counts only once.
+        // The keys have 40 bytes. They share one tag, so that a database's overhead per slot counts
+        // only once.
         let sets = (0..KEY_COUNT).map(|number| format!(",SET {{a}}{number:037} value EX 86400"));
         let requests = format!("SELECT {database}{}", sets.collect::<String>());
         assert_eq!(Resp::connect(server.address()).last_of(&requests), "+OK");
