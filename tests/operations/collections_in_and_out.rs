@@ -1,4 +1,5 @@
-//! All types and databases through `import`, `export`, `backup`, `restore` and `verify`.
+//! Tests `import`, `export`, `backup`, `restore` and `verify` with all data types and several
+//! databases.
 
 use crate::redis::replies::start_redis_with;
 use bitcask::{Config, Lsn, SlotId, Store, Write};
@@ -11,11 +12,12 @@ use std::path::Path;
 
 const FLAGS: [&str; 2] = ["--sync", "never"];
 
-/// Elements of each large collection: three pieces.
+/// The number of elements in each large collection, enough to split it into three pieces.
 const COUNT: usize = 1_500;
 
-/// What the databases with data get besides the large collections. In `log`, one pending entry is
-/// deleted and one trimmed, the last id is behind the entries, and `idle` has no pending entry.
+/// The requests that fill each database in use, in addition to the large collections. In the stream
+/// `log`, one pending entry is deleted and one is trimmed, the last id is greater than that of any
+/// entry, and the consumer `idle` has no pending entry.
 const REQUESTS: [&str; 20] = [
     "SET text a EX 3600",
     "PEXPIRE list 3600000",
@@ -42,7 +44,7 @@ const REQUESTS: [&str; 20] = [
 /// The keys in each database with data.
 const KEY_COUNT: usize = 11;
 
-/// Requests whose replies must be the same after a move.
+/// Requests whose replies must be the same after the data has been copied to another server.
 const PROBES: [&str; 15] = [
     "DBSIZE",
     "GET text",
@@ -265,7 +267,8 @@ fn thousands_of_small_keys_share_transactions_and_a_refused_one_costs_only_itsel
     assert_eq!(import("").succeeded().stdout, "stored 5,000 records\n");
     let mut connection = Resp::connect(server.address());
     let stats = connection.last_of("AUTH app app-word,INFO commandstats");
-    // One for each connection, and one that finds out whether the user may send any.
+    // One `MULTI` for each connection, and one that checks whether the user may send transactions
+    // at all.
     assert!(stats.contains("cmdstat_multi:calls=9,"), "{stats}");
     connection.words("DEL k7");
     let ended = import(r#"{"key":"other","list":["a"]}"#);
@@ -276,7 +279,8 @@ fn thousands_of_small_keys_share_transactions_and_a_refused_one_costs_only_itsel
     assert_eq!(connection.last_of("MULTI,LPOP k7 2,LPOP k4999 2,EXEC"), "7 4999");
 }
 
-/// Deletes one page in a stopped server's folder, or gives it the content of another that has more bytes.
+/// Deletes one page in a stopped server's folder, or overwrites it with the content of a longer
+/// page.
 fn spoil_page(folder: &Path, is_deleted: bool) {
     let (store, _) = Store::open(folder, Config::default()).expect("it opens");
     let slots = SlotId::all().filter(|slot| store.has_slot(*slot));

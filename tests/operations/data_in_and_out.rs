@@ -1,4 +1,5 @@
-//! Data as people have it: a running Redis, times to live, the backup of a whole cluster, and every command of the manual's pages on these.
+//! Tests moving real-world data in and out: imports from a running Redis, TTLs, the backup of a
+//! whole cluster, and every command on the manual's pages about these topics.
 
 use crate::redis::replies::{start_redis, start_redis_with};
 use client::{Client, Config, PutOptions};
@@ -11,7 +12,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 use std::time::Duration;
 
-/// Entries that are backed up.
+/// The number of entries that are backed up.
 const COUNT: usize = 2_000;
 
 pub(crate) fn library(server: &Server) -> Client {
@@ -25,7 +26,7 @@ fn entries() -> Vec<(String, String)> {
     (0..COUNT).map(|n| (format!("key {n}"), format!("value\n{n}"))).collect()
 }
 
-/// Stores the entries, and one that ends in an hour.
+/// Stores the entries, and one more that expires in an hour.
 pub(crate) fn load(client: &mut Client) {
     let failed = client.mput(&entries()).into_iter().find(|outcome| !outcome.is_done());
     assert!(failed.is_none(), "{failed:?}");
@@ -65,7 +66,8 @@ fn the_backup_of_a_cluster_restores_to_one_of_another_size_also_without_one_of_i
     assert_eq!(names(&path), before[1..], "a restore leaves the backup as it is");
     let again = kvclient(&new, &["restore", "--cluster", backup]);
     assert!(again.code() == 1 && again.stderr.contains("the cluster has data"), "{again:?}");
-    // One that was broken off names the part to continue from, which counts only for the same copies.
+    // An interrupted restore names the part to continue from. That number is only valid for the
+    // same set of copies.
     let strict = Server::start(&["--sync", "never", "--max-value-bytes", "1"]);
     let ended = kvclient(&strict, &["restore", "--cluster", backup]);
     let part = ended.stderr.split("--from-part ").nth(1).map(|rest| rest.trim_end_matches('\n'));
@@ -207,7 +209,8 @@ fn every_command_of_the_pages_about_data_works_as_it_is_typed() {
     let (old, new, redis) = (Server::start(&flags), Server::start(&flags), Server::start(&flags));
     library(&redis).put(b"k", b"v").into_result().expect("it is stored");
     let home = folder();
-    // The page's commands ask the usual port. Here they ask servers of this test.
+    // The pages' commands use the default port. This wrapper script redirects them to the test's
+    // servers.
     let shim = format!(
         "#!/bin/sh\nserver={}\n[ \"$1\" = restore ] && server={}\nexec '{}' -s $server \"$@\"\n",
         old.address(),

@@ -1,4 +1,5 @@
-//! A worker's machine dies behind the HAProxy of docs/reference/deployment.md, which `deploy` writes too.
+//! Tests what happens when a worker's machine dies behind HAProxy, configured as in
+//! docs/reference/deployment.md. `deploy` writes the same configuration.
 //!
 //! `dead_worker.sh` runs in namespaces of its own, so its processes, networks and files end with it.
 

@@ -1,4 +1,4 @@
-//! `kvclient deploy`: its files, and a cluster that runs from them alone.
+//! Tests the files that `kvclient deploy` writes, and that a cluster runs from those files alone.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -41,7 +41,7 @@ fn files(place: &TempDir) -> BTreeMap<String, String> {
     names.lines().map(read).collect()
 }
 
-/// Returns the files that existed before a command, and that it has changed.
+/// Runs a `deploy` command, and returns the existing files that it changed.
 fn changed_by(place: &TempDir, words: &str) -> Vec<String> {
     let mut before = files(place);
     deploy(place, words).succeeded();
@@ -50,7 +50,8 @@ fn changed_by(place: &TempDir, words: &str) -> Vec<String> {
     before.into_keys().map(|name| name.replace("./prod/", "")).collect()
 }
 
-/// Runs a script where the package is installed. It finds the repository's `files` in `/mnt`.
+/// Runs a script on a system where the package is installed. The script finds the repository's
+/// `files` in `/mnt`.
 pub(super) fn assert_deploys(script: &str, files: &[&str]) {
     if !["haproxy", "openssl", "rclone", "redis-cli"].into_iter().all(has_command) {
         return skip("a deployment needs `haproxy`, `openssl`, `rclone` and `redis-cli`");
@@ -118,7 +119,7 @@ fn a_change_of_the_plan_or_the_users_reaches_all_machines_also_after_a_second_re
     shell(&place, &format!("cmp users machines/10.0.0.5/users && {recorders}")).succeeded();
     assert!(deploy(&place, "steps prod").succeeded().stdout.contains("tar -cz *"));
 
-    // The folder of a removed machine has stayed, with its old users and flags.
+    // The folder of the removed machine still exists, with its old users and flags.
     deploy(&place, "add prod 10.0.0.8=east").succeeded();
     shell(&place, "cmp users machines/10.0.0.8/users").succeeded();
     shell(&place, "grep 'zone=east.*--max-memory 1g' machines/10.0.0.8/server-main.conf")
@@ -243,7 +244,8 @@ fn with_standby() -> TempDir {
 fn only_the_standby_has_the_historys_key_and_each_promotion_gets_a_new_remote_folder_r216() {
     let place = with_standby();
     let says = |line: &str| shell(&place, line).succeeded().stdout;
-    // Who has the key, what it follows, and where the two recorders would send their files.
+    // Returns which machine has the key, which history it follows, and where the two recorders
+    // would send their files.
     let roles = || {
         says(
             r"grep -rl AGE-SECRET-KEY machines && grep -ho '^HISTORY=.*\|--delay.*h' machines/*/standby.conf | sort -u
@@ -262,7 +264,7 @@ fn only_the_standby_has_the_historys_key_and_each_promotion_gets_a_new_remote_fo
         says("promtool check config prometheus/prometheus.yml && grep z:9154 prometheus/*.yml");
     }
 
-    // A repetition must not exchange the sites again.
+    // Repeating the command must not swap the sites back.
     for _ in 0..2 {
         let steps = deploy(&place, "promoted prod y").succeeded().stdout;
         let check = "ssh -t z sudo test -e /var/lib/ringcask/main/data/promoted";

@@ -1,4 +1,5 @@
-//! TLS on every port, with clients that are not ours; certificates that change; and the steps of `docs/guide/secure.md`.
+//! Tests TLS: on every port with third-party clients, replacing certificates, and the steps of
+//! `docs/guide/secure.md`.
 
 use crate::redis::replies::redis_address;
 use client::{Client, Config, Outcome};
@@ -14,7 +15,8 @@ use std::time::Duration;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// The flags of our clients for TLS with a client certificate, and those of `curl` and `redis-cli`.
+/// The flags for TLS with a client certificate: first for our clients, then for `curl` and
+/// `redis-cli`.
 const OURS: &str = "--tls-ca certs/ca.pem --tls-cert certs/client.pem --tls-key certs/client.key";
 const THEIRS: &str = "--cacert certs/ca.pem --cert certs/client.pem --key certs/client.key";
 
@@ -38,7 +40,7 @@ fn every_port_speaks_tls_with_other_peoples_clients_and_refuses_plain_text() {
         let login = "--user root --pass root-word";
         let mut cli =
             secrets.command(&format!("redis-cli -p {} --tls {THEIRS} {login}", address.port()));
-        // Some of these are passed on to other servers.
+        // Some of these requests are forwarded to other servers.
         let sets: String = (0..20).map(|key| format!("set {key} x\n")).collect();
         assert_eq!(run_fed(&mut cli, sets.as_bytes()).stdout, "OK\n".repeat(20));
         assert_eq!(Resp::connect(address).ask(&["PING"]), b"-ERR this port requires TLS\r\n");
@@ -83,9 +85,10 @@ fn every_port_speaks_tls_with_other_peoples_clients_and_refuses_plain_text() {
 fn an_encrypted_cluster_outlives_a_crash_a_join_and_the_loss_of_its_ecs() {
     let secrets = Secrets::new(&[]);
     let mut cluster = locked(&secrets, Setup::of(3)).start();
-    // These fill the sockets in both directions.
+    // These values fill the socket buffers in both directions.
     let large: Vec<_> = (0..3).map(|n| ([b'a' + n], vec![b'a' + n; 5 << 20])).collect();
-    // A busy machine needs more than the usual time of an attempt for a login and such a value.
+    // On a busy machine, a login and such a large value take longer than the default attempt
+    // timeout.
     let config = Config { timeout: DEADLINE, attempt_timeout: PATIENCE, ..secrets.config() };
     assert!(
         Client::new(cluster.addresses(), config.clone()).mput(&large).iter().all(Outcome::is_done)
@@ -93,9 +96,9 @@ fn an_encrypted_cluster_outlives_a_crash_a_join_and_the_loss_of_its_ecs() {
     let mut crowd = Crowd::new(PATIENCE);
     crowd.run(&mut cluster, |cluster, progress| {
         progress.wait_for(50);
-        // The load may have cost a slot its replicas, and then nobody could take it over.
+        // Under load, a slot may have lost its replicas, and then no server could take it over.
         cluster.wait_until_level();
-        // Its kernel still accepts connections, whose handshakes then hang.
+        // The paused server's kernel still accepts connections, so their handshakes hang.
         cluster.servers[0].pause();
         progress.wait_for(50);
         cluster.servers[0].kill();
@@ -165,7 +168,8 @@ fn a_client_that_is_not_let_in_hears_why_and_that_nothing_was_done() {
     }
     assert!(server.log().contains("no TLS handshake: it does not use TLS"));
 
-    // The health and the alerts take this count for a lack of room.
+    // The health check and the alerts interpret this count as a lack of capacity, so it must stay
+    // at zero.
     let info = Client::new(vec![server.address().to_string()], secrets.config()).info().unwrap();
     assert!(info.contains(&("connections_refused".to_owned(), "0".to_owned())), "{info:?}");
 }

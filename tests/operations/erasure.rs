@@ -1,6 +1,8 @@
-//! After `cluster compact`, no file of any server has what was deleted, replaced or expired (R187).
+//! Tests that after `cluster compact`, no file of any server contains deleted, replaced or expired
+//! data (R187).
 //!
-//! All that must go has a word that begins with `GONE`. The tests search all bytes of all folders.
+//! All data that must be erased is marked with a word that begins with `GONE`. The tests search
+//! every byte of every data folder for it.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -11,9 +13,10 @@ use harness::resp::Resp;
 use harness::secrets::Secrets;
 use harness::{Cluster, Ended, Launch, Server, applications, eventually, is_root, kvclient, skip};
 
-/// Requests that store marked names and values, and end them. `PAD` makes a value too long for a
-/// head, and `LONG` for a string in one record. None of them leaves a reply or an expired record,
-/// so a compaction need not wait for their time.
+/// Requests that store marked keys and values and then remove them. `PAD` makes a value too long
+/// for a collection's head record, and `LONG` makes a string too long for one record. None of the
+/// requests leaves a stored reply or an expired record, so a compaction need not wait for those to
+/// time out.
 const ENDINGS: &[&str] = &[
     "SET GONEname GONEvalue ; DEL GONEname",
     "SET replaced GONEreplaced ; SET replaced new",
@@ -31,7 +34,7 @@ const ENDINGS: &[&str] = &[
     "SELECT 3 ; SET GONEflushedname GONEflushed ; RPUSH l GONEflushedpagePAD aPAD ; FLUSHDB ; SELECT 0",
 ];
 
-/// The same for requests that leave replies, votes or expired values.
+/// Like `ENDINGS`, but these requests do leave stored replies, votes or expired values.
 const LASTING_ENDINGS: &[&str] = &[
     "SET taken GONEtaken ; GETDEL taken",
     "RPUSH queue GONEpopped ; LPOP queue",
@@ -40,7 +43,7 @@ const LASTING_ENDINGS: &[&str] = &[
     "MULTI ; SET one GONEvote ; SET two GONEvote ; GET one ; EXEC ; DEL one two",
 ];
 
-/// Stores so many live keys that the tombstones of a test start no ordinary merge.
+/// Stores enough live keys that a test's tombstones do not trigger an ordinary merge.
 fn write_live_keys(server: &Server) {
     let mut client = Resp::connect(server.address());
     for part in 0..10 {
@@ -49,7 +52,7 @@ fn write_live_keys(server: &Server) {
     }
 }
 
-/// Sends the requests, and waits until what they let expire has expired.
+/// Sends the requests, and waits until the keys and fields that they give a short TTL have expired.
 fn write(server: &Server, endings: &[&str]) {
     let mut client = Resp::connect(server.address());
     for request in endings.iter().flat_map(|ending| ending.split(" ; ")) {
@@ -65,7 +68,8 @@ fn write(server: &Server, endings: &[&str]) {
     });
 }
 
-/// Leaves a trim's detached pages, and a sorted set whose members were separators of its tree.
+/// Leaves behind the pages that a trim has detached, and a sorted set whose removed members were
+/// separators in its tree.
 fn write_large_collections(server: &Server) {
     let mut client = Resp::connect(server.address());
     let element = format!("GONEdetached{}", "-".repeat(1000));
@@ -82,7 +86,7 @@ fn write_large_collections(server: &Server) {
     }
 }
 
-/// Adds the marked words in all files below a folder.
+/// Adds the marked words in all files below a folder to `found`.
 fn find_marks(folder: &Path, found: &mut BTreeSet<String>) {
     for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
         if path.is_dir() {
@@ -189,7 +193,7 @@ fn a_compaction_waits_for_stored_replies_and_expired_values_and_then_erases_them
     servers.iter().for_each(|server| write(server, LASTING_ENDINGS));
     assert!(client.last_of("BGREWRITEAOF").ends_with("started"));
 
-    // A router may still repeat the requests, so their replies are there.
+    // A router may still retry the requests, so their replies are still stored.
     eventually("a minute has passed", || client.number("EXISTS timer") == Some(0));
     assert_has_marks(servers, "taken popped");
     for server in servers {

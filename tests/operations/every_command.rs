@@ -1,4 +1,4 @@
-//! Every command of `kvclient`, against a cluster with TLS, client certificates and users.
+//! Runs every command of `kvclient` against a cluster with TLS, client certificates and users.
 
 use harness::secrets::{Secrets, until_logged};
 use harness::{Cluster, Ended, Setup, figure, run, run_fed};
@@ -7,7 +7,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
-/// Commands in order, each with a part of its output. `HOME` is a folder, `THIRD` a server, and `REDIS` the first as a Redis.
+/// The commands in order, each with a part of its expected output. `HOME` stands for a folder,
+/// `THIRD` for a server, and `REDIS` for the first server used as a Redis.
 const SCRIPT: &[(&str, &str)] = &[
     ("ping", "pong from"),
     ("deploy new prod a b c", "Wrote prod"),
@@ -94,7 +95,7 @@ fn kvclient(secrets: &Secrets, cluster: &Cluster, words: &str) -> Command {
     command
 }
 
-/// Returns the commands that a help lists.
+/// Returns the commands that a `--help` output lists.
 fn listed(help: &Ended, before: &str) -> Vec<String> {
     let paragraphs = help.stdout.split("\n\n").filter(|it| it.starts_with("Commands"));
     let lines = paragraphs.flat_map(|paragraph| paragraph.lines().skip(1));
@@ -131,7 +132,8 @@ fn every_command_of_kvclient_works_with_tls_and_users() {
         listed(&run(&mut kvclient("--help")), "").into_iter().collect();
     left.extend(listed(&run(&mut kvclient("cluster --help")), "cluster "));
     left.extend(listed(&run(&mut kvclient("app --help")), "app "));
-    // `Secrets` has run the first two, and `remotes` runs the next one. None of them needs a server.
+    // `Secrets` has already run the first two commands, and the `remotes` tests run the third. None
+    // of these needs a server.
     left.retain(|name| !["local", "passwd", "fetch", "cluster watch"].contains(&name.as_str()));
     assert!(left.len() > 20, "{left:?}");
     for (words, said) in SCRIPT {

@@ -1,4 +1,4 @@
-//! No wrong clock deletes or hides a moment (R134, R136).
+//! Tests that a wrong clock never deletes or hides a restore point (R134, R136).
 
 use harness::resp::Resp;
 use harness::shim::Shim;
@@ -9,7 +9,8 @@ use super::site::{FLAGS, FOLLOW, Site, execute, stop, text, time_ms_of, time_of}
 
 const HOUR_S: i64 = 3600;
 
-/// Sets the key `text`, and returns the file of a moment that has it. It asks no clock.
+/// Sets the key `text`, and returns the file of a restore point that contains it. Does not depend
+/// on any clock.
 fn restore_point_with(site: &Site, server: &Server, value: &str) -> String {
     execute(server, &format!("SET text {value}"));
     let newest = site.files(".moment").pop().unwrap_or_default();
@@ -20,7 +21,7 @@ fn restore_point_with(site: &Site, server: &Server, value: &str) -> String {
     })
 }
 
-/// Returns a time a millisecond after a moment, as in the name of its file.
+/// Returns the time one millisecond after a restore point, going by the name of its file.
 fn right_after(file: &str) -> String {
     time_of(&format!("{}{}", &file[..28], time_ms_of(file) + 1))
 }
@@ -32,7 +33,8 @@ fn a_clock_that_is_wrong_for_two_seconds_deletes_and_hides_no_moment_r134() {
     let site = Site::new();
     let recorder = site.record(server, FOLLOW);
     let mut restore_points = vec![(restore_point_with(&site, server, "first"), "first")];
-    // A recorder that misses its base reads another, which would let the first one go.
+    // A recorder that cannot find its base reads a second one, which would allow the first to be
+    // deleted.
     stop(recorder);
     let base = site.path("past").join(&site.files(".base")[0]);
     std::fs::rename(&base, site.path("hidden")).unwrap();

@@ -1,4 +1,4 @@
-//! Moments of a busy cluster whose servers and recorder are killed.
+//! Tests the restore points of a busy cluster whose servers and recorder are killed.
 //!
 //! Each *producer* repeats three writes: it moves money, stores a job's data under a new key, and
 //! queues the job. A *worker* moves the jobs from `queued` over `begun` to `done`. All these keys
@@ -21,11 +21,11 @@ const ACCOUNT_COUNT: usize = 30;
 const PRODUCERS: [&str; 2] = ["a", "b"];
 const LISTS: [&str; 3] = ["queued", "begun", "done"];
 
-/// The moments that are restored, and those that are awaited between two faults.
+/// The number of restore points that are restored, and the number to wait for between two faults.
 const RESTORED_COUNT: usize = 20;
 const PHASE_RESTORE_POINT_COUNT: usize = 4;
 
-/// A client that turns to another server after each failure.
+/// A client that switches to another server after each failure.
 struct Client<'a> {
     addresses: &'a [SocketAddr],
     connection: Option<Resp>,
@@ -36,7 +36,8 @@ impl<'a> Client<'a> {
         Self { addresses, connection: None }
     }
 
-    /// Repeats requests that are separated by commas until all succeed. So they may be executed twice.
+    /// Retries a comma-separated list of requests until all succeed. A request may therefore be
+    /// executed twice.
     fn execute(&mut self, requests: &str) {
         eventually(requests, || {
             let address = fastrand::choice(self.addresses).unwrap();
@@ -68,7 +69,8 @@ impl<'a> Client<'a> {
     }
 }
 
-/// Kills two servers and the recorder in turn, and adds a server. Moments are recorded in between.
+/// Kills two servers and the recorder in turn, and adds a server. Restore points are recorded in
+/// between.
 fn record_through_faults(cluster: &mut Cluster, site: &Site) {
     let await_restore_points = |cluster: &Cluster| {
         (0..PHASE_RESTORE_POINT_COUNT).for_each(|_| drop(site.restore_point(&cluster.servers[2])));
@@ -92,8 +94,8 @@ fn record_through_faults(cluster: &mut Cluster, site: &Site) {
     stop(recorder);
 }
 
-/// Returns how many numbers follow a producer's name in these lines. They must begin at zero, and
-/// have no gap.
+/// Returns how many numbers follow a producer's name in these lines. Asserts that they begin at
+/// zero and have no gap.
 fn prefix_len(lines: &str, producer: &str) -> usize {
     let prefix = format!("{producer}:");
     let numbers = lines.lines().filter_map(|line| line.strip_prefix(&prefix)?.parse().ok());
@@ -102,7 +104,8 @@ fn prefix_len(lines: &str, producer: &str) -> usize {
     numbers.len()
 }
 
-/// Checks a restored moment. Returns how many jobs it has, and how many of them are done.
+/// Checks the data of a restore point after it was restored. Returns the number of jobs, and how
+/// many of them are done.
 fn check_restore_point(server: &Server) -> (i64, i64) {
     let mut own = Resp::connect(server.address());
     let balance = |account| own.number(&format!("INCRBY m{account} 0")).unwrap();

@@ -1,4 +1,5 @@
-//! Only the target's clock decides what has expired, whatever the clock of `kvclient` says.
+//! Tests that only the target server's clock decides what has expired, regardless of the clock of
+//! `kvclient`.
 
 use std::fs;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -12,10 +13,10 @@ use super::site::{FLAGS, FOLLOW, Site, execute, stop};
 
 const HOUR_S: i64 = 3600;
 
-/// The keys of `fill` that have a deadline of their own.
+/// The keys written by `fill` that have their own expiry time.
 const EXPIRING: [&str; 7] = ["string", "paged", "hash", "list", "set", "zset", "stream"];
 
-/// The ways back of what `save` writes.
+/// The commands that load what `save` has written.
 const RESTORES: [&str; 5] = [
     "restore --cluster past --replace",
     "restore --cluster file --replace",
@@ -24,8 +25,8 @@ const RESTORES: [&str; 5] = [
     "import all.rdb",
 ];
 
-/// Stores nine keys in database 1 that live for ten minutes. Two of them are hashes that do so by
-/// their fields, and `mixed` also has a field that stays.
+/// Stores nine keys in database 1 that expire in ten minutes. Two of them are hashes whose TTL is
+/// on a field, and `mixed` also has a field that never expires.
 fn fill(server: &Server) {
     execute(
         server,
@@ -39,7 +40,7 @@ fn fill(server: &Server) {
     }
 }
 
-/// Returns the deadlines of the keys of `fill`, and of their fields.
+/// Returns the expiry times of the keys written by `fill`, and of their fields.
 fn deadlines(server: &Server) -> Vec<String> {
     let keys = EXPIRING.map(|key| format!("PEXPIRETIME {key}")).join(",");
     let fields = "HPEXPIRETIME fields FIELDS 1 f,HPEXPIRETIME mixed FIELDS 2 f stays";
@@ -50,7 +51,8 @@ fn run_with(shim: &Shim, site: &Site, server: &Server, words: &str) -> Ended {
     run(site.command(server, words).envs(shim.variables())).succeeded()
 }
 
-/// Saves the keys in all forms. All but the history come from a `kvclient` with this shim.
+/// Saves the keys in every format. All formats except the history are written by a `kvclient` that
+/// runs with `shim`.
 fn save(shim: &Shim, site: &Site, server: &Server) {
     let recorder = site.record(server, FOLLOW);
     site.restore_point(server);

@@ -1,4 +1,5 @@
-//! A moment that lacks the keys of a database that is no cache any more is not restored (R131).
+//! Tests that a restore point is refused if it lacks the keys of a database that has since stopped
+//! being a cache (R131).
 
 use std::fs;
 
@@ -31,7 +32,7 @@ fn no_moment_restores_a_cache_that_has_become_a_queue_without_its_jobs_r131() {
     restored.dedup();
     assert_eq!(restored, [(true, ":0\r\n".to_owned()), (false, ":100\r\n".to_owned())]);
 
-    // The older base stands in for this one, and lacks the jobs.
+    // With the newest base damaged, the older one is used instead, and it lacks the jobs.
     fs::write(site.path("past").join(site.files(".base").pop().unwrap()), "damage").unwrap();
     let target = &Server::start(&FLAGS);
     let lack = "this restore point lacks the keys of the application mail";

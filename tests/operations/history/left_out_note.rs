@@ -1,4 +1,5 @@
-//! The command that takes a database out of a running history says so.
+//! Tests that a command prints a note when it excludes a database from a history that is being
+//! recorded.
 
 use harness::Server;
 

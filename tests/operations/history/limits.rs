@@ -1,4 +1,4 @@
-//! What ends a chain, and what holds a recorder back (R132 to R134).
+//! Tests what ends a chain of restore points, and what slows or blocks a recorder (R132 to R134).
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -9,7 +9,7 @@ use harness::{Server, Setup, eventually, figure, is_root, kvclient, skip};
 
 use super::site::{FLAGS, FOLLOW, Site, execute, stop, text, time_ms_of};
 
-/// Restores a moment into a new server, and returns the reply to `request` there.
+/// Restores a restore point into a new server, and returns that server's reply to `request`.
 fn restored_reply(site: &Site, time: &str, request: &str) -> String {
     let target = &Server::start(&FLAGS);
     site.run(target, &format!("restore --cluster past --at {time}"));
@@ -23,7 +23,7 @@ fn chain_count(site: &Site, server: &Server) -> usize {
 #[test]
 #[ignore = "heavy: waits for tombstones to age"]
 fn an_absent_recorder_holds_no_tombstones_beyond_the_limit_and_begins_a_new_chain_r132() {
-    // Their tombstones take 4 MB. The limit is a sixteenth of 20 MB.
+    // The tombstones of these keys take 4 MB. The limit is a sixteenth of 20 MB.
     const KEY_COUNT: u64 = 4_000;
     let server = &Server::start(&["--sync=never", "--max-memory=64MiB", "--file-bytes=1MiB"]);
     let info = |name| figure(&server.ask("info"), name);
@@ -36,14 +36,14 @@ fn an_absent_recorder_holds_no_tombstones_beyond_the_limit_and_begins_a_new_chai
     let site = Site::new();
     let mut recorder = site.record(server, FOLLOW);
     let before = site.restore_point(server);
-    // A round ends when the server has the positions.
+    // A round only ends once the server has the recorder's positions, so wait for the next one.
     site.restore_point(server);
     recorder.kill();
 
     for_all_keys("DEL", "");
     execute(server, "SET {one}last v");
     assert!(info("key_memory_bytes") > info("key_memory_max_bytes") / 16);
-    // Only those below the floor can go. The rest hide values that wait for a merge.
+    // Only tombstones below the floor can be dropped. The rest hide values that wait for a merge.
     eventually("tombstones go", || info("tombstones") < KEY_COUNT);
 
     let _recorder = site.record(server, FOLLOW);
@@ -85,7 +85,7 @@ fn a_base_is_read_no_faster_than_the_move_rate_r134() {
     let site = Site::new();
     let _recorder = site.record(server, FOLLOW);
     let time = site.restore_point(server);
-    // Of these 5 MiB, the last page has about one. No rest follows it.
+    // The last page holds about 1 of these 5 MiB, and the recorder does not wait after it.
     let base_ms = time_ms_of(&site.files(".moment")[0]) - time_ms_of(&site.files(".void")[0]);
     assert!(base_ms >= 3_500, "{base_ms}");
     assert_eq!(restored_reply(&site, &time, "DBSIZE"), ":80");
@@ -110,7 +110,8 @@ fn a_full_disk_costs_no_older_moment_also_with_a_restart_and_the_chain_goes_on_r
     execute(server, &format!("MSET text after large {}", "v".repeat(200_000)));
     let complaint_count = || site.log().matches("No space left on device").count();
     eventually("the recorder complains", || complaint_count() == 1);
-    // The moment is older than this `--keep`, but no newer base can take its place.
+    // The restore point is older than this `--keep`, but must stay because no newer base can
+    // replace it.
     recorder.kill();
     recorder = site.record(server, &format!("{FOLLOW} --keep 1s"));
     eventually("the next one complains", || complaint_count() == 2);

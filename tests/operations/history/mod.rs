@@ -1,4 +1,4 @@
-//! Histories: moments, the recorder, and restores to a time.
+//! Tests of histories: restore points, the recorder, and point-in-time restores.
 
 mod clocks;
 mod crashes;

@@ -1,4 +1,5 @@
-//! A history has all that is no cache, and neither a cache nor a distance stops it (R128, R131, R132).
+//! Tests that a history contains every database that is not a cache, and that neither a cache nor
+//! network latency stops it (R128, R131, R132).
 
 use std::fs;
 use std::time::Duration;

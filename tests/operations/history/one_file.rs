@@ -1,4 +1,4 @@
-//! A backup is of one moment (R128), or fails (R154).
+//! Tests that a backup is either a consistent snapshot (R128) or fails (R154).
 
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -16,25 +16,26 @@ use harness::{Cluster, Launch, Server, Setup, eventually, run};
 
 use super::site::{FLAGS, Site, execute};
 
-/// How late a server hears of a pause and of its release. The first try does not wait so long.
+/// How long a pause and its release are delayed on the way to a late server. The first attempt does
+/// not wait that long.
 const DELAY: Duration = Duration::from_millis(70);
 
-/// How the frames of a pause and a release begin, behind their length.
+/// The bytes that follow the length at the start of a pause frame or a release frame.
 const RESTORE_POINT_TAG: &[u8] = b"\r\n\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01";
 
-/// The writes that are acknowledged before a late server hears a step.
+/// The number of writes that are acknowledged before a late server receives a step of the backup.
 const WRITES_PER_STEP: usize = 20;
 
 const NO_SNAPSHOT: &str = "8 tries found no snapshot";
 
-/// A relay in front of a server, which notes the steps of a backup and may delay them.
+/// A relay in front of a server. It records the steps of a backup, and can delay them.
 struct Relay {
     address: SocketAddr,
     target: OnceLock<SocketAddr>,
     /// The first words of the steps, such as `cut hold`.
     steps: Mutex<Vec<String>>,
     is_late: AtomicBool,
-    /// Whether it garbles the requests for moments, so that a backup gets none.
+    /// Whether the relay corrupts the requests for restore points, so that a backup gets none.
     spoils_restore_points: AtomicBool,
     /// How many writes the test's client has made.
     write_count: Arc<AtomicUsize>,
@@ -64,7 +65,7 @@ impl Relay {
         relay
     }
 
-    /// Looks at bytes on their way to the server.
+    /// Inspects, and may change or delay, bytes on their way to the server.
     fn hear(&self, bytes: &mut [u8]) {
         let is_late = self.is_late.load(Ordering::Relaxed);
         let statement_len = bytes.len() - Level::split_statement(bytes).1.len();
@@ -127,13 +128,15 @@ fn start_relayed(setup: Setup, relays: &[Arc<Relay>]) -> Cluster {
     cluster
 }
 
-/// Makes a backup with the option `how` while a client writes one key after the other, and one server hears each step
-/// late. Checks that it has a prefix of these writes, and returns the servers' relays.
+/// Makes a backup with the option `how` while a client writes keys one after another, and one
+/// server receives each step late. Checks that the backup contains a prefix of these writes, and
+/// returns the servers' relays.
 fn back_up_with_late_server(setup: Setup, server_count: usize, how: &str) -> Vec<Arc<Relay>> {
     back_up_while_writing(setup, server_count, how, |_| ())
 }
 
-/// Does the same, and first calls `prepare` with the cluster. Its result lives until the end.
+/// Like `back_up_with_late_server`, but first calls `prepare` with the cluster. Its result is kept
+/// until the end.
 fn back_up_while_writing<T>(
     setup: Setup,
     server_count: usize,
@@ -145,7 +148,7 @@ fn back_up_while_writing<T>(
     let cluster = start_relayed(setup, &relays);
     let server = &cluster.servers[0];
     let _prepared = prepare(&cluster);
-    // The first moment is asked of the server with the lowest address.
+    // The first restore point is requested from the server with the lowest address.
     let late = relays.iter().max_by_key(|relay| relay.address.to_string()).unwrap();
     late.is_late.store(true, Ordering::Relaxed);
 

@@ -1,4 +1,5 @@
-//! A restore builds only the keys that its moment has, however many its files name.
+//! Tests that a restore builds only the keys that exist at its restore point, however many keys its
+//! files mention.
 
 use std::process::Command;
 
@@ -9,11 +10,11 @@ use super::site::{FLAGS, FOLLOW, Site, stop, text};
 
 const JOB_COUNT: usize = 2000;
 
-/// The bytes of a job's name. All names together have 2 MB.
+/// The length of a job's name. All names together take 2 MB.
 const NAME_LEN: usize = 1000;
 
-/// A store has the names in one file and in memory. So this limit of a file's size, in blocks of
-/// 512 bytes, also limits the names that a restore's store can have.
+/// Limits the size of a file, in blocks of 512 bytes. A store keeps the names both in one file and
+/// in memory, so this also limits how many names the restore's temporary store can hold.
 const LIMITED: &str = r#"ulimit -f 1024 && exec "$@""#;
 
 #[test]

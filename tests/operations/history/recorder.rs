@@ -1,4 +1,4 @@
-//! `backup --follow`, and what `restore --at` and `verify` make of its folder.
+//! Tests `backup --follow`, and `restore --at` and `verify` on the folder that it writes.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -269,7 +269,8 @@ fn a_damaged_missing_or_foreign_file_is_named_with_the_last_moment_r135() {
     assert_eq!(text(target, "GET text").unwrap(), "2");
 }
 
-/// Replaces texts of the same length in a file, and gives its frames the right checksums again.
+/// Replaces strings in a file with others of the same length, and recomputes the checksums of its
+/// frames.
 fn falsify(path: &Path, changes: [(&str, &str); 2]) {
     let mut bytes = fs::read(path).unwrap();
     for (old, new) in changes {
@@ -299,7 +300,7 @@ fn verify_names_the_keys_in_which_two_bases_differ_r135() {
     site.restore_point(server);
     stop(recorder);
 
-    // A recorder that misses its base reads another.
+    // A recorder that cannot find its base reads a second one.
     let base = site.path("past").join(&site.files(".base")[0]);
     fs::rename(&base, site.path("hidden")).unwrap();
     let recorder = site.record(server, FOLLOW);
@@ -347,7 +348,8 @@ fn a_recorder_and_a_backup_of_one_moment_use_tls_and_need_permissions() {
         command.env("RINGCASK_PASSWORD", format!("{user}-word"));
         command
     };
-    // Without a moment, two servers would be read with a note.
+    // If no snapshot could be taken, the two servers would be read anyway, and the output would
+    // have a note.
     let said = run(&mut command("plain", "backup --to file")).succeeded().stderr;
     assert!(said.starts_with("saved 0 keys"), "{said}");
     for (user, said) in [

@@ -1,4 +1,4 @@
-//! A recorder outlives its certificates and its password.
+//! Tests that a recorder keeps running when its certificates and its password are replaced.
 
 use std::fs;
 
@@ -22,7 +22,8 @@ fn a_recorder_takes_new_certificates_and_a_new_password_and_ignores_unusable_fil
         }
         fs::write(site.path("password"), password).unwrap();
     };
-    // A standalone server's restart begins a chain, so a base shows that the recorder got in.
+    // Restarting a standalone server begins a new chain, so a new base proves that the recorder has
+    // logged in.
     let await_base = |count| eventually("a base is read", || site.files(".base").len() >= count);
     install(&secrets, "root-word\n");
     let access = "--tls-ca ca.pem --tls-cert client.pem --tls-key client.key --user root";

@@ -1,4 +1,4 @@
-//! A machine with a history, and what its tests share.
+//! Helpers that the history tests share, built around a machine that holds a history.
 
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -41,7 +41,7 @@ impl Site {
         run(&mut self.command(server, words)).succeeded()
     }
 
-    /// Runs a `kvclient` that must end with `code`, and say all `texts`.
+    /// Runs `kvclient`, and asserts that it exits with `code` and prints all `texts`.
     pub(super) fn fails(&self, server: &Server, words: &str, code: i32, texts: &[&str]) {
         let ended = run(&mut self.command(server, words));
         let says_all = texts.iter().all(|text| ended.stderr.contains(text));
@@ -57,7 +57,7 @@ impl Site {
         fs::read_to_string(self.path("log")).unwrap()
     }
 
-    /// Returns the names of the history's files that end so, in order.
+    /// Returns the sorted names of the history's files that end with `ending`.
     pub(super) fn files(&self, ending: &str) -> Vec<String> {
         let entries = fs::read_dir(self.path("past")).into_iter().flatten();
         let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
@@ -66,12 +66,12 @@ impl Site {
         names
     }
 
-    /// Waits for a moment that has all writes so far, and returns its time in UTC.
+    /// Waits for a restore point that includes all writes so far, and returns its time in UTC.
     pub(crate) fn restore_point(&self, server: &Server) -> String {
         let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis();
         let mut own = Resp::connect(server.address());
         eventually_some("a new moment is recorded", || {
-            // An idle source would get its next file in a minute.
+            // Without a write, the recorder would only write its next file in a minute.
             own.last_of("SELECT 15,SET tick 1");
             let newest = self.files(".moment").pop()?;
             (u128::from(time_ms_of(&newest)) > now_ms + 100).then(|| time_of(&newest))
@@ -88,7 +88,7 @@ pub(super) fn time_ms_of(file: &str) -> u64 {
     file[28..41].parse().unwrap()
 }
 
-/// Returns the time of an increment as `date` writes it in a zone.
+/// Returns the time of an increment, formatted by `date` in a time zone.
 pub(super) fn time_in(zone: &str, form: &str, file: &str) -> String {
     let time = format!("--date=@{}.{}", &file[28..38], &file[38..41]);
     run(Command::new("date").args([&time, form]).env("TZ", zone)).succeeded().stdout.trim().into()
@@ -107,7 +107,7 @@ pub(crate) fn password_in(text: &str) -> String {
     rest.chars().take_while(|it| it.is_ascii_alphanumeric() || *it == '_').collect()
 }
 
-/// Executes requests that are separated by commas, on a new connection. Returns their replies.
+/// Executes a comma-separated list of requests on a new connection, and returns their replies.
 pub(super) fn execute(server: &Server, requests: &str) -> Vec<String> {
     let mut own = Resp::connect(server.address());
     let execute = |request: &str| {
@@ -119,7 +119,7 @@ pub(super) fn execute(server: &Server, requests: &str) -> Vec<String> {
     requests.split(',').map(execute).collect()
 }
 
-/// Returns the string that the last of these requests answers.
+/// Executes the requests, and returns the string that the last one replies with.
 pub(super) fn text(server: &Server, requests: &str) -> Option<String> {
     execute(server, requests).pop().unwrap().lines().nth(1).map(str::to_owned)
 }

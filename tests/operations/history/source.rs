@@ -1,4 +1,5 @@
-//! What servers do for a recorder, which these tests play by hand (R128 to R133).
+//! Tests the servers' side of recording a history. The tests send the recorder's requests by hand
+//! (R128 to R133).
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -53,7 +54,7 @@ struct Follower {
 }
 
 impl Follower {
-    /// Reads the base of a moment, whose points become the positions.
+    /// Reads the base of a restore point, and takes its slots' points as the starting positions.
     fn begin(address: SocketAddr, restore_point: &RestorePoint) -> Self {
         let mut follower = Self::default();
         follower.read(address, restore_point, None, |point| {
@@ -63,8 +64,8 @@ impl Follower {
         follower
     }
 
-    /// Reads a moment's increment. Returns the values at that moment, and how many changes of
-    /// votes they have.
+    /// Reads the increment of a restore point. Returns the values at that point, and how many of
+    /// the changes came from votes.
     fn follow(&mut self, address: SocketAddr, restore_point: &RestorePoint) -> (Values, usize) {
         let positions = self.positions.clone();
         self.read(address, restore_point, Some(restore_point.id), |point| {
@@ -85,7 +86,8 @@ impl Follower {
         (values, settled_count)
     }
 
-    /// A standalone server is asked where it was found.
+    /// Returns the servers of a restore point. A standalone server is contacted at `address`, where
+    /// it was found.
     fn servers(address: SocketAddr, restore_point: &RestorePoint) -> Vec<(ServerId, SocketAddr)> {
         match &restore_point.servers[..] {
             [(id, _)] => vec![(*id, address)],
@@ -145,7 +147,8 @@ fn balances(values: &Values) -> Vec<i64> {
     values.map(|value| str::from_utf8(value).unwrap().parse().unwrap()).collect()
 }
 
-/// Follows a busy bank. Returns the microseconds of the moments' pauses, sorted.
+/// Records a busy bank. Returns the sorted durations of the restore points' pauses, in
+/// microseconds.
 fn follow_bank(addresses: &[SocketAddr], needs_votes: bool) -> Vec<u64> {
     let address = addresses[0];
     let mut follower = Follower::begin(address, &exact_restore_point(address));
@@ -154,7 +157,7 @@ fn follow_bank(addresses: &[SocketAddr], needs_votes: bool) -> Vec<u64> {
     Bank::serve_while(addresses, |bank| {
         while pauses_us.len() < 10 || needs_votes && settled_count == 0 {
             let restore_point = exact_restore_point(address);
-            // These replace most records of the moment.
+            // These transfers overwrite most records of the restore point.
             bank.wait_for_transfers();
             let (values, count) = follower.follow(address, &restore_point);
             assert_eq!(balances(&values).iter().sum::<i64>(), 0);
