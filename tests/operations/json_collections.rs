@@ -1,4 +1,4 @@
-//! Collections in JSON Lines that are easy to misread are stored as they are meant, or not at all.
+//! Tests that ambiguous collections in JSON Lines are either stored as intended or refused.
 
 use harness::binaries::binary;
 use harness::resp::Resp;

@@ -1,4 +1,5 @@
-//! A folder follows a history, is promoted, and founds a cluster (R205 to R212).
+//! Tests standby folders: following a history, promotion, and founding a cluster from a promoted
+//! folder (R205 to R212).
 
 use std::fs::{self, File};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -20,7 +21,8 @@ use crate::operations::backups_of_transactions::{Bank, addresses, balances_at};
 const STANDBY: &str = "restore past next --follow";
 
 impl Site {
-    /// Starts a follower of the history `past` into the folder `next`, with further flags.
+    /// Starts a follower that applies the history `past` to the folder `next`, with additional
+    /// `flags`.
     fn follow(&self, server: &Server, flags: &str) -> Group {
         let log = File::create(self.path("follower")).unwrap();
         let mut command = self.command(server, &format!("{STANDBY} --metrics-port 0{flags}"));
@@ -38,20 +40,21 @@ impl Site {
         metrics.lines().find_map(|line| line.strip_prefix(&prefix)).unwrap().parse().unwrap()
     }
 
-    /// Waits until the follower has applied or fetched all writes so far, as the metric says.
+    /// Waits until `metric` shows that the follower has applied, or fetched, all writes so far.
     fn wait_for_standby(&self, server: &Server, metric: &str) {
         let begun_at = std::time::Instant::now();
         eventually("the follower is ready", || self.standby_metric("ready") == 1.0);
         self.restore_point(server);
         eventually("the follower has a new moment", || {
             execute(server, "SELECT 15, SET tick 1");
-            // The elapsed time is read first, so a slow answer cannot make a moment seem newer.
+            // The elapsed time is read first, so a slow answer cannot make a restore point seem
+            // newer.
             let elapsed = begun_at.elapsed().saturating_sub(Duration::from_millis(100));
             elapsed.as_secs_f64() > self.standby_metric(metric)
         });
     }
 
-    /// Promotes the folder `next`, and returns the printed moment.
+    /// Promotes the folder `next`, and returns the restore point that the command prints.
     fn promote(&self, server: &Server, flags: &str) -> String {
         let said = self.run(server, &format!("restore past next --finish{flags}")).stdout;
         assert!(said.contains("the old site was not closed"), "{said}");
@@ -63,7 +66,8 @@ impl Site {
         Launch::new(&FLAGS).on(&self.path(folder)).start()
     }
 
-    /// Returns the sorted lines of an export, with the keys of the application if one is named.
+    /// Returns the sorted lines of an export: of the application's keys if one is given, otherwise
+    /// of the shared databases.
     fn exported(&self, server: &Server, application: Option<&str>) -> Vec<String> {
         let scope =
             application.map_or("--without applications".to_owned(), |it| format!("--app {it}"));
@@ -199,7 +203,8 @@ fn a_standby_folder_merges_away_what_the_source_has_replaced_r205() {
 fn a_promotion_is_refused_if_the_history_is_a_wrong_one_or_lacks_a_file_r209() {
     let server = &Server::start(&FLAGS);
     let site = Site::new();
-    // The increments never outweigh this value, so no later base stands in for a missing one.
+    // The increments never grow larger than this value, so the recorder reads no later base that
+    // could replace a missing file.
     execute(server, &format!("SET large {}", "x".repeat(1 << 20)));
     let recorder = site.record(server, FOLLOW);
     let follower = site.follow(server, "");
@@ -328,14 +333,16 @@ fn work(server: &Server, turns: &AtomicU64, is_over: &AtomicBool) {
         let from = turn % 7;
         let to = turn % 11;
         own.last_of(&format!("MULTI,DECRBY account{from} 5,INCRBY account{to} 5,EXEC"));
-        // These expire long before the last moment, and the source sweeps their pages.
+        // These sets expire long before the last restore point, and the source then deletes their
+        // pages.
         if turn.is_multiple_of(100) {
             own.last_of(&format!("MULTI,SADD brief{turn}{members},PEXPIRE brief{turn} 300,EXEC"));
         }
     }
 }
 
-/// Kills each follower after a random number of the workload's `turns`, until `is_over`.
+/// Repeatedly starts a follower and kills it after a random number of the workload's `turns`, until
+/// `is_over`.
 fn follow_and_kill(site: &Site, server: &Server, turns: &AtomicU64, is_over: &AtomicBool) {
     while !is_over.load(Ordering::Relaxed) {
         let mut follower = site.follow(server, "");
@@ -349,7 +356,7 @@ fn follow_and_kill(site: &Site, server: &Server, turns: &AtomicU64, is_over: &At
     }
 }
 
-/// Raises a flag when it is dropped, so that the threads of a failing test end.
+/// Sets a flag when it is dropped, so that the threads of a failing test end.
 struct RaiseAtEnd<'a>(&'a AtomicBool);
 
 impl Drop for RaiseAtEnd<'_> {

@@ -1,4 +1,5 @@
-//! A history belongs to one store, and a store has one recorder (R132, R133).
+//! Tests that a history belongs to exactly one store, and that a store has only one recorder (R132,
+//! R133).
 
 use std::fs;
 use std::os::unix::net::UnixDatagram;
@@ -13,7 +14,8 @@ use harness::{Launch, Server, Setup, eventually, run};
 
 use super::site::{FLAGS, FOLLOW, Site, execute, stop, text};
 
-/// Waits until the log has named another store so many times, and returns its id.
+/// Waits until the recorder's log has reported another store `count` times, and returns that
+/// store's id.
 fn other_store(site: &Site, count: usize) -> String {
     eventually_some("the recorder names the other store", || {
         Some(site.log().split("--store ").nth(count)?.get(..32)?.to_owned())
@@ -32,7 +34,7 @@ fn a_store_that_is_deployed_anew_is_recorded_only_when_an_operator_says_so_r133(
     old.kill();
     let mut new = Launch::new(&FLAGS).at(address).start();
     let store = other_store(&site, 1);
-    // A recorder that stops deletes its own drafts.
+    // A recorder deletes its own unfinished files when it stops.
     let mut files = site.files("");
     files.retain(|name| !name.ends_with(".part"));
     stop(recorder);
@@ -61,7 +63,7 @@ fn a_store_that_is_deployed_anew_is_recorded_only_when_an_operator_says_so_r133(
     });
     assert_eq!(restored.collect::<Vec<_>>(), ["old", "new"]);
 
-    // Its folder keeps the id, so the option is needed only once.
+    // The history's folder remembers the id, so the option is needed only once.
     new.terminate();
     new.start_again();
     let _recorder = site.record(&new, FOLLOW);
@@ -113,14 +115,14 @@ fn a_standalone_folder_whose_identity_is_unreadable_stays_the_same_store_r133() 
     site.run(&server, "backup --to file");
     server.terminate();
 
-    // Root reads a file without permissions, but nobody can read a folder as a file.
+    // Root can read a file regardless of its permissions, but nobody can read a folder as a file.
     let identity = server.dir().join("identity");
     fs::rename(&identity, site.path("identity")).unwrap();
     fs::create_dir(&identity).unwrap();
     server.start_again();
     assert!(server.log().contains(WARNING), "{}", server.log());
     assert_eq!(text(&server, "GET text").unwrap(), "own");
-    // Another store could not replace this backup.
+    // This only succeeds for the same store, because another store may not replace the backup.
     site.run(&server, "backup --to file");
     server.terminate();
 
@@ -199,7 +201,7 @@ fn a_recorder_on_a_copy_of_the_folder_is_refused_until_the_first_is_killed_r132(
     for file in site.files("").iter().filter(|name| !name.starts_with('.')) {
         fs::copy(site.path("past").join(file), copy.path("past").join(file)).unwrap();
     }
-    // On a network disk this would be the first recorder's draft.
+    // On a network disk, this would be a file that the first recorder is still writing.
     fs::write(copy.path("past/.base.part"), "").unwrap();
     let files = copy.files("");
     copy.fails(server, FOLLOW, 1, &["another recorder keeps a history"]);
@@ -227,7 +229,7 @@ fn a_recorder_with_a_wrong_password_does_not_tell_systemd_that_it_is_ready() {
     let is_ready = || systemd.recv(&mut [0; 64]).is_ok();
     assert_eq!((run(&mut command(server.address(), "wrong")).code(), is_ready()), (1, false));
 
-    // It is ready without its servers too, because it waits for them.
+    // The recorder also reports readiness while its servers are down, because it waits for them.
     for address in [server.address(), free_address()] {
         let recorder = Group::spawn(&mut command(address, "saver-word"));
         eventually("it is ready", is_ready);

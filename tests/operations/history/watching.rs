@@ -1,4 +1,4 @@
-//! A history that does not work is noticed, until an operator ends it.
+//! Tests that a history that has stopped working is reported until an operator ends it.
 
 use std::process::{Command, Stdio};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -18,7 +18,7 @@ fn ask(server: &Server, request: &Request) -> Option<Reply> {
     Reply::from_line(server.ask(&stated(&request.to_line())).as_bytes())
 }
 
-/// Tells a server these times, as a recorder does.
+/// Reports these times to a server, as a recorder does.
 pub(crate) fn report_history(server: &Server, moment_ms: u64, chain_ended_at_ms: Option<u64>) {
     let store = eventually_some("a moment names the store", || {
         let take = Take { id: RestorePointId(fastrand::u64(..)), recorder: None, pause_max_ms: 50 };
@@ -47,7 +47,7 @@ fn a_recorder_that_is_gone_is_noticed_over_restarts_of_all_servers_until_the_his
     assert!(!cluster.servers[0].ask("info").contains("history"));
     assert_eq!(cluster.status().history, None);
 
-    // One server with a new moment is enough.
+    // It is enough if one server knows of a recent restore point.
     let old_ms = now_ms() - 600_000;
     report_history(&cluster.servers[0], old_ms, None);
     report_history(&cluster.servers[1], now_ms(), None);
@@ -69,7 +69,7 @@ fn a_recorder_that_is_gone_is_noticed_over_restarts_of_all_servers_until_the_his
             && health.stdout.contains("; but the history's newest restore point is 1")
     });
 
-    // A server that is away would bring the alarm back.
+    // A server that is down would bring the alarm back when it returns.
     cluster.servers[2].kill();
     let partial = kvclient(&cluster.servers[0], &["--timeout", "2", "backup", "--end-history"]);
     assert!(partial.code() == 1 && partial.stderr.contains("repeat this"), "{partial:?}");

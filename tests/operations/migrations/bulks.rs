@@ -1,4 +1,5 @@
-//! An import repeats a bulk transaction whose reply is lost, and a late first try does nothing.
+//! Tests that an import retries a bulk transaction whose reply is lost, and that the first attempt
+//! has no effect if it arrives late.
 
 use std::fs;
 use std::process::Command;
@@ -39,7 +40,7 @@ fn an_import_outlasts_a_lost_connection_and_its_late_try_undoes_no_later_write()
         let ended = import.join().unwrap();
         assert_eq!(ended.stdout, "stored 8,000 records\n", "{ended:?}");
 
-        // The application changes every key before the first try arrives.
+        // The application changes every key before the first attempt arrives.
         let pushes: Vec<_> = (0..KEY_COUNT).map(|key| format!("RPUSH k{key} b")).collect();
         let mut assert_lengths = |requests: &[String]| {
             client.send_together(requests);

@@ -1,4 +1,5 @@
-//! What a move refuses before its first write, and an import from a running Redis too (R113).
+//! Tests the checks with which a migration, or an import from a running Redis, is refused before
+//! its first write (R113).
 
 use super::events::{HOSTED, Migration};
 use super::{Redis, Running, ask, kvclient, standalone};
@@ -7,7 +8,7 @@ use harness::secrets::Secrets;
 use harness::{Server, Setup, eventually, run};
 use std::net::SocketAddr;
 
-/// Stores so many values of 1,000 bytes in a database.
+/// Stores `count` values of 1,000 bytes in a database.
 fn fill(address: SocketAddr, database: u8, count: usize) {
     let mut client = Resp::connect(address);
     client.words(&format!("SELECT {database}"));
@@ -22,13 +23,13 @@ fn key_count(address: SocketAddr, database: u8) -> usize {
     ask(address, &format!("SELECT {database},DBSIZE"))[1..].parse().unwrap()
 }
 
-/// Runs the first command that a message names.
+/// Runs the first command that a message suggests.
 fn follow_advice(target: SocketAddr, message: &str) {
     let (_, rest) = message.split_once("`kvclient ").expect(message);
     run(&mut kvclient(target, rest.split('`').next().unwrap())).succeeded();
 }
 
-/// Waits until so many bytes count for the limit of a database.
+/// Waits until at least `len_min` bytes count towards the memory limit of a database.
 fn wait_for_data(address: SocketAddr, database: u8, len_min: u64) {
     eventually("the data is measured", || {
         let info = ask(address, &format!("SELECT {database},INFO memory"));
@@ -51,7 +52,7 @@ fn a_queue_is_not_moved_into_a_database_that_would_evict_it_r113() {
     assert!(refusal.contains("`kvclient cache --database 2 --policy noeviction`"), "{refusal}");
     assert_eq!(key_count(address, 2), 0, "nothing was written");
 
-    // The policy may also change during the move.
+    // The policy may also change during the migration.
     follow_advice(address, &refusal);
     let follower = way.follow();
     assert!(!follower.output().contains("warning"), "{}", follower.output());
@@ -199,7 +200,7 @@ fn the_forecast_of_a_move_counts_the_elements_of_packed_collections_r113() {
         let refusal = redis.kvclient(server.address(), "import --follow").failure();
         assert!(refusal.contains("writes would be refused"), "{write}: {refusal}");
 
-        // The advised limit holds the copy, and is not far too high.
+        // The suggested limit is large enough for the copy, but not much larger.
         follow_advice(server.address(), &refusal);
         assert!(refusal.contains("--maxmemory 2MiB") || refusal.contains("--maxmemory 3MiB"));
         let _follower = redis.follow(server.address());

@@ -1,4 +1,5 @@
-//! A key keeps the time that it has left, whatever the clocks of both sides show.
+//! Tests that a migrated key keeps its remaining TTL, even if the clocks of source and target
+//! differ.
 
 use super::events::Migration;
 use super::{Redis, ask, kvclient, standalone};
@@ -8,7 +9,7 @@ use harness::shim::Shim;
 use harness::{Server, folder, peer, run};
 use std::net::SocketAddr;
 
-/// By how much the clocks differ: more than the keys have left.
+/// The difference between the clocks, which exceeds the keys' TTL.
 const SKEW_S: i64 = 12_000;
 const TTL_S: i64 = 10_000;
 

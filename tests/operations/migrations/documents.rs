@@ -1,7 +1,8 @@
-//! Writes to JSON documents that have another effect at a followed source than in Ringcask.
+//! Tests writes to JSON documents that behave differently in a followed source than in Ringcask.
 //!
-//! No Redis here has the module for JSON. But a Redis replicates a command under the name that its
-//! client has used, so renamed commands of lists put any write into the stream.
+//! None of the Redis builds here has the JSON module. But Redis replicates a command under the name
+//! that its client used, so list commands renamed to JSON commands can put any write into the
+//! replication stream.
 
 use super::{Redis, ask, standalone};
 use harness::{folder, peer};

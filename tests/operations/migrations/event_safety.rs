@@ -1,5 +1,5 @@
-//! What a move by keyspace events must never do: show half a key, empty its target, or finish with
-//! a difference (R86, R111).
+//! Tests what a migration by keyspace events must never do: expose half a key, empty its target, or
+//! finish while the two sides differ (R86, R111).
 
 use super::events::{HOSTED, Migration};
 use super::{Redis, ask, standalone};
@@ -13,7 +13,7 @@ fn hosted() -> Option<Redis> {
     Redis::start(&format!("{HOSTED} --notify-keyspace-events EA"))
 }
 
-/// Adds so many jobs of 200 bytes to a list, in one step.
+/// Appends `count` jobs of 200 bytes to a list, atomically.
 fn push_jobs(redis: &mut Redis, count: usize) {
     let script =
         format!("for n = 1, {count} do redis.call('RPUSH', 'jobs', n .. ('v'):rep(200)) end");
@@ -30,7 +30,7 @@ pub(super) fn a_large_key_appears_whole_and_a_killed_follower_leaves_no_part_of_
     let target = &mut Resp::connect(server.address());
     push_jobs(&mut redis, 60_000);
     loop {
-        // No pause, so that no state is missed.
+        // Poll without sleeping, so that no intermediate state is missed.
         match target.number("LLEN jobs") {
             Some(0) => thread::yield_now(),
             len => break assert_eq!(len, Some(JOB_COUNT), "a part of the key is seen"),
@@ -60,14 +60,14 @@ pub(super) fn a_lost_subscription_means_a_new_scan_which_deletes_nothing_r111() 
     let _follower = follower.says("scanning again");
     redis.write("SET heard 1");
     eventually("the change is copied", || ask(server.address(), "EXISTS heard") == ":1");
-    // The scan of so few keys ends with the round of the first event.
+    // With so few keys, the scan finishes in the same round that handles the first event.
     redis.write("SET later 1");
     eventually("the change is copied", || ask(server.address(), "EXISTS later") == ":1");
     assert_eq!(ask(server.address(), "EXISTS deleted unheard"), ":2", "the new scan has failed");
     way.start("import --finish").ends(0, "deleted 1;");
 }
 
-/// Kills a Redis, and starts it again at its address on `home`'s dump, or empty.
+/// Kills a Redis and restarts it at the same address, either with the dump in its `home` or empty.
 fn restart(redis: Redis, keeps_dump: bool) -> Redis {
     let Redis { address, _process: process, home, .. } = redis;
     drop(process);
@@ -180,7 +180,7 @@ fn finishing_fails_if_databases_or_functions_change_meanwhile_r111() {
     for change in [&["SWAPDB", "0", "1"], &["FUNCTION", "LOAD", library]] {
         let Some(mut redis) = Redis::start("--notify-keyspace-events EA") else { return };
         redis.write("ACL SETUSER default -psync, SELECT 1");
-        // Their comparison gives the test time for its change.
+        // Comparing these keys takes long enough for the test to make its change.
         redis.fill(20_000, 1);
         let server = standalone();
         let way = Migration { nodes: &[redis.address], target: server.address(), options: "" };
@@ -233,7 +233,7 @@ fn finishing_mends_all_changes_without_events_r111() {
     let _follower = way.follow();
     redis.write("FLUSHDB, SWAPDB 1 2, SELECT 0, XACK s g 1, XREADGROUP GROUP g ann STREAMS s 0");
     way.finish();
-    // `compare` leaves out the number of deliveries.
+    // Checked here because `compare` ignores the number of deliveries.
     assert!(ask(server.address(), "XPENDING s g - + 9").ends_with(" :2"));
 }
 
@@ -259,7 +259,7 @@ fn finishing_fails_while_a_client_writes_with_or_without_events_r111() {
                 let mut client = Resp::connect(redis.address);
                 while !is_over.load(Ordering::Relaxed) {
                     client.words(write);
-                    // It waits, so that the entries outlast the test.
+                    // Slows the client down, so that the entries last until the end of the test.
                     client.words("BLPOP nothing 0.02");
                 }
             });

@@ -1,4 +1,5 @@
-//! Moves by keyspace events: from a Redis that refuses `PSYNC`, from a Redis Cluster, and from Ringcask.
+//! Tests migrations by keyspace events: from a Redis that refuses `PSYNC`, from a Redis Cluster,
+//! and from Ringcask.
 
 use super::{Redis, Running, ask, kvclient, standalone};
 use harness::cluster::free_address;
@@ -7,11 +8,12 @@ use harness::secrets::Secrets;
 use harness::{Server, Setup, eventually, folder, peer, run};
 use std::net::SocketAddr;
 
-/// A Redis as a provider hosts it.
+/// Flags that restrict a Redis as a hosting provider does.
 pub(super) const HOSTED: &str =
     "--rename-command PSYNC hidden-psync --rename-command CONFIG hidden-config";
 
-/// Writes with events. `K` and `L` are keys of one hash slot, `W` is a word, and `N` a number.
+/// Writes that cause keyspace events. `K` and `L` are keys of one hash slot, `W` is a word, and `N`
+/// a number.
 const WRITES: &str = "SET K W, SET K W EX 9000, APPEND K W, INCR K, SETBIT K N 1, PFADD K W, DEL K,
     UNLINK K L, RENAME K L, COPY K L REPLACE, EXPIRE K 9N00, PERSIST K, PEXPIRE K N, HSET K W W W W,
     HDEL K W, HINCRBY K W N, HPEXPIRE K 9000000 FIELDS 1 W, RPUSH K W W W, LPOP K, LSET K 0 W,
@@ -19,11 +21,12 @@ const WRITES: &str = "SET K W, SET K W EX 9000, APPEND K W, INCR K, SETBIT K N 1
     ZADD K N W 0.N W, ZPOPMIN K, ZINCRBY K 0.1 W, GEOADD K N 1 W, XADD K * W W, XADD K * W W,
     XTRIM K MAXLEN 2, XGROUP CREATE K g 0, XGROUP DESTROY K g";
 
-/// Writes that have no event, or none in most cases.
+/// Writes that cause no event, always or in most cases.
 const SILENT_WRITES: &str = "XREADGROUP GROUP g ann COUNT 1 STREAMS K >, XAUTOCLAIM K g bob 0 0,
     XREADGROUP GROUP g ann STREAMS K 0, XGROUP CREATE K g 0 MKSTREAM, XADD K * W W";
 
-/// Sends seeded random writes. Each goes to all nodes, of which one has its key.
+/// Sends seeded random writes. Each write is sent to all nodes, and only the node that owns its key
+/// accepts it.
 struct Writer {
     nodes: Vec<Resp>,
     rng: fastrand::Rng,
@@ -57,11 +60,11 @@ impl Writer {
     }
 }
 
-/// A move from some nodes to a target.
+/// A migration from some nodes to a target.
 pub(super) struct Migration<'a> {
     pub(super) nodes: &'a [SocketAddr],
     pub(super) target: SocketAddr,
-    /// Further words of each command, after a space.
+    /// Options appended to each command, starting with a space.
     pub(super) options: &'a str,
 }
 
@@ -75,7 +78,7 @@ impl Migration<'_> {
         self.start("import --follow").says("following by keyspace events").says("caught up")
     }
 
-    /// Returns what `compare` prints, unless it finds no difference at any node.
+    /// Returns the output of `compare`, or `None` if no node has a difference.
     fn differences(&self) -> Option<String> {
         self.nodes.iter().find_map(|node| {
             let words = format!("compare --ttl-tolerance 1ms redis://{node}{}", self.options);
@@ -88,7 +91,8 @@ impl Migration<'_> {
         eventually("the follower has all changes", || self.differences().is_none());
     }
 
-    /// Waits as well, but allows for the error of translating deadlines to another clock.
+    /// Like `wait_until_equal`, but tolerates the error from translating expiry times to another
+    /// clock.
     pub(super) fn wait_until_near(&self) {
         let words = format!("compare redis://{}{}", self.nodes[0], self.options);
         eventually("the follower has all changes", || {
@@ -102,7 +106,7 @@ impl Migration<'_> {
     }
 }
 
-/// Follows random writes to `database`, through all that can go wrong, and finishes the move.
+/// Follows random writes to `database` through a series of failures, and finishes the migration.
 fn move_under_random_writes(way: &Migration<'_>, database: u8, reason: &str) {
     let mut writer = Writer::new(way.nodes, database);
     writer.write(WRITES, 500);
@@ -110,7 +114,7 @@ fn move_under_random_writes(way: &Migration<'_>, database: u8, reason: &str) {
     writer.write(WRITES, 1000);
     way.wait_until_equal();
 
-    // A new scan finds what has changed without a subscription.
+    // A new scan finds the changes that were made while the follower had no subscription.
     writer.send("CLIENT KILL TYPE pubsub");
     writer.send("SET unheard 1");
     let follower = follower.says("scanning again");
@@ -192,7 +196,7 @@ fn a_redis_cluster_of_three_is_followed_by_events_also_while_a_hash_slot_moves_r
     let way = Migration { nodes: &addresses, target: server.address(), options: "" };
     move_under_random_writes(&way, 0, "the source is a Redis Cluster");
 
-    // The key `b` is in hash slot 3300, which goes from the first node to the second.
+    // The key `b` is in hash slot 3300, which moves from the first node to the second.
     ask(server.address(), "FLUSHALL");
     nodes[0].write("RPUSH b 1");
     let follower = way.follow();
@@ -266,7 +270,8 @@ fn events_that_are_off_are_named_and_never_switched_on_r111() {
         "notify-keyspace-events gxE"
     );
 
-    // If the setting cannot be read, writes without events show it.
+    // If the follower cannot read the setting, it notices the problem from writes that cause no
+    // events.
     redis.write("ACL SETUSER default -config");
     let follower = way.follow().says("does not tell whether events are on");
     redis.write("SET unheard 1");

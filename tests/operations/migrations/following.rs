@@ -1,4 +1,4 @@
-//! What `--follow` applies, and what stops it.
+//! Tests which commands `import --follow` applies, and what stops it.
 
 use super::{Redis, Running, ask, kvclient, standalone};
 use harness::cluster::free_address;
@@ -7,7 +7,7 @@ use harness::{Server, Setup, eventually, folder, peer};
 use resp::{Reply, read_reply};
 use std::net::SocketAddr;
 
-/// Writes of Redis 7.0, above all those that replicas get in another form.
+/// Writes of Redis 7.0, especially those that Redis rewrites before it sends them to replicas.
 const WRITES: &str = "SET a 1 EX 9000, SET a 2 KEEPTTL GET, INCRBYFLOAT a 1.5, SETEX b 9000 1,
     GETEX b EX 8000, EXPIRE b 8500 GT, PSETEX c 9000000 1, PERSIST c, SET far 1 EXAT 99999999999,
     EXPIRE far 9000 LT, SET over 1 PXAT 5, HSET h a 1 b 2 c 3, HINCRBYFLOAT h c 0.5, EXPIRE h 9000,
@@ -34,7 +34,7 @@ const VALKEY_9_WRITES: &str = "SET gone 1, DELIFEQ gone 1";
 const FLUSHES: &str = "SELECT 4, SET a 1, FLUSHDB, SET b 1, SELECT 5, SET a 1,
     MULTI, SET b 1, FLUSHDB, SET c 1, EXEC";
 
-/// Moves `writes` twice: in the snapshot, and as changes.
+/// Migrates `writes` twice: once as part of the snapshot, and once as replicated changes.
 fn move_all(redis: &mut Redis, target: SocketAddr, writes: &str) {
     redis.write(writes);
     let mut follower = redis.follow(target);
@@ -94,7 +94,7 @@ fn a_key_that_is_over_stays_until_the_move_is_finished_also_without_its_redis() 
     let Some(mut redis) = Redis::start("--enable-debug-command yes") else { return };
     let server = standalone();
     redis.write("DEBUG SET-ACTIVE-EXPIRE 0, SET copied 1 PXAT 5, SET stays 1");
-    // The scan with which sizes are estimated would make the Redis delete the key.
+    // The scan that estimates sizes would make Redis delete the expired key.
     redis.write("ACL SETUSER default -scan");
     let mut follower = redis.follow(server.address());
     redis.write("SET followed 1 PXAT 5");

@@ -1,4 +1,4 @@
-//! Sources that show their user only a part of what they have (R113).
+//! Tests migrations from sources that show their user only part of their data (R113).
 
 use super::relay::Relay;
 use super::{Running, ask, kvclient, standalone};
@@ -46,7 +46,7 @@ fn a_scan_that_finds_fewer_keys_than_the_source_counts_fails_r113() {
     eventually("INFO has the keys", || {
         ask(source.address(), "AUTH root root-word,INFO keyspace").contains("db0:keys=2")
     });
-    // Only the counts show that an unknown kind of server hides keys.
+    // With an unknown kind of server, only the key counts reveal that it hides keys.
     let relay = Relay::renaming(source.address(), "ringcask_version:", "provider_version:");
     let server = standalone();
     for words in ["import", "compare"] {

@@ -1,4 +1,5 @@
-//! What a move does with search indexes: it copies those of a Ringcask, and names all others (R174).
+//! Tests how a migration handles search indexes: it copies those of a Ringcask, and reports all
+//! others (R174).
 
 use super::events::Migration;
 use super::relay::Relay;

@@ -1,4 +1,4 @@
-//! Lost replies, late requests and killed processes in each phase of a move.
+//! Tests lost replies, late requests and killed processes in each phase of a migration.
 
 use super::relay::Relay;
 use super::{Redis, ask, standalone};
@@ -87,7 +87,7 @@ fn a_follower_that_is_killed_after_its_first_change_under_a_new_replication_id_c
     let server = standalone();
     let relay = Relay::to(server.address());
     drop(redis.follow(server.address()));
-    // A promotion begins a new history, which continues the old one.
+    // A promotion gives the Redis a new replication id, whose history continues the old one.
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = silent.local_addr().unwrap().port();
     redis.write(&format!("REPLICAOF 127.0.0.1 {port}, REPLICAOF NO ONE"));
@@ -109,7 +109,7 @@ fn the_redis_holds_no_changes_for_a_first_copy_that_stalls() {
     redis.write("RPUSH jobs a");
     let (held, mut follower) =
         relay.hold("RPUSH", "EXEC", || redis.kvclient(relay.address, "import --follow"));
-    // More than the sockets hold.
+    // Publishes more data than the socket buffers hold.
     for _ in 0..48 {
         redis.connection.ask(&["PUBLISH", "news", &"m".repeat(1 << 20)]);
     }

@@ -1,8 +1,9 @@
-//! All kinds of things, through each command and each kind of source and target. A thing arrives, or
-//! the exit code is 1 and the output names it (R113, R153).
+//! Sends every kind of *thing* (a key type, an index, a setting, …) through each command and each
+//! kind of source and target. Either the thing arrives, or the command exits with code 1 and its
+//! output names the thing (R113, R153).
 //!
-//! To add a kind of thing, add a row to the table in [`things`]. A category of commands or a value of
-//! `--without` that no row has fails a test. To add a command or a source, add a row to [`ROUTES`].
+//! To add a kind of thing, add a row to the table in [`things`]. A test fails if a command category
+//! or a value of `--without` has no row. To add a command or a source, add a row to [`ROUTES`].
 
 mod places;
 mod routes;
@@ -25,7 +26,8 @@ use super::{Redis, ask, kvclient, standalone};
 const OTHER_CATEGORIES: &str =
     "read write pubsub admin fast slow blocking dangerous connection transaction";
 
-/// Takes each route whose way `is_chosen` into a new store. A Ringcask source is a store of that kind.
+/// Runs each route whose `Way` satisfies `is_chosen`, each into a new store from `start_store`. A
+/// Ringcask source is started in the same way.
 fn take_routes(is_chosen: fn(Way) -> bool, start_store: fn() -> Store) {
     let routes: Vec<_> = ROUTES.into_iter().filter(|(_, way, _)| is_chosen(*way)).collect();
     for routes in routes.chunk_by(|one, next| one.0 == next.0) {
@@ -77,7 +79,7 @@ fn the_table_has_each_category_of_commands_and_each_value_of_without() {
     }
     let mut omissions = vec![APPLICATION];
     all_things().for_each(|thing| omissions.extend(thing.omissions()));
-    // A snapshot is no thing, but a route does without it.
+    // `snapshot` has no row in the table of things, but one route passes it to `--without`.
     let known = omissions.into_iter().map(|(part, _)| part).chain(["snapshot"]);
     assert_eq!(values, known.map(str::to_owned).collect());
 }

@@ -1,4 +1,4 @@
-//! The running sources with their things, and the stores that are targets.
+//! The running sources, filled with their things, and the target stores.
 
 use std::any::Any;
 use std::net::SocketAddr;
@@ -19,7 +19,7 @@ pub(super) const STORE: &str = r#"{"kind":"store","database_count":2}"#;
 /// The name and the password of [`Source::LimitedUser`].
 const LIMITED_USER: (&str, &str) = ("carts", "carts-word");
 
-/// A Ringcask.
+/// A running Ringcask: a standalone server or a cluster.
 pub(super) enum Store {
     Standalone(Box<Server>),
     Cluster(Box<Cluster>),
@@ -42,7 +42,7 @@ impl Store {
     }
 }
 
-/// The shared databases of a server, or an application.
+/// A set of keys to connect to: either the shared databases of a server, or an application.
 pub(super) struct Keyspace {
     pub(super) address: SocketAddr,
     /// The arguments of `AUTH`, if it needs any.
@@ -61,34 +61,36 @@ impl Keyspace {
     pub(super) fn connect(&self) -> Resp {
         let mut client = Resp::connect(self.address);
         if let Some(login) = &self.login {
-            // Another server of a cluster may have added the application.
+            // The application may have been added at another server of the cluster, so this one may
+            // not know it yet.
             eventually("the login works", || client.last_of(&format!("AUTH {login}")) == "+OK");
         }
         client
     }
 
-    /// Returns those of the `things` that it has, and those that it lacks.
+    /// Splits `things` into those that this keyspace has and those that it lacks.
     pub(super) fn sort(&self, things: &[Thing]) -> (Vec<Thing>, Vec<Thing>) {
         let client = &mut self.connect();
         things.iter().partition(|thing| thing.is_at(client))
     }
 }
 
-/// A source that runs.
+/// A running source.
 pub(super) struct Origin {
     source: Source,
     /// The shared databases of each primary. A Ringcask counts as one.
     pub(super) nodes: Vec<Keyspace>,
     /// The password of a Ringcask's application `mail`.
     pub(super) password: Option<String>,
-    /// What its shared databases have, and its application too.
+    /// The things in its shared databases. Its application has the same ones.
     pub(super) things: Vec<Thing>,
     pub(super) store: Option<Store>,
     _running: Box<dyn Any>,
 }
 
 impl Origin {
-    /// Starts a source with all things that it can have. Returns `None` if its program is missing.
+    /// Starts a source and creates all things that it supports. Returns `None` if its program is
+    /// not installed.
     pub(super) fn start(source: Source, start_store: fn() -> Store) -> Option<Self> {
         let mut store = None;
         let (nodes, running): (_, Box<dyn Any>) = match source {
@@ -127,12 +129,13 @@ impl Origin {
         self.nodes[0].address
     }
 
-    /// Returns the name and the password with which commands read it.
+    /// Returns the user name and password with which commands read this source.
     pub(super) fn user(&self) -> Option<(&'static str, &'static str)> {
         (self.source == Source::LimitedUser).then_some(LIMITED_USER)
     }
 
-    /// Creates the things. Each goes to all nodes, of which one has its key.
+    /// Creates the things. Each is sent to all nodes, and only the node that owns its key accepts
+    /// it.
     pub(super) fn fill(&self) {
         for mut clients in self.clients() {
             for thing in &self.things {
@@ -163,14 +166,15 @@ impl Origin {
     }
 }
 
-/// Returns whether a source can have a thing that an import can read.
+/// Returns whether `source` can hold `thing` in a form that an import can read.
 fn can_have(source: Source, thing: &Thing) -> bool {
     let lacking: &[&str] = match source {
         Source::Ringcask | Source::LimitedUser => &[],
         Source::Redis => &["codes", "book", "the index names"],
         Source::RedisDump => &["codes", "book", "the index names", EVENTS],
         Source::RedisCluster => &["codes", "book", "the index names", "second in database 1"],
-        // Its bitmaps and HyperLogLogs are types of its own, which an import names and fails.
+        // Kvrocks stores bitmaps and HyperLogLogs as its own types. An import reports them and
+        // fails.
         Source::Kvrocks => &["codes", "bits", "seen", EVENTS, "second in database 1"],
     };
     !lacking.contains(&thing.name)

@@ -1,4 +1,4 @@
-//! The table of the routes on which things leave a source and reach a target.
+//! The table of routes. A route is one way in which things get from a source to a target.
 
 use self::Source::{Kvrocks, LimitedUser, Redis, RedisCluster, RedisDump, Ringcask};
 use self::Way::{Backup, Base, Denied, Events, Export, Increments, Replica, Scan};
@@ -15,36 +15,38 @@ pub(super) enum Source {
     Kvrocks,
 }
 
-/// How things travel. A text is a line for the shell, whose `kvclient` talks to the source in the
-/// first line, and to the target in the second.
+/// The commands that transfer the things. The strings are shell lines: `kvclient` talks to the
+/// source in the first, and to the target in the second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Way {
     /// `import`, and then `compare`.
     Scan,
     /// `import --follow` as a replica, `--finish` and `compare`.
     Replica,
-    /// The same by keyspace events.
+    /// Like `Replica`, but following by keyspace events.
     Events,
-    /// A file of the shared databases, and another one of the application.
+    /// One export of the shared databases, and another of the application.
     Export(&'static str, &'static str),
-    /// One backup. It is restored whole, and then its application under another name.
+    /// One backup. It is restored as a whole, and then its application is restored under another
+    /// name.
     Backup(&'static str, &'static str),
-    /// The same with a history that has the things in its base.
+    /// Like `Backup`, but with a history that has the things in its base.
     Base,
-    /// The same with a history that has them only in its increments.
+    /// Like `Backup`, but with a history that has the things only in its increments.
     Increments,
-    /// A command that cannot leave anything out, so it must refuse the user.
+    /// A command that cannot omit anything, so it must refuse the limited user.
     Denied(&'static str),
 }
 
 impl Way {
-    /// Returns whether the target reads the running source, and no file.
+    /// Returns whether the target reads from the running source, rather than from a file.
     pub(super) fn is_live(self) -> bool {
         matches!(self, Scan | Replica | Events)
     }
 }
 
-/// The values of `--without` that a route needs into the shared databases, and into an application.
+/// The values of `--without` that a route needs: first when the target is the shared databases,
+/// then when it is an application.
 pub(super) type Refused = [&'static str; 2];
 
 pub(super) type Route = (Source, Way, Refused);
@@ -63,7 +65,7 @@ const TO_REMOTE: &str = "age-keygen -o key
     kvclient backup --remote ./far --recipient $(age-keygen -y key)
     kvclient verify ./far --identity key";
 
-/// Neighbours with the same source share it.
+/// All routes. Consecutive routes with the same source share one running instance of it.
 #[rustfmt::skip]
 pub(super) const ROUTES: [Route; 32] = [
     (Ringcask, Scan, ["applications,events", "applications"]),

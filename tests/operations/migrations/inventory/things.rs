@@ -2,13 +2,14 @@
 
 use harness::resp::Resp;
 
-/// A value of `--without`, and the text by which a refusal names what that leaves out.
+/// A value of `--without`, and the text with which a refusal describes what that value omits.
 pub(super) type Omission = (&'static str, &'static str);
 
-/// The omission of the application that every Ringcask source has. It has all things once more.
+/// The omission of the application that every Ringcask source has. That application holds a second
+/// copy of all things.
 pub(super) const APPLICATION: Omission = ("applications", "the application mail");
 
-/// The omission of a key's deadline.
+/// The omission of a key's expiry time.
 const EXPIRY: Omission = ("expiry", "the expiry of");
 
 /// Something that the shared databases or an application can have.
@@ -17,17 +18,17 @@ const EXPIRY: Omission = ("expiry", "the expiry of");
 /// Semicolons separate requests. `KEY` stands for the name behind the prefix `my:`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Thing {
-    /// The text by which `compare` names it.
+    /// The name under which `compare` reports the thing.
     pub(super) name: &'static str,
-    /// The category of `ACL CAT` whose commands create it, or nothing.
+    /// The `ACL CAT` category of the commands that create the thing. May be empty.
     pub(super) category: &'static str,
-    /// How it may stay behind. `None`: it must arrive on every route.
+    /// How the thing may be omitted. `None` if it must arrive on every route.
     omission: Option<Omission>,
     create: &'static str,
-    /// A request, and a part of its reply where the thing is.
+    /// A request, and a part of the reply that it gets if the thing exists.
     probe: (&'static str, &'static str),
     remove: &'static str,
-    /// Whether this is the twin of a key's row, which expires.
+    /// Whether this row is the expiring variant of a key's row.
     has_deadline: bool,
 }
 
@@ -42,7 +43,8 @@ const fn string(
 }
 
 impl Thing {
-    /// Makes it a key that only some formats hold. The others name it by `text`.
+    /// Marks the thing as a key that only some formats can hold. The other formats report it with
+    /// `text`.
     const fn other_key(self, text: &'static str) -> Self {
         Self { omission: Some(("other-keys", text)), ..self }
     }
@@ -124,7 +126,7 @@ const THINGS: [Thing; 16] = [
 /// The name of the setting's row.
 pub(super) const EVENTS: &str = "notify-keyspace-events";
 
-/// Returns the rows of the table, and for each `KEY` a twin with a deadline.
+/// Returns the rows of the table, plus an expiring variant of each row that has a `KEY`.
 pub(super) fn all_things() -> impl Iterator<Item = Thing> {
     let keys = THINGS.into_iter().filter(|thing| thing.create.contains(" KEY "));
     let twins = keys.map(|key| Thing { category: "keyspace", has_deadline: true, ..key });
@@ -132,7 +134,7 @@ pub(super) fn all_things() -> impl Iterator<Item = Thing> {
 }
 
 impl Thing {
-    /// Returns the ways in which it may stay behind.
+    /// Returns the ways in which the thing may be omitted.
     pub(super) fn omissions(&self) -> impl Iterator<Item = Omission> {
         self.omission.into_iter().chain(self.has_deadline.then_some(EXPIRY))
     }
