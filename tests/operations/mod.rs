@@ -1,4 +1,4 @@
-//! What operators use: programs, packages, backups, imports, monitoring, TLS and users.
+//! Tests of what operators use: programs, packages, backups, imports, monitoring, TLS and users.
 
 mod absent_servers;
 mod alerts;

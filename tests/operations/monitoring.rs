@@ -1,4 +1,4 @@
-//! What monitors see: metrics, health checks, the dashboard and the alert rules.
+//! Tests what monitoring systems see: metrics, health checks, the dashboard and the alert rules.
 
 use harness::binaries::{binary, scratch, top};
 use harness::http::{get, site_in, site_of};
@@ -48,7 +48,7 @@ pub(crate) fn add_application(server: &Server) {
     eventually("its data is measured", || metrics(server).contains("_limit_used_ratio{"));
 }
 
-/// Returns the value of the sample that begins so.
+/// Returns the value of the sample with this name and these labels.
 fn value(metrics: &str, sample: &str) -> f64 {
     let found = metrics.lines().find_map(|line| line.strip_prefix(&format!("{sample} ")));
     found.unwrap_or_else(|| panic!("no {sample} in {metrics}")).parse().unwrap()
@@ -66,7 +66,7 @@ fn used_in(expression: &str) -> impl Iterator<Item = &str> {
     words.filter(|word| word.starts_with("ringcask_") || word.starts_with("process_"))
 }
 
-/// Returns whether Prometheus's own tool is here.
+/// Returns whether `promtool` is installed. If not, reports the test as skipped.
 fn has_promtool() -> bool {
     let has_it = has_command("promtool");
     if !has_it {
@@ -103,7 +103,7 @@ fn dashboard_and_alerts_use_only_metrics_that_exist() {
     report_history(&cluster.servers[0], 1, Some(1));
     let mut known: BTreeSet<_> =
         names(&metrics(&cluster.ecs)).chain(names(&metrics(&cluster.servers[0]))).collect();
-    // Only a process with TLS has it; `alerts.rs` sees its alert.
+    // Only a process with TLS has this metric. `alerts.rs` tests its alert.
     known.insert("ringcask_certificate_expiry_timestamp_seconds".to_owned());
     known.extend(names(&metrics_of_a_standby()));
     let read = |path: &str| fs::read_to_string(top().join(path)).unwrap();
@@ -119,8 +119,8 @@ fn dashboard_and_alerts_use_only_metrics_that_exist() {
     assert!(unknown.is_empty(), "{unknown:?} are not in {known:?}");
 }
 
-/// Returns promtool's test of an alert. The first hour of the series is quiet, and the second is not.
-/// The quickest bucket of `slow` stays empty.
+/// Returns a `promtool` test for an alert. The series must not trigger it in the first hour, but
+/// must in the second. The fastest bucket of the histogram `slow` stays empty.
 fn alert_test(alert: &str, series: &str, values: &str, slow: &str) -> String {
     format!(
         "rule_files: [{}]\nevaluation_interval: 1m\ntests:\n  - interval: 1m\n    input_series:\n      - series: '{series}'\n        \
@@ -184,7 +184,7 @@ fn each_alert_comes_when_it_should_and_not_before() {
             "ringcask_certificate_expiry_timestamp_seconds",
             "1213200x120",
         ),
-        // Two days before the end of the first hour.
+        // This timestamp is two days before the end of the first hour.
         ("RingcaskBackupOld", "ringcask_last_backup_timestamp_seconds", "-169200x120"),
         ("RingcaskHistoryOld", "ringcask_history_age_seconds", "300x60 301x60"),
         ("RingcaskStandbyOld", "ringcask_standby_moment_age_seconds", "3900x60 3901x60"),
@@ -213,7 +213,7 @@ fn each_alert_comes_when_it_should_and_not_before() {
     }
 }
 
-/// Has promtool run a test of the alerts.
+/// Runs a test of the alert rules with `promtool`.
 fn assert_rules_pass(test: &str) {
     let folder = TempDir::new_in(scratch()).unwrap();
     let path = folder.path().join("test.yml");
@@ -298,7 +298,8 @@ fn with_the_charts_labels_only_the_release_that_has_a_fault_has_an_alert() {
         );
         json!({ "series": format!("{name}{{{labels}}}"), "values": format!("{value}x30") })
     };
-    // In release `a` one node has no leader, and a server's pod is pending, so it is no target.
+    // In release `a`, one node has no leader, and one server's pod is pending and therefore not a
+    // scrape target.
     let mut input = vec![series("ringcask_cluster_slots_short_of_copies", "a", "ecs-0", 9)];
     for (release, values) in [("a", [1, 1, 0]), ("b", [0, 0, 0])] {
         for (pod, value) in ["ecs-0", "ecs-1", "ecs-2"].into_iter().zip(values) {
@@ -326,7 +327,7 @@ fn a_server_is_ready_while_it_serves_its_slots() {
     let ready = |server: &Server| get(site_of(server, "monitors"), "/readyz");
     assert_eq!(ready(&cluster.servers[0]), (200, "ok\n".to_owned()));
     assert_eq!(ready(&cluster.ecs), (200, "ok\n".to_owned()));
-    // Without the ECS nobody removes the others, whose leases it needs.
+    // Without the ECS, nobody removes the dead servers, whose leases the first server needs.
     cluster.ecs.kill();
     cluster.servers[1].kill();
     cluster.servers[2].kill();
@@ -337,7 +338,7 @@ fn a_server_is_ready_while_it_serves_its_slots() {
 
 #[test]
 fn a_server_that_starts_is_healthy_and_not_ready() {
-    // Nobody listens there, so it waits for its ECS.
+    // Nothing listens at that address, so the server keeps waiting for its ECS.
     let mut waiting = Launch::new(&[&METRICS[..], &["-b", "127.0.0.1:1"]].concat()).start_refused();
     let site = eventually_some("it has a port", || site_in(&waiting.log(), "monitors"));
     assert_eq!(get(site, "/healthz"), (200, "ok\n".to_owned()));
@@ -432,7 +433,7 @@ fn the_commands_of_the_document_work() {
     let flags = |program: &str| {
         let command = commands.iter().find_map(|line| line.strip_prefix(program)).unwrap();
         let flags = command.split_whitespace().filter(|word| !word.contains("127.0.0.1"));
-        // Every port is the system's choice here, and the cluster gives the ECS's address.
+        // In this test the system chooses every port, and the harness passes the ECS's address.
         let flags = flags.filter(|flag| *flag != "--bootstrap");
         flags.map(|flag| if flag.starts_with("--") { flag } else { "0" }).collect::<Vec<_>>()
     };

@@ -1,4 +1,5 @@
-//! The manual's commands for remotes, with a local folder as rclone's remote. `remotes/` tests S3.
+//! Tests the manual's commands for remotes, with a local folder as rclone's remote. `remotes/`
+//! tests S3.
 
 use harness::binaries::{binary, top};
 use harness::resp::Resp;
@@ -18,7 +19,7 @@ const FETCH: &str = "kvclient fetch";
 const OLD_BACKUPS: [&str; 2] =
     ["20010101T000000Z.backup.zst.age", "20020101T000000Z.backup.zst.age"];
 
-/// Returns the manual's command that begins so, for the folder `remote`.
+/// Returns the manual's command that begins with `start`, adapted to use the folder `remote`.
 fn from_guide(start: &str) -> String {
     let pages = ["docs/guide/back-up.md", "docs/reference/backups.md"];
     let guide = pages.map(|page| fs::read_to_string(top().join(page)).unwrap()).concat();
@@ -28,7 +29,7 @@ fn from_guide(start: &str) -> String {
     line.replace("s3:bucket/history", "./remote")
 }
 
-/// Returns a shell command that runs in `home`, and prefers the programs there.
+/// Returns a shell command that runs in `home`, with `home` first in its `PATH`.
 fn shell(home: &Path, server: &Server, line: &str) -> Command {
     let programs = binary("kvclient").parent().unwrap().display();
     let mut command = Command::new("bash");
@@ -39,7 +40,7 @@ fn shell(home: &Path, server: &Server, line: &str) -> Command {
     command
 }
 
-/// Returns the names in a folder that are not hidden, in order.
+/// Returns the sorted names in a folder, except hidden ones.
 fn names_in(folder: &Path) -> Vec<String> {
     let files = fs::read_dir(folder).unwrap();
     let mut names: Vec<_> =
@@ -61,7 +62,8 @@ struct Site {
 }
 
 impl Site {
-    /// Returns a site whose remote has backups of these years and lengths, or `None` without the tools.
+    /// Returns a site whose remote has backups of these years and sizes, or `None` if the tools are
+    /// not installed.
     fn with_backups(backups: &[(u32, u64)]) -> Option<Self> {
         if !["rclone", "age", "zstd"].into_iter().all(has_command) {
             skip("the recipe needs rclone, age and zstd");
@@ -81,12 +83,12 @@ impl Site {
         self.home.path().join("remote")
     }
 
-    /// Runs the guide's command that begins so.
+    /// Runs the guide's command that begins with `start`.
     fn run(&self, start: &str) -> Ended {
         run(&mut shell(self.home.path(), &self.server, &from_guide(start)))
     }
 
-    /// Makes `rclone` run these lines before the real one.
+    /// Wraps `rclone` in a script that runs `lines` before the real program.
     fn wrap_rclone(&self, lines: &str) {
         let real = "PATH=${PATH#*:} exec rclone \"$@\"";
         write_script(&self.home.path().join("rclone"), &format!("{lines}\n{real}"));
@@ -100,7 +102,7 @@ fn name_of(year: u32) -> String {
 #[test]
 #[ignore = "heavy: needs rclone, age and zstd"]
 fn the_new_backup_always_stays_and_so_does_the_newest_that_is_over_twice_as_large() {
-    // The guide's command keeps two here.
+    // As adapted for this test, the guide's command keeps two backups.
     for (before, kept, warning) in [
         (&[(2001, 9000), (2002, 9000), (2003, 100), (2004, 100)][..], &[2002, 2004][..], "twice"),
         (&[(2998, 100), (2999, 100)], &[2999], "sorts after the new backup"),
@@ -177,11 +179,11 @@ fn a_backup_comes_back_and_one_that_fails_half_way_replaces_and_deletes_nothing(
     assert_eq!(client.last_of("SELECT 3,LRANGE jobs 0 -1"), "a b");
 }
 
-/// The time of the first moment. Later ones follow each minute.
+/// The time of the first restore point. Later ones follow at one-minute intervals.
 const FIRST_MS: u64 = 1_000_000_000_000;
 
-/// Returns the names of a history's files. In `1-4-b5`, `1-4-m` and `1-4-v`, file 4 of chain 1 is a
-/// base that counts from 5, a moment, or void.
+/// Expands a short notation into the names of a history's files. `1-4-b5`, `1-4-m` and `1-4-v` all
+/// mean file 4 of chain 1: a base that counts from 5, a restore point, and an incomplete increment.
 fn history_names(files: &str) -> Vec<String> {
     let name_of = |file: &str| {
         let [chain, number, kind] = file.split('-').collect::<Vec<_>>()[..] else {
@@ -213,7 +215,7 @@ impl Site {
         }
     }
 
-    /// Sends the recorder's folder, until the remote has just these files.
+    /// Ships the recorder's folder until the remote has exactly the `expected` files.
     fn send_history(&self, expected: &[String]) {
         let key = run(&mut shell(self.home.path(), &self.server, "age-keygen -y backup.key"));
         let past = self.home.path().join("past");

@@ -1,11 +1,11 @@
-//! An import or a move changes no other program's functions (R86).
+//! Tests that an import or a migration never changes another program's function libraries (R86).
 
 use super::{Redis, Running, ask, kvclient, standalone};
 use harness::applications::{add, log_in};
 use harness::resp::Resp;
 use resp::{Reply, read_reply};
 
-/// Stores a library with one function, which has the same name and returns `result`.
+/// Stores a library with one function. The function has the library's name and returns `result`.
 fn load(client: &mut Resp, name: &str, result: u8) {
     let function = format!("redis.register_function('{name}', function() return {result} end)");
     client.send(&["FUNCTION", "LOAD", "REPLACE", &format!("#!lua name={name}\n{function}")]);
@@ -36,7 +36,7 @@ fn a_library_of_the_same_name_is_replaced_only_in_an_application_r86() {
     redis.kvclient(target, "compare --map-db 0:1").ends(1, "library jobs: the code differs");
     assert_eq!(ask(target, "FCALL jobs 0"), ":2");
 
-    // The same code is no conflict.
+    // A library with identical code is not a conflict.
     ask(target, "FUNCTION DELETE jobs");
     import_dump("").ends(0, "function libraries stored: 1");
     redis.kvclient(target, "import --map-db 0:1").ends(0, "function libraries stored: 1");
@@ -84,7 +84,7 @@ fn a_replica_changes_only_the_libraries_that_it_has_brought_r86() {
     };
     drop(redis.follow(target));
 
-    // A later follower knows them too.
+    // A follower that starts later also knows which libraries the migration has copied.
     let mut follower = redis.follow(target);
     load(&mut redis.connection, "late", 3);
     redis.write("FUNCTION DELETE early");

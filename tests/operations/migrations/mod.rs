@@ -1,5 +1,5 @@
-//! Moving from a real Redis: `import --follow`, `--finish`, `compare`, and what an import by `SCAN`
-//! reports.
+//! Tests of migrating from a real Redis: `import --follow`, `--finish`, `compare`, and what an
+//! import by `SCAN` reports.
 //!
 //! The sources are Redis 6.2, 7.0, 7.4 and 8, and Valkey 9.
 
@@ -38,7 +38,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
-/// A program that runs beside the test, with all its output in one file.
+/// A program that runs in the background, with all its output in one file.
 pub(crate) struct Running {
     group: Group,
     home: TempDir,
@@ -63,14 +63,14 @@ impl Running {
         self
     }
 
-    /// Waits until its last line about the lag begins with `text`.
+    /// Waits until the lag in the program's latest report begins with `text`.
     fn wait_for_lag(&self, text: &str) {
         eventually(text, || {
             self.output().rsplit_once("lag: ").is_some_and(|(_, lag)| lag.starts_with(text))
         });
     }
 
-    /// Sends SIGTERM, and waits until it has ended with success.
+    /// Sends SIGTERM, and waits until the program has exited successfully.
     pub(crate) fn stop(self) {
         self.group.signal(rustix::process::Signal::TERM);
         self.ends(0, "");
@@ -82,7 +82,8 @@ impl Running {
         self.says(text);
     }
 
-    /// Waits until it has exited with 1 without following a Redis, and returns its output.
+    /// Waits until the program has exited with code 1 without catching up with a Redis, and returns
+    /// its output.
     fn failure(mut self) -> String {
         let status = eventually_some("the program ends", || {
             assert!(!self.output().contains("caught up"), "{}", self.output());
@@ -102,7 +103,7 @@ pub(crate) struct Redis {
 }
 
 impl Redis {
-    /// Starts Debian's, or reports the test as skipped.
+    /// Starts Debian's `redis-server`, or reports the test as skipped if it is not installed.
     pub(crate) fn start(flags: &str) -> Option<Self> {
         if !has_command("redis-server") {
             skip("the source is Debian's package redis-server");
@@ -135,12 +136,12 @@ impl Redis {
         replica
     }
 
-    /// Returns the folder in which it saves its dump.
+    /// Returns the folder in which this Redis saves its dump.
     pub(crate) fn folder(&self) -> &Path {
         self.home.path()
     }
 
-    /// Executes requests that are separated by commas.
+    /// Executes a comma-separated list of requests.
     pub(crate) fn write(&mut self, requests: &str) {
         for request in requests.split(',') {
             let reply = self.connection.words(request.trim());
@@ -148,7 +149,7 @@ impl Redis {
         }
     }
 
-    /// Stores so many keys that expire in a day.
+    /// Stores `count` keys that expire in a day.
     pub(crate) fn fill(&mut self, count: usize, value_len: usize) {
         let script = format!(
             "for n = 1, {count} do redis.call('SETEX', n, 86400, ('v'):rep({value_len})) end"
@@ -156,7 +157,7 @@ impl Redis {
         assert_eq!(self.connection.ask(&["EVAL", &script, "0"]), b"$-1\r\n");
     }
 
-    /// Starts `kvclient` with these words and its own address.
+    /// Starts `kvclient` with `words`, followed by the address of this Redis.
     pub(crate) fn kvclient(&self, target: SocketAddr, words: &str) -> Running {
         Running::start(&mut kvclient(target, &format!("{words} redis://{}", self.address)))
     }
@@ -173,7 +174,7 @@ impl Redis {
         });
     }
 
-    /// Finishes the move, and checks that both sides are the same.
+    /// Finishes the migration, and checks that both sides have the same data.
     fn finish(&self, target: SocketAddr) {
         self.kvclient(target, "import --finish").ends(0, "finished");
         self.kvclient(target, "compare --ttl-tolerance 1ms").ends(0, ": 0 differences");
@@ -188,7 +189,7 @@ fn kvclient(target: SocketAddr, words: &str) -> Command {
     command
 }
 
-/// Returns the programs of Redis 6.2, 7.0, 7.4 and 8 and of Valkey that can be had.
+/// Returns the available programs among Redis 6.2, 7.0, 7.4 and 8, and Valkey.
 fn versions() -> Vec<PathBuf> {
     if !has_command("redis-server") {
         skip("one source is Debian's package redis-server");
@@ -202,7 +203,7 @@ fn standalone() -> Server {
     Server::start(&["--sync", "never"])
 }
 
-/// Returns the last reply to requests that are separated by commas.
+/// Sends a comma-separated list of requests, and returns the last reply.
 fn ask(address: SocketAddr, requests: &str) -> String {
     Resp::connect(address).last_of(requests)
 }

@@ -1,4 +1,5 @@
-//! Plants each defect of moves in `kvclient`, and demands that the test that guards against it fails.
+//! Plants each of the migration defects in `kvclient`, and checks that the test guarding against it
+//! fails.
 
 use super::{event_safety, safety};
 use harness::{eventually_some, has_command, skip};
@@ -6,11 +7,11 @@ use std::cell::Cell;
 use std::panic::catch_unwind;
 
 thread_local! {
-    /// The defect of each `kvclient` that this thread starts.
+    /// The defect to plant in each `kvclient` that this thread starts.
     pub(super) static PLANTED: Cell<Option<&'static str>> = const { Cell::new(None) };
 }
 
-/// Each defect, its test, and a part of that test's complaint.
+/// Each defect, the test that guards against it, and a part of that test's failure message.
 const GUARDS: [(&str, fn(), &str); 8] = [
     (
         "a follower at offset 0",

@@ -1,4 +1,5 @@
-//! Sources and keys that a move cannot handle as usual: it says so, and can always continue (R86, R111).
+//! Tests sources and keys that a migration cannot handle in the usual way. It must report them, and
+//! must always be able to continue (R86, R111).
 
 use super::events::{HOSTED, Migration};
 use super::relay::Relay;
@@ -70,7 +71,7 @@ fn keys_that_expire_during_the_comparison_do_not_fail_the_finishing_step_r111() 
     let relay = Relay::to(server.address());
     let way = Migration { nodes: &[redis.address], target: relay.address, options: "" };
     drop(way.follow());
-    // Their events are more than the sockets and the limit hold.
+    // The events of these keys exceed what the socket buffers and the output buffer limit hold.
     let script = "for n = 1, 20000 do redis.call('SET', n .. ('k'):rep(800), 1, 'PX', 1) end";
     redis.write("DEBUG SET-ACTIVE-EXPIRE 0");
     redis.connection.ask(&["EVAL", script, "0"]);

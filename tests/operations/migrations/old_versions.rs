@@ -1,4 +1,5 @@
-//! What older versions of Redis do not tell their replicas is right after a move all the same.
+//! Tests that data is correct after a migration even where older versions of Redis send their
+//! replicas incomplete information.
 
 use super::relay::Relay;
 use super::{Redis, ask, standalone, versions};
@@ -8,7 +9,7 @@ use std::net::SocketAddr;
 
 const TTL_MS: i64 = 9_000_000;
 
-/// How long changes wait before they are applied.
+/// How long changes are delayed before they are applied.
 const LAG_MS: i64 = 3000;
 
 fn ttl_ms(address: SocketAddr, key: &str) -> i64 {
@@ -19,7 +20,7 @@ fn wait_for_lag(redis: &Redis) {
     eventually("the changes are old", || ttl_ms(redis.address, "set") < TTL_MS - LAG_MS);
 }
 
-/// Checks that no key has much more time left in Ringcask than in the Redis.
+/// Checks that no key has a much longer TTL in Ringcask than in the Redis.
 fn assert_no_longer(redis: &Redis, target: SocketAddr, keys: &[&str]) {
     for key in keys {
         let expected_ms = ttl_ms(redis.address, key);
@@ -88,7 +89,8 @@ fn a_consumer_group_has_the_lag_that_it_has_in_the_redis() {
         (1..=60).for_each(|id| redis.write(&format!("XADD s {id} f v")));
         redis.write("XGROUP CREATE s g 0, XREADGROUP GROUP g ann COUNT 1 STREAMS s >");
         let mut follower = redis.follow(target);
-        // Redis 6 has no count of reads to copy, so only a group from after the snapshot has a lag.
+        // Redis 6 has no read counter to copy, so only a group that was created after the snapshot
+        // has a lag.
         redis.write("XGROUP CREATE s new 0, XREADGROUP GROUP new ann COUNT 1 STREAMS s >");
         let counts_reads = ask(redis.address, "XINFO GROUPS s").contains("entries-read");
         for (read, lag) in [("COUNT 1 ", 58), ("COUNT 40 ", 18), ("", 0)] {

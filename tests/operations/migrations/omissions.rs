@@ -1,4 +1,4 @@
-//! What a move leaves behind is named, and ordinary sources are not refused.
+//! Tests that a migration reports what it omits, and that it does not refuse ordinary sources.
 
 use super::{Redis, Running, ask, kvclient, standalone, versions};
 use harness::cluster::free_address;
@@ -119,7 +119,7 @@ fn a_wrapping_around_a_dump_is_named() {
 
 #[test]
 fn any_node_of_a_redis_cluster_stands_for_all_primaries_r113() {
-    // Redis 6 cannot choose the port of its cluster's bus.
+    // In Redis 6, the port of the cluster bus cannot be configured.
     for program in versions().into_iter().filter(|it| !it.to_string_lossy().contains("redis6")) {
         let buses = [free_address(), free_address()];
         let mut nodes = buses.map(|bus| {

@@ -1,4 +1,5 @@
-//! A Redis Cluster whose primaries change during a move, or whose certificate lacks their addresses.
+//! Tests migrations from a Redis Cluster whose primaries change meanwhile, or whose certificate
+//! lacks their addresses.
 
 use super::events::Migration;
 use super::{Redis, Running, ask, kvclient, standalone};
@@ -30,7 +31,7 @@ fn two_nodes(program: &Path) -> [Redis; 2] {
     nodes
 }
 
-/// Sets each of the keys at the node that has it.
+/// Sets each of the keys at the node that owns it.
 fn set_all(nodes: &mut [Redis], value: &str) {
     for key in 0..100 {
         let request = format!("SET {key} {value}");
@@ -70,7 +71,7 @@ fn a_planned_failover_is_followed_and_after_another_the_lag_is_not_known_r86() {
     wait_for_all(target, "new");
     follower.wait_for_lag("0 keys");
 
-    // Nothing proves that this primary has the last writes of the one that is gone.
+    // Nothing proves that the new primary has the last writes of the one that was lost.
     let [mut first, second] = nodes;
     drop(second);
     first.write("CLUSTER FAILOVER TAKEOVER");
@@ -91,7 +92,7 @@ fn slots_that_valkey_moves_without_any_event_are_followed_r111() {
     eventually("the slots have moved", || nodes[0].connection.words("GET b").starts_with("-MOVED"));
     eventually("the new primary knows", || nodes[1].connection.words("GET b") == "$-1\r\n");
 
-    // Only the new primary takes writes, so the follower hears nothing and is never redirected.
+    // Only the new primary gets writes, so the follower receives no events and is never redirected.
     let mut moved = (0..100).collect::<Vec<_>>();
     moved.retain(|key| nodes[1].connection.last_of(&format!("SET {key} new")) == "+OK");
     assert!(moved.len() > 25);

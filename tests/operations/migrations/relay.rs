@@ -1,5 +1,5 @@
-//! A relay that can hold back one request, so that a test decides what happens before it arrives. It
-//! can also replace a word of the replies, to stand in for a provider.
+//! A relay that can hold back one request, so that a test decides what happens before it arrives.
+//! It can also replace a word in the replies, to imitate a hosting provider.
 
 use harness::eventually_some;
 use harness::resp::reply_len;
@@ -8,7 +8,7 @@ use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 
-/// A request that the server has not got whole.
+/// A request that the relay holds back, so the server has not received all of it.
 pub(super) struct Held {
     client: TcpStream,
     server: TcpStream,
@@ -22,7 +22,7 @@ impl Held {
         self.client.shutdown(Shutdown::Both).unwrap_or_default();
     }
 
-    /// Lets the server execute it. The client loses its connection, and gets no reply.
+    /// Lets the server execute the request. The client loses its connection, and gets no reply.
     pub(super) fn deliver(mut self) {
         self.cut();
         self.server.write_all(&self.rest).unwrap();
@@ -30,7 +30,7 @@ impl Held {
         self.replies.join().unwrap();
     }
 
-    /// Lets the connection go on.
+    /// Forwards the request, and lets the connection continue normally.
     pub(super) fn release(mut self) {
         self.server.write_all(&self.rest).unwrap();
         thread::spawn(move || io::copy(&mut self.client, &mut self.server));
@@ -39,10 +39,10 @@ impl Held {
 
 #[derive(Default)]
 struct State {
-    /// A word of the request to hold, and its last word.
+    /// A word in the request to hold back, and that request's last word.
     wanted: Option<[String; 2]>,
     held: Option<Held>,
-    /// A word of the replies, and the text that the client gets for it.
+    /// A word in the replies, and its replacement.
     renamed: Option<[&'static str; 2]>,
 }
 
@@ -71,7 +71,7 @@ impl Relay {
         relay
     }
 
-    /// Runs `cause`, and holds the first request that ends with `last` after `word` was sent.
+    /// Runs `cause`. Once `word` has been sent, holds back the first request that ends with `last`.
     pub(super) fn hold<T>(&self, word: &str, last: &str, cause: impl FnOnce() -> T) -> (Held, T) {
         self.state.lock().unwrap().wanted = Some([word, last].map(|it| format!("\n{it}\r\n")));
         let result = cause();
@@ -79,7 +79,8 @@ impl Relay {
     }
 }
 
-/// Forwards whole replies, so that no word is cut, and closes the client's connection with the server's.
+/// Forwards only whole replies, so that the word to replace is never split. Closes the client's
+/// connection when the server's closes.
 fn copy_renaming(from: &mut TcpStream, to: &mut TcpStream, words: [&str; 2]) -> io::Result<()> {
     let [word, other] = words;
     let mut unsent = Vec::new();
@@ -94,7 +95,7 @@ fn copy_renaming(from: &mut TcpStream, to: &mut TcpStream, words: [&str; 2]) -> 
     to.shutdown(Shutdown::Both)
 }
 
-/// Replaces a word in a reply that is one string.
+/// Replaces a word in a reply, if the reply is a single string.
 fn renamed(reply: Vec<u8>, word: &str, other: &str) -> Vec<u8> {
     let string = str::from_utf8(&reply).ok().and_then(|it| it.strip_prefix('$'));
     match string.and_then(|it| it.strip_suffix("\r\n")?.split_once("\r\n")) {

@@ -1,4 +1,4 @@
-//! A move harms neither its Redis nor the keys that Ringcask has.
+//! Tests that a migration harms neither its source Redis nor the keys that Ringcask already has.
 
 use super::{Redis, ask, kvclient, standalone, versions};
 use harness::{eventually, folder, run, run_fed};
@@ -12,7 +12,7 @@ fn info(redis: &mut Redis, name: &str) -> String {
 #[test]
 pub(super) fn a_failover_never_picks_the_follower_and_wait_counts_it_r86() {
     for program in versions() {
-        // No ping moves the offset, which is 0 until the first write.
+        // Pings must not advance the replication offset, so that it stays 0 until the first write.
         let mut redis = Redis::of(&program, "--repl-ping-replica-period 3600", folder());
         let server = standalone();
         let mut follower = redis.follow(server.address());
@@ -104,7 +104,7 @@ pub(super) fn the_advice_for_a_redis_that_has_lost_its_data_keeps_the_copy_r86()
 #[test]
 fn a_redis_that_drops_the_follower_at_its_buffer_limit_is_named() {
     for program in versions() {
-        // The snapshot takes ten seconds, and changes wait in the Redis meanwhile.
+        // The snapshot takes ten seconds, and the Redis buffers changes meanwhile.
         let flags = "--repl-backlog-size 16384 --rdb-key-save-delay 100000";
         let mut redis = Redis::of(&program, flags, folder());
         redis.fill(100, 1);
@@ -148,7 +148,7 @@ fn exports_and_restores_of_an_unfinished_move_have_the_real_times() {
         let said = in_home(server.address(), &format!("backup {how}")).succeeded().stderr;
         assert!(said.contains("is not finished"), "{said}");
         let other = standalone();
-        // The checkpoint lies in database 0.
+        // The migration's checkpoint is stored in database 0.
         for options in ["--database 2", "--keep-existing"] {
             let said = in_home(other.address(), &format!("restore {name} {options}")).succeeded();
             assert!(said.stderr.contains("made during a migration from a Redis"), "{said:?}");
@@ -166,7 +166,7 @@ fn a_backup_of_a_move_into_an_application_gets_the_real_times_from_a_pipe_too() 
     redis.write("SELECT 1, RPUSH l a, PEXPIREAT l 4000000000000");
     let server = standalone();
     run(&mut kvclient(server.address(), "app add shop --store --databases 2")).succeeded();
-    // A client has set this time, which looks like a shifted one.
+    // A client has set this expiry time, although it looks like one that a migration has shifted.
     assert_eq!(ask(server.address(), "SET far 1 PXAT 40000000000000"), "+OK");
     let _follower =
         redis.kvclient(server.address(), "import --follow --app shop").says("caught up");

@@ -1,4 +1,4 @@
-//! `compare`, and the import by `SCAN`.
+//! Tests `compare`, and importing by `SCAN`.
 
 use super::relay::Relay;
 use super::{Redis, Running, ask, kvclient, standalone};

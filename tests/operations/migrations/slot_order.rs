@@ -1,4 +1,5 @@
-//! Strings that come slot by slot, as those of a large backup or export do, share their syncs.
+//! Tests that strings that arrive slot by slot, as those of a large backup or export do, share
+//! their disk syncs.
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +15,7 @@ use hashring::SlotId;
 
 use super::relay::Relay;
 
-/// A slot's share of 1.2 million keys.
+/// The number of keys in one slot if there are 1.2 million keys in total.
 const KEY_COUNT: usize = 300;
 
 const STORED: &str = "stored 300 records\n";
@@ -65,8 +66,8 @@ fn the_last_line_of_a_key_counts_whichever_way_its_lines_travel() {
     let path = home.path().join("in.jsonl");
     let keys = write_one_slot(&path);
     let last_lines = fs::read_to_string(&path).unwrap();
-    // The other slot ends the streak. So each end of the keys goes once through the pipeline, and
-    // once as pieces.
+    // The key in another slot ends the run of keys from one slot. So the keys at each end of the
+    // list are sent once through the pipeline, and once as pieces.
     let old_keys = keys.iter().rev().map(String::as_str).chain(["in another slot"]);
     let old_line = |key| format!(r#"{{"key":"{key}","value":"old"}}"#) + "\n";
     fs::write(&path, old_keys.map(old_line).collect::<String>() + &last_lines).unwrap();
@@ -108,8 +109,8 @@ fn a_restore_that_keeps_keys_outlasts_a_lost_connection_and_its_late_try_brings_
     kvclient(server, &["backup", "--to", backup.to_str().unwrap()]).succeeded();
     let mut client = Resp::connect(server.address());
 
-    // Each round has half of the keys already. So in one, the transaction's first key exists, and
-    // no try writes it.
+    // In each round, half of the keys already exist. So in one round the transaction's first key
+    // exists, and no attempt writes it.
     for parity in [0, 1] {
         client.words("FLUSHALL");
         let own: Vec<_> = keys.iter().skip(parity).step_by(2).collect();

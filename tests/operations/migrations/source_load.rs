@@ -1,4 +1,4 @@
-//! A move is a small load for its source (R112).
+//! Tests that a migration puts little load on its source (R112).
 
 use super::events::{HOSTED, Migration};
 use super::relay::Relay;
@@ -10,7 +10,8 @@ fn hosted(flags: &str) -> Option<Redis> {
     Redis::start(&format!("{HOSTED} --notify-keyspace-events EA --rdbcompression no {flags}"))
 }
 
-/// Returns a number of the Redis's `INFO`, or 0. `name` ends with its `:` or `=`.
+/// Returns a number from the Redis's `INFO`, or 0 if it is absent. `name` includes the trailing `:`
+/// or `=`.
 fn figure(redis: &mut Redis, name: &str) -> u64 {
     let info = redis.connection.words("INFO everything");
     let rest = info.split_once(&format!("\n{name}")).map_or("0", |(_, rest)| rest);

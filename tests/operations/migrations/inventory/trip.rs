@@ -1,4 +1,5 @@
-//! Takes the things of a source along one route, and checks that each arrives or is named.
+//! Transfers the things of a source along one route, and checks that each one arrives or is named
+//! in a refusal.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -14,7 +15,8 @@ use super::things::{APPLICATION, EVENTS, Omission, Thing};
 use crate::operations::history::site::{FOLLOW, Site, password_in, stop};
 use crate::operations::migrations::{Running, kvclient};
 
-/// The refusals that a user has met, and the value of `--without` that the last one has advised.
+/// The refusals that a user has received so far, and the value of `--without` that the last one
+/// suggested.
 #[derive(Debug, Default)]
 struct Refusals {
     text: String,
@@ -22,7 +24,7 @@ struct Refusals {
 }
 
 impl Refusals {
-    /// Adds a refusal, which must advise to leave out more than the one before.
+    /// Adds a refusal, which must suggest omitting more than the previous one.
     fn add(&mut self, refusal: &str) {
         let (_, advice) = refusal.split_once("add --without ").expect(refusal);
         let parts = advice.lines().next().unwrap();
@@ -31,12 +33,13 @@ impl Refusals {
         self.parts = parts.to_owned();
     }
 
-    /// Returns the option that follows the advice, if there was any.
+    /// Returns the `--without` option that was suggested, if any.
     fn option(&self) -> Option<String> {
         (!self.parts.is_empty()).then(|| format!("--without={}", self.parts))
     }
 
-    /// Returns whether the user was told of an omission, and has asked for it.
+    /// Returns whether a refusal has described the omission, and the user's `--without` now
+    /// includes it.
     fn has_named(&self, (part, text): Omission) -> bool {
         set_of(&self.parts).contains(part) && self.text.contains(text)
     }
@@ -58,7 +61,7 @@ impl<'a> Trip<'a> {
         Self { origin, target, site: Site::new() }
     }
 
-    /// Takes the things into the shared databases, and then into the application `shop`.
+    /// Transfers the things into the shared databases, and then into the application `shop`.
     pub(super) fn take(&self, way: Way, refused: Refused) {
         match way {
             Way::Scan | Way::Replica | Way::Events => self.import_live(way, refused),
@@ -103,7 +106,8 @@ impl<'a> Trip<'a> {
                 );
             }
         }
-        // A move by events itself needs the setting, which then is no thing of the source.
+        // A migration by events needs this setting itself, so the setting does not count as one of
+        // the source's things.
         things.retain(|thing| way != Way::Events || thing.name != EVENTS);
         let import = match way {
             Way::Replica => "import --follow",
@@ -134,7 +138,7 @@ impl<'a> Trip<'a> {
         }
     }
 
-    /// Returns a `kvclient` at the target whose last argument is the source's address.
+    /// Returns a `kvclient` command for the target, with the source's address as its last argument.
     fn live_command(&self, words: &str, option: Option<&str>, refusals: &Refusals) -> Command {
         let login = self.origin.user().map(|(name, password)| format!("{name}:{password}@"));
         let mut command = kvclient(self.target.address(), words);
@@ -146,7 +150,7 @@ impl<'a> Trip<'a> {
     fn export_and_import(&self, export: &str, import: &str, refused: Refused) {
         for ((target, option), parts) in self.targets().into_iter().zip(refused) {
             let source_option = if option.is_some() { "--app=mail" } else { "" };
-            // An export learns of some omissions only while it reads, so it may refuse twice.
+            // An export discovers some omissions only while it reads, so it may refuse twice.
             let mut refusals = Refusals::default();
             loop {
                 let options = format!("{source_option} {}", refusals.option().unwrap_or_default());
@@ -178,12 +182,12 @@ impl<'a> Trip<'a> {
             self.site.restore_point(server);
         }
         stop(recorder);
-        // The wait for a moment has written this key.
+        // Waiting for a restore point has written this key.
         assert_eq!(self.origin.nodes[0].connect().last_of("SELECT 15,DEL tick"), ":1");
         self.site.run(server, "verify past");
     }
 
-    /// Restores all of a backup, and then its application as `shop`. Nothing may stay behind.
+    /// Restores a whole backup, and then its application as `shop`. Nothing may be omitted.
     fn restore(&self, line: &str) {
         let address = self.target.address();
         let assert_has_all = |target| check(&target, &self.origin.things, &Refusals::default(), "");
@@ -208,7 +212,8 @@ impl<'a> Trip<'a> {
         run(&mut self.shell(self.target.address(), line, options))
     }
 
-    /// Returns a shell that runs a line. Each `kvclient` in it talks to `server`, and gets `options`.
+    /// Returns a shell command that runs `line`. Each `kvclient` in it talks to `server`, and gets
+    /// `options`.
     fn shell(&self, server: SocketAddr, line: &str, options: &str) -> Command {
         let timeout_s = DEADLINE.as_secs();
         let function = format!(
@@ -228,8 +233,8 @@ fn assert_is_empty(target: &Keyspace, things: &[Thing]) {
     assert!(present.is_empty(), "the target has {present:?}");
 }
 
-/// Checks that each thing has arrived or was named, and that exactly the `parts` were refused.
-/// Returns the things that have arrived.
+/// Checks that each thing has arrived or was named in a refusal, and that exactly the `parts` were
+/// refused. Returns the things that have arrived.
 #[track_caller]
 fn check(target: &Keyspace, things: &[Thing], refusals: &Refusals, parts: &str) -> Vec<Thing> {
     let (arrived, mut lost) = target.sort(things);
@@ -239,7 +244,8 @@ fn check(target: &Keyspace, things: &[Thing], refusals: &Refusals, parts: &str) 
     arrived
 }
 
-/// Checks that `compare` finds no difference. Then removes the things, and checks that it names each.
+/// Checks that `compare` finds no difference. Then removes the things from the target, and checks
+/// that `compare` reports each one.
 fn assert_misses_each(target: &Keyspace, things: &[Thing], compare: impl Fn() -> Ended) {
     compare().succeeded();
     let client = &mut target.connect();
