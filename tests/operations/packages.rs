@@ -1,13 +1,17 @@
-//! Packages: what `scripts/package.sh` makes works as docs/guide/install.md says, by the commands that stand there.
+//! Tests that the packages built by `scripts/package.sh` work as docs/guide/install.md describes,
+//! by running the commands on that page.
 //!
 //! ```text
 //! scripts/package.sh ──.deb, tarball──▶ a root folder of its own ◀── commands of docs/guide/install.md, Dockerfile, compose.yaml
 //! ```
 //!
-//! `packages/root.sh` makes that folder from this system's files. Changes there are in memory, and processes, network and mounts
-//! are its own. No systemd runs there: `packages/systemctl` does what the units say. No containers run either: programs are started
-//! in a folder with the files that the `Dockerfile` names, by the commands of `compose.yaml`. The image's own command gets a network
-//! namespace, and is reached from outside it.
+//! `packages/root.sh` builds that root folder from this system's files. Changes in it stay in
+//! memory, and it has its own processes, network and mounts.
+//!
+//! It has no systemd: `packages/systemctl` does what the unit files say. It has no containers
+//! either: the commands of `compose.yaml` are run in a folder with the files that the `Dockerfile`
+//! copies. The image's default command gets its own network namespace, and is contacted from
+//! outside it.
 
 use harness::binaries::{binary, scratch, top};
 use harness::tool::Group;
@@ -19,7 +23,7 @@ use tempfile::TempDir;
 
 use super::deploy::DEPLOYED;
 
-/// What the root folder and the packages are made with.
+/// The programs needed to build the root folder and the packages.
 const NEEDED: [&str; 8] =
     ["apt-get", "curl", "dpkg-deb", "adduser", "ip", "setpriv", "strip", "unshare"];
 
@@ -61,7 +65,7 @@ run 'sudo systemctl enable --now ringcask-ecs'
 run 'sudo systemctl enable --now ringcask-server@main'
 "#;
 
-/// Two more nodes, with the flags of the example in `ecs.conf`, join the service and leave again.
+/// Adds two more ECS nodes with the flags of the example in `ecs.conf`, and removes them again.
 const NODES: &str = r#"
 example=$(dpkg-deb --fsys-tarfile ringcask_VERSION-1_amd64.deb | tar -xO ./etc/ringcask/ecs.conf | grep '^# FLAGS=.*--join')
 for host in 127.0.0.2 127.0.0.3; do
@@ -76,7 +80,7 @@ run 'kvclient cluster remove-node 127.0.0.2:5152'
 run 'until [ "$(pgrep -cx ecs)" = 1 ]; do sleep 0.1; done'
 "#;
 
-/// What must hold after the installation.
+/// Checks what must hold after the installation.
 const INSTALLED: &str = r#"
 same 'owner and mode of the data' "$(stat -c '%U %G %a' /var/lib/ringcask/main)" 'ringcask ringcask 750'
 same 'owner and mode of a file' "$(stat -c '%U %G %a' /var/lib/ringcask/main/data/*.data | sort -u)" 'ringcask ringcask 600'
@@ -95,14 +99,15 @@ run 'bash -n /usr/share/bash-completion/completions/kvclient'
 run 'dpkg --verify ringcask'
 "#;
 
-/// The recorder's service keeps a history that only its owner reads.
+/// Checks that the recorder's service keeps a history that only its owner can read.
 const RECORDED: &str = r#"
 run 'until kvclient cluster status | grep "newest restore point is"; do sleep 0.2; done'
 run 'sudo kvclient verify /var/lib/ringcask-history' 'no damage'
 same 'owner and mode of a base' "$(stat -c '%U %a' /var/lib/ringcask-history/*.base | sort -u)" 'ringcask 600'
 "#;
 
-/// A backup by hard links, an upgrade that restarts nothing and keeps the settings, and a restart.
+/// Checks a backup by hard links, an upgrade that restarts nothing and keeps the settings, and a
+/// restart.
 const UPGRADED: &str = r#"
 run 'kvclient cluster health --wait 50' 'all 64 slots have their 3 copies'
 run 'kvclient put greeting Hello, ring!'
@@ -116,7 +121,8 @@ run 'kvclient cluster health --wait 50' 'all 64 slots have their 3 copies'
 run 'sudo apt remove ringcask'
 "#;
 
-/// Removal and purge keep the data, and a new installation finds it.
+/// Checks that removing and purging the package keep the data, and that a new installation finds
+/// it.
 const REMOVED: &str = r#"
 same 'what still runs' "$(pgrep -c 'kvserver|kvclient|ecs' || true)" 0
 [ -e /etc/ringcask/server-main.conf ] || fail 'the settings are gone'
@@ -132,7 +138,7 @@ run 'ls /var/lib/ringcask/main/data /var/lib/ringcask-ecs' log
 run 'ls /var/lib/ringcask-history' .base
 "#;
 
-/// Returns whether this machine can do it, and says so if not.
+/// Returns whether this machine can run the package tests. If not, reports the test as skipped.
 pub(super) fn is_possible() -> bool {
     let missing: Vec<_> = NEEDED.into_iter().filter(|name| !has_command(name)).collect();
     if !is_root() || !missing.is_empty() {
@@ -151,12 +157,12 @@ pub(super) fn is_possible() -> bool {
     can_mount
 }
 
-/// Makes packages of the binaries of this test run in `folder`.
+/// Packages the binaries of this test run into `folder`.
 pub(super) fn package(folder: &Path, words: &[&str]) {
     let mut script = Command::new(top().join("scripts/package.sh"));
     script.args(words).arg("--out").arg(folder).current_dir("/");
     script.env("RINGCASK_BINARIES", binary("kvserver").parent().expect("it is in a folder"));
-    // The binaries are large, and nobody downloads them.
+    // Skip most compression, because the binaries are large and nobody downloads these packages.
     run(script.env("DPKG_DEB_COMPRESSOR_TYPE", "none").env("GZIP", "-1")).succeeded();
 }
 
@@ -168,7 +174,8 @@ fn section(heading: &str) -> String {
     section.unwrap_or_else(|| panic!("no section {heading}")).to_owned()
 }
 
-/// Returns lines that run the commands of a section of docs/guide/install.md, and expect what it says that they print.
+/// Returns script lines that run the commands in a section of docs/guide/install.md, and expect the
+/// output shown there.
 fn documented(heading: &str) -> String {
     let section = section(heading);
     let blocks = section.split("```").skip(1).step_by(2);
@@ -184,7 +191,8 @@ fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\'', r"'\''"))
 }
 
-/// Runs `script` in a root folder of its own, where `home` is `/mnt`. Each of its commands has the usual deadline.
+/// Runs `script` in its own root folder, in which `home` is mounted at `/mnt`. Each command has the
+/// usual deadline.
 pub(super) fn run_in_root(home: &TempDir, script: &str) {
     let (path, said) = (home.path().join("script"), home.path().join("said"));
     fs::write(&path, script.replace("_VERSION-", concat!("_", env!("CARGO_PKG_VERSION"), "-")))
@@ -266,11 +274,12 @@ fn every_command_for_operators_is_tried() {
         for line in in_blocks.chain(in_sentences) {
             let words = line.trim_start_matches("$ ").split_whitespace();
             let command = words.take_while(|word| *word != "#").collect::<Vec<_>>().join(" ");
-            // Other lines are output, or commands of cargo.
+            // Other lines are output, or cargo commands.
             let is_command = ["kv", "ecs", "redis", "scripts", "target"]
                 .iter()
                 .any(|start| command.starts_with(start));
-            // The recipes of backups and histories take these from their page.
+            // The tests of backups and histories read the commands with a bucket directly from
+            // their page.
             let is_tried = [OPERATIONS, DEPLOYED].iter().any(|script| script.contains(&command))
                 || command.contains(" s3:bucket/");
             assert!(!is_command || is_tried, "{name}: {command} is not tried");
@@ -291,7 +300,8 @@ fn the_commands_for_operators_work_as_they_stand() {
     }
 }
 
-/// Returns lines that make the folder `/image` as the `Dockerfile` in the current folder says.
+/// Returns script lines that build the folder `/image` according to the `Dockerfile`, from the
+/// current folder.
 fn image(dockerfile: &str) -> String {
     let copy = |line: &str| {
         let words: Vec<_> = line.strip_prefix("COPY ")?.split(' ').collect();
@@ -334,7 +344,8 @@ fn the_commands_of_the_containers_make_a_cluster_of_the_files_that_the_image_has
     let user = setting("USER ").next().expect("no root");
     let variables = setting("ENV ").collect::<Vec<_>>().join(" ");
     let mut script = format!("tar -xzf /mnt/*.tar.gz\ncd ringcask-*\n{}", image(&dockerfile));
-    // These binaries are not static; names, /dev and /proc are the engine's business.
+    // The system's libraries are mounted because these binaries are not static. Host names, /dev
+    // and /proc are normally provided by the container engine.
     script += "mkdir -p /image/etc /image/proc
         for folder in lib lib64 usr/lib; do mkdir -p /image/$folder; mount --bind /$folder /image/$folder; done
         mkdir -p /image/dev
@@ -347,7 +358,7 @@ fn the_commands_of_the_containers_make_a_cluster_of_the_files_that_the_image_has
     }
     let run_as_user = format!("env -i {variables} /usr/sbin/chroot --userspec={user} /image");
     let mut usual: Vec<String> = serde_json::from_str(setting("CMD ").next().unwrap()).unwrap();
-    // The image's own command lets nobody in unasked. The guide gives it a user.
+    // The image's default command refuses to run without users. The guide adds one.
     script += &format!(
         "run '! {run_as_user} {}' --users
         echo word | {run_as_user} kvclient passwd /data/users default read write admin\n",
@@ -401,11 +412,12 @@ fn the_commands_of_the_containers_make_a_cluster_of_the_files_that_the_image_has
 fn every_package_of_the_workspace_can_be_packaged() {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["package", "--workspace", "--no-verify", "--allow-dirty", "--offline", "--quiet"]);
-    // The harness needs the simulator, which is not published.
+    // The harness depends on the simulator, which is not published.
     cargo.args(["--exclude", "harness"]);
     cargo.arg("--target-dir").arg(scratch().join("package")).current_dir(top());
     run(&mut cargo).succeeded();
-    // Building them would take minutes. It fails if one of ours is taken for its namesake on crates.io, which a checksum shows.
+    // Building the packages would take minutes. A build would fail if cargo mistook one of our
+    // crates for a crate of the same name on crates.io, so check the checksums for that instead.
     let read = |line: &str| {
         run(Command::new("sh").args(["-c", line]).current_dir(scratch().join("package/package")))
             .succeeded()

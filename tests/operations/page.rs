@@ -1,4 +1,4 @@
-//! The page of the ECS in a real browser.
+//! Tests the ECS's status page in a real browser.
 
 use harness::browser::Browser;
 use harness::http::{get, site_of};
@@ -12,7 +12,7 @@ use crate::cluster::differing_copies::{SCRUBS, lose_key};
 
 const PAGE: [&str; 2] = ["--page-port", "0"];
 
-/// Servers on the ring, as it is drawn.
+/// JavaScript that counts the servers drawn on the ring.
 const ARC_COUNT: &str = "document.querySelectorAll('#ring circle').length";
 
 fn open(cluster: &Cluster) -> Option<Browser> {
@@ -171,7 +171,7 @@ fn the_page_and_the_metrics_show_the_form_and_the_policy_of_each_database() {
     }
 
     let Some(mut browser) = open(&cluster) else { return };
-    // The cells behind these have the connections and the rates.
+    // The remaining cells show the connections and the rates.
     let rows = "[...document.querySelectorAll('#databases td:nth-child(-n+5)')].map((cell) => cell.textContent).join('')";
     browser
         .wait_until(&format!(r"/^0spread2\d+.Ballkeys-lru1pinned3\d+.Bnoeviction$/.test({rows})"));

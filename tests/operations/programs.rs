@@ -1,4 +1,5 @@
-//! `ecs` and `kvserver` as programs: help, wrong usage, what cannot be had, their logs, and a clean end.
+//! Tests `ecs` and `kvserver` as programs: help, usage errors, unavailable ports and folders,
+//! logging, and clean shutdown.
 
 use harness::binaries::{binary, scratch};
 use harness::shim::Shim;
@@ -17,7 +18,7 @@ fn folder() -> TempDir {
     TempDir::new_in(scratch()).expect("a folder can be made below the target folder")
 }
 
-/// Runs a program to its end, which must come by itself.
+/// Runs a program that must exit by itself.
 fn run_with(program: &str, arguments: &[&str]) -> Ended {
     run(Command::new(binary(program)).args(arguments))
 }
@@ -82,7 +83,8 @@ fn wrong_usage_exits_with_2_and_says_what_is_wrong() {
     }
 }
 
-/// Checks that a start fails with exit code 1 and one line that holds `texts`.
+/// Checks that a program fails to start, with exit code 1 and a single line that contains all
+/// `texts`.
 fn check_failure(program: &str, arguments: &[&str], texts: &[&str]) {
     let ended = run_with(program, &[arguments, &["-ll", "OFF"]].concat());
     let line = &ended.stderr;

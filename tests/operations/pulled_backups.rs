@@ -1,4 +1,5 @@
-//! Backups that are pulled into one file, and restores into a store that has data.
+//! Tests backups that `kvclient` pulls into one file, and restores into a store that already has
+//! data.
 
 use harness::binaries::{binary, top};
 use harness::cluster::free_address;
@@ -17,10 +18,10 @@ use std::thread;
 
 const FLAGS: [&str; 2] = ["--sync", "never"];
 
-/// A file of the format's first version, with a key of each type.
+/// A backup file in the first version of the format, with a key of each type.
 const VERSION_1: &str = "tests/released/version-1.backup";
 
-/// Elements of a list that takes several requests to store.
+/// The number of elements in a list that takes several requests to store.
 const LONG_COUNT: i64 = 1_500;
 
 fn command(server: &Server, words: &str) -> Command {
@@ -38,7 +39,8 @@ fn push_long(redis: &mut Resp, key: &str) {
     assert_eq!(redis.number(&format!("RPUSH {key}{elements}")), Some(LONG_COUNT));
 }
 
-/// Begins a backup to a pipe, and returns its first byte. The cut is made by then.
+/// Starts a backup to a pipe, and returns its first byte. By then, the server has taken its
+/// snapshot (the *cut*).
 fn begin_pull(server: &Server) -> (Child, Vec<u8>) {
     let mut command = command(server, "backup --to -");
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
@@ -119,7 +121,8 @@ fn a_pull_that_is_killed_or_loses_its_pipe_leaves_nothing_on_the_server_r75() {
     assert_eq!(own_files(), before);
 }
 
-/// Pulls a backup of the keys of [`fill`] into a file, and calls `fail` when a part of it is written.
+/// Pulls a backup of the keys of [`fill`] into a file, and calls `fail` once part of the file is
+/// written.
 fn pull_through_failure(address: &str, fail: impl FnOnce()) {
     let home = folder();
     let kvclient = |words: &[&str]| {
@@ -141,7 +144,8 @@ fn pull_through_failure(address: &str, fail: impl FnOnce()) {
     assert!(kvclient(&["verify", "all"]).stdout.contains("100 keys"));
 }
 
-/// Waits until three servers have their slots. One is behind a relay, which the harness does not know.
+/// Waits until three servers have their slots. The harness cannot do this, because one server is
+/// behind a relay that it does not know.
 fn await_three_servers(cluster: &Cluster) {
     eventually("all copies are there", || {
         let status = cluster.status();

@@ -1,4 +1,5 @@
-//! Dumps and payloads move between real servers and Ringcask, in both directions.
+//! Tests moving RDB files and `DUMP` payloads between real Redis servers and Ringcask, in both
+//! directions.
 
 use crate::redis::replies::{start_program, start_program_in};
 use harness::binaries::{binary, top};
@@ -13,8 +14,8 @@ use std::process::Command;
 
 const FLAGS: [&str; 2] = ["--sync", "never"];
 
-/// Stores each type in each of its encodings. With 16,378 bytes, a packed element is at the border
-/// between two forms of its length.
+/// A script that stores each type in each of its encodings. A packed element of 16,378 bytes is at
+/// the boundary between two encodings of its length.
 const FILL: &str = r"
 local call = redis.call
 call('MSET', 'byte', -7, 'word', 70000, 'packed', ('ab'):rep(9000), '\255\0', '')
@@ -51,7 +52,8 @@ const KEY_COUNT: usize = 18;
 
 const DATABASES: [&str; 2] = ["SELECT 0", "SELECT 15"];
 
-/// The fields of `XINFO STREAM` that are data, and not estimates or details of one server.
+/// The fields of `XINFO STREAM` that are actual data, rather than estimates or implementation
+/// details.
 const STREAM_FIELDS: [&str; 10] = [
     "last-generated-id",
     "max-deleted-entry-id",
@@ -127,7 +129,8 @@ fn contents(address: SocketAddr) -> BTreeMap<String, Vec<Vec<u8>>> {
     for database in DATABASES {
         server.words(database);
         for key in ask(&mut server, &[b"KEYS", b"*"], words_in) {
-            // An import sends the time that is left, so a deadline moves by its time on the way.
+            // Only the hour is compared. An import sends the remaining TTL, so the expiry time
+            // shifts by the time in transit.
             let hour = ask(&mut server, &[b"EXPIRETIME", &key], |reply| match reply {
                 Reply::Integer(seconds) => seconds / 3600,
                 other => panic!("{other:?}"),
@@ -199,13 +202,14 @@ fn move_in_and_out(loader: &str, program: &Path, ours: &Server) {
     copy_by_payloads(theirs, ours.address());
     assert_holds(ours.address(), &expected);
     if loader != "redis8.6" {
-        // `DUMP` writes the length of 16,378 bytes as Redis 7 does.
+        // Our `DUMP` encodes the length of 16,378 bytes as Redis 7 does, so that entry is removed
+        // for the other servers.
         for address in [theirs, ours.address()] {
             assert_eq!(Resp::connect(address).last_of("SELECT 15,XDEL lengths 8"), ":1");
         }
         expected = contents(theirs);
     }
-    // The server then checks each byte of a packed node.
+    // With this setting, the server checks each byte of a packed node.
     source.words("CONFIG SET sanitize-dump-payload yes");
     copy_by_payloads(ours.address(), theirs);
     assert_holds(theirs, &expected);
@@ -258,7 +262,7 @@ fn saved_by(server: &str) -> String {
     format!("{}/tests/fuzz/corpus/rdb/{server}.rdb", top().display())
 }
 
-/// Returns a line of the shell in which `"$@"` is `kvclient` for a server.
+/// Returns a shell command that runs `line`, in which `"$@"` is `kvclient` connected to `server`.
 fn shell(server: &Server, line: &str) -> Command {
     let mut command = Command::new("sh");
     command.args(["-c", line, "sh"]).arg(binary("kvclient"));

@@ -1,4 +1,5 @@
-//! What operators set and ask: flags from variables, modes of new folders, versions, and `cluster health`.
+//! Tests what operators configure and query: flags from environment variables, the permissions of
+//! new folders, versions, and `cluster health`.
 
 use harness::binaries::binary;
 use harness::{Cluster, Launch, Server, Setup, eventually, kvclient, run};

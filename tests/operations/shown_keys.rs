@@ -1,4 +1,4 @@
-//! `kvclient show` and `keys`, for all types and databases.
+//! Tests `kvclient show` and `keys` with all types and databases.
 
 use harness::binaries::binary;
 use harness::resp::Resp;

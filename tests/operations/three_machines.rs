@@ -1,13 +1,14 @@
-//! The production layout of docs/reference/deployment.md, by the commands that stand there.
+//! Tests the production layout of docs/reference/deployment.md by running the commands on that
+//! page.
 //!
-//! `three_machines.sh` runs them in three network namespaces. It runs in namespaces of its own, so
-//! its processes, networks and files end with it.
+//! `three_machines.sh` runs the commands in three network namespaces. The script has its own
+//! namespaces too, so its processes, networks and files disappear when it ends.
 
 use harness::binaries::{binary, top};
 use harness::{has_command, is_root, run, skip};
 use std::process::Command;
 
-/// Has each machine in turn suffer `fault` while a client writes.
+/// Injects `fault` into each machine in turn while a client writes.
 fn assert_survives(fault: &str) {
     if !is_root() || !["ip", "nsenter", "unshare"].into_iter().all(has_command) {
         return skip("three machines need root, `ip`, `nsenter` and `unshare`");

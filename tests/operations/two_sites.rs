@@ -1,5 +1,5 @@
-//! Two sites in network namespaces, from the folders of `kvclient deploy` alone, by the commands of
-//! docs/guide/deploy.md and docs/guide/restore.md.
+//! Tests two sites in network namespaces. They are set up only from the folders of
+//! `kvclient deploy`, with the commands of docs/guide/deploy.md and docs/guide/restore.md.
 
 use harness::{has_command, skip};
 

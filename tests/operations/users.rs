@@ -1,4 +1,5 @@
-//! Users and their rights: in lines, for Redis clients and at the ECS; a file that changes; and the warning where there are none.
+//! Tests users and their permissions in the line protocol, for Redis clients and at the ECS. Also
+//! tests changes to the users file, and the warning when there are no users.
 
 use crate::redis::replies::start_redis;
 use client::{Client, Config, Credentials, Outcome};
@@ -12,7 +13,7 @@ use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::PermissionsExt as _;
 
-/// A user who may do all to `own:`, only read `ro:`, and only write `wo:`.
+/// A user who may read and write keys under `own:`, only read `ro:`, and only write `wo:`.
 const SHOP: &str = "shop read=own: write=own: read=ro: write=wo:";
 
 /// Starts two servers and an ECS that have these users.
@@ -32,7 +33,7 @@ fn client(server: &Server, user: &str) -> Client {
     Client::new(vec![server.address().to_string()], config(user))
 }
 
-/// Sends the request of each line `request => part of the reply`.
+/// Runs a script whose lines have the form `request => expected part of the reply`.
 fn converse(mut ask: impl FnMut(&str) -> String, script: &str) {
     for (request, part) in script.lines().map(|line| line.trim().split_once(" => ").unwrap()) {
         let reply = ask(request);
@@ -561,7 +562,8 @@ fn a_rename_that_a_script_is_denied_leaves_the_collection_its_pages_r54() {
     converse(|request| redis.words(request), &script);
     let mut line = server.connect();
     assert_eq!(line.ask("auth root root-word"), "auth_success");
-    // When two more lists of that slot have been swept in turn, a whole round has passed.
+    // Once two more lists of that slot have been swept one after the other, the sweeper has made a
+    // full round.
     let page_count = harness::figure(&line.ask("info"), "pages");
     for _ in 0..2 {
         assert_eq!(redis.number(&format!("RPUSH own:{{t}}gone {long} {long}")), Some(2));

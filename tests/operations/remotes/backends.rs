@@ -1,4 +1,5 @@
-//! Backups reach SFTP, WebDAV and an archive of S3, which rclone treats each in its own way.
+//! Tests backups to SFTP, WebDAV and an S3 archive storage class, each of which rclone treats
+//! differently.
 
 use std::fs;
 use std::net::TcpStream;
@@ -41,7 +42,8 @@ fn a_second_backup_of_one_name_replaces_the_first_at_sftp_and_webdav_and_saves_n
         let empty = start_server();
         machine.run(&empty, &format!("restore --cluster {kind}/all/daily.backup")).succeeded();
         assert_eq!(Resp::connect(empty.address()).last_of("GET word"), "new", "{kind}");
-        // A service may only read that file, and rclone would try for seconds to write it.
+        // The config file must be unchanged. A service may only read it, and rclone would spend
+        // seconds trying to write it.
         assert_eq!(fs::read_to_string(machine.path("rclone.conf")).unwrap(), settings);
     }
 }

@@ -1,4 +1,5 @@
-//! Backups are sent to a bucket, come back from it, and are deleted by one rule.
+//! Tests sending backups to a bucket, restoring them from it, and the rule by which old ones are
+//! deleted.
 
 use std::fs;
 use std::sync::mpsc;
@@ -57,7 +58,8 @@ fn a_backup_that_is_killed_half_way_gets_no_name_and_is_not_noted_r166() {
         client.last_of(&format!("SETRANGE key{index} 500000 x"));
     }
     let is_upload = |request: &str| request.starts_with("P") && request.ends_with(".part");
-    // The stand-in holds the first request that stores, so most of the backup waits in `kvclient`.
+    // The proxy holds back the first upload request, so most of the backup is still waiting in
+    // `kvclient`.
     let (release, released) = mpsc::channel::<()>();
     let released = std::sync::Mutex::new(released);
     machine.refuse(move |request| is_upload(request) && released.lock().unwrap().recv().is_ok());
@@ -67,7 +69,7 @@ fn a_backup_that_is_killed_half_way_gets_no_name_and_is_not_noted_r166() {
     eventually("the upload begins", || machine.requests("").iter().any(|it| is_upload(it)));
     kill_process(backup.pid(), Signal::KILL).unwrap();
     drop(release);
-    // `rclone` outlives it, and takes the end of its input for the end of the file.
+    // `rclone` outlives `kvclient`, and mistakes the end of its input for the end of the file.
     eventually("half the backup is stored", || !machine.names_in(STORED).is_empty());
     assert!(whole_backups(&machine).is_empty() && !is_noted(&server));
     backup.kill();

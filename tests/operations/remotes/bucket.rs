@@ -1,4 +1,5 @@
-//! A bucket, the stand-in before it, and a machine whose remote `s3:` it is.
+//! A test bucket, a proxy in front of it (`StandIn`), and a machine that has the bucket as its
+//! remote `s3:`.
 
 use std::fs;
 use std::io::{self, BufRead as _, BufReader, Write as _};
@@ -18,19 +19,20 @@ use crate::operations::migrations::Running;
 
 const REFUSAL: &str = "<Error><Code>AccessDenied</Code><Message>Access Denied</Message></Error>";
 
-/// Sees a request such as `PUT /bucket/name`, and returns whether it is refused. It may also wait.
+/// Gets a request such as `PUT /bucket/name`, and returns whether to refuse it. It may also block,
+/// to delay the request.
 type Rule = Arc<dyn Fn(&str) -> bool + Send + Sync>;
 
 #[derive(Default)]
 struct StandIn {
     rule: Mutex<Option<Rule>>,
     requests: Mutex<Vec<String>>,
-    /// The requests that have stored an object in an archive.
+    /// The requests that have stored an object in the archive storage class.
     archived: Mutex<Vec<String>>,
 }
 
 impl StandIn {
-    /// Serves one request, and has the connection closed after it.
+    /// Serves one request, and closes the connection afterwards.
     fn serve(&self, mut client: TcpStream, bucket: SocketAddr) -> io::Result<()> {
         let mut input = BufReader::new(client.try_clone()?);
         let mut head = String::new();
@@ -111,7 +113,7 @@ impl Machine {
         self.home.path().join(name)
     }
 
-    /// Returns the names in a folder of this machine that are not hidden, in order.
+    /// Returns the sorted names in a folder of this machine, except hidden ones.
     pub(super) fn names_in(&self, folder: &str) -> Vec<String> {
         let entries = fs::read_dir(self.path(folder)).into_iter().flatten();
         let names = entries.map(|it| it.unwrap().file_name().into_string().unwrap());
@@ -159,7 +161,7 @@ impl Machine {
         command
     }
 
-    /// Runs a line that must succeed, and returns its output.
+    /// Runs a shell line that must succeed, and returns its output.
     pub(super) fn shell(&self, line: &str) -> String {
         run(self.program("bash").args(["-o", "pipefail", "-c", line])).succeeded().stdout
     }
@@ -177,7 +179,7 @@ impl Machine {
         run(&mut self.command(server, words))
     }
 
-    /// Runs a `kvclient` that must end with `code`, and write `text` to standard error.
+    /// Runs `kvclient`, and asserts that it exits with `code` and writes `text` to standard error.
     pub(super) fn ends(&self, server: &Server, words: &str, code: i32, text: &str) {
         let ended = self.run(server, words);
         assert!(ended.code() == code && ended.stderr.contains(text), "{words}: {ended:?}");

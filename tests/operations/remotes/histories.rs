@@ -1,4 +1,4 @@
-//! A history is sent to a bucket, is watched there, and comes back from it.
+//! Tests sending a history to a bucket, monitoring it there, and restoring from it.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -27,7 +27,8 @@ impl Machine {
         Group::spawn(self.command(server, words).stderr(File::create(self.path("log")).unwrap()))
     }
 
-    /// Records until the remote has a new moment and `is_over` holds, and stops in good order.
+    /// Records until the remote has a new restore point and `is_over` holds, and then stops the
+    /// recorder cleanly.
     fn record_until(&self, server: &Server, is_over: impl Fn() -> bool) {
         let recorder = self.record(server, RECORD);
         wait_for_report(server);
@@ -40,14 +41,15 @@ impl Machine {
         fs::read_to_string(self.path("log")).unwrap()
     }
 
-    /// Returns the times of the moments in a folder.
+    /// Returns the times of the restore points in a folder.
     fn times_in(&self, folder: &str) -> Vec<u64> {
         let restore_points =
             self.names_in(folder).into_iter().filter(|name| name.contains(".moment"));
         restore_points.map(|name| name[28..41].parse().unwrap()).collect()
     }
 
-    /// Makes a folder with a base and `count` moments, whose bytes mean nothing.
+    /// Creates a fake history: a folder with a base and `count` restore points, whose contents are
+    /// meaningless.
     fn invent_history(&self, count: u64) {
         fs::create_dir(self.path("past")).unwrap();
         let base = format!("past/{0:013}-{1:013}-{1:013}.base", 1, 0);
@@ -59,14 +61,14 @@ impl Machine {
     }
 }
 
-/// Returns the time of the newest moment that the server has been told of, or 0.
+/// Returns the time of the newest restore point that has been reported to the server, or 0.
 fn reported_ms(server: &Server) -> u64 {
     const NAME: &str = "history_restorable_at_ms";
     let info = server.ask("info");
     if info.contains(NAME) { figure(&info, NAME) } else { 0 }
 }
 
-/// Writes, so that each moment gets a file.
+/// Makes a write, so that the next restore point gets a file.
 fn tick(server: &Server) {
     assert_eq!(Resp::connect(server.address()).last_of("SELECT 15,SET tick 1"), "+OK");
 }
@@ -79,7 +81,7 @@ fn wait_for_report(server: &Server) {
     });
 }
 
-/// Signals only the recorder, so that its `rclone` can finish.
+/// Stops the recorder. Only the recorder itself gets the signal, so that its `rclone` can finish.
 fn stop(mut recorder: Group) -> Option<i32> {
     kill_process(recorder.pid(), Signal::TERM).unwrap();
     eventually_some("the recorder ends", || recorder.ended()).code()
@@ -231,7 +233,7 @@ fn a_bucket_that_refuses_deletes_and_its_creation_gets_each_file_once_r166() {
     }
     machine.record_until(&server, || true);
     machine.record_until(&server, || machine.log().contains("warning: old files stay"));
-    // The marker and the base's part come on top of the history's files.
+    // Two uploads come on top of the history's files: the marker, and the base's `.part` file.
     let put_count = machine.names_in("past").len() + 2;
     let mut puts = machine.requests("PUT");
     puts.retain(|request| !request.contains(NEWS));
@@ -253,13 +255,13 @@ fn a_file_takes_two_requests_a_backlog_goes_side_by_side_and_sent_files_cost_non
     let Some(machine) = Machine::new() else { return };
     let server = start_server();
     let recorder = machine.record(&server, "backup --to past --follow --every 1s");
-    // A shorter backlog is sent in order.
+    // Wait for a long backlog, because a shorter one is sent sequentially.
     eventually("the folder has a backlog", || {
         tick(&server);
         machine.times_in("past").len() >= 20
     });
     assert_eq!(stop(recorder), Some(0), "{}", machine.log());
-    // No upload of an increment is answered before eight are under way.
+    // The bucket answers no upload of an increment until eight are in progress.
     machine.refuse(|request| {
         if request.starts_with("PUT") && request.contains(".moment") {
             WAITING_COUNT.fetch_add(1, Ordering::SeqCst);
@@ -276,7 +278,7 @@ fn a_file_takes_two_requests_a_backlog_goes_side_by_side_and_sent_files_cost_non
         assert_eq!(machine.names_in(STORED).len(), file_count);
         let (news, requests): (Vec<_>, Vec<_>) =
             machine.requests("").into_iter().partition(|request| request.contains(NEWS));
-        // A start replaces the news too.
+        // The recorder also rewrites the file `.newest` when it starts.
         assert!(news.len() <= file_count - sent_count + 1, "{news:?}");
         assert!(requests.len() <= 2 * (file_count - sent_count) + other_count, "{requests:?}");
     }
@@ -306,7 +308,7 @@ fn a_follower_lists_a_bucket_only_at_its_start_or_if_that_refuses_the_news_r206(
     assert!(listing_count() > 0, "{:?}", machine.requests("GET"));
     machine.forget_requests();
     (0..3).for_each(|_| has_applied_all());
-    // This S3 server replaces an object in place, so a poll can find half of the news.
+    // This S3 server overwrites an object in place, so a poll can read a half-written `.newest`.
     assert!(listing_count() <= 1, "{:?}", machine.requests("GET"));
 
     machine.refuse(|request| request.starts_with("PUT") && request.contains(NEWS));

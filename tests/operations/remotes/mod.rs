@@ -1,4 +1,5 @@
-//! Backups and histories in S3: `rclone serve s3` on loopback, behind a stand-in that refuses and delays.
+//! Tests of backups and histories in S3. The bucket is `rclone serve s3` on loopback, behind a
+//! proxy that can refuse and delay requests.
 
 mod backends;
 mod backups;

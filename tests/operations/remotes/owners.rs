@@ -1,4 +1,4 @@
-//! A backup replaces and deletes only those of its own store (R194).
+//! Tests that a backup replaces and deletes only backups of its own store (R194).
 
 use std::{fs, thread};
 
@@ -13,7 +13,7 @@ fn server_with(word: &str) -> Server {
     server
 }
 
-/// Returns the option that a refusal or a warning names.
+/// Returns the `--store` option that a refusal or a warning suggests.
 fn named_step(ended: &Ended) -> String {
     let (_, rest) = ended.stderr.split_once("`--store ").unwrap_or_else(|| panic!("{ended:?}"));
     format!("--store={}", rest.split_once('`').unwrap().0)
@@ -82,7 +82,7 @@ fn a_series_with_any_ending_loses_only_its_own_store_s_backups_r168_r194() {
     let (names, _) = back_up(&own, "job-4.bak", &[&named_step(&ended)]);
     assert_eq!(names, ["job-0.txt", "job-3.bak.keep", "job-4.bak"]);
 
-    // The option stays in the job.
+    // The operator may leave the option in the backup job.
     back_up(&third, "job-5.bak", &[]);
     let (names, _) = back_up(&own, "job-6.bak", &[&named_step(&ended)]);
     assert_eq!(names, ["job-0.txt", "job-3.bak.keep", "job-5.bak", "job-6.bak"]);
@@ -131,14 +131,14 @@ fn two_stores_that_back_up_at_once_never_take_one_name_r194() {
     assert_eq!(count_saved("backup --remote s3:bucket/timed --recipient KEY"), 2);
     assert_eq!(machine.names_in("s3/bucket/timed").len(), 2);
 
-    // An application's backup does not hide which whole one is the newest.
+    // A newer backup of one application does not hide the newest backup of the whole store.
     machine.run(&servers[0], "app add shop --store").succeeded();
     machine
         .run(&servers[0], "backup --remote s3:bucket/timed --recipient KEY --app shop")
         .succeeded();
     machine.run(&servers[0], "verify s3:bucket/timed --identity backup.key").succeeded();
 
-    // Both may give the name up.
+    // It is allowed that both back off, so that neither takes the name.
     let saved_count = count_saved("backup --remote s3:bucket/named --recipient KEY --name all");
     assert_eq!(machine.names_in("s3/bucket/named").len(), saved_count);
     let file_count = fs::read_dir(machine.path("s3/bucket/named")).map_or(0, Iterator::count);

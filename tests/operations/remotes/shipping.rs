@@ -1,4 +1,5 @@
-//! Sends an invented history as a recorder would. No recorder takes a folder whose bytes mean nothing.
+//! Ships a fake history as a recorder would. A real recorder would refuse a folder with meaningless
+//! contents.
 
 use std::path::Path;
 use std::time::Duration;
@@ -7,7 +8,7 @@ use harness::eventually;
 use remote::{Destination, Shipping, Source};
 use transfer::histories::disk_folder::DiskFolder;
 
-/// Sends the history in `folder` until `has_arrived` holds, and stops in good order.
+/// Ships the history in `folder` until `has_arrived` holds, and then stops cleanly.
 pub(in crate::operations) fn ship(
     folder: &Path,
     remote: &str,
