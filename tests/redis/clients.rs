@@ -1,4 +1,5 @@
-//! Redis clients in a cluster: any server takes any key, and what it acknowledged stays when servers die.
+//! Tests Redis clients in a cluster: any server accepts any key, and acknowledged writes survive
+//! when servers die.
 
 use harness::resp::Resp;
 use harness::wait::assert_skips_only_outside_ci;
@@ -14,7 +15,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::SystemTime;
 
-/// Keys that a scan must find.
+/// The number of keys that a scan must find.
 const KEY_COUNT: usize = 300;
 
 /// Returns all keys that a whole scan through one server finds.
@@ -39,7 +40,7 @@ fn scanned(server: &Server) -> BTreeSet<Vec<u8>> {
     }
 }
 
-/// Returns two keys that the same servers hold.
+/// Returns two keys of the same slot.
 fn keys_of_one_slot() -> [String; 2] {
     let mut known = BTreeMap::new();
     let keys = (0..).map(|number| format!("pair{number}"));
@@ -48,7 +49,7 @@ fn keys_of_one_slot() -> [String; 2] {
     pairs.next().unwrap()
 }
 
-/// Changes several keys of one slot at once, in all ways that there are.
+/// Changes several keys of one slot atomically, with each kind of request that can do so.
 fn check_one_slot(connection: &mut Resp) {
     let [a, b] = keys_of_one_slot();
     for (request, reply) in [
@@ -77,7 +78,7 @@ fn check_one_slot(connection: &mut Resp) {
     }
 }
 
-/// Returns the time as Redis tells it, in milliseconds since 1970.
+/// Returns the current time in milliseconds since 1970, as Redis represents it.
 fn now_ms() -> i64 {
     i64::try_from(SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis()).unwrap()
 }
@@ -116,7 +117,7 @@ fn every_server_of_a_cluster_takes_every_key() {
         assert_eq!(connection.number("EXISTS key1 key2 key3 missing"), Some(3));
         assert_eq!(connection.number("DBSIZE"), Some(i64::try_from(KEY_COUNT).unwrap() + 1));
     }
-    // Commands of one connection are carried out in their order, whichever servers they need.
+    // The commands of one connection are executed in order, whichever servers they need.
     let connection = &mut connections[0];
     for n in 0..50 {
         connection.send(&["SET", &format!("key{n}"), "new"]);
@@ -153,12 +154,12 @@ fn counters_and_locks_are_neither_lost_nor_doubled_when_servers_are_killed() {
     let mut cluster = Setup::of(3).with_servers(&["--sync", "never"]).start();
     let address = cluster.servers[0].address();
     let (is_over, all_done) = (AtomicBool::new(false), AtomicU64::new(0));
-    // Waits until the clients have done some more.
+    // Waits until the clients have made some more progress.
     let go_on = || {
         let before = all_done.load(Ordering::Relaxed);
         eventually("counters go up", || all_done.load(Ordering::Relaxed) > before + 200);
     };
-    // Who was told that a lock is his.
+    // The clients that were told that they had acquired a lock.
     let owners = Mutex::new(Vec::new());
     let counts = thread::scope(|scope| {
         let count = |key: String| {
@@ -244,7 +245,7 @@ fn nobody_sees_half_of_a_transaction_on_a_server_alone() {
         is_over.store(true, Ordering::Relaxed);
         reader.join().unwrap();
     });
-    // The folder has groups now, and opens whole.
+    // The data files now contain groups of records, and each group must be whole after a restart.
     server.kill();
     server.start_again();
     let reply = Resp::connect(server.address()).words("MGET a b");
@@ -322,8 +323,8 @@ fn a_client_that_wants_no_replies_gets_none_while_others_write() {
     });
 }
 
-/// Installs the clients and applications. Returns `false` if a registry cannot be reached. In
-/// continuous integration that is a failure.
+/// Installs the clients and applications. Returns `false` if a registry cannot be reached. In CI,
+/// the test fails instead.
 pub(crate) fn install_clients() -> bool {
     let install = clients_command().arg("--install").output().unwrap();
     let said = String::from_utf8_lossy(&install.stderr);
@@ -338,7 +339,8 @@ pub(crate) fn install_clients() -> bool {
 #[test]
 fn clients_and_applications_that_cannot_be_installed_fail_in_ci() {
     let folder = tempfile::tempdir().unwrap();
-    // The script probes the registries with `timeout`, so they seem to be down.
+    // The script probes the registries with `timeout`, so replacing that program makes them seem
+    // down.
     for name in ["npm", "python3", "redis-cli", "sidekiq", "timeout"] {
         std::os::unix::fs::symlink("/bin/false", folder.path().join(name)).unwrap();
     }

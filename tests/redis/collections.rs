@@ -1,4 +1,5 @@
-//! Collections and databases in whole servers: large ones, their limits, damage, and many clients.
+//! Tests collections and databases in real servers: large collections, their limits, damage, and
+//! many clients.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::FileExt as _;

@@ -1,5 +1,5 @@
-//! Keyspace notifications among servers, over restarts and failures, and with users. The
-//! differential test has the events of each command.
+//! Tests keyspace notifications across servers, through restarts and failures, and with users. The
+//! differential test covers the events of each command.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
@@ -30,7 +30,8 @@ fn subscriber(server: &Server, requests: &str) -> Resp {
     client
 }
 
-/// Returns a cluster whose servers all have its last map, so that a new setting leaves no gap.
+/// Returns a cluster in which all servers have the latest map, so that a new setting takes effect
+/// without a gap in the events.
 fn settled(setup: Setup) -> Cluster {
     let cluster = setup.with_servers(&NO_SYNC).start();
     eventually("all have the map", || {
@@ -42,7 +43,8 @@ fn settled(setup: Setup) -> Cluster {
     cluster
 }
 
-/// Asserts that the next messages of the keyspace are the events of these keys, each in its order.
+/// Asserts that the next keyspace messages are these keys' events. Only the order within each key
+/// is checked.
 fn assert_hears(subscriber: &mut Resp, expected: &[(&str, &str)]) {
     let expected: BTreeMap<_, Vec<_>> = expected
         .iter()
@@ -82,7 +84,7 @@ fn a_subscriber_at_any_server_hears_each_write_once_whichever_way_it_takes_r70()
         for line in ["put p 1", "delete p", "txn put t 1 put u 1"] {
             eventually(line, || servers.iter().any(|server| server.ask(line).contains("_success")));
         }
-        // These form groups.
+        // These concurrent transactions are executed in groups.
         thread::scope(|scope| {
             for server in servers.iter().cycle().take(12) {
                 scope.spawn(|| ask(server, &["MULTI,LPUSH q x,INCR n,EXEC"; 5].join(",")));
@@ -136,12 +138,13 @@ fn classes_come_and_go_under_load_and_no_subscriber_is_disconnected_r70() {
         writers.into_iter().map(|writer| writer.join().unwrap()).sum()
     });
 
-    // The events of one key come in order, so no event of the list is on its way after `set`.
+    // The events of one key arrive in order, so once this `set` has arrived, no earlier event of
+    // the list is still in transit.
     assert_eq!(ask(&cluster.servers[0], "SET list mark"), "+OK");
     for _ in 0..=set_count {
         while !listener.gist().ends_with(" set") {}
     }
-    // Classes that are off reach nobody.
+    // Events of disabled classes reach nobody.
     assert_eq!(ask(&cluster.servers[2], "DEL list,LPUSH list x,SET list v"), "+OK");
     assert_hears(&mut listener, &[("0:list", "set")]);
 }
@@ -178,7 +181,8 @@ fn keys_that_expire_together_are_each_announced_once_without_a_read_r71() {
     for server in [&standalone, &cluster.servers[0]] {
         switch(server, "Ex");
         let mut listener = subscriber(server, "SUBSCRIBE __keyevent@1__:expired");
-        // More than one step takes, in one slot; and a collection, for which the sweep competes.
+        // One slot gets more keys than one expiry step handles. There is also a collection, which
+        // the sweeper may reach first.
         let mut keys: BTreeSet<_> = (0..COUNT).map(|n| format!("{{one}}{n}")).collect();
         keys.extend((0..100).map(|n| n.to_string()));
         let sets: Vec<_> = keys.iter().map(|key| format!("SET {key} v PX 500")).collect();
@@ -189,7 +193,8 @@ fn keys_that_expire_together_are_each_announced_once_without_a_read_r71() {
             let message = listener.gist();
             assert!(keys.remove(message.rsplit(' ').next().unwrap()), "{message}");
         }
-        // A write may come before the round that would find the value.
+        // A write may replace the expired value before the periodic expiry finds it. The event must
+        // still be sent.
         for write in ["SET k new", "INCR k", "MSET k 1 other 1"] {
             ask(server, "SELECT 1,SET k old PX 1");
             eventually("it has expired", || ask(server, "SELECT 1,EXISTS k") == ":0");
@@ -206,7 +211,7 @@ fn expired_fields_are_removed_and_announced_without_a_read_r73() {
     let standalone = Server::start(&NO_SYNC);
     let cluster = settled(Setup::steady(3));
     for server in [&standalone, &cluster.servers[0]] {
-        // More fields than one request removes, while notifications are off.
+        // Expires more fields than one request removes, while notifications are off.
         let fields: Vec<_> = (0..1000).map(|n| format!("f{n}")).collect();
         ask(server, &format!("SELECT 1,HSET large {} v stays v", fields.join(" v ")));
         let usage = || ask(server, "SELECT 1,MEMORY USAGE large")[1..].parse::<u64>().unwrap();
@@ -264,7 +269,7 @@ fn a_standalone_server_keeps_the_setting_and_announces_only_what_is_synced_r70()
     assert!(sent_at.elapsed() >= Duration::from_millis(500));
     shim.delay_syncs(0);
 
-    // So many keys are voted on in parts (R69).
+    // A write of this many keys is voted on in parts (R69).
     let pairs: String = (0..17_000).map(|n| format!(" {n} v")).collect();
     assert_eq!(ask(&server, &format!("MSET{pairs}")), "+OK");
     assert_eq!((0..17_000).map(|_| listener.gist()).collect::<BTreeSet<_>>().len(), 17_000);
@@ -287,7 +292,7 @@ fn a_user_hears_only_of_its_own_keys_and_databases_in_a_cluster_with_tls() {
     assert!(shop.last_of(request).starts_with("-NOPERM"));
     eventually("the setting is confirmed", || root.last_of(request) == "+OK");
     assert_eq!(shop.last_of("PSUBSCRIBE __keyevent@*"), "psubscribe __keyevent@* :1");
-    // One tag keeps the events in order.
+    // A common hash tag keeps the events in order.
     root.last_of("SELECT 2,SET cart:{a} v,SELECT 1,SET secret:{a} v,SET cart:{a} v");
     assert_eq!(shop.gist(), "pmessage __keyevent@* __keyevent@1__:set cart:{a}");
 }

@@ -1,5 +1,5 @@
-//! Expiry and counts of keys keep the promises: a renewed value is never seen to be gone, and no
-//! acknowledged key is missed.
+//! Tests the guarantees of expiry and of key counts: a value whose TTL was renewed never appears to
+//! be gone, and no acknowledged key is missed.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -7,7 +7,8 @@ use harness::resp::Resp;
 use harness::shim::Shim;
 use harness::{Cluster, Line, Server, Setup, eventually};
 
-/// Time to send a few commands before a deadline. A try that misses it is repeated with more.
+/// The time allowed for sending a few commands before a key expires. An attempt that takes longer
+/// is repeated with more time.
 const LEAD_MS: u64 = 400;
 
 fn now_ms() -> u64 {
@@ -60,7 +61,7 @@ fn a_key_whose_renewal_waits_for_its_sync_is_not_seen_to_expire_r76() {
         for line in &mut lines {
             line.try_send("get lease\n").unwrap();
         }
-        // A wrong reply needs no sync. This lets it come first.
+        // A wrong reply would need no sync. Waiting here gives it the chance to arrive first.
         pass(now_ms() + 100);
         shims.iter().for_each(|shim| shim.hold_syncs(false));
         if holder.gist() != ":1" {
@@ -107,7 +108,8 @@ fn the_time_to_live_of_a_put_that_waits_for_a_script_counts_from_its_execution()
         loop_count *= 2;
         writer.words("DEL a b");
         runner.send(&["EVAL", SCRIPT, "2", "a", "b", &loop_count.to_string()]);
-        // By then the script should run under the locks of its keys. A busy machine needs more tries.
+        // After this wait, the script should be running and holding the locks of its keys. A busy
+        // machine needs more attempts.
         lead_ms += LEAD_MS;
         pass(now_ms() + lead_ms);
         writer.send(&["PSETEX", "a", &TTL_MS.to_string(), "v"]);
@@ -133,7 +135,7 @@ fn the_time_to_live_of_a_put_that_waits_for_a_script_counts_from_its_execution()
 fn a_watch_fails_for_what_expires_after_it_and_not_for_the_sweep_of_the_rest_r45() {
     let alone = Server::start(&[]);
     let cluster = Cluster::steady(3);
-    // The hash and the string have their primaries elsewhere, so the requests are forwarded.
+    // The hash and the string have their primaries on other servers, so the requests are forwarded.
     let keys = (0..).map(|number| format!("k{number}")).filter(|key| cluster.primary(key) != 0);
     let [hash, string] = <[_; 2]>::try_from(keys.take(2).collect::<Vec<_>>()).unwrap();
     for server in [&alone, &cluster.servers[0]] {
@@ -159,7 +161,8 @@ fn a_watch_fails_for_what_expires_after_it_and_not_for_the_sweep_of_the_rest_r45
         client.last_of(&format!("SET {string} v PXAT {deadline_ms}"));
         pass(deadline_ms);
         assert_eq!(client.last_of(&format!("WATCH {hash} {string}")), "+OK");
-        // With these events on, expired values are deleted. Later ones show that the sweeps have run.
+        // With these events enabled, expired values are deleted actively. The events of keys that
+        // expire later prove that the sweeps have run.
         let listener = &mut Resp::connect(server.address());
         assert_eq!(listener.last_of("CONFIG SET notify-keyspace-events Kxh"), "+OK");
         listener.last_of("SUBSCRIBE __keyspace@0__:later");

@@ -1,6 +1,6 @@
-//! Clients find another server when theirs is gone: by Sentinel, or behind HAProxy.
+//! Tests that clients find another server when theirs is gone, through Sentinel or behind HAProxy.
 //!
-//! `RINGCASK_SENTINEL_TLS=1` or `0` chooses whether they have TLS and a password.
+//! `RINGCASK_SENTINEL_TLS=1` or `0` chooses whether the clients use TLS and a password.
 
 use crate::redis::clients::install_clients;
 use crate::redis::replies::redis_address;
@@ -23,10 +23,10 @@ use tempfile::TempDir;
 
 const ASK: &str = "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster";
 
-/// Jobs that each client sends at a time.
+/// The number of jobs that each client sends at a time.
 const JOB_COUNT: usize = 10;
 
-/// Checks after which a probe that has not run is sent again: about two seconds.
+/// A probe job that has not run is sent again after this many checks, which take about two seconds.
 const CHECKS_PER_PROBE: usize = 40;
 
 fn in_words(address: SocketAddr) -> String {
@@ -40,7 +40,8 @@ fn connect(cluster: &Cluster, server: &Server) -> Resp {
     client
 }
 
-/// Waits until all running servers name the same running server, and returns its index.
+/// Waits until all running servers name the same running server as the master, and returns its
+/// index.
 fn master_of(cluster: &Cluster, address_of: fn(&Server) -> SocketAddr) -> usize {
     eventually_some("all name one master", || {
         let named: Vec<_> = cluster.running().map(|it| connect(cluster, it).last_of(ASK)).collect();
@@ -73,7 +74,8 @@ fn a_standalone_server_names_itself_under_each_of_its_names() {
 fn a_client_can_publish_anything_but_a_change_of_the_master() {
     let cluster = Setup::steady(2).with_servers(&["--sync=never"]).start();
     let mut listener = Resp::connect(cluster.servers[0].address());
-    // A pattern starts no look-ups, so the servers announce nothing themselves.
+    // A pattern subscription does not make the servers watch the master, so they announce nothing
+    // themselves.
     listener.last_of("PSUBSCRIBE +switch-*");
     let change = "mymaster 127.0.0.1 1 127.0.0.1 2";
     for server in &cluster.servers {
@@ -118,7 +120,7 @@ fn a_stopping_server_lets_a_worker_record_its_job_on_another_connection_r58() {
     assert_eq!(worker.last_of("LPUSH jobs a b,BRPOP jobs 0"), "jobs a");
     server.signal(Signal::TERM);
     assert!(idle.try_reply().is_err(), "a blocked client is disconnected");
-    // A connection that is being drained would answer only a few of these.
+    // If the server were draining this connection, it would answer only a few of these requests.
     for count in 1..=50 {
         assert_eq!(recorder.number("RPUSH taken a"), Some(count));
     }
@@ -152,7 +154,8 @@ fn the_manuals_haproxy_takes_clients_away_from_a_server_that_hangs() {
     fs::write(home.path().join("haproxy.cfg"), haproxy_config(&cluster, address)).unwrap();
     let mut command = Command::new("haproxy");
     command.env("PATH", std::env::var("PATH").unwrap() + ":/usr/sbin").current_dir(&home);
-    // Without `-n` it takes memory for as many connections as it may open files.
+    // Without `-n`, HAProxy allocates memory for as many connections as its limit of open files
+    // allows.
     let _haproxy = Group::spawn(command.args(["-q", "-n", "100", "-f", "haproxy.cfg"]));
     let write = || {
         let mut client = Resp::open(address, DEADLINE).ok()?;
@@ -231,8 +234,8 @@ impl Client {
         });
     }
 
-    /// Sends a job until it has run. As with Redis, a worker that is replacing broken connections
-    /// can drop a job that it has popped.
+    /// Sends a job repeatedly until it has run. Once is not enough: as with Redis, a worker that is
+    /// replacing broken connections can drop a job that it has popped.
     fn await_probe(&mut self, job: &str) {
         let mut check_count = 0_usize;
         eventually(&format!("{} runs the job {job}", self.name), || {

@@ -1,4 +1,4 @@
-//! Lists and counts skip the slots without keys, and miss nothing by that (R98).
+//! Tests that listing and counting keys skips empty slots without missing any key (R98).
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! Blocking commands with many clients, clients that go, and failures. `replies/blocking.txt` has the replies.
+//! Tests blocking commands with many clients, clients that disconnect, and failures.
+//! `replies/blocking.txt` tests the replies.
 
 mod stalls;
 
@@ -17,18 +18,19 @@ fn await_blocked(server: &Server, count: usize) {
     eventually(&line, || client.words("INFO clients").contains(&line));
 }
 
-/// Returns a client that is blocked as number `count` of its server, and its id.
+/// Connects a client, sends `request`, and waits until the server has `count` blocked clients.
+/// Returns the client and its id.
 fn blocked(server: &Server, request: &str, count: usize) -> (Resp, i64) {
     let mut client = Resp::connect(server.address());
     client.send_together(&["CLIENT ID".into(), request.into()]);
-    // The reply before it must not wait.
+    // The reply to the earlier command must not wait for the blocking one.
     let id = client.gist()[1..].parse().unwrap();
     await_blocked(server, count);
     (client, id)
 }
 
-/// Has clients at all servers pop what is pushed to two lists, and checks that each element is
-/// popped once. `RINGCASK_BLOCKED=300,100000` sets the numbers of clients and elements.
+/// Lets clients at all servers pop what is pushed to two lists, and checks that each element is
+/// popped exactly once. `RINGCASK_BLOCKED=300,100000` sets the numbers of clients and elements.
 fn pop_all(servers: &[Server]) {
     let sizes = std::env::var("RINGCASK_BLOCKED").unwrap_or_else(|_| "60,2000".into());
     let sizes: Vec<usize> = sizes.split(',').map(|it| it.parse().unwrap()).collect();
@@ -49,7 +51,7 @@ fn pop_all(servers: &[Server]) {
         for (round, numbers) in (0..element_count).collect::<Vec<_>>().chunks(25).enumerate() {
             let elements: String = numbers.iter().map(|number| format!(" {number}.")).collect();
             assert!(client.number(&format!("LPUSH {}{elements}", ["a", "b"][round % 2])).is_some());
-            // The lists run empty again and again.
+            // Waiting here makes the lists run empty again and again.
             eventually("most are popped", || {
                 popped_count.load(Ordering::Relaxed) + 40 > numbers[0]
             });
@@ -87,7 +89,7 @@ fn the_oldest_client_is_served_first_and_one_that_has_gone_takes_nothing_r57() {
 #[test]
 fn a_blocked_client_that_closes_its_sending_half_is_let_go_before_its_first_poll() {
     let server = Server::start(&NO_SYNC);
-    // A busy machine may take any time, so one quick round is enough.
+    // A busy machine can delay any attempt, so one fast attempt is enough.
     eventually("it is let go at once", || {
         let mut socket = std::net::TcpStream::connect(server.address()).unwrap();
         std::io::Write::write_all(&mut socket, b"*3\r\n$5\r\nBLPOP\r\n$1\r\nq\r\n$1\r\n0\r\n")
@@ -144,7 +146,7 @@ fn workers_lose_no_job_while_the_other_servers_hang_for_longer_than_a_write_wait
     const JOB_COUNT: usize = 3000;
     let cluster = Cluster::steady(3);
     let address = cluster.servers[0].address();
-    // The workers' server is the primary of one queue.
+    // The workers' server is the primary of exactly one of the queues.
     let (queues, mut client) = (cluster.keys(), Resp::connect(address));
     let jobs: String = (0..JOB_COUNT).map(|job| format!(" {job}")).collect();
     for queue in &queues {
@@ -162,13 +164,15 @@ fn workers_lose_no_job_while_the_other_servers_hang_for_longer_than_a_write_wait
         }
     };
     thread::scope(|scope| {
-        // One worker's pops are short writes, and those of several are groups.
+        // The pops of a single worker are executed as short writes, and those of several workers as
+        // groups.
         for (queue, count) in queues.iter().zip([8, 8, 1]) {
             (0..count).for_each(|_| _ = scope.spawn(|| assert_eq!(work(queue), "*-1")));
         }
         eventually("jobs are popped", || popped_count.load(Ordering::Relaxed) > 100);
         cluster.servers[1..].iter().for_each(Server::pause);
-        // A commit is given twice the time of one of these.
+        // These three writes time out one after another. That outlasts a commit, which may take
+        // twice as long as one of them.
         let replies = [(); 3].map(|()| client.last_of("SET key value"));
         cluster.servers[1..].iter().for_each(|server| server.signal(Signal::CONT));
         assert!(replies.iter().all(|reply| reply.starts_with('-')), "{replies:?}");

@@ -1,4 +1,5 @@
-//! Workers lose no job while a disk or the cluster stalls in the middle of their pops (R57, R78).
+//! Tests that workers lose no job when a disk or the cluster stalls in the middle of their pops
+//! (R57, R78).
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -20,7 +21,7 @@ fn worker_at(server: &Server, queue: &str) -> Resp {
     worker
 }
 
-/// Checks that a worker is neither answered nor disconnected for a time.
+/// Checks that a worker is neither answered nor disconnected for `time`.
 fn expect_silence(worker: &mut Resp, time: Duration) {
     worker.set_read_timeout(time);
     let heard = worker.try_reply().map(|reply| String::from_utf8_lossy(&reply).into_owned());
@@ -28,7 +29,7 @@ fn expect_silence(worker: &mut Resp, time: Duration) {
     worker.set_read_timeout(DEADLINE);
 }
 
-/// Returns the names with which the workers' jobs begin. All workers read at once.
+/// Reads the replies of all workers concurrently, and returns the names at the start of their jobs.
 fn jobs_of(workers: &mut [Resp]) -> BTreeSet<String> {
     let job_of = |worker: &mut Resp| {
         let reply = String::from_utf8(worker.try_reply().expect("it stays connected")).unwrap();
@@ -41,9 +42,11 @@ fn jobs_of(workers: &mut [Resp]) -> BTreeSet<String> {
     })
 }
 
-/// Pushes large jobs, holds the syncs, and has a worker ask for each job. Returns the workers if some
-/// of them wait for the memory of others. A sync that begins early holds the later pops before they
-/// claim any: then all get their jobs, and this returns `None`.
+/// Pushes large jobs, blocks the syncs, and lets one worker ask for each job. Returns the workers
+/// if some of them are waiting for memory that others hold.
+///
+/// If a sync begins too early, it blocks the later pops before they claim any memory. In that case
+/// all workers get their jobs, and this returns `None`.
 fn crowd_behind_sync(server: &Server, shim: &Shim, jobs: &BTreeSet<String>) -> Option<Vec<Resp>> {
     let mut producer = Resp::connect(server.address());
     for job in jobs {
@@ -53,7 +56,7 @@ fn crowd_behind_sync(server: &Server, shim: &Shim, jobs: &BTreeSet<String>) -> O
     let mut workers: Vec<_> = jobs.iter().map(|_| Resp::connect(server.address())).collect();
     workers.iter_mut().for_each(|worker| assert_eq!(worker.ask(&["PING"]), b"+PONG\r\n"));
 
-    // The paused server finds all pops at once.
+    // Pausing the server makes it receive all pops at once.
     shim.hold_syncs(true);
     server.pause();
     workers.iter_mut().for_each(|worker| worker.send(&["BLPOP", "queue", "0"]));
@@ -90,7 +93,8 @@ fn workers_get_their_jobs_after_the_ecs_and_a_replica_were_away_for_40_seconds_r
     let jobs: Vec<_> = (0..20).map(|number| format!("job{number}")).collect();
     assert_eq!(producer.number(&format!("RPUSH queue {}", jobs.join(" "))), Some(20));
 
-    // The machine goes silent, so the primary takes pops that it cannot commit.
+    // The machine with the ECS and a replica goes silent, so the primary accepts pops that it
+    // cannot commit.
     cluster.ecs.pause();
     cluster.servers[absent].pause();
     let servers = [primary, other].into_iter().cycle().take(10);

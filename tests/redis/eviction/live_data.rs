@@ -1,4 +1,4 @@
-//! Eviction goes by the live data, so no key goes without need (R93, R94).
+//! Tests that eviction counts only live data, so that no key is evicted needlessly (R93, R94).
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -10,7 +10,8 @@ use harness::{Server, eventually, figure, records};
 
 use super::{client_of, cluster_of, count_existing, everywhere, for_all, info_number, store};
 
-/// Waits for some rounds of all servers. A change of the settings is answered after a round.
+/// Waits for several eviction rounds on all servers. This works because a change of the settings is
+/// only answered after a round.
 fn await_rounds(client: &mut Resp) {
     for gigabytes in 1..=5 {
         assert_eq!(client.last_of(&format!("CACHE SET 15 {gigabytes}gb noeviction")), "+OK");
@@ -95,7 +96,7 @@ fn the_pages_of_trimmed_and_overwritten_collections_refuse_no_write_r93() {
         ("RPUSH list <value>", "SET list v"),
         ("HSET hash f# <value>", "SORT none STORE hash"),
     ] {
-        // A sorted set has each member twice.
+        // A sorted set stores each member twice.
         store(client, add, 0..if add.starts_with("ZADD") { 2000 } else { 4000 });
         assert!(!client.last_of(remove).starts_with('-'), "{remove}");
         await_rounds(client);
@@ -109,7 +110,7 @@ fn a_large_idle_collection_goes_before_fresh_keys_r94() {
         let client = &mut client_of(&servers[0], 0);
         store(client, "HSET hash f# <value>", 0..20_000);
         await_idle_time(client, "hash", 3);
-        // With more keys, the sample of the hash's primary would not have them all.
+        // With more keys, the sample taken by the hash's primary would not include them all.
         store(client, "SET k# <value>", 0..200);
         limit(client, "10mb", "allkeys-lru");
         eventually("the hash is evicted", || client.number("EXISTS hash") == Some(0));
@@ -155,7 +156,8 @@ fn expired_values_stop_counting_before_the_limit_is_reached_r93() {
     store(client, "RPUSH list <value>", 0..500);
     store(client, "SET k# <value> PX 1", 0..4000);
     client.last_of("PEXPIRE list 1");
-    // By itself the engine keeps an expired value for a minute, and writes no tombstone for it.
+    // Without eviction, the engine would keep an expired value for a minute and write no tombstone
+    // for it.
     eventually("they are deleted", || figure(&server.ask("info"), "tombstones") > 4000);
     eventually("nothing counts", || info_number(client, "used_memory") < 100_000);
 }
@@ -203,7 +205,7 @@ fn hot_values_stay_in_a_cluster_with_room_for_ten_r94() {
 fn a_look_at_a_record_that_is_not_cached_is_no_use_r94() {
     let mut server = Server::start(&["--sync", "never"]);
     store(&mut client_of(&server, 0), "SET k# <value> EX 1000", 0..21);
-    // The cache is empty after a start, and each look has a key of its own.
+    // The read cache is empty after a restart, and each probe uses a different key.
     server.kill();
     server.start_again();
     let client = &mut client_of(&server, 0);
@@ -238,7 +240,7 @@ fn a_repeated_change_that_protects_keys_waits_like_the_first_r93() {
     });
 }
 
-/// The times to live order these keys, so that no round waits for idle times.
+/// The TTLs determine the order of eviction here, so the test need not wait for idle times to grow.
 #[test]
 fn a_primary_that_has_only_values_worth_keeping_gives_up_none_r94() {
     let cluster = cluster_of(4);
@@ -265,7 +267,8 @@ fn a_policy_that_is_set_during_a_pause_evicts_nothing_r93() {
     assert_eq!(client.number("DBSIZE"), Some(500));
 }
 
-/// Adds up the values in a copy of a server's folder, if that can be opened.
+/// Adds up the sizes of the live records in a copy of a server's folder. Returns `None` if the copy
+/// cannot be opened.
 fn recount(server: &Server) -> Option<u64> {
     let copy = harness::folder();
     records::copy_files(server.dir(), copy.path()).ok()?;
@@ -313,13 +316,13 @@ fn used_memory_equals_a_recount_after_random_commands_of_all_types_r93() {
     let mut rng = fastrand::Rng::with_seed(93);
     for _ in 0..600 {
         let request = rng.choice(requests).unwrap().replace('@', &format!("{{a}}{}", rng.u8(..60)));
-        // A key may have another type, and the error is as good as any reply.
+        // The key may have another type, so errors are acceptable.
         for_all(client, &request, 0..rng.usize(1..40));
     }
     await_rounds(client);
     let early_len = info_number(client, "used_memory");
 
-    // The files have dead pages too, until those are swept.
+    // The files also contain dead pages until those are swept, so the counts only agree eventually.
     let settings_len_max = 300;
     let mut used_len = 0;
     eventually("both counts agree", || {

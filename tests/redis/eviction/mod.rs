@@ -1,4 +1,4 @@
-//! Limits of data, eviction and flushes of single databases, at whole servers (R93, R94).
+//! Tests memory limits, eviction and flushes of single databases, in real servers (R93, R94).
 
 mod live_data;
 
@@ -24,13 +24,13 @@ fn cluster_of(count: usize) -> Cluster {
     Setup::steady(count).with_servers(&NO_SYNC).start()
 }
 
-/// Runs a check at a standalone server, and at four servers.
+/// Runs a check on a standalone server, and on a cluster of four servers.
 fn everywhere(check: impl Fn(&[Server])) {
     check(slice::from_ref(&Server::start(&NO_SYNC)));
     check(&cluster_of(4).servers);
 }
 
-/// Sends a request for each number, in which `#` stands for it, and returns the replies.
+/// Sends `request` once for each number, with `#` replaced by that number, and returns the replies.
 fn for_all(client: &mut Resp, request: &str, numbers: Range<usize>) -> Vec<String> {
     let request = request.replace("<value>", &"v".repeat(VALUE_LEN));
     let requests: Vec<_> = numbers.map(|it| request.replace('#', &it.to_string())).collect();
@@ -57,7 +57,7 @@ fn info_number(client: &mut Resp, name: &str) -> u64 {
     value.unwrap_or_else(|| panic!("no {name} in {info}")).parse().unwrap()
 }
 
-/// Waits until the connection's database has between nine tenths of its limit and all of it.
+/// Waits until the connection's database uses between 90 % and 100 % of its limit.
 fn await_limit(client: &mut Resp) {
     let len_max = info_number(client, "maxmemory");
     eventually("the limit is kept", || {
@@ -289,8 +289,8 @@ impl SmallCluster {
         Self { cluster, disks }
     }
 
-    /// Gives the cache a whole disk of data in each turn, through a kill and a join. No write may
-    /// be refused.
+    /// In each turn, writes as much data to the cache as a whole disk holds. A server is killed and
+    /// another joins meanwhile. No write may be refused.
     pub(super) fn overfill(&mut self, mut before_turn: impl FnMut(usize)) {
         let cache = &mut client_of(&self.cluster.servers[0], 1);
         let request = format!("SET page# {}", "<value>".repeat(Self::PAGE_LEN / VALUE_LEN));

@@ -1,11 +1,11 @@
-//! A blocked client gets what it would get from Redis.
+//! Tests that a blocked client gets the same reply as it would from Redis.
 
 use harness::resp::Resp;
 use harness::{Server, Setup, eventually};
 
 use super::{client_at, in_each_layout, sum_of};
 
-/// Returns a client that is blocked, and whose wait the primaries of its keys know.
+/// Returns a client that is blocked, once the primaries of its keys know that it is waiting.
 fn blocked(servers: &[Server], turn: usize, request: &str, key_count: u64) -> Resp {
     eventually("no client waits", || sum_of(servers, "awaited_keys") == 0);
     let mut client = client_at(servers, turn);

@@ -1,5 +1,5 @@
-//! Sends the same drawn requests down every way, and to a real Redis. Replies, final data, times to
-//! live, messages and each key's events must be equal.
+//! Sends the same random requests down every execution path, and to a real Redis. Replies, final
+//! data, TTLs, messages and each key's events must be equal.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -14,18 +14,19 @@ use crate::redis::replies::start_redis;
 
 const PIPELINE_COUNT: usize = 250;
 
-/// The values of the hidden flag `--budget`.
+/// The values of the hidden flag `--budget`, which forces requests onto different execution paths.
 const BUDGETS: [&str; 4] = ["usual", "short-writes", "batches", "tiny"];
 
-/// All that clients have seen.
+/// Everything that the clients have received.
 struct Transcript {
     /// Each request with its reply.
     replies: Vec<(String, String)>,
-    /// The messages of each channel. The events of different keys have no order.
+    /// The messages of each channel. They are kept apart because the events of different keys have
+    /// no defined order.
     messages: BTreeMap<String, Vec<String>>,
 }
 
-/// Returns the requests that show all data. Each key then gets a last event.
+/// Returns the requests that read all data, and then cause one final event for each key.
 fn final_requests() -> Vec<String> {
     let fields: String = (0..90).map(|field| format!(" {field}")).collect();
     let hash = format!("HMGET $ count{fields}");
@@ -75,7 +76,7 @@ fn record(addresses: &[SocketAddr], seed: u64) -> Transcript {
     Transcript { replies, messages }
 }
 
-/// Compares each way of the servers that `with_servers` starts with Redis.
+/// Compares each execution path of the servers that `with_servers` starts with Redis.
 fn compare(with_servers: impl Fn(&[&str], &dyn Fn(&[Server]))) {
     if !has_command("redis-server") {
         return skip("the reference is Debian's package redis-server");
@@ -99,7 +100,7 @@ fn compare(with_servers: impl Fn(&[&str], &dyn Fn(&[Server]))) {
     }
 }
 
-/// Asserts that the budget has sent requests another way.
+/// Asserts that the budget has really forced requests onto another execution path.
 fn assert_forced(budget: &str, servers: &[Server]) {
     match budget {
         "batches" => assert_eq!(sum_of(servers, "exits_listing"), 0),
@@ -141,7 +142,8 @@ fn every_way_of_six_servers_with_pinned_databases_has_the_results_of_redis_r105(
 
 #[test]
 fn every_way_of_three_servers_with_relaxed_databases_has_the_results_of_redis_r141() {
-    // One of the two databases is pinned. Without syncs no write would be answered early.
+    // One of the two databases is pinned. Syncs stay on, because otherwise no write would be
+    // answered before its sync.
     let setup = Setup::steady(3).with_ecs(&["--pin=1"]);
     compare(|flags, check| {
         let cluster = setup.clone().with_servers(flags).start();

@@ -1,4 +1,4 @@
-//! Counts the starts, syncs, bytes and operations that requests cost.
+//! Tests what requests cost, by counting script starts, syncs, bytes and operations.
 
 use harness::{Server, Setup, eventually};
 
@@ -10,8 +10,8 @@ fn a_slow_script_starts_twice_at_most_and_once_at_later_calls_r87() {
         local begun = os.clock() while os.clock() < begun + 0.15 do end
         return redis.call('persist', 'a')";
     in_each_layout(&[], |servers| {
-        // A standalone server compares the version of an absent key too (R60), which changes when
-        // the slot's tombstone floor rises.
+        // The key is created because a standalone server also compares the version of an absent key
+        // (R60), and that version changes when the slot's tombstone floor rises.
         if servers.len() == 1 {
             client_at(servers, 0).words("SET a 1");
         }
@@ -94,7 +94,7 @@ fn a_question_about_all_keys_asks_each_server_once_at_most_r98() {
     in_each_layout(&[], |servers| {
         let client = &mut client_at(servers, 0);
         let mut assert_asks = |command: &str, reply_start: &str, question_count_max: usize| {
-            // A slot that is not served yet costs a question of its own.
+            // Retried, because a slot that is not served yet needs an extra request.
             eventually(command, || {
                 let before = sum_of(servers, "requests_forwarded");
                 let reply = client.words(command);
@@ -140,10 +140,10 @@ fn a_write_that_changes_nothing_is_answered_like_a_read_r87() {
         }
     }
 
-    // It sees every write that was acknowledged before it, at any server.
+    // Such a write still sees every write that was acknowledged before it, at any server.
     let mut writer = client_at(servers, 0);
     for number in 0..200 {
-        // A new connection tries its first write as a read.
+        // A new connection first tries to execute its first write as a read.
         let mut other = client_at(servers, number);
         assert_eq!(writer.last_of(&format!("LPUSH list {number}")), ":1");
         assert_eq!(other.last_of("LPOP list"), number.to_string());

@@ -1,4 +1,5 @@
-//! A request has one result, whichever way executes it and whoever else is there.
+//! Tests that a request has the same result on every execution path, and regardless of other
+//! clients.
 
 mod blocked_clients;
 mod comparison;
@@ -9,7 +10,8 @@ mod results;
 use harness::resp::Resp;
 use harness::{Launch, Server, Setup};
 
-/// Runs a check on a standalone server, on three servers and on six, and in relaxed databases.
+/// Runs a check on a standalone server, on clusters of three and six servers, and with relaxed
+/// databases.
 fn in_each_layout(flags: &[&str], check: impl Fn(&[Server])) {
     check(&[Launch::new(flags).start()]);
     for count in [3, 6] {
@@ -25,7 +27,7 @@ fn relax(servers: &[Server]) {
     assert_eq!(client_at(servers, 0).words("CONFIG SET relaxed-databases 0,1"), "+OK\r\n");
 }
 
-/// Connects to the server whose turn it is.
+/// Connects to one of the servers, chosen round-robin by `turn`.
 fn client_at(servers: &[Server], turn: usize) -> Resp {
     Resp::connect(servers[turn % servers.len()].address())
 }
@@ -39,7 +41,7 @@ fn sum_of(servers: &[Server], name: &str) -> u64 {
     servers.iter().map(|server| metric(server, name)).sum()
 }
 
-/// Runs a script, and returns the gist of its reply.
+/// Runs a script, and returns its reply in the short form of `Resp::gist`.
 fn eval(client: &mut Resp, script: &str, keys: &[&str]) -> String {
     client.send(&[&["EVAL", script, &keys.len().to_string()], keys].concat());
     client.gist()

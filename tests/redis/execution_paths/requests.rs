@@ -1,12 +1,13 @@
-//! Draws pipelines whose replies Redis defines exactly.
+//! Generates random pipelines whose replies Redis defines exactly.
 
 use fastrand::Rng;
 
-/// The types of keys. Each has a few keys, of which two share a slot outside database 0.
+/// The types of keys. Each type has a few keys, two of which share a slot in every database but 0.
 pub(super) const TYPES: [&str; 6] = ["string", "list", "hash", "set", "zset", "stream"];
 pub(super) const SUFFIXES: [&str; 3] = ["", "{t}1", "{t}2"];
 
-/// `$type` is a key of that type, `$n` a digit, `$word` a text, and `$pairs` numbers with texts.
+/// Command templates. `$type` stands for a key of that type, `$n` for a digit, `$word` for a text,
+/// and `$pairs` for pairs of a number and a text.
 const COMMANDS: [&str; 52] = [
     "SET $string $word",
     "SET $string $n NX GET",
@@ -63,7 +64,8 @@ const COMMANDS: [&str; 52] = [
     "DBSIZE",
 ];
 
-/// Executes its arguments as a command, so its text names none.
+/// A script that executes its arguments as a command, so that the server cannot see the command in
+/// the script's text.
 const ANY_COMMAND: &str = "return(redis.pcall(unpack(ARGV)))";
 
 fn draw_key(kind: &str, rng: &mut Rng) -> String {
@@ -110,7 +112,7 @@ fn draw_call(rng: &mut Rng) -> String {
     format!("EVAL {ANY_COMMAND} {}{declared} {command}", keys.len())
 }
 
-/// Returns commands, scripts and transactions that are sent together.
+/// Returns a random pipeline of commands, scripts and transactions.
 pub(super) fn draw_pipeline(rng: &mut Rng) -> Vec<String> {
     let mut pipeline = vec![format!("SELECT {}", rng.u8(..2))];
     for _ in 0..[1, 1, 3, 12][rng.usize(..4)] {

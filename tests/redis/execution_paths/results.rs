@@ -1,4 +1,5 @@
-//! Results that must not depend on a request's size, its spelling, or its server.
+//! Tests that results do not depend on a request's size, on how it is spelled, or on the server
+//! that receives it.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;

@@ -1,5 +1,6 @@
-//! An application with every fault at once: it leaks connections, runs endless scripts, fills its
-//! limit, flushes all that it has, and listens and talks on the channels of Socket.IO.
+//! A misbehaving application with every fault at once: it leaks connections, runs endless scripts,
+//! fills its memory limit, flushes all its data, and subscribes and publishes on the channels of
+//! Socket.IO.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::thread;
@@ -12,14 +13,14 @@ const VALUE_LEN: usize = 100_000;
 
 /// The channel on which Socket.IO's adapter broadcasts.
 const CHANNEL: &str = "socket.io#/#";
-/// All channels but those of Sentinel.
+/// A pattern for all channels except those of Sentinel.
 const PATTERN: &str = "[^+]*";
 const OWN_MESSAGE: &str = "from-the-culprit";
 
 pub(super) struct Culprit {
     address: Address,
     is_over: AtomicBool,
-    /// Whether it keeps its data from now on, when it has reached its limit.
+    /// Whether the culprit now keeps its data when it reaches its limit, instead of flushing it.
     stays_full: AtomicBool,
     refused_login_count: AtomicUsize,
     stopped_script_count: AtomicUsize,
@@ -35,7 +36,7 @@ impl Drop for Stop<'_> {
     }
 }
 
-/// Paces a loop, so that it leaves the others some of the processors.
+/// Sleeps briefly in a loop, to leave CPU time for the other applications.
 fn wait_out() {
     thread::sleep(Duration::from_millis(50));
 }
@@ -52,7 +53,8 @@ impl Culprit {
         }
     }
 
-    /// Misbehaves while `work` runs, and then asserts that it has heard only its own messages.
+    /// Misbehaves while `work` runs, and then asserts that the culprit has received only its own
+    /// messages.
     pub(super) fn misbehave_during(&self, work: impl FnOnce()) {
         let [mut listener, mut talker, filler, one, other] =
             [(); 5].map(|()| self.address.connect_at(self.address.server));
@@ -72,7 +74,7 @@ impl Culprit {
         }
     }
 
-    /// Returns whether each of its faults has met its limit.
+    /// Returns whether each of the culprit's faults has run into its limit.
     pub(super) fn has_done_everything(&self) -> bool {
         let counts = [&self.refused_login_count, &self.stopped_script_count, &self.flush_count];
         counts.iter().all(|count| count.load(Relaxed) > 0)
@@ -111,7 +113,7 @@ impl Culprit {
             if is_full && !self.stays_full.load(Relaxed) && client.last_of("FLUSHALL") == "+OK" {
                 self.flush_count.fetch_add(1, Relaxed);
             }
-            // A Socket.IO server that heard this would fail to decode it, and end.
+            // A Socket.IO server that received this message would fail to decode it, and exit.
             client.last_of(&format!("PUBLISH {CHANNEL} {OWN_MESSAGE}"));
             wait_out();
         }
