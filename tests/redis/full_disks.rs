@@ -1,7 +1,9 @@
-//! A backlog that has filled the disk is worked off, and producers are let in again (R65).
+//! Tests that consumers can drain a backlog that has filled the disk, and that producers are then
+//! accepted again (R65).
 //!
-//! Once producers are refused, another file takes every free byte. So the disks stay full for half of
-//! the backlog, and the servers have only what they hold of their reserve.
+//! Once producers are refused, the test fills every free byte with another file. So the disks stay
+//! full for half of the backlog, and the servers can only use the part of their reserve that they
+//! already hold.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -17,11 +19,12 @@ use harness::{Launch, Server, Setup, eventually, folder, has_command, is_root, s
 use crate::redis::clients::install_clients;
 use crate::redis::eviction::SmallCluster;
 
-/// Half of it is the reserve. Data files keep their default length, which is far more.
+/// Half of this disk is the reserve. Data files keep their default maximum size, which is far
+/// larger than the disk.
 const DISK_LEN: usize = 16 << 20;
 const ELEMENT_LEN: usize = 32 << 10;
 
-/// Servers, of which the first ones are on small disks.
+/// A set of servers, the first of which are on the small `disks`.
 struct Site<'a> {
     servers: &'a [Server],
     disks: &'a [Mount],
@@ -57,7 +60,7 @@ impl Site<'_> {
         self.servers.last().unwrap().address()
     }
 
-    /// Leaves no free byte, and waits until the primaries of all slots know it.
+    /// Fills the disks completely, and waits until the primaries of all slots have noticed.
     fn fill(&self) {
         for disk in self.disks {
             disk.fill();
@@ -79,7 +82,7 @@ fn element(number: usize) -> String {
 }
 
 fn check_which_requests_are_taken(connection: &mut Resp) {
-    // A primary notices a full replica for this with its next tick.
+    // For this kind of write, a primary only notices a full replica at its next tick.
     eventually("a value is overwritten", || connection.last_of("SET lock other") == "+OK");
     for (requests, expected) in [
         ("EXPIRE lock 1000", ":1"),
@@ -98,7 +101,8 @@ fn check_which_requests_are_taken(connection: &mut Resp) {
         let reply = connection.last_of(requests);
         assert!(reply.starts_with(expected), "{requests}: {reply}");
     }
-    // The second write alone would be taken. As in a full Redis, only the delete is (R183).
+    // The second write would be accepted on its own, but it follows a refused one. As in a full
+    // Redis, only the delete is accepted (R183).
     let pipeline = ["SET {lock}data value", "SET lock newer", "HDEL hash none"];
     connection.send_together(&pipeline.map(str::to_owned));
     for expected in ["-OOM", "-OOM", ":0"] {
@@ -131,10 +135,11 @@ fn work_off_by_commands(site: &Site<'_>) {
     site.fill();
     check_which_requests_are_taken(&mut connection);
 
-    // These write several times the share for drains, and free nothing.
+    // These requests write several times the quota for draining, and free nothing.
     assert_eq!(connection.last_of("RPOPLPUSH queue turning"), element(0));
     for _ in 0..20 {
-        // Each place of a pipeline keeps a reply record in that share (R47), so these are short.
+        // These pipelines are short, because each position in a pipeline keeps a reply record
+        // within that quota (R47).
         connection.send_together(&vec!["RPOPLPUSH turning turning".to_owned(); 8]);
         for _ in 0..8 {
             assert_eq!(connection.gist(), element(0));
@@ -188,7 +193,7 @@ impl Library {
         command
     }
 
-    /// Enqueues jobs until one is refused, and returns how many were taken.
+    /// Enqueues jobs until one is refused, and returns how many were accepted.
     fn produce(&self, site: &Site<'_>) -> usize {
         run(&mut self.command("fill", site.address())).succeeded().stdout.trim().parse().unwrap()
     }

@@ -1,4 +1,4 @@
-//! Libraries of functions among servers, over restarts, and on their way in and out (R96).
+//! Tests function libraries across servers, through restarts, and in imports and exports (R96).
 //! `replies/7.4` compares the commands with Redis.
 
 use harness::resp::Resp;
@@ -113,7 +113,8 @@ fn a_function_has_the_permissions_of_its_caller_who_cannot_replace_it_r96() {
     assert!(load(client, 2).starts_with("-NOPERM"));
 }
 
-/// Libraries that run once: their top level, and a function that returns 1 unless it sees a change.
+/// Libraries whose top level the server runs only once. Each entry is the top level, and the body
+/// of a function that returns 1 unless it sees a change from an earlier call.
 const KEPT: [(&str, &str); 23] = [
     ("local n = 0", "n = n + 1 return n"),
     ("local seen = {}", "seen[#seen + 1] = true return #seen"),
@@ -151,7 +152,7 @@ const KEPT: [(&str, &str); 23] = [
         "local mode = {} local all = setmetatable({function() end}, mode)",
         "local was = #all mode.__mode = 'v' collectgarbage() return was",
     ),
-    // These variables are more than an idle state may keep otherwise.
+    // These variables take more memory than an idle Lua state is otherwise allowed to keep.
     (
         "local all = {} for n = 1, 10000 do all[n] = {0} end",
         "all[1][1] = all[1][1] + 1 return all[1][1]",
@@ -160,14 +161,15 @@ const KEPT: [(&str, &str); 23] = [
         "local all = {} for n = 1, 32 do all[n] = {0} end",
         "local sum = 0 for _, it in ipairs(all) do it[1] = it[1] + 1 sum = sum + it[1] end return sum / 32",
     ),
-    // The collector runs while the saved values are out of the library's reach.
+    // The garbage collector runs while the library has no reference to the saved values.
     (
         "local all, name = {{'a' .. 1}}, 'b' .. 1",
         "local was = all[1][1] .. name all[1] = nil all, name = nil collectgarbage() return was == 'a1b1' and 1",
     ),
 ];
 
-/// The same for libraries whose top level has done what cannot be put back.
+/// Like `KEPT`, but the top level creates state that cannot be restored, so the server must run it
+/// again.
 const RUN_ANEW: [(&str, &str); 7] = [
     ("local digit = ('123'):gmatch('%d')", "return tonumber(digit())"),
     ("local count = coroutine.wrap(function() coroutine.yield(1) return 2 end)", "return count()"),
@@ -184,8 +186,8 @@ const RUN_ANEW: [(&str, &str); 7] = [
     ),
 ];
 
-/// Stores a library with the function `Next`, and `where`, which returns the address of a table
-/// that the top level has made.
+/// Stores a library with two functions: `Next`, and `where`, which returns the address of a table
+/// that the top level has created.
 fn load_with(client: &mut Resp, top_level: &str, body: &str) {
     let source = format!(
         "#!lua name=l\n{top_level} redis.register_function('Next', function() {body} end)

@@ -1,4 +1,5 @@
-//! Requests that wait for the same keys share a commit, and do not notice each other (R66 to R68).
+//! Tests that requests waiting for the same keys share a commit without affecting each other (R66
+//! to R68).
 
 use std::thread;
 
@@ -24,7 +25,7 @@ pub(crate) fn slow_cluster(shim: &Shim, setup: Setup) -> Cluster {
     cluster
 }
 
-/// Runs `work` for each number at once, and returns the results.
+/// Runs `work` concurrently for each client index, and returns the results.
 fn crowd<T: Send>(client_count: usize, work: impl Fn(usize) -> T + Sync) -> Vec<T> {
     thread::scope(|scope| {
         let work = &work;

@@ -1,5 +1,5 @@
-//! Requests with many keys, pages and bytes: standalone, on three servers, and on six, where the
-//! client's server lacks half of the slots.
+//! Tests requests with many keys, pages and bytes: on a standalone server, on three servers, and on
+//! six, where the client's server lacks half of the slots.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -13,7 +13,7 @@ use harness::oracle::End;
 use harness::resp::Resp;
 use harness::{Launch, Server, Setup, folder, kvclient};
 
-/// A debug build needs several times as long for a script.
+/// Raises the script timeout, because scripts take several times as long in a debug build.
 pub(crate) const FLAGS: [&str; 4] = ["--sync", "never", "--max-script-ms", "30000"];
 
 pub(crate) fn eval(client: &mut Resp, script: &str) -> String {
@@ -88,7 +88,7 @@ fn a_standalone_server_votes_on_more_keys_than_one_step_commits_r69() {
         let request = format!("MSET {} 1", keys.join(" 1 "));
         assert_eq!(Resp::connect(server.address()).words(&request), "+OK\r\n");
         server.kill();
-        // A vote takes the first lsn of its slot.
+        // If there is a vote, it takes the first lsn of its slot.
         let (store, _) = Store::open(server.dir(), Config::default()).unwrap();
         let entries = keys.iter().map(|key| store.entry(engine_slot_of(key), key.as_bytes()));
         let first = entries.map(|entry| entry.unwrap().lsn.counter()).min();
@@ -120,7 +120,8 @@ fn a_standalone_backup_with_open_votes_gives_those_that_are_committed_r69() {
     }
     let commit = (Name { number: 1, run: 1 }, vec![slot_of("committed")]);
     put_beside("home", &[&PREFIX[..], b"c\0"].concat(), commit.to_bytes());
-    // A pulled backup reads some slots at a time, and must find the outcome in another.
+    // A pulled backup reads a few slots at a time, so it must look up the transaction's outcome in
+    // another slot.
     let snapshot = store.begin_backup().seal().unwrap().hold();
     for (key, value) in [("committed", b"2"), ("aborted", b"1")] {
         let mut pass = node::Pass::open(&snapshot, [engine_slot_of(key)].into(), 0).unwrap();

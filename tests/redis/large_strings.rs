@@ -1,4 +1,5 @@
-//! A small change to a large string is small, and everything else sees one value (R91).
+//! Tests that a small change to a large string is cheap, and that all other commands see the string
+//! as one value (R91).
 
 use std::fs;
 
@@ -9,7 +10,7 @@ use super::sweeps::{await_pages, page_count};
 
 const LEN: usize = 1_200_000;
 
-/// What a small command may touch.
+/// The most bytes that a small command may read or write.
 const TOUCHED_LEN_MAX: u64 = 64 << 10;
 
 /// Returns a text in which no chunk equals the next.
@@ -49,7 +50,7 @@ fn a_bit_of_a_large_string_costs_a_page_and_the_string_survives_a_restart_r91() 
             let offset = 500_000 + turn;
             let disk_lens: Vec<_> = servers.iter().map(disk_len).collect();
             let read_before = read_len(servers);
-            // That makes a capital of the letter.
+            // Clearing this bit turns the letter into a capital.
             assert_eq!(client.last_of(&format!("SETBIT k {} 0", 8 * offset + 2)), ":1");
             assert_eq!(client.last_of(&format!("GETBIT k {}", 8 * offset + 2)), ":0");
             assert_eq!(
@@ -195,7 +196,8 @@ fn a_script_that_reads_one_long_string_reads_no_other_for_its_length() {
             client.ask(&["SET", "read", &text_of(5000)]);
             client.ask(&["SET", "measured", &text_of(LEN)]);
             let mut run = |name| client.ask(&["EVAL", SCRIPT, "3", "read", "measured", "n", name]);
-            // One call that needs less makes the server forget what an earlier one has needed.
+            // One call that needs only the length makes the server forget that an earlier call
+            // needed the bytes.
             run("GET");
             run("STRLEN");
             let before = read_len(servers);
@@ -215,11 +217,11 @@ fn a_request_gets_the_bytes_of_a_long_record_after_its_length() {
     for servers in [&alone[..], &cluster.servers] {
         for server in servers {
             let mut client = Resp::connect(server.address());
-            // In database 1 these keys share a slot, and so the step that reads them.
+            // In database 1 these keys share a slot, so one step reads both.
             client.words("SELECT 1");
             client.ask(&["MSET", "{t}a", &text, "{t}b", &text]);
             let expected = format!("*2\r\n:50000\r\n$50000\r\n{text}\r\n");
-            // The second call is known to need the bytes.
+            // At the second call, the server already knows that the script needs the bytes.
             for _ in 0..2 {
                 assert!(client.ask(&["EVAL", BOTH, "2", "{t}a", "count"]) == expected.as_bytes());
             }

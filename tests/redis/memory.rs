@@ -1,4 +1,5 @@
-//! A short request of a Redis client can ask for a large value. The servers' memory must not grow with the number of such requests.
+//! Tests the servers' memory use. A short Redis request can ask for a large value, and memory must
+//! not grow with the number of such requests.
 
 use std::fs;
 
@@ -10,8 +11,8 @@ const MIB: usize = 1 << 20;
 /// Flags that leave memory for one large reply.
 const LITTLE_MEMORY: [&str; 2] = ["--buffer-bytes", "1MiB"];
 
-/// Calls `check` with a server alone, and with the primary of `k`, a backup and a server without a copy. It also gets all servers
-/// that take part.
+/// Calls `check` with a standalone server, with the primary of `k`, with a replica, and with a
+/// server that has no copy. `check` also gets all servers involved.
 fn at_each_kind_of_server(check: impl Fn(&str, &Server, &[Server])) {
     let alone = [Server::start(&LITTLE_MEMORY)];
     check("alone", &alone[0], &alone);
@@ -31,7 +32,7 @@ fn store(server: &Server, len: usize) -> Vec<u8> {
     format!("${len}\r\n{value}\r\n").into_bytes()
 }
 
-/// Returns the most memory that the process has had.
+/// Returns the peak resident memory of the server's process.
 fn peak_len(server: &Server) -> usize {
     let path = format!("/proc/{}/status", server.pid().as_raw_nonzero());
     let status = fs::read_to_string(path).unwrap();
@@ -47,7 +48,7 @@ fn a_pipeline_does_not_hold_all_its_large_values_in_memory() {
         let mut connection = Resp::connect(server.address());
         for request in ["GET k", "GETEX k", "SET k other NX GET"] {
             let before: Vec<_> = all.iter().map(peak_len).collect();
-            // In a cluster, all that follows a write is routed.
+            // In a cluster, every request after a write goes through the router.
             let mut requests = vec![request.to_owned(); COUNT];
             requests.insert(0, "SET first 1".to_owned());
             connection.send_together(&requests);
@@ -102,7 +103,7 @@ fn large_replies_wait_for_memory_while_small_ones_pass() {
         let value = store(server, MIB);
         let waiting_count = || figure(&server.ask("info"), "reply_waiting");
         for (request, head) in requests {
-            // They ask for more than their sockets hold, and do not read.
+            // These clients ask for more than their socket buffers hold, and do not read.
             let mut slow = [(); 2].map(|()| Resp::connect(server.address()));
             slow.iter_mut().for_each(|connection| (0..64).for_each(|_| connection.send(request)));
             eventually(&format!("{place}: {request:?} waits"), || waiting_count() == 1);

@@ -1,8 +1,8 @@
-//! Redis's protocol in whole servers: replies, real clients and applications.
+//! Tests of the Redis protocol in real servers: replies, real clients and applications.
 //!
-//! `cargo test --workspace pinned_and_ -- --ignored` runs the replies, the differential test, the
-//! real clients and the real applications in an application, once pinned and once spread.
-//! `replies.rs` lists the cases that are left out.
+//! `cargo test --workspace pinned_and_ -- --ignored` runs the reply tests, the differential test,
+//! the real clients and the real applications inside a Ringcask application, once pinned and once
+//! spread. `replies.rs` lists the cases that this skips.
 
 mod blocking;
 pub(crate) mod clients;

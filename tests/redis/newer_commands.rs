@@ -1,4 +1,5 @@
-//! HyperLogLog and the commands of Redis 7.4 at real servers, and their data on its way in and out.
+//! Tests HyperLogLog and the commands of Redis 7.4 in real servers, and importing and exporting
+//! their data.
 
 use crate::redis::replies::start_program;
 use harness::resp::Resp;
@@ -6,7 +7,7 @@ use harness::{Server, Setup, eventually, folder, kvclient};
 
 const FLAGS: [&str; 2] = ["--sync", "never"];
 
-/// Returns a reply with spaces for line ends.
+/// Sends a request, and returns the reply with its line ends replaced by spaces.
 fn ask(connection: &mut Resp, line: &str) -> String {
     let reply = connection.ask(&line.split(' ').collect::<Vec<_>>());
     String::from_utf8_lossy(&reply).trim_end().replace("\r\n", " ")

@@ -1,11 +1,12 @@
-//! A cluster looks like one Redis: its mode, its counts, and the commands of operators.
+//! Tests that a cluster looks like a single Redis: its mode, its statistics, and the commands for
+//! operators.
 
 use harness::resp::Resp;
 use harness::secrets::{Secrets, until_logged};
 use harness::{Server, Setup, eventually};
 use std::collections::BTreeSet;
 
-/// Each run of this script has another channel.
+/// A script that publishes on a different channel in each run.
 const PUBLISH_AT_TIME: &str =
     "return redis.call('publish', 'at' .. table.concat(redis.call('time')), 'm')";
 
@@ -40,7 +41,8 @@ fn check_key_counts(clients: &mut [Resp]) {
     }
 }
 
-/// A server that answers late is left out, so this repeats what asks all servers.
+/// Checks the `CLIENT` commands. Those that ask all servers are retried, because a server that
+/// answers late is left out.
 fn check_clients([admin, blocked, killed]: &mut [Resp; 3]) {
     let ids = [&mut *admin, blocked, killed].map(|client| client.number("CLIENT ID").unwrap());
     assert_eq!(BTreeSet::from(ids).len(), 3);
@@ -104,7 +106,7 @@ fn counts_clients_and_scripts_are_those_of_all_servers_with_tls_and_users() {
     let secrets = Secrets::new(&[]);
     let setup = Setup::steady(3).with_all(secrets.flags("TLS USERS SECRET"));
     let setup = setup.with_servers(&["--redis-mode=standalone", "--sync=never"]);
-    // With two copies, servers lack slots.
+    // With only two copies, each server lacks some slots.
     let cluster = setup.with_ecs(&["--replicas=2"]).with_clients(secrets.config()).start();
     let connect = |index: usize| {
         let tls = cluster.config.tls.as_ref().unwrap();
@@ -130,7 +132,8 @@ fn a_script_that_is_killed_while_lua_starts_is_told_of_the_kill() {
     for _ in 0..10 {
         let reply = std::thread::scope(|scope| {
             let running = scope.spawn(|| eval(&mut busy, "while true do end"));
-            // Without a pause, the kill arrives while the long run builds its Lua state.
+            // Sending the kills without a pause makes one arrive while the script's long run is
+            // building its Lua state.
             while !running.is_finished() {
                 admin.words("SCRIPT KILL");
             }
@@ -144,14 +147,15 @@ fn a_script_that_is_killed_while_lua_starts_is_told_of_the_kill() {
 fn a_channel_that_keeps_changing_is_counted_among_any_number_of_names() {
     let server = Server::start(&["--sync=never"]);
     let [mut publisher, mut subscriber] = [server.address(); 2].map(Resp::connect);
-    // Numbers are listed before the pattern that matches.
+    // The numeric patterns sort before the pattern that matches.
     let numbers: Vec<_> = (1..10_000).map(|number| number.to_string()).collect();
     subscriber.send_together(&[format!("PSUBSCRIBE at* {}", numbers.join(" "))]);
     while subscriber.gist() != "psubscribe 9999 :10000" {}
     assert_eq!(eval(&mut publisher, PUBLISH_AT_TIME), ":1");
     assert!(subscriber.gist().starts_with("pmessage at* "));
     subscriber.last_of("PSUBSCRIBE 0");
-    // After so many channels a run would go by the list, which is now incomplete.
+    // After this many channels, a run would rely on the list of subscribed names, which is now
+    // incomplete.
     let late = format!("for n = 1, 20 do redis.call('publish', 'c' .. n, 1) end {PUBLISH_AT_TIME}");
     assert_eq!(eval(&mut publisher, &late), ":1");
 }
@@ -175,7 +179,7 @@ fn check_hits_and_misses(server: &Server) {
         ("MGET s none s,EXISTS h none", ["3", "2"]),
         ("PFADD p a,PFCOUNT p none", ["1", "1"]),
         ("EVAL redis.call(unpack(ARGV)) 1 s get s", ["1", "0"]),
-        // It finds its keys by several runs.
+        // The server runs this script several times to discover its keys.
         ("EVAL redis.call(unpack(ARGV)) 0 mget s p a b c", ["2", "3"]),
         ("MULTI,GET s,SET a 1,GET b,EXEC", ["1", "1"]),
     ] {
@@ -216,12 +220,13 @@ fn commands_in_transactions_and_scripts_count_as_processed_once() {
             ("WATCH b;INCR b;MULTI;INCR b;EXEC", 4),
             ("EVAL redis.call('incr',KEYS[1])redis.call('get',KEYS[1]) 1 b", 3),
             ("EVAL_RO return(redis.call('get',KEYS[1])) 1 b", 2),
-            // It finds its keys by several runs.
+            // The server runs this script several times to discover its keys.
             ("EVAL redis.call('incr','c')redis.call('incr','d')redis.call('get','e') 0", 4),
             ("MULTI;EVAL redis.call('incr',KEYS[1]) 1 b;EXEC", 4),
             ("RPUSH l x;BLPOP l 1", 2),
         ] {
-            // The cluster's own requests count too, and one of them may come in between.
+            // Retried, because the cluster's own requests count too, and one of them may come in
+            // between.
             eventually(requests, || {
                 let before = count_after("PING");
                 let found_count = count_after(requests) - before - 1; // without the first `INFO`
@@ -325,20 +330,21 @@ fn each_expired_key_counts_once_at_its_primary_whatever_becomes_of_it() {
         let sum = |clients: &mut [Resp]| -> u64 {
             clients.iter_mut().map(|it| field(it, "expired_keys").parse::<u64>().unwrap()).sum()
         };
-        // These keys end in other ways.
+        // These keys lose their TTL or are deleted, so they must not count as expired.
         clients[0].last_of("SET a v EX 99,SET a w,SET b v EX 99,DEL b,SET c v EX 99,SET d v");
         for n in 0..30 {
             clients[0].last_of(&format!("SET k{n} v PX 50,RPUSH list{n} v,PEXPIRE list{n} 50"));
         }
         eventually("the keys expire", || clients[0].last_of("DBSIZE") == ":3");
-        // Some are replaced before any count has seen them, and some after.
+        // Some expired keys are replaced before they have been counted, and some after.
         clients[0].last_of("SET k0 w,SET k1 w EX 99,RPUSH list0 w");
         eventually("all are counted", || sum(&mut clients) == 60);
         clients[0].last_of("SET k2 w,DEL k3,FLUSHALL");
         assert_eq!(sum(&mut clients), 60);
     }
 
-    // A start meets old values that were replaced in time.
+    // At startup, the server finds old values that were replaced before they expired. They must not
+    // count.
     let client = &mut Resp::connect(server.address());
     client.last_of("SET k v PX 500,SET k w,SET probe v PX 500");
     eventually("the old value's time is over", || client.last_of("EXISTS probe") == ":0");

@@ -1,13 +1,15 @@
-//! Real applications on three servers: job queues, caches and message layers, unmodified, from their
-//! registries. `clients/programs/run.sh` drives them, and says what all queues do alike.
+//! Runs real applications on three servers: job queues, caches and message layers, installed
+//! unmodified from their registries. `clients/programs/run.sh` drives them, and describes the
+//! interface that all queue programs share.
 //!
-//! All of them take many minutes, so a run draws some. `RINGCASK_FRAMEWORKS` chooses instead:
-//! `all`, or names with commas between them, such as `celery,rq/own`. `RINGCASK_BINARIES` names a
-//! folder with other programs than those of this build, such as optimized ones.
+//! Testing all of them takes many minutes, so each run picks some at random. Set
+//! `RINGCASK_FRAMEWORKS` to choose instead: `all`, or a comma-separated list such as
+//! `celery,rq/own`. Set `RINGCASK_BINARIES` to a folder to test other Ringcask binaries than those
+//! of this build, such as optimized ones.
 //!
-//! A run draws three applications, and one queue that runs 2,000 jobs while a server is killed. It
-//! also draws a queue for a backlog of 3,000 jobs, and one for a move from a real Redis and back.
-//! It prints the draw as a value of `RINGCASK_FRAMEWORKS`:
+//! A run picks three applications, and one queue that runs 2,000 jobs while a server is killed. It
+//! also picks one queue for a backlog of 3,000 jobs, and one for a migration from a real Redis and
+//! back. It prints its picks as a value of `RINGCASK_FRAMEWORKS`:
 //!
 //! | name | runs |
 //! |---|---|
@@ -16,7 +18,8 @@
 //! | `rq/own` | its jobs, while its own server is killed and restarted |
 //! | `rq/backlog` | its backlog |
 //!
-//! Debug builds are so slow for RQ that it gets 400 jobs, unless `RINGCASK_BINARIES` is set.
+//! RQ gets only 400 jobs unless `RINGCASK_BINARIES` is set, because it is very slow on debug
+//! builds.
 //!
 //! The tests need `python3` (3.11 or later), Node.js 26 with `npm`, `haproxy` and Debian's
 //! `ruby-sidekiq`. They install the rest into `target/clients`, in the versions of
@@ -48,7 +51,8 @@ use tempfile::TempDir;
 const QUEUES: [&str; 8] =
     ["arq", "bullmq", "celery", "dramatiq", "huey", "rq", "sidekiq", "sidekiq7"];
 const OTHERS: [&str; 4] = ["channels_redis", "django_redis", "flask_limiter", "socket_io"];
-/// A queue, and which server is killed: one that its clients do not use, or their own.
+/// Each name is a queue and the server to kill: one that the queue's clients do not use (`other`),
+/// or the one that they use (`own`).
 const KILLS: [&str; 8] = [
     "bullmq/other",
     "bullmq/own",
@@ -60,23 +64,25 @@ const KILLS: [&str; 8] = [
     "sidekiq7/other",
 ];
 const BACKLOGS: [&str; 4] = ["bullmq/backlog", "celery/backlog", "rq/backlog", "sidekiq/backlog"];
-/// Jobs of a backlog. `tests/clients/backlogs/run.sh` runs the same phases with any number.
+/// The number of jobs in a backlog. `tests/clients/backlogs/run.sh` runs the same phases with any
+/// number.
 const BACKLOG_JOB_COUNT: usize = 3000;
-/// Applications that a run draws.
+/// The number of applications that a run picks.
 const DRAWN_COUNT: usize = 3;
-/// Jobs that run while a server is killed.
+/// The number of jobs that run while a server is killed.
 const JOB_COUNT: usize = 2000;
-/// The same for RQ on debug builds, which are slow for its 66 commands a job.
+/// Replaces `JOB_COUNT` for RQ on debug builds, where its 66 commands per job are slow.
 const SLOW_JOB_COUNT: usize = 400;
 /// How long an application may make no progress. RQ finds an abandoned job after 70 seconds.
 const PATIENCE: Duration = Duration::from_secs(180);
 /// How long all phases of a backlog may take on a busy machine.
 const BACKLOG_TIMEOUT: Duration = Duration::from_secs(900);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// Lines of a program's output that are shown when a test fails: its last.
+/// How many of the last lines of a program's output are shown when a test fails.
 const SHOWN_COUNT: usize = 60;
 
-/// Installs the applications. Returns `false` if the test is skipped for lack of them.
+/// Installs the applications. Returns `false`, and reports the test as skipped, if they are not
+/// available.
 fn has_programs() -> bool {
     if !["python3", "npm", "sidekiq"].into_iter().all(has_command) {
         skip("real applications need python3, npm and ruby-sidekiq");
@@ -95,12 +101,12 @@ fn draw(names: &[&'static str], count: usize) -> Vec<&'static str> {
         Ok("all") => names.to_vec(),
         Ok(chosen) => chosen.split(',').flat_map(|one| named(names, one)).collect(),
     };
-    // Past the capture of test output, so that a run that passes shows it too.
+    // Bypasses the capture of test output, so that a passing run shows its picks too.
     writeln!(io::stderr(), "RINGCASK_FRAMEWORKS={}", drawn.join(",")).unwrap();
     drawn
 }
 
-/// Returns those of `names` that `chosen` means: `rq` means `rq` and `rq/own`.
+/// Returns those of `names` that `chosen` selects. For example, `rq` selects `rq` and `rq/own`.
 fn named(names: &[&'static str], chosen: &str) -> Vec<&'static str> {
     let known = [&QUEUES[..], &OTHERS, &KILLS, &BACKLOGS].concat();
     assert!(known.contains(&chosen), "RINGCASK_FRAMEWORKS: `{chosen}` is none of {known:?}");
@@ -111,7 +117,7 @@ fn named(names: &[&'static str], chosen: &str) -> Vec<&'static str> {
 /// Waits until `is_done`.
 ///
 /// # Panics
-/// After [`PATIENCE`].
+/// Panics if that takes longer than [`PATIENCE`].
 fn wait_until(what: &str, is_done: impl FnMut() -> bool) {
     wait_at_most(PATIENCE, what, is_done);
 }
@@ -136,11 +142,10 @@ fn with_binaries(setup: Setup) -> Setup {
     given_binaries().iter().fold(setup, |setup, folder| setup.of_version(folder))
 }
 
-/// An application, with a folder for what its programs write.
+/// A third-party application, with a folder for the files that its programs write.
 struct Application {
     name: &'static str,
-    /// What stands before the host in its address. A client without an application has nothing
-    /// there.
+    /// The part of its Redis URL before the host. Empty if it uses the shared databases.
     login: String,
     home: TempDir,
 }
@@ -153,7 +158,7 @@ impl Application {
         Self { name, login: String::new(), home: TempDir::new_in(scratch()).unwrap() }
     }
 
-    /// Returns one whose programs log in with the name and the password of an address.
+    /// Returns an application whose programs log in with the name and the password in `address`.
     fn at(name: &'static str, address: &Address) -> Self {
         let mut application = Self::new(name);
         application.login = address.login();
@@ -212,12 +217,12 @@ impl Drop for Application {
     }
 }
 
-/// Runs a plain job, a delayed one and one that fails once. The worker uses another server than
-/// the producer.
+/// Runs an ordinary job, a delayed one, and one that fails once. The worker and the producer use
+/// different servers.
 fn check_queue(queue: &Application, [one, other]: [SocketAddr; 2]) {
     let _worker = queue.start("work", &[one], Stdio::null());
     let (producer, mut input) = queue.start_producer("call", other);
-    // A worker that is still starting would delay any job.
+    // Run the first job on its own, because a worker that is still starting would delay any job.
     writeln!(input, "plain").unwrap();
     wait_until("a job runs", || !queue.times("runs").is_empty());
     writeln!(input, "delayed\nflaky").unwrap();
@@ -228,7 +233,7 @@ fn check_queue(queue: &Application, [one, other]: [SocketAddr; 2]) {
     let (sent, runs) = (queue.times("call.out"), queue.times("runs"));
     let counts: Vec<_> = runs.iter().map(|(job, times)| (job.as_str(), times.len())).collect();
     assert_eq!(counts, [("delayed", 1), ("flaky", 2), ("plain", 1)]);
-    // The delay is three seconds, and RQ rounds down to whole ones.
+    // The delay is three seconds, but RQ rounds down to whole seconds.
     assert!(runs["delayed"][0] >= sent["delayed"][0] + 2.0, "sent: {sent:?}, run: {runs:?}");
 }
 
@@ -277,9 +282,10 @@ struct Workload {
     /// The servers of the worker and of the producer.
     addresses: [SocketAddr; 2],
     job_count: usize,
-    /// Jobs that the producer was given.
+    /// The number of jobs that the producer has been given.
     given_count: usize,
-    /// Whether a program that ends is started again, as a supervisor would do. If not, none may end.
+    /// Whether a program that exits is restarted, as a supervisor would do. Otherwise an exit fails
+    /// the test.
     is_supervised: bool,
     queue: Application,
 }
@@ -297,13 +303,13 @@ impl Workload {
         Self { worker, producer, input, addresses, job_count, given_count: 0, is_supervised, queue }
     }
 
-    /// Runs jobs until so many percent of them have run.
+    /// Runs jobs until `percent` percent of them have run.
     fn run_percent(&mut self, percent: usize) {
         self.run_until(self.job_count * percent / 100);
     }
 
-    /// Waits until `count` different jobs have run. The producer may be a tenth of all jobs ahead,
-    /// so that it is busy, like the worker, when a server is killed.
+    /// Waits until `count` different jobs have run. The producer stays at most a tenth of all jobs
+    /// ahead, so that both it and the worker are still busy when a server is killed.
     fn run_until(&mut self, count: usize) {
         let mut run_count = 0;
         while run_count < count {
@@ -319,7 +325,7 @@ impl Workload {
     /// Gives the producer the jobs below `count` that it does not have yet.
     fn give(&mut self, count: usize) {
         for job in self.given_count..count {
-            // A producer that has ended is for `supervise` to notice.
+            // Errors are ignored here. `supervise` notices if the producer has exited.
             writeln!(self.input, "{job}").unwrap_or_default();
         }
         self.given_count = self.given_count.max(count);
@@ -343,7 +349,8 @@ impl Workload {
     /// Runs the remaining jobs, and returns those that ran more than once.
     fn finish(&mut self) -> Times {
         self.run_percent(100);
-        // A second copy of a job would be in the queue before this one.
+        // Run one extra job last. Any duplicate of an earlier job would be ahead of it in the
+        // queue.
         self.give(self.job_count + 1);
         self.run_until(self.job_count + 1);
         let mut runs = self.queue.times("runs");
@@ -373,10 +380,11 @@ fn kill_own_server(name: &'static str) {
     workload.run_percent(10);
     cluster.servers[0].kill();
     cluster.servers[0].start_again();
-    // If RQ was looking for abandoned jobs, this lock keeps it from doing so for 15 minutes.
+    // If RQ was looking for abandoned jobs at the kill, its leftover lock would prevent another
+    // search for 15 minutes.
     let mut connection = Resp::connect(cluster.servers[1].address());
     wait_until("it is unlocked", || connection.number("DEL rq:clean_registries:default").is_some());
-    // A job may run twice here: its acknowledgement may have been on the way.
+    // A job may run twice here, because its acknowledgement may have been in transit.
     workload.finish();
 }
 
@@ -406,9 +414,10 @@ fn queues_work_with_a_backlog_on_three_servers() {
     }
 }
 
-/// Keys that move with a queue. All expire, so the finishing step rewrites each.
+/// The number of other keys that are migrated with a queue. All have a TTL, so the finishing step
+/// rewrites each one.
 const MOVED_KEY_COUNT: usize = 10_000;
-/// Jobs that run in each stage of a move, and jobs that wait at each switch.
+/// The number of jobs that run in each stage of a migration, and that are waiting at each switch.
 const STAGE_JOB_COUNT: usize = 30;
 
 impl Workload {

@@ -1,4 +1,4 @@
-//! Real applications in pinned databases.
+//! Tests real applications in pinned databases.
 //!
 //! BullMQ and Sidekiq run 100,000 jobs each, through a kill, a join and a rolling restart.
 
@@ -23,7 +23,7 @@ const PRODUCER_COUNT: usize = 4;
 const CACHE_LEN_MAX: usize = 2 << 20;
 const CACHED_LEN: usize = 10_000;
 
-/// A queue's worker, which a supervisor starts again if it ends.
+/// A queue's worker, which is restarted if it exits, as under a supervisor.
 struct Worker {
     program: Group,
     address: SocketAddr,
@@ -43,7 +43,8 @@ impl Worker {
                         writeln!(input, "{job}").unwrap();
                     }
                     drop(input);
-                    // It has its usual time for the last jobs.
+                    // Wait in steps, so that the usual timeout applies to each step and not to the
+                    // whole backlog.
                     for percent in 1..100 {
                         let goal = BACKLOG_COUNT * percent / 100;
                         wait_until("jobs are sent", || {
@@ -64,7 +65,7 @@ impl Worker {
         self.queue.read("runs").lines().count()
     }
 
-    /// Waits until so many percent of the jobs have run, and writes to the cache meanwhile.
+    /// Waits until `percent` percent of the jobs have run, and writes to the cache meanwhile.
     fn run_percent(&mut self, percent: usize) {
         let mut count = 0;
         while count < BACKLOG_COUNT * percent / 100 {
@@ -107,7 +108,8 @@ fn queues_work_off_a_backlog_through_a_kill_a_join_and_a_rolling_restart_beside_
         let mut cluster = setup.with_ecs(&["--pin=0"]).start();
         cluster.wait_until_settled();
         let primary = primary_of_queues(&cluster);
-        // At a server with a copy, the worker would draw the primary to itself before the kill (R196).
+        // The worker uses a server without a copy. Otherwise its writes would move the primary to
+        // that server before the kill (R196).
         let address = server_without_queues(&cluster);
         let limit = format!("CACHE SET 1 {CACHE_LEN_MAX} allkeys-lru");
         assert_eq!(Resp::connect(address).last_of(&limit), "+OK");
@@ -131,7 +133,7 @@ fn queues_work_off_a_backlog_through_a_kill_a_join_and_a_rolling_restart_beside_
         assert!(restarted_count < BACKLOG_COUNT, "{name} had ended before the restarts");
         assert_eq!(worker.run_count(), BACKLOG_COUNT, "jobs of {name} ran twice");
 
-        // The cache has had many times its limit.
+        // By now, many times the cache's limit has been written to it.
         let client = &mut Resp::connect(address);
         client.last_of("SELECT 1");
         let counts = CACHE_LEN_MAX / CACHED_LEN / 2..=CACHE_LEN_MAX / CACHED_LEN;

@@ -1,7 +1,8 @@
-//! Real programs as the applications of one cluster, beside one that does everything wrong.
+//! Runs real programs as the applications of one cluster, next to one that misbehaves in every way
+//! (the *culprit*).
 //!
-//! The programs are Sidekiq, Celery, BullMQ and Socket.IO. Their neighbour leaks connections, runs
-//! endless scripts and fills its limit.
+//! The programs are Sidekiq, Celery, BullMQ and Socket.IO. The culprit leaks connections, runs
+//! endless scripts and fills its memory limit.
 
 use std::thread;
 
@@ -22,14 +23,14 @@ const APPLICATIONS: [(&str, &str, &str); 5] = [
     ("game", "--store", "chat"),
 ];
 
-/// Jobs or messages of each program.
+/// The number of jobs or messages of each program.
 const JOB_COUNT: usize = 400;
 
 /// Limits that the culprit reaches soon.
 const LIMITS: [&str; 4] = ["--max-connections", "400", "--max-script-ms", "2000"];
 const CULPRIT_LEN_MAX: u64 = 2 << 20;
 
-/// Has all programs work until so many percent of their jobs have run, while `event` happens.
+/// Runs `event` while all programs work, until `percent` percent of their jobs have run.
 fn run_all_during(workloads: &mut [Workload], percent: usize, event: impl FnOnce()) {
     thread::scope(|scope| {
         for workload in workloads {
@@ -39,7 +40,7 @@ fn run_all_during(workloads: &mut [Workload], percent: usize, event: impl FnOnce
     });
 }
 
-/// Restarts Sidekiq with a new password, as the guide says, and ends the old one.
+/// Restarts Sidekiq with a new password, as the guide describes, and revokes the old one.
 fn change_password(server: &Server, sidekiq: &mut Workload, old: &Address) {
     let output = kvclient_succeeds(server, &["app", "password", &old.name]).stdout;
     let new = Address::printed_in(&output);
@@ -50,8 +51,8 @@ fn change_password(server: &Server, sidekiq: &mut Workload, old: &Address) {
     assert!(old.log_in(Resp::connect(old.server)).is_err(), "the old password has ended");
 }
 
-/// Returns whether `app list` shows the culprit at its limit of data, and with the most
-/// connections, errors and time in slow commands.
+/// Returns whether `app list` shows the culprit at its memory limit, and with the most connections,
+/// errors and time in slow commands.
 fn shows_culprit(server: &Server) -> bool {
     let output = kvclient_succeeds(server, &["app", "list", "--json"]).stdout;
     let list: Vec<serde_json::Value> = serde_json::from_str(&output).unwrap();
@@ -65,7 +66,8 @@ fn shows_culprit(server: &Server) -> bool {
         && ["/connections", "/recent/errors", "/recent/slow_us"].into_iter().all(leads)
 }
 
-/// Returns the index of a server that no address names: the one that leads the most pinned databases.
+/// Returns the index of a server that none of the `addresses` names. Among those, picks the primary
+/// of the most pinned databases.
 fn server_without_workers(cluster: &Cluster, addresses: &[Address]) -> usize {
     let status = cluster.status();
     let led_count = |server: &Server| {
@@ -84,7 +86,8 @@ fn five_programs_lose_and_overhear_nothing_through_a_culprit_a_kill_and_a_new_pa
         return;
     }
     let mut cluster = with_binaries(Setup::of(3)).with_servers(&LIMITS).start();
-    // The printed addresses name several primaries. All programs must meet the culprit at one server.
+    // The printed addresses name different primaries. Override them, so that all programs share one
+    // server with the culprit.
     let server = cluster.servers[0].address();
     let add = |words: &[&str]| Address { server, ..Address::add(&cluster.servers[0], words) };
     let addresses = APPLICATIONS.map(|(name, kind, _)| add(&[name, kind]));
@@ -92,7 +95,7 @@ fn five_programs_lose_and_overhear_nothing_through_a_culprit_a_kill_and_a_new_pa
     let culprit = Culprit::new(add(&["culprit", "--store", "--maxmemory", &limit]));
 
     culprit.misbehave_during(|| {
-        // The programs connect when the culprit has taken all that it can get.
+        // The programs only connect once the culprit has used up all that it can get.
         wait_until("the culprit is at its limits", || culprit.has_done_everything());
         let start = |((.., program), address): (&(_, _, &'static str), &Address)| {
             let mut workload =
@@ -105,9 +108,10 @@ fn five_programs_lose_and_overhear_nothing_through_a_culprit_a_kill_and_a_new_pa
         let (sidekiq, others) = workloads.split_first_mut().unwrap();
         run_all_during(others, 40, || change_password(&cluster.servers[0], sidekiq, &addresses[0]));
 
-        // The programs have the next jobs in hand when the server dies.
+        // The programs already have their next jobs when the server dies.
         workloads.iter_mut().for_each(|it| it.give(it.given_count + JOB_COUNT / 10));
-        // Busy databases have followed their writes (R196), so the victim is chosen only now.
+        // The primaries of busy databases have moved to where their writes arrive (R196), so the
+        // victim is chosen only now.
         let victim = server_without_workers(&cluster, &addresses);
         run_all_during(&mut workloads, 80, || cluster.servers[victim].kill());
         culprit.stay_full();
@@ -115,7 +119,8 @@ fn five_programs_lose_and_overhear_nothing_through_a_culprit_a_kill_and_a_new_pa
 
         for workload in &mut workloads {
             let repeated = workload.finish();
-            // Both programs of Socket.IO send the same numbers on the same channel.
+            // Both Socket.IO programs send the same numbers on the same channel, so a leak between
+            // them would show as a repeat.
             if workload.queue.name == "chat" {
                 assert!(repeated.is_empty(), "{repeated:?}");
                 assert!(!workload.queue.times("runs").contains_key("overheard"));

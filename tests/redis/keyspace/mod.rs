@@ -1,4 +1,5 @@
-//! Redis's commands about all keys and about the server: they read no values, and their figures are true.
+//! Tests the Redis commands about the whole keyspace and about the server: they read no values, and
+//! their numbers are correct.
 
 mod scan_pages;
 
@@ -8,7 +9,7 @@ use std::{fs, iter};
 use harness::resp::Resp;
 use harness::{Cluster, Server, eventually, figure};
 
-/// Sets keys in one pipeline. `rest` follows each key.
+/// Sets `count` keys in one pipeline. `rest` is the part of each `SET` after the key.
 fn set_all(connection: &mut Resp, prefix: &str, count: usize, rest: &str) {
     let requests: Vec<_> = (0..count).map(|key| format!("SET {prefix}{key} {rest}")).collect();
     connection.send_together(&requests);
@@ -56,7 +57,7 @@ fn commands_about_keys_read_no_values() {
     }
 }
 
-/// Sets keys, a thousand in each pipeline.
+/// Sets `count` thousand keys, a thousand in each pipeline.
 fn set_thousands(connection: &mut Resp, count: usize) {
     (0..count).for_each(|part| set_all(connection, &format!("k{part}-"), 1_000, "v"));
 }
@@ -75,9 +76,9 @@ fn flushall_of_many_keys_writes_one_record_a_slot_and_a_restart_brings_none_back
         for server in servers.iter_mut() {
             eventually("it has one key", || figure(&server.ask("info"), "keys") == 1);
             let info = server.ask("info");
-            // Only the votes of the pipelines have left any.
+            // The only tombstones are those left by the pipelines' votes.
             assert!(figure(&info, "tombstones") < 1_000, "{info}");
-            // A clearing has less than 100 bytes.
+            // The record that clears a slot has less than 100 bytes.
             assert!(figure(&info, "live_bytes") < 4_096 * 100, "{info}");
         }
         servers.iter_mut().for_each(Server::kill);

@@ -1,15 +1,15 @@
-//! `SCAN` divides a large slot into pages, also in scripts (R108).
+//! Tests that `SCAN` divides a large slot into pages, including in scripts (R108).
 
 use std::collections::BTreeSet;
 
 use harness::resp::Resp;
 use harness::{Server, Setup};
 
-/// One step in a script, which unpacks its keys as applications do.
+/// A script that executes one step of a scan, and unpacks the keys as applications do.
 const STEP: &str = "local page = redis.call('SCAN', ARGV[1], 'COUNT', ARGV[2])
     return {page[1], unpack(page[2])}";
 
-/// All steps in one script. It returns their sizes.
+/// A script that executes a whole scan, and returns the sizes of its pages.
 const LOOP: &str = "local cursor, sizes = '0', {}
     repeat
         local page = redis.call('SCAN', cursor, 'COUNT', ARGV[1])
@@ -23,7 +23,7 @@ fn words_of(client: &mut Resp, request: &[&str]) -> Vec<String> {
     client.gist().split(' ').map(str::to_owned).collect()
 }
 
-/// Scans with a request for each cursor. Returns the sizes of the pages that have keys.
+/// Scans with one request per cursor. Returns the sizes of the non-empty pages.
 fn page_sizes(client: &mut Resp, before: &[&str], after: &[&str]) -> Vec<usize> {
     let mut cursor = "0".to_owned();
     let mut sizes = Vec::new();

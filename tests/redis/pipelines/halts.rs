@@ -1,10 +1,11 @@
-//! A write that fails halts the later writes of its pipeline, in any slot (R183).
+//! Tests that a failed write stops the later writes of its pipeline, in any slot (R183).
 
 use harness::resp::Resp;
 use harness::{Cluster, Setup, eventually};
 
-/// Returns a cluster in which one server has stopped, so that only its slots refuse writes. Returns
-/// a key of such a slot too, a key of another slot, and the index of a running server.
+/// Returns a cluster in which one server has stopped, so that only that server's slots refuse
+/// writes. Also returns a key in such a slot, a key in another slot, and the index of a running
+/// server.
 fn with_slots_that_lack_copies() -> (Cluster, String, String, usize) {
     let flags = ["--min-copies", "3", "--rejoin-grace-ms", "3600000"];
     let mut cluster = Setup::steady(5).with_ecs(&flags).start();
@@ -21,7 +22,7 @@ fn with_slots_that_lack_copies() -> (Cluster, String, String, usize) {
     (cluster, keys[0].clone(), pointer, asked)
 }
 
-/// Sends requests in one piece, and returns the first word of each reply.
+/// Sends requests in one write, and returns the first word of each reply.
 fn first_words(client: &mut Resp, pipeline: &str) -> String {
     let requests: Vec<_> = pipeline.split(',').map(str::to_owned).collect();
     client.send_together(&requests);
@@ -40,7 +41,7 @@ fn no_write_or_message_follows_a_write_whose_slot_lacks_copies_r183() {
         ("SET <data> v,MULTI,SET <pointer> new,EXEC", "-NOREPLICAS +OK +QUEUED -NOREPLICAS"),
         ("SET <data> v,FLUSHDB", "-NOREPLICAS -NOREPLICAS"),
         ("SET <pointer> old,SET <data> v,SET <pointer> new", "+OK -NOREPLICAS -NOREPLICAS"),
-        // Redis goes on after such an error too.
+        // Redis also continues after this kind of error.
         ("INCR <pointer>,SET <pointer> old", "-ERR +OK"),
     ] {
         let pipeline = pipeline.replace("<data>", &data).replace("<pointer>", &pointer);
@@ -48,7 +49,7 @@ fn no_write_or_message_follows_a_write_whose_slot_lacks_copies_r183() {
         assert_eq!(client.last_of(&format!("GET {pointer}")), "old", "{pipeline}");
     }
 
-    // The line protocol orders a transaction with all other requests.
+    // In the line protocol, a transaction is ordered with respect to all other requests.
     let mut line = cluster.servers[asked].connect();
     for (first, second, refusal) in [
         (format!("txn put {data} v"), format!("txn put {pointer} new"), "txn_error"),

@@ -1,4 +1,5 @@
-//! Redis clients that send many commands at once. Servers carry them out in groups, and that must not show.
+//! Tests Redis clients that send many commands at once. Servers execute them in groups, which must
+//! not change the results.
 
 mod halts;
 
@@ -9,7 +10,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Commands with `K` for a key and `N` for a number. The value of `large` is sent without a copy.
+/// Command templates, with `K` for a key and `N` for a number. The server sends the value of
+/// `large` without copying it.
 const COMMANDS: [&str; 21] = [
     "GET K",
     "GET K",
@@ -34,12 +36,13 @@ const COMMANDS: [&str; 21] = [
     "ECHO N",
 ];
 
-/// Returns runs of equal commands, and how many of the commands get a reply.
+/// Returns a random pipeline made of runs of the same command, and how many of its commands get a
+/// reply.
 fn pipeline(seed: u64) -> (Vec<String>, usize) {
     let (mut rng, mut requests, mut reply_count) = (fastrand::Rng::with_seed(seed), Vec::new(), 0);
     for _ in 0..30 {
         let command = rng.choice(COMMANDS).unwrap();
-        // The longest runs exceed a batch.
+        // The longest runs do not fit into one batch.
         let count = rng.choice([1, 1, 2, 3, if command.contains('K') { 140 } else { 1 }]).unwrap();
         let is_first_silent = rng.u8(..4) == 0;
         requests.extend(is_first_silent.then(|| "CLIENT REPLY SKIP".to_owned()));
