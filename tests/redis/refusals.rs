@@ -1,4 +1,4 @@
-//! Refusals on their way from a primary to the client's server, with and without codes.
+//! Tests how refusals get from a primary to the client's server, with and without error codes.
 
 use cluster::lines::{PeerHandshake, write_opening};
 
@@ -8,7 +8,7 @@ use harness::{Cluster, eventually};
 
 const FEW_COPIES: &str = "NOREPLICAS too few servers have a complete copy: run `kvclient cluster leave` for each server that is gone for good, start the others or a new one, or lower `ecs --min-copies`";
 
-/// Opens a link to a key's primary, as the other of two servers would.
+/// Opens a link to a key's primary, posing as the other server of a two-server cluster.
 fn link_to_primary(cluster: &Cluster, key: &str) -> Resp {
     let id_of = |index: usize| {
         let info = cluster.servers[index].ask("info");

@@ -1,5 +1,6 @@
-//! Redis itself is the reference: the same requests go to Debian's `redis-server` 7 and to a server of ours, and the replies must be the same,
-//! byte for byte. The requests, and the intended differences, are in `replies/*.txt`. Those of `replies/7.4` go to Redis 7.4.
+//! Compares replies with those of Redis. The same requests go to Debian's `redis-server` 7 and to
+//! one of our servers, and the replies must be identical, byte for byte. The requests and the
+//! intended differences are in `replies/*.txt`. Those in `replies/7.4` go to Redis 7.4.
 //!
 //! | line | |
 //! |---|---|
@@ -32,23 +33,25 @@ use std::{fs, iter, thread};
 
 const FLAGS: [&str; 4] = ["--sync", "never", "--redis-port", "0"];
 
-/// The cases that an application leaves out.
+/// The cases that only apply to the shared databases, and are skipped in an application.
 const PLAIN_CASES: [&str; 5] = [
-    // Such a password is for the file of users, so the connection leaves its application (R119).
+    // Such a password is checked against the users file, so the connection leaves its application
+    // (R119).
     "HELLO AUTH takes the default user of a server without a password",
     "AUTH on a server without a password",
     // A transaction stays in one application (R121).
     "AUTH, SELECT and CLIENT are queued like others",
-    // The commands behind it would go to the wrong database, so it aborts an application's transaction.
+    // In an application, a refused `SELECT` aborts the transaction, because the commands after it
+    // would go to the wrong database.
     "a SELECT that is refused does not end its transaction",
     // Only the operator changes an application's limit and policy (R122).
     "CONFIG SET changes the limit and the policy",
 ];
 
-/// A server under comparison, and the connections of the present case.
+/// One of the two servers being compared, and its connections in the current case.
 struct Side {
     address: SocketAddr,
-    /// What each connection logs in with, if the side stands for an application.
+    /// The password with which each connection logs in, if this side represents an application.
     password: Option<String>,
     connections: BTreeMap<char, Resp>,
 }
@@ -105,7 +108,7 @@ enum Mode {
     Ours,
 }
 
-/// Returns a reply in a form in which equal ones are the same.
+/// Normalizes a reply, so that replies that count as equal in `mode` give the same string.
 fn comparable(reply: &[u8], mode: Mode) -> String {
     let Ok(Some((parsed, _))) = read_reply(reply) else { panic!("{}", reply.escape_ascii()) };
     match (mode, &parsed) {
@@ -123,8 +126,8 @@ fn sorted(reply: &Reply<'_>) -> String {
     format!("{items:?}")
 }
 
-/// Sends `bytes` to both sides, and returns all that they say. A side that has said only the
-/// beginning of what the other has said may just be slow.
+/// Sends `bytes` to both sides, and returns everything that they reply. If one side's reply is a
+/// prefix of the other's, that side may just be slow, so this waits for more.
 fn raw_replies(sides: &mut [Side; 2], bytes: &[u8], place: &str) -> [Vec<u8>; 2] {
     let mut said = sides.each_mut().map(|side| side.connection('1').raw(bytes));
     eventually(&format!("both sides say as much: {place}"), || {
@@ -138,7 +141,8 @@ fn raw_replies(sides: &mut [Side; 2], bytes: &[u8], place: &str) -> [Vec<u8>; 2]
     said
 }
 
-/// Returns what both sides send for a request that also causes a message, if that differs.
+/// Sends a request that causes both a reply and a pushed message. Returns what the two sides sent,
+/// if it differs.
 fn compare_pushing(sides: &mut [Side; 2], name: char, request: &[Vec<u8>]) -> Option<String> {
     let [theirs, ours] = sides.each_mut().map(|side| {
         let connection = side.connection(name);
@@ -150,7 +154,7 @@ fn compare_pushing(sides: &mut [Side; 2], name: char, request: &[Vec<u8>]) -> Op
     (theirs != ours).then(|| format!("  {theirs:?}\n  {ours:?}"))
 }
 
-/// Returns a file's requests with their indexes. An application leaves some cases out.
+/// Returns a file's requests with their line indexes. Some cases are skipped in an application.
 fn lines_to_run(text: &str, is_application: bool) -> impl Iterator<Item = (usize, &str)> {
     let mut is_left_out = false;
     text.lines().enumerate().filter(move |(_, line)| {
@@ -235,7 +239,7 @@ pub(crate) fn start_redis() -> (Group, SocketAddr, tempfile::TempDir) {
     start_redis_with("16")
 }
 
-/// Like [`start_redis`], with so many databases.
+/// Like [`start_redis`], with the given number of databases.
 pub(crate) fn start_redis_with(databases: &str) -> (Group, SocketAddr, tempfile::TempDir) {
     start_program(Path::new("redis-server"), databases)
 }
@@ -265,7 +269,7 @@ pub(crate) fn start_program_in(
     (group, address)
 }
 
-/// Returns the port on which every connection is that of a Redis client.
+/// Returns the address of the server's `--redis-port`, which only speaks the Redis protocol.
 pub(crate) fn redis_address(server: &Server) -> SocketAddr {
     eventually_some("the server names its port for Redis clients", || {
         let log = server.log();
@@ -279,7 +283,8 @@ fn every_reply_is_that_of_redis_or_a_listed_difference() {
     compare_all(&[], &|compare| compare(&Server::start(&FLAGS), None));
 }
 
-/// Returns the differences of a cluster. This Redis has no replicas, and each server has two.
+/// Returns the expected differences for a cluster. `WAIT` differs because this Redis has no
+/// replicas, while each of our servers has two.
 fn differing_waits() -> [String; 3] {
     ["0 0", "0 100", "1 10"].map(|it| format!("WAIT {it}\n  :0\\r\\n\n  :2\\r\\n"))
 }
@@ -304,12 +309,12 @@ fn a_pinned_and_a_spread_application_give_the_replies_of_a_redis_with_a_password
     }
 }
 
-/// Returns the differences between a server and Redis. With the password of an application, Redis
-/// asks for the same one.
+/// Returns the differences between a server and Redis. If it is given an application's password,
+/// Redis is configured to require the same one.
 type Compare<'a> = &'a dyn Fn(&Server, Option<String>) -> Vec<String>;
 
-/// Compares the replies to all files. `with_server` starts a server for each. The differences must end
-/// as `expected`.
+/// Compares the replies to all files. `with_server` starts a server for each file. Each difference
+/// must end with the corresponding string of `expected`.
 fn compare_all(expected: &[String], with_server: &(dyn Fn(Compare<'_>) -> Vec<String> + Sync)) {
     if !has_command("redis-server") {
         return skip("the reference is Debian's package redis-server");
@@ -340,7 +345,8 @@ fn compare_all(expected: &[String], with_server: &(dyn Fn(Compare<'_>) -> Vec<St
         })
     };
     let found: Vec<String> = thread::scope(|scope| {
-        // Each file has its own servers, and all of them at once would starve each other.
+        // Only a few files run at a time. Each has its own servers, and all of them at once would
+        // starve each other.
         let next = || files.lock().unwrap().next();
         let work = move || iter::from_fn(next).flat_map(compare).collect::<Vec<_>>();
         let running: Vec<_> = (0..4).map(|_| scope.spawn(work)).collect();

@@ -1,4 +1,5 @@
-//! Redis commands on their way through a cluster: their order, their syncs, and their errors while servers fail.
+//! Tests the routing of Redis commands through a cluster: their order, their syncs, and their
+//! errors while servers fail.
 
 use std::thread;
 use std::time::Instant;
@@ -45,7 +46,7 @@ fn no_update_under_a_lock_is_lost_when_the_pipeline_releases_the_lock_r30() {
     assert_eq!(counter(&mut Resp::connect(cluster.servers[2].address()), n), 600);
 }
 
-/// Returns a cluster of three with one copy of each key, and a key of each server.
+/// Returns a cluster of three servers with one copy of each key, and one key for each server.
 fn unreplicated() -> (Cluster, Vec<String>) {
     let cluster = Setup::of(3).with_ecs(&["--replicas", "1"]).start();
     let keys = cluster.keys();
@@ -97,7 +98,8 @@ fn tryagain_means_that_nothing_was_done_and_no_reply_leaves_a_dead_server_out_r3
                 assert!(fit, "{requests:?}: {replies:?}");
             });
         }
-        // Ten windows of the server, each of which used to wait by itself.
+        // These requests fill ten of the server's pipeline windows. The windows must not each wait
+        // for their own timeout.
         let begun_at = Instant::now();
         let replies = ask(&vec![format!("INCR {dead}"); 1_300]);
         assert!(replies.iter().all(|reply| reply.starts_with('-')));
@@ -121,7 +123,7 @@ fn a_hung_server_holds_up_nothing_after_its_failover_and_is_found_at_its_next_ad
     eventually("cluster clients are sent elsewhere", || {
         !connection.words("CLUSTER SLOTS").contains(&port)
     });
-    // A request to the hung server would outlast this.
+    // A request that went to the hung server would exceed this timeout.
     let mut hasty = Resp::open(cluster.servers[0].address(), Router::RETRY_MAX * 3 / 4).unwrap();
     assert!(hasty.words("KEYS *").contains(&key));
     assert!(hasty.words("SCRIPT LOAD return(1)").starts_with("$40"));
@@ -166,7 +168,7 @@ fn a_link_refuses_the_rest_of_a_round_that_arrives_after_a_refusal_r30() {
     link.send_bytes(&handshake);
     assert_eq!(link.reply(), b"+OK\r\n");
 
-    // Each request waits for the reply before it, so the server reads it separately.
+    // Each request is only sent after the previous reply, so the server reads it separately.
     let rows = [
         (true, foreign, AGAIN),
         (false, own, AGAIN),

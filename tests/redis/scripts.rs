@@ -1,4 +1,4 @@
-//! Lua scripts as applications use them: very often, and from many clients.
+//! Tests Lua scripts as applications use them: very often, and from many clients.
 
 use std::{fs, thread};
 
@@ -19,22 +19,22 @@ fn a_connection_runs_thousands_of_scripts_standalone_and_at_every_server_of_a_cl
     }
 }
 
-/// Flags with which a script ends after 100 ms.
+/// Flags that limit a script to 100 ms.
 pub(crate) const SHORT_SCRIPTS: [&str; 4] = ["--sync", "never", "--max-script-ms", "100"];
 
 pub(crate) fn ask(client: &mut Resp, request: &[&str]) -> String {
     String::from_utf8_lossy(&client.ask(request)).into_owned()
 }
 
-/// Returns the number behind a word in a file about a server's process.
+/// Returns the number after `word` in one of the server's files in `/proc`.
 pub(crate) fn process_figure(server: &Server, file: &str, word: &str) -> usize {
     let text =
         fs::read_to_string(format!("/proc/{}/{file}", server.pid().as_raw_nonzero())).unwrap();
     text.split_whitespace().skip_while(|own| *own != word).nth(1).unwrap().parse().unwrap()
 }
 
-/// Returns the hundredths of a second for which a server has had a processor. Unlike the time that
-/// has passed, they do not grow with the load of the machine.
+/// Returns a server's CPU time in hundredths of a second. Unlike elapsed time, it does not grow
+/// with the load of the machine.
 pub(crate) fn tick_count(server: &Server) -> u64 {
     let text = fs::read_to_string(format!("/proc/{}/stat", server.pid().as_raw_nonzero())).unwrap();
     let fields = text.rsplit_once(')').unwrap().1.split_whitespace();
@@ -94,7 +94,7 @@ fn connections_that_have_run_scripts_keep_no_memory_for_them() {
 fn loaded_scripts_are_never_evicted_and_one_too_many_is_refused() {
     let server = Server::start(&["--sync", "never"]);
     let mut client = Resp::connect(server.address());
-    // With what the server keeps besides the source, it takes 256 KiB.
+    // Each script takes 256 KiB, including what the server stores besides its source.
     let source = |number: usize| format!("return {number:<9}--") + &" ".repeat((1 << 18) - 218);
     let hashes: Vec<_> = (0..256).map(|number| load(&mut client, &source(number))).collect();
     let refused = ask(&mut client, &["SCRIPT", "LOAD", "return 'more'"]);
@@ -138,7 +138,8 @@ fn a_transaction_or_script_reads_a_large_value_from_disk_a_few_times_however_oft
 
 #[test]
 fn each_byte_of_a_string_counts_in_its_hash() {
-    // Keys with one hash are visited in an order that follows from their insertion alone.
+    // Lua iterates over keys with the same hash in an order that depends only on their insertion.
+    // That reveals a byte that the hash ignores.
     let first_ignored_byte = "
         local function order(before, first_byte, after)
             local keys, numbers = {}, {}

@@ -1,4 +1,5 @@
-//! The port that is only a Sentinel, what Sentinels announce, and full servers (R72).
+//! Tests the dedicated Sentinel port, what Sentinels announce, and servers that have no room for
+//! more clients (R72).
 
 use std::net::SocketAddr;
 

@@ -1,9 +1,10 @@
-//! Clean-up scripts: `SCAN` and `KEYS` inside a request find every key.
+//! Tests clean-up scripts: `SCAN` and `KEYS` inside a request must find every key.
 
 use harness::resp::Resp;
 use harness::{Cluster, Server};
 
-/// Deletes the keys of ARGV[1], for ARGV[3] steps from the cursor ARGV[2] on. Returns the next cursor.
+/// Deletes the keys that match ARGV[1], scanning for ARGV[3] steps from the cursor ARGV[2]. Returns
+/// the next cursor.
 const SCAN_AND_DELETE: &str = "
     local cursor = ARGV[2]
     for _ = 1, ARGV[3] do

@@ -1,4 +1,5 @@
-//! The pages of a collection that is gone are swept, and their space comes back (R54).
+//! Tests that the pages of a deleted collection are swept, and that their disk space is reclaimed
+//! (R54).
 
 use std::fs;
 
@@ -18,7 +19,8 @@ fn figures(servers: &[Server], name: &str) -> Vec<u64> {
     servers.iter().map(|server| figure(&server.ask("info"), name)).collect()
 }
 
-/// Waits until the servers, which all have every slot, agree on their pages. Returns the number.
+/// Waits until the servers, which all hold every slot, have the same number of pages. Returns that
+/// number.
 pub(crate) fn page_count(servers: &[Server]) -> u64 {
     eventually("all copies are equal", || {
         figures(servers, "pages").windows(2).all(|it| it[0] == it[1])

@@ -1,4 +1,5 @@
-//! What monitors and other tools ask: `INFO`, `CONFIG`, `CLIENT LIST`, `COMMAND` and their like.
+//! Tests the commands that monitors and other tools use: `INFO`, `CONFIG`, `CLIENT LIST`, `COMMAND`
+//! and similar ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::TcpStream;
@@ -19,7 +20,7 @@ fn info_fields(client: &mut Resp) -> BTreeMap<String, String> {
     fields.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
-/// Returns the categories of each command and subcommand that has a row of its own.
+/// Returns the categories of each command and subcommand that has its own entry in `COMMAND`.
 fn categories(client: &mut Resp) -> BTreeMap<String, Vec<String>> {
     fn text(reply: &Reply<'_>) -> String {
         let (Reply::Bulk(bytes) | Reply::Simple(bytes)) = reply else { panic!("{reply:?}") };
@@ -53,7 +54,7 @@ fn fields_of_info_and_categories_of_commands_are_those_of_redis() {
     differing.retain(|name, ours| theirs.get(name).is_some_and(|theirs| theirs != ours));
     let wanted: Vec<_> = differing.keys().map(|name| &theirs[name]).collect();
     assert!(differing.is_empty(), "{differing:?}, but Redis has {wanted:?}");
-    // This Redis has no modules.
+    // This Redis has no modules, so it lacks their two categories.
     assert_eq!(client.last_of("ACL CAT"), redis.last_of("ACL CAT") + " json search");
     let geo = |client: &mut Resp| -> BTreeSet<String> {
         client.last_of("ACL CAT geo").split(' ').map(str::to_owned).collect()

@@ -1,5 +1,5 @@
-//! Clients' caches among servers, over failures, and with users (R95). `replies/7.4` compares the
-//! modes with Redis.
+//! Tests client-side caching across servers, through failures, and with users (R95). `replies/7.4`
+//! compares the tracking modes with Redis.
 
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::thread;

@@ -1,4 +1,4 @@
-//! Transactions and scripts of Redis clients over keys of any servers.
+//! Tests Redis transactions and scripts whose keys are on different servers.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -37,7 +37,7 @@ fn a_script_uses_keys_that_it_does_not_declare_at_every_server_r46() {
                 1,
                 round,
             ),
-            // Each key names the next.
+            // Each key holds the name of the next one.
             ("for n = 1, 40 do redis.call('set', 'link' .. n, n + 1) end return 0", 0, 0),
             (
                 "local at = 1 while redis.call('exists', 'link' .. at) == 1 do at = redis.call('get', 'link' .. at) end \
@@ -45,13 +45,14 @@ fn a_script_uses_keys_that_it_does_not_declare_at_every_server_r46() {
                 1,
                 41,
             ),
-            // It would not end if missing keys were taken for absent ones.
+            // This loop would never end if keys that have not been fetched yet were treated as
+            // nonexistent.
             (
                 "local n = 0 repeat n = n + 1 until redis.call('get', 'link' .. (n + 39)) return n",
                 0,
                 1,
             ),
-            // Each run of it must draw the same keys.
+            // Each run of this script must draw the same random keys.
             ("return redis.call('incr', 'random' .. math.random(1e9))", 0, 1),
         ] {
             let request = ["EVAL", script, &declared.to_string(), "last"].map(str::to_owned);
@@ -59,7 +60,8 @@ fn a_script_uses_keys_that_it_does_not_declare_at_every_server_r46() {
         }
         assert_eq!(client.number(&format!("INCRBY job{round} 0")), Some(round));
         assert_eq!(client.number("DBSIZE"), Some(41 + 2 * round));
-        // Each read of a run counts as a miss, also where the run is thrown away.
+        // The reads of discarded runs count as misses too, so this count shows whether a search for
+        // keys ran away.
         let info = client.words("INFO stats");
         let miss_count = info.lines().find_map(|line| line.strip_prefix("keyspace_misses:"));
         assert!(miss_count.unwrap().parse::<u64>().unwrap() < 10_000, "a search ran away: {info}");
@@ -131,7 +133,7 @@ fn keys_that_are_written_all_the_time_starve_neither_scripts_nor_reads_r44() {
 #[test]
 fn commands_at_a_new_server_wait_for_its_first_map_r48() {
     let mut cluster = Setup::of(1).with_ecs(&["--replicas", "1"]).start();
-    // A server stores a map before it uses it.
+    // A server stores a map before it uses it, so slow syncs delay its first map.
     let shim = Shim::new();
     shim.delay_syncs(100);
     let new = cluster.start_server(shim.launch().with_flags(["--standby".to_owned()]));

@@ -1,7 +1,8 @@
-//! What ac3a1e01 has added to folders and backups: applications of each kind, and a history.
+//! Tests opening what release ac3a1e01 added to folders and backups: applications of each kind, and
+//! a history.
 //!
-//! The release's `application-reads` logs in to each application and reads its keys. Today's servers
-//! must answer as the old ones did, and list the same settings.
+//! The release's file `application-reads` logs in to each application and reads its keys. Today's
+//! servers must reply as the old ones did, and list the same settings.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -31,7 +32,8 @@ const SETTINGS: [&str; 9] = [
     "stage",
 ];
 
-/// The applications of every release that has any. Later ones also have a closed one.
+/// The applications that exist in every release with applications. Later releases also have a
+/// closed one.
 const OPEN_APPLICATIONS: [&str; 4] = ["mail", "shop", "pages", "legacy"];
 
 /// Returns the folders of the releases that have applications.
@@ -39,7 +41,7 @@ fn releases() -> impl Iterator<Item = PathBuf> {
     RELEASED[6..].iter().map(|commit| top().join("tests/released").join(commit))
 }
 
-/// Returns the password that `make.sh` makes of a word.
+/// Returns the password that `make.sh` derives from `word`.
 pub(super) fn password(word: &str) -> String {
     format!("rca_{word}{:026}", 0)
 }

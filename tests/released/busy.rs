@@ -1,7 +1,9 @@
-//! The folders of released clusters that were killed under transactions and a join (R155).
+//! Tests opening the folders of released clusters that were killed during transactions and a join
+//! (R155).
 //!
-//! `make_busy.py` has written them. Their `transfers` lists what the clients have sent. Today's
-//! servers must have every acknowledged transfer, and each other one whole or not at all.
+//! `make_busy.py` wrote these folders. Their file `transfers` lists what the clients sent. Today's
+//! servers must have every acknowledged transfer, and every other transfer either completely or not
+//! at all.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -76,9 +78,9 @@ pub(super) fn assert_transfers(folder: &Path, server: &Server) {
     }
 }
 
-/// Returns how many votes of transactions are in the folder of a server that does not run.
+/// Returns the number of transaction votes in the folder of a stopped server.
 fn vote_count(folder: &Path) -> usize {
-    // Opening a folder may change it.
+    // Works on a copy, because opening a folder may change it.
     let copy = copy_of(folder);
     let store = records::open(copy.path()).unwrap();
     let slots = SlotId::all().filter(|slot| store.has_slot(*slot));

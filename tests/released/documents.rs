@@ -1,8 +1,8 @@
-//! What 7c9437f9 has added to folders and backups: JSON documents, indexes, closed and swapped
-//! applications, denied commands, and passwords that only read.
+//! Tests opening what release 7c9437f9 added to folders and backups: JSON documents, indexes,
+//! closed and swapped applications, denied commands, and read-only passwords.
 //!
-//! The release's `redis-reads` and `application-reads` read the documents and search the indexes, so
-//! `types` and `applications` compare those replies too.
+//! The release's files `redis-reads` and `application-reads` read the documents and search the
+//! indexes, so the modules `types` and `applications` compare those replies too.
 
 use std::path::PathBuf;
 
@@ -51,7 +51,7 @@ fn assert_indexes_follow_writes(server: &Server) {
     );
 }
 
-/// Asserts that the applications keep out what they have kept out in the release.
+/// Asserts that the applications still refuse what they refused in the release.
 fn assert_restrictions(server: &Server) {
     await_applications(server);
     let shop = &mut log_in(server.address(), &password("shop"));

@@ -1,5 +1,5 @@
-//! What 6522e09 has added to folders and backups: hashes with expiring fields, the setting of
-//! keyspace notifications, and the file of `backup --to`.
+//! Tests opening what release 6522e09 added to folders and backups: hashes with expiring fields,
+//! the keyspace notification setting, and the file of `backup --to`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,7 +12,8 @@ use harness::{Cluster, Launch, Server, eventually, kvclient};
 use super::types::{ask, assert_all_types};
 use super::{RELEASED, cluster_on, copy_of, wait_for_format_level};
 
-/// Fields that `make.sh` has given deadlines, in milliseconds since 1970.
+/// The fields that expire, with the expiry times that `make.sh` gave them, in milliseconds
+/// since 1970.
 const DEADLINES: [(&str, &str, u64); 3] = [
     ("fields:small", "token", 5_000_000_000_004),
     ("fields:paged", "field7", 5_000_000_000_005),
@@ -28,8 +29,8 @@ fn text(client: &mut Resp, request: &str) -> String {
     String::from_utf8(ask(client, request)).unwrap()
 }
 
-/// Asserts that the fields have their deadlines, give or take `drift_max`, and that those are gone
-/// whose deadline has passed since the release wrote them.
+/// Asserts that the fields have their expiry times, within `drift_max`, and that the fields that
+/// have expired since the release wrote them are gone.
 fn assert_expiring_fields(server: &Server, drift_max: Duration) {
     let client = &mut Resp::connect(server.address());
     for (key, field, expected_ms) in DEADLINES {
@@ -49,7 +50,8 @@ fn assert_expiring_fields(server: &Server, drift_max: Duration) {
     }
 }
 
-/// Asserts that the stored setting is in force: a subscriber hears of a field that expires.
+/// Asserts that the stored notification setting is in effect: a subscriber gets the event of an
+/// expiring field.
 pub(super) fn assert_notifies(server: &Server) {
     let client = &mut Resp::connect(server.address());
     assert!(client.last_of("CONFIG GET notify-keyspace-events").ends_with(" hE"));

@@ -1,7 +1,8 @@
-//! What ecf31804 has added to folders and backups: libraries of functions, the settings of caches,
-//! strings in pages, lists with buffers, and the empty key.
+//! Tests opening what release ecf31804 added to folders and backups: function libraries, cache
+//! settings, paged strings, lists with buffers, and the empty key.
 //!
-//! The release's `redis-reads` has the strings and the list too, so `types` reads them whole.
+//! The release's file `redis-reads` also reads the strings and the list, so the module `types`
+//! checks their whole contents.
 
 use std::fs;
 use std::path::PathBuf;
@@ -17,13 +18,13 @@ use super::{RELEASED, cluster_on, copy_of, wait_for_format_level};
 /// Requests that depend on what `make.sh` has stored, with their replies.
 const REQUESTS: [(&str, &str); 10] = [
     ("FCALL add 1 counter 9", ":50\r\n"),
-    // The key is empty.
+    // This reads the empty key.
     ("GET ", "$9\r\nempty-key\r\n"),
     ("APPEND long:string !", ":16509\r\n"),
     ("SETRANGE long:string 997 TWO", ":16509\r\n"),
     ("GETRANGE long:string 990 1006", "$17\r\nacross-TWO-chunks\r\n"),
     ("SETBIT long:bits 200000 0", ":1\r\n"),
-    // These go through each buffer into the tree.
+    // These pops empty the buffer at each end, and continue into the tree.
     ("LPOP long:list 3", "*3\r\n$5\r\nleft2\r\n$5\r\nleft1\r\n$24\r\nelement-of-a-long-list-1\r\n"),
     (
         "RPOP long:list 3",

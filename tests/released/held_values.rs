@@ -1,4 +1,4 @@
-//! Values and settings of every kind, which a cluster must keep through an upgrade and its way back.
+//! Values and settings of every kind, which a cluster must keep through an upgrade and a rollback.
 
 use cluster::Level;
 use harness::resp::Resp;
@@ -75,7 +75,7 @@ pub(super) fn assert_values_at_level(cluster: &Cluster, level: Level) {
         assert_own_channels(server);
     }
     assert_notifies(&cluster.servers[2]);
-    // A slot that moves meanwhile is not compared.
+    // Retried, because a slot that is moving is not compared.
     eventually("all copies are whole and equal", || {
         kvclient(&cluster.servers[0], &["cluster", "verify"]).code() == 0
     });

@@ -1,4 +1,5 @@
-//! The live upgrades need the repository's history: they fetch it, or fail in continuous integration.
+//! The live upgrade tests need the repository's git history. Tests that they fetch it, and that
+//! they fail in CI without it.
 
 use harness::binaries::obtain_commit;
 use harness::wait::assert_skips_only_outside_ci;

@@ -1,7 +1,9 @@
-//! A cluster of the last release is upgraded and held at its level, and has incidents meanwhile.
+//! Upgrades a cluster of the last release, holds it at its format level, and puts it through
+//! incidents meanwhile.
 //!
-//! A server sets a wrong copy aside, and one waits alone for the others. Both happen with old nodes
-//! and with new ones. The old programs must still read every folder and every message.
+//! There are two incidents: a server sets a wrong copy aside, and a server restarts alone and waits
+//! for the others. Both happen with old ECS nodes and with new ones. The old programs must still be
+//! able to read every folder and every message.
 
 use std::time::{Duration, Instant};
 
@@ -27,7 +29,8 @@ const HELD: Level = Level::OLDEST;
 /// The default of `ecs --rejoin-grace-ms`.
 const REJOIN_GRACE: Duration = Duration::from_secs(10);
 
-/// Kills all servers at one moment, and has one wait out the rejoin grace before the others start (R100).
+/// Kills all servers at the same instant. Restarts one, and lets it wait out the rejoin timeout
+/// before the others start (R100).
 fn restart_one_alone(cluster: &mut Cluster) {
     cluster.servers.iter().for_each(|server| server.signal(Signal::STOP));
     cluster.servers.iter_mut().for_each(Server::kill);
@@ -43,7 +46,7 @@ fn restart_one_alone(cluster: &mut Cluster) {
     wait_until_healthy(cluster);
 }
 
-/// Has a server set a wrong copy aside.
+/// Makes a server's copy wrong, and lets the server set it aside.
 fn discard_wrong_copy(cluster: &mut Cluster) {
     let wrong = *cluster.members("victim").last().unwrap();
     lose_key(&mut cluster.servers[wrong], "victim");
@@ -65,7 +68,7 @@ fn a_cluster_that_is_held_at_level_9_goes_through_incidents_and_is_taken_back_r4
     let Some(old) = programs_of(LAST_RELEASE) else { return };
     let cluster = &mut released_group(&old);
     write_values(cluster);
-    // The clients rest only while all servers are down.
+    // The clients only pause while all servers are down.
     let mut crowd = Crowd::new(DEADLINE);
 
     crowd.run(cluster, |cluster, progress| {

@@ -1,9 +1,10 @@
-//! A cluster of 7c9437f9 with applications is upgraded while it serves, held at level 9, taken back,
-//! and raised.
+//! Upgrades a cluster of release 7c9437f9 with applications while it serves, holds it at format
+//! level 9, rolls it back, and finally raises its level.
 //!
-//! While the level is held, the cluster goes through what leaves marks at level 10: servers stop
-//! and return, applications change and are swapped, scripts list keys and write, and backups are
-//! made. The old programs must still read every folder, every message and every backup.
+//! While the level is held, the cluster does everything that would write new formats at level 10:
+//! servers stop and return, applications change and are swapped, scripts list keys and write, and
+//! backups are made. The old programs must still be able to read every folder, every message and
+//! every backup.
 
 use std::path::Path;
 use std::process::Command;
@@ -29,7 +30,7 @@ use super::{LAST_RELEASE, wait_for_format_level};
 
 const HELD: Level = Level::OLDEST;
 
-/// Writes `lock:ID` if there is no lock, and returns how many there were.
+/// Writes `lock:ID` if no lock exists, and returns how many locks there were.
 const TAKE_LOCK: &str = "
     local count = #redis.call('keys', 'lock:*')
     if count == 0 then redis.call('set', 'lock:' .. ARGV[1], 1) end
@@ -55,7 +56,8 @@ fn add(program: &Path, cluster: &Cluster, name: &'static str, kind: &str) -> App
     Application { name, password: added["password"].as_str().unwrap().to_owned(), job_count: 0 }
 }
 
-/// Asserts that each server has all applications with their jobs, and pushes one more there.
+/// Asserts that each server has all applications with their jobs, and pushes one more job through
+/// each server.
 fn use_applications(cluster: &Cluster, applications: &mut [Application]) {
     for server in &cluster.servers {
         for Application { name, password, job_count } in applications.iter_mut() {
@@ -77,7 +79,7 @@ fn swap(program: &Path, server: &Server, applications: &mut [Application]) {
     std::mem::swap(&mut one.job_count, &mut other.job_count);
 }
 
-/// Has each server run a script that lists keys and writes, and wait for its copies.
+/// At each server, runs a script that lists keys and writes, and then waits for the replicas.
 fn list_and_wait(cluster: &Cluster) {
     for server in &cluster.servers {
         let client = &mut Resp::connect(server.address());
@@ -90,7 +92,8 @@ fn list_and_wait(cluster: &Cluster) {
     }
 }
 
-/// Uses what sends other bytes at level 10: by an upgraded server, and by the last to be upgraded.
+/// Uses the features whose messages differ at level 10, both through an upgraded server and through
+/// the one that is upgraded last.
 fn use_gated_features(cluster: &Cluster, old: &Path, applications: &mut [Application]) {
     for (program, index) in [(binary("kvclient"), 0), (&old.join("kvclient"), 2)] {
         swap(program, &cluster.servers[index], applications);
@@ -123,7 +126,7 @@ fn a_cluster_that_is_held_at_level_9_is_used_taken_back_and_then_raised_to_level
         [("mail", "--queue"), ("shop", "--store"), ("stock", "--store"), ("pages", "--cache")];
     let mut applications =
         Vec::from(kinds.map(|(name, kind)| add(&old.join("kvclient"), cluster, name, kind)));
-    // A swap must show in the lengths of the lists.
+    // Gives one list an extra job, so that a swap shows in the lengths.
     let shop = &mut log_in(cluster.servers[0].address(), &applications[1].password);
     assert_eq!(ask(shop, "RPUSH jobs first"), b":1\r\n");
     applications[1].job_count = 1;

@@ -1,4 +1,5 @@
-//! Today's `backup --cluster` at the servers of the last release, which refuse `cut discard` (R154).
+//! Tests today's `backup --cluster` against servers of the last release, which refuse `cut discard`
+//! (R154).
 
 use std::path::Path;
 
@@ -25,7 +26,7 @@ fn released_servers_make_their_copies_and_a_damaged_one_that_they_cannot_delete_
     let cluster = Setup::steady(3).of_version(&old).start();
     assert_eq!(cluster.status().level, Some(Level::OLDEST));
     let server = &cluster.servers[0];
-    // Without a read of it, nothing but a backup meets the damage of this value.
+    // Nobody reads this value, so only a backup will notice its damage.
     let value = "x".repeat(1_000);
     assert_eq!(Resp::connect(server.address()).last_of(&format!("SET victim {value}")), "+OK");
     let home = folder();

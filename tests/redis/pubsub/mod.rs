@@ -1,4 +1,5 @@
-//! Pub/sub among servers, with slow subscribers, failures and users. `replies/pubsub.txt` has the replies.
+//! Tests pub/sub across servers, with slow subscribers, failures and users. `replies/pubsub.txt`
+//! tests the replies.
 
 mod own_channels;
 
@@ -36,7 +37,7 @@ fn each_publishers_messages_reach_all_servers_in_order_and_are_counted() {
     thread::scope(|scope| {
         for (name, server) in cluster.running().enumerate() {
             scope.spawn(move || {
-                // Every tenth is part of a transaction over several slots.
+                // Every tenth message is published in a transaction over several slots.
                 let request = |n| match n % 10 {
                     0 => format!("MULTI,SET a{n} v,SET b{n} v,PUBLISH c {name}:{n},EXEC"),
                     _ => format!("PUBLISH c {name}:{n}"),
@@ -126,7 +127,7 @@ fn a_subscriber_that_does_not_read_is_disconnected_and_holds_up_nobody() {
         assert!(fast.reply().len() > payload.len());
         reply
     };
-    // The limit is 32 MiB, besides what the kernel's buffers take.
+    // The limit is 32 MiB, on top of what the kernel's buffers hold.
     let count = (0..100).take_while(|_| publish() == b":2\r\n").count();
     assert!((33..100).contains(&count), "{count}");
     eventually("it is logged", || server.log().contains("too many messages wait for it"));
@@ -134,7 +135,7 @@ fn a_subscriber_that_does_not_read_is_disconnected_and_holds_up_nobody() {
 
 #[test]
 fn a_server_that_hangs_loses_no_message_below_the_limit_and_then_its_subscribers_r56() {
-    // It must not be replaced meanwhile.
+    // The long rejoin timeout keeps the hung server from being replaced.
     let cluster =
         Setup::of(3).with_servers(&NO_SYNC).with_ecs(&["--rejoin-grace-ms", "600000"]).start();
     let [own, other, hung] = &cluster.servers[..] else { unreachable!() };
@@ -143,7 +144,7 @@ fn a_server_that_hangs_loses_no_message_below_the_limit_and_then_its_subscribers
     let mut client = Resp::connect(own.address());
     assert_eq!(client.last_of("PUBLISH c 0"), ":2");
     hung.pause();
-    // If each of these waited for it, the test would take minutes.
+    // If each of these requests waited for the hung server, the test would take minutes.
     (1..500).for_each(|n| assert_ne!(client.last_of(&format!("PUBLISH c {n}")), ":2"));
     hung.signal(Signal::CONT);
     for listener in [&mut steady, &mut paused] {
@@ -228,7 +229,7 @@ fn messages_and_permissions_cross_a_cluster_with_tls_and_users() {
     for server in cluster.running() {
         let said = |words: &str| run(&mut cli(server, words)).stdout;
         assert_eq!(said("publish cart:news plain"), "1\n");
-        // At two of the servers the script is forwarded to one that does not know its user.
+        // At two of the servers, the script is forwarded to a server that does not know its user.
         let script = "eval redis.call('publish',ARGV[1],'scripted')return(1) 1 cart:1";
         assert!(said(&format!("{script} secret")).contains("NOPERM"));
         assert_eq!(said(&format!("{script} cart:news")), "1\n");

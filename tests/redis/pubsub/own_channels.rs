@@ -1,4 +1,5 @@
-//! A database can have its own channels, so that applications do not hear each other (R104).
+//! Tests that a database can have its own channels, so that applications do not receive each
+//! other's messages (R104).
 
 use harness::resp::Resp;
 use harness::{Cluster, Server, Setup, eventually};
@@ -21,7 +22,7 @@ fn separate(server: &Server, databases: &str) {
     assert_eq!(client_of(server, 0).ask(&["CONFIG", "SET", SETTING, databases]), b"+OK\r\n");
 }
 
-/// Returns four servers, of which one has no copy of the setting.
+/// Returns a cluster of four servers, so that one of them has no copy of the setting.
 fn cluster() -> Cluster {
     let cluster = Setup::of(4).with_servers(&["--sync=never"]).start();
     cluster.wait_until_settled();
@@ -36,7 +37,7 @@ fn messages_of_a_database_with_its_own_channels_reach_only_its_subscribers_r104(
     let mut matching = [0, 1, 2, 3].map(|it| subscriber(server(3 - it), it, "PSUBSCRIBE ro*"));
     separate(server(0), "1,2");
 
-    // Each form of publishing, at each server. A forwarded script runs at its key's primary.
+    // Publishes in each possible way, at each server. A forwarded script runs at its key's primary.
     let script = "return redis.call('publish', 'room', ARGV[1])";
     for (database, hearers) in [(1, &[1][..]), (2, &[2]), (0, &[0, 3]), (3, &[0, 3])] {
         let count = 2 * hearers.len();
@@ -96,7 +97,7 @@ fn questions_and_scripts_go_by_the_selected_database_and_events_reach_all_r104()
         assert_eq!(client.last_of(requests), reply, "{requests}");
     }
 
-    // From its 17th channel on, a script counts by a list of subscriptions.
+    // From its 17th channel on, a script counts the receivers with a list of all subscriptions.
     let script = "local sum = 0 for _, database in ipairs{1, 0} do redis.call('select', database) \
                   for i = 1, 20 do sum = sum + redis.call('publish', 'c' .. i, 'm') end end return sum";
     assert_eq!(client.ask(&["EVAL", script, "0"]), b":20\r\n");
@@ -121,7 +122,8 @@ fn invalidations_and_changes_of_the_master_reach_a_database_with_its_own_channel
     let old = cluster.servers.iter().position(is_master).unwrap();
     let server = &cluster.servers[(old + 1) % 4];
 
-    // Clients often keep the connection for invalidations in another database than their keys.
+    // Clients often keep their connection for invalidations in a different database from their
+    // keys.
     let mut listener = client_of(server, 2);
     let id = listener.number("CLIENT ID").unwrap();
     listener.last_of("SUBSCRIBE __redis__:invalidate");
