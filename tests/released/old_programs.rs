@@ -1,5 +1,5 @@
-//! Today's programs meet running older ones below format level 9 (R155). They exit and name the ways
-//! to upgrade, and the older programs go on.
+//! Tests today's programs next to running older ones below format level 9 (R155). Today's programs
+//! must exit and explain how to upgrade, while the older ones keep running.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -29,7 +29,7 @@ fn contents(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     files
 }
 
-/// Starts today's program on the folder of a process that has ended, and asserts that it refuses.
+/// Starts today's program on the folder of a stopped process, and asserts that it refuses to run.
 fn assert_refuses(launch: Launch, ended: &Server) {
     let mut refused = launch.on(ended.dir()).start_refused();
     let status = refused.ended();
@@ -44,7 +44,7 @@ fn assert_refuses(launch: Launch, ended: &Server) {
     }
 }
 
-/// Tries to upgrade a server that has ended, and then starts its old program again.
+/// Asserts that upgrading a stopped server is refused, and then restarts its old program.
 fn assert_server_refuses(cluster: &mut Cluster, index: usize) {
     let server = &cluster.servers[index];
     let before = contents(server.dir());
@@ -54,7 +54,7 @@ fn assert_server_refuses(cluster: &mut Cluster, index: usize) {
     wait_until_healthy(cluster);
 }
 
-/// Tries to upgrade a node, and then starts its old program again.
+/// Asserts that upgrading an ECS node is refused, and then restarts its old program.
 fn assert_node_refuses(cluster: &mut Cluster, index: usize) {
     let launch = Launch::new(&[]).of("ecs").at(cluster.node(index).given_address());
     assert_eq!(cluster.node_mut(index).terminate().code(), Some(0));
@@ -65,7 +65,8 @@ fn assert_node_refuses(cluster: &mut Cluster, index: usize) {
 }
 
 fn assert_no_process_is_upgraded(old: &Path, ecs_flags: &[&str]) {
-    // A single node meets only old servers. One of three meets old nodes first.
+    // A single ECS node only gets to talk to old servers. One of three nodes talks to old nodes
+    // first.
     for node_count in [1, 3] {
         let setup = Setup::of(3).of_version(old).with_servers(&[RESERVE]);
         let cluster = &mut setup.with_ecs(ecs_flags).with_nodes(node_count).start();

@@ -1,5 +1,5 @@
-//! A released cluster below format level 9 waits until its level is raised (R155): for a server that
-//! is lost, for the end of a hold, or for a new folder of the ECS.
+//! Tests that a released cluster below format level 9 serves nothing until its level is raised
+//! (R155). It may have to wait for a lost server, for the end of a hold, or for a new ECS folder.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,19 +19,20 @@ use super::{
     wait_for_format_level,
 };
 
-/// With this flag, an ECS that made decisions would soon give a lost server's slots to others.
+/// With this flag, an ECS that wrongly made decisions would soon give a lost server's slots to
+/// others.
 const SHORT_REJOIN_GRACE: &str = "--rejoin-grace-ms=1000";
 
-/// Longer than a failover and the rejoin grace together.
+/// Longer than a failover and the rejoin timeout together.
 const WATCH_TIME: Duration = Duration::from_secs(3);
 
-/// Returns the folders of the idle clusters that were killed, of the releases below level 9.
+/// Returns the folders of the idle, killed clusters of the releases below level 9.
 fn idle_folders() -> impl Iterator<Item = PathBuf> {
     let released = top().join("tests/released");
     RELEASED[..7].iter().map(move |commit| released.join(commit).join("killed/cluster"))
 }
 
-/// Asserts that the cluster has all that the old one in `folder` has acknowledged.
+/// Asserts that the cluster has every write that the old cluster in `folder` acknowledged.
 fn assert_whole(folder: &Path, servers: &[Server]) {
     if folder.join("transfers").exists() {
         assert_transfers(folder, &servers[0]);
@@ -40,7 +41,8 @@ fn assert_whole(folder: &Path, servers: &[Server]) {
     }
 }
 
-/// Waits until the ECS hears all running servers and names only one obstacle. Returns that.
+/// Waits until the ECS is in contact with all running servers, and reports only one obstacle to
+/// raising the level. Returns that obstacle.
 fn only_obstacle(cluster: &Cluster) -> String {
     eventually_some("one obstacle is left", || {
         let mut status = cluster.status();
@@ -50,8 +52,8 @@ fn only_obstacle(cluster: &Cluster) -> String {
     })
 }
 
-/// Asserts that the operator is told of `obstacle`, and that nothing is served or decided during
-/// `time`.
+/// Asserts that the status shows `obstacle` to the operator, and that nothing is served or decided
+/// during `time`.
 fn assert_waits(cluster: &Cluster, obstacle: &str, time: Duration) {
     let began_at = Instant::now();
     let version = cluster.status().version;
@@ -76,7 +78,8 @@ fn assert_health_fails(cluster: &Cluster) {
     assert!(verify.code() == 1 && verify.stderr.contains("format level"), "{verify:?}");
 }
 
-/// Starts the cluster in `folder` without one server, which the operator gives up after `time`.
+/// Starts the cluster in `folder` without one of its servers. After `time`, the operator gives that
+/// server up.
 fn assert_opens_without_server(folder: &Path, lost_index: usize, time: Duration) {
     let copy = copy_of(folder);
     let mut servers = server_folders(copy.path());
@@ -108,7 +111,7 @@ fn an_idle_cluster_waits_for_a_lost_server_and_opens_whole_when_that_has_left_r1
 
 #[test]
 fn a_busy_cluster_fails_no_lost_server_over_and_opens_whole_when_that_has_left_r155() {
-    // The last one loses the server that was joining.
+    // The last folder loses the server that was joining.
     for (index, folder) in busy_folders().enumerate() {
         assert_opens_without_server(&folder, index, WATCH_TIME);
     }

@@ -1,6 +1,8 @@
-//! What 965368d5 has added to folders and backups: pinned databases, and a database's own channels.
+//! Tests opening what release 965368d5 added to folders and backups: pinned databases, and a
+//! database's own channels.
 //!
-//! The release's `redis-reads` has the keys of the pinned databases too, so `types` reads them whole.
+//! The release's file `redis-reads` also reads the keys of the pinned databases, so the module
+//! `types` checks their whole contents.
 
 use std::path::PathBuf;
 
@@ -45,13 +47,14 @@ fn assert_keys_can_be_changed(server: &Server) {
     }
 }
 
-/// Asserts that a subscriber in database 3 hears the messages of that database, and no others.
+/// Asserts that a subscriber in database 3 receives the messages of that database, and no others.
 pub(super) fn assert_own_channels(server: &Server) {
     let publisher = &mut Resp::connect(server.address());
     eventually("the setting is in force", || {
         publisher.last_of("CONFIG GET own-channels-databases") == "own-channels-databases 3"
     });
-    // A server that has missed messages in a restart disconnects its subscribers (R56).
+    // Retried, because a server that has missed messages during a restart disconnects its
+    // subscribers (R56).
     eventually("the subscriber hears a message", || {
         let mut subscriber = Resp::connect(server.address());
         subscriber.last_of("SELECT 3,SUBSCRIBE news");
@@ -80,7 +83,7 @@ fn released_folders_open_with_their_pinned_databases_and_own_channels() {
     }
 }
 
-/// `fields` restores the same file into spread databases.
+/// The module `fields` restores the same file into spread databases.
 #[test]
 fn a_released_backup_file_brings_pinned_keys_back_into_pinned_databases() {
     for release in releases() {

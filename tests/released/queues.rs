@@ -1,5 +1,5 @@
-//! A released cluster is upgraded while a queue runs, whose scripts use undeclared keys and a list
-//! with pages, as BullMQ's do.
+//! Upgrades a released cluster while a queue runs. Like those of BullMQ, the queue's scripts use
+//! undeclared keys and a list with pages.
 
 use std::net::SocketAddr;
 use std::sync::Mutex;
@@ -14,11 +14,12 @@ use harness::{Cluster, Server, Setup, eventually, eventually_some};
 use super::upgrades::programs_of;
 use super::{LAST_RELEASE, wait_for_format_level};
 
-/// Jobs that wait at any time. Their ids have 100 bytes, so the list has several pages.
+/// The number of jobs that are waiting at any time. Their ids have 100 bytes, so the list has
+/// several pages.
 const WAITING_COUNT: usize = 50;
 
-/// Adds a job, and takes the oldest if more than ARGV[1] wait. Returns the number of jobs so far.
-/// It fails if an earlier call was applied in part.
+/// A script that adds a job, and removes the oldest if more than ARGV[1] are waiting. Returns the
+/// number of jobs so far. Fails if an earlier call was only partly applied.
 const TURN: &str = "
     local function id_of(number) return string.rep('0', 90) .. string.format('%010d', number) end
     local number = redis.call('incr', KEYS[2])
@@ -31,11 +32,11 @@ const TURN: &str = "
     end
     return number";
 
-/// The clients of the queue, one at each server. They connect again when their server is back.
+/// The clients of the queue, one at each server. They reconnect when their server is back.
 #[derive(Debug, Default)]
 struct Workers {
     addresses: Mutex<Vec<SocketAddr>>,
-    /// The numbers of the jobs that each has added.
+    /// The numbers of the jobs that each client has added.
     added: Mutex<[Vec<usize>; 3]>,
     unknown_count: AtomicUsize,
     is_over: AtomicBool,
@@ -70,7 +71,7 @@ impl Workers {
         *self.addresses.lock().unwrap() = cluster.servers.iter().map(Server::address).collect();
     }
 
-    /// Waits until each has added jobs, and all waiting ones are replaced.
+    /// Waits until each client has added jobs, and all waiting jobs have been replaced by new ones.
     fn wait_for_progress(&self) {
         let counts = || self.added.lock().unwrap().each_ref().map(Vec::len);
         let goals = counts().map(|count| count + WAITING_COUNT.div_ceil(3));
@@ -90,7 +91,7 @@ impl Workers {
     }
 }
 
-/// Upgrades the server with this index, or else the ECS.
+/// Upgrades the server with this index, or the ECS if `index` is `None`.
 fn upgrade_process(cluster: &mut Cluster, index: Option<usize>) {
     let process = index.map_or(&mut cluster.ecs, |index| &mut cluster.servers[index]);
     assert_eq!(process.terminate().code(), Some(0));

@@ -1,5 +1,5 @@
-//! A cluster of the last release is upgraded without a hold, while Redis and line clients work. Until
-//! the last process is upgraded, each can go back.
+//! Upgrades a cluster of the last release without holding its level, while Redis clients and line
+//! clients work. Until the last process is upgraded, each one can be rolled back.
 
 use std::net::SocketAddr;
 use std::sync::Mutex;
@@ -16,7 +16,8 @@ use harness::{Cluster, Server, assert_serves_while, eventually, folder};
 use super::upgrades::{Process, programs_of, released_group, wait_until_healthy};
 use super::{LAST_RELEASE, wait_for_format_level};
 
-/// Redis clients that count, one at each server. They connect again when their server is back.
+/// Redis clients that increment counters, one at each server. They reconnect when their server is
+/// back.
 #[derive(Debug, Default)]
 struct Counting {
     addresses: Mutex<Vec<SocketAddr>>,
@@ -25,7 +26,8 @@ struct Counting {
 }
 
 impl Counting {
-    /// Counts by `INCR` and by script, and now and then writes a large value, until it is over. Each result must follow the last one.
+    /// Increments a counter with `INCR` and with a script until the test is over, and now and then
+    /// writes a large value. Each result must follow on from the previous one.
     fn count(&self, index: usize) {
         const SCRIPT: &str = "return redis.call('incr', KEYS[1])";
         let (key, large) = (format!("counter{index}"), "\0\n".repeat(50_000));
@@ -62,7 +64,7 @@ impl Counting {
         }
     }
 
-    /// Tells the clients where the servers are, and waits until they have counted on.
+    /// Gives the clients the servers' current addresses, and waits until they have made progress.
     fn follow(&self, cluster: &Cluster) {
         *self.addresses.lock().unwrap() = cluster.servers.iter().map(Server::address).collect();
         let enough = self.done_count.load(Ordering::Relaxed) + 200;
@@ -78,7 +80,8 @@ fn a_released_cluster_is_raised_while_it_serves_and_can_go_back_until_then_r48()
     let nodes = [0, 1, 2].map(Process::Node);
     for order in [[servers, nodes].concat(), [nodes, servers].concat()] {
         let mut cluster = released_group(&old);
-        // The first of each kind goes back once, when all others of its kind are upgraded.
+        // The first server and the first node are each rolled back once, after all others of their
+        // kind are upgraded.
         let mut steps: Vec<_> = order.iter().map(|process| (*process, None)).collect();
         steps.splice(5..5, [(order[3], Some(old.as_path())), (order[3], None)]);
         steps.splice(3..3, [(order[0], Some(old.as_path())), (order[0], None)]);

@@ -1,7 +1,7 @@
-//! A program that is too old for a store is refused (R191, R192).
+//! Tests that a program that is too old for a store is refused (R191, R192).
 //!
-//! The requests that the first tests send by hand are those of 0.1.15 and 0.1.16 alike. The last
-//! tests run the programs of the last release.
+//! The first tests send by hand the requests that both 0.1.15 and 0.1.16 send. The last tests run
+//! the programs of the last release.
 
 use std::fs;
 use std::path::Path;
@@ -32,14 +32,14 @@ fn raise(cluster: &Cluster) {
     wait_for_format_level(cluster);
 }
 
-/// Returns the lines that begin or confirm a backup, or take a recorder's moment.
+/// Returns the requests that begin or confirm a backup, or take a recorder's restore point.
 fn saving_requests(backup: &Path) -> [String; 4] {
     let take = Take { id: RestorePointId(1), recorder: Some(RecorderId(7)), pause_max_ms: 50 };
     let prepare = format!("cut prepare {backup:?}");
     ["cut pull".into(), prepare, "cut saved".into(), Request::Take(take).to_line()]
 }
 
-/// Returns the replies to `APP LIST` and to its repetition, on a connection that begins with `first`.
+/// Sends `first` on a new connection, and returns the replies to two `APP LIST` commands after it.
 fn list_after(server: &Server, first: &[&str]) -> [String; 2] {
     let client = &mut Resp::connect(server.address());
     assert!(!client.ask(first).starts_with(b"-"), "{first:?}");

@@ -1,7 +1,9 @@
-//! Released folders, backups and exports with all of Redis's types, and an ECS of three nodes.
+//! Tests released folders, backups and exports with all Redis types, and a released ECS of three
+//! nodes.
 //!
-//! A release's `redis-reads` has requests that read every key whole. Each folder's `redis-replies`
-//! has the bytes that the old servers answered. Today's must answer the same, and go on writing.
+//! A release's file `redis-reads` has requests that read every key in full. Each folder's
+//! `redis-replies` has the bytes that the old servers replied. Today's servers must reply the same,
+//! and accept further writes.
 
 use super::{RELEASED, assert_replies, copy_of};
 use cluster::Level;
@@ -33,12 +35,13 @@ fn releases() -> impl Iterator<Item = PathBuf> {
     RELEASED[2..].iter().map(|commit| top().join("tests/released").join(commit))
 }
 
-/// Sends a request until it is not refused: servers may still wait for their leases.
+/// Sends a request, and retries it on `TRYAGAIN`, because servers may still be waiting for their
+/// leases.
 pub(super) fn ask(client: &mut Resp, request: &str) -> Vec<u8> {
     ask_words(client, &request.split(' ').collect::<Vec<_>>())
 }
 
-/// Does the same with words that may have blanks.
+/// Like `ask`, for words that may contain spaces.
 pub(super) fn ask_words(client: &mut Resp, words: &[&str]) -> Vec<u8> {
     eventually_some(&words.join(" "), || {
         let reply = client.ask(words);
@@ -116,7 +119,8 @@ fn a_released_backup_and_a_released_export_bring_back_all_types() {
         super::wait_for_format_level(&cluster);
         let restore = ["restore", "--cluster", backup.path().to_str().unwrap()];
         kvclient_succeeds(&cluster.servers[0], &restore);
-        // A restore and an import send the time that is left, which counts from its arrival.
+        // Some drift is allowed. A restore and an import send the remaining TTL, which counts from
+        // its arrival.
         assert_all_types(&release, "stopped/cluster", &cluster.servers[1], DEADLINE);
 
         let server = Server::start(&[]);
@@ -130,8 +134,9 @@ fn a_released_ecs_of_three_opens_and_decides_without_its_first_node() {
     for release in releases() {
         let folder = release.join("killed/group");
         let copy = copy_of(&folder);
-        // Nodes look for each other at the addresses in their folders. The port after the first
-        // one is the lock that keeps other runs of this test away from them.
+        // Nodes look for each other at the addresses stored in their folders. Binding the port
+        // after the first one serves as a lock, which keeps other runs of this test off those
+        // addresses.
         let list = fs::read_to_string(folder.join("nodes")).unwrap();
         let addresses: Vec<SocketAddr> =
             list.trim().split(',').map(|it| it.parse().unwrap()).collect();

@@ -1,4 +1,4 @@
-//! The steps of a live upgrade from the last release, and of the way back.
+//! The steps of a live upgrade from the last release, and of a rollback.
 
 use std::path::{Path, PathBuf};
 
@@ -23,12 +23,13 @@ impl Process {
         }
     }
 
-    /// Stops the process, and starts it with the programs in `binaries`, or else with today's.
+    /// Stops the process, and restarts it with the programs in `binaries`, or with today's if that
+    /// is `None`.
     pub(super) fn restart(self, cluster: &mut Cluster, binaries: Option<&Path>) {
         self.restart_with(cluster, binaries, None);
     }
 
-    /// Does the same, with one more flag.
+    /// Like `restart`, with an additional flag.
     fn restart_with(self, cluster: &mut Cluster, binaries: Option<&Path>, flag: Option<&str>) {
         let mut launch = match self {
             Self::Server(_) => cluster.launch(),
@@ -73,7 +74,7 @@ pub(super) fn upgrade_held(cluster: &mut Cluster, level: Level, progress: &Progr
     upgrade_some_held(cluster, servers_then_nodes(), level, progress);
 }
 
-/// Does the same with only these processes.
+/// Like `upgrade_held`, but upgrades only `processes`.
 pub(super) fn upgrade_some_held(
     cluster: &mut Cluster,
     processes: impl IntoIterator<Item = Process>,
@@ -89,7 +90,8 @@ pub(super) fn upgrade_some_held(
     }
 }
 
-/// Starts one process after the other with the programs in `old`, the nodes first.
+/// Rolls the cluster back: restarts one process after the other with the programs in `old`, the
+/// nodes first.
 pub(super) fn take_back(cluster: &mut Cluster, old: &Path, progress: &Progress) {
     for process in servers_then_nodes().into_iter().rev() {
         process.restart(cluster, Some(old));
@@ -98,7 +100,8 @@ pub(super) fn take_back(cluster: &mut Cluster, old: &Path, progress: &Progress) 
     }
 }
 
-/// Kills a server, and then stops two, so that slots lose members down to their last.
+/// Kills and restarts one server, and then stops and restarts two, so that slots shrink to a single
+/// member.
 pub(super) fn restart_servers(cluster: &mut Cluster) {
     cluster.servers[0].kill();
     cluster.servers[0].start_again();

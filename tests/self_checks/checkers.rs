@@ -1,4 +1,5 @@
-//! Whether the judges of the fault suite can find anything: defects are planted, and each must be found.
+//! Tests that the fault suite's checkers can find anything at all: defects are planted, and each
+//! must be found.
 //!
 //! ```text
 //! clients of the fault suite ──▶ a cluster of three servers ──▶ a history, and three folders
@@ -8,9 +9,10 @@
 //!                       planted: one record of one copy altered ───┘ unlike
 //! ```
 //!
-//! It needs neither root nor namespaces.
-//! That each check finds the smallest of wrong histories is tried beside the checks (`crates/sim/src/check`), and
-//! that they find the mistakes of a machine by the simulator's planted defects; here they stand before what real processes say.
+//! These tests need neither root nor namespaces. They apply the checkers to the output of real
+//! processes. Other tests cover the rest: those in `crates/sim/src/check` show that each check
+//! finds the smallest wrong history, and the simulator's planted defects show that the checks find
+//! bugs in a state machine.
 
 use super::plants;
 use sim::{check, check::history};
@@ -26,13 +28,13 @@ use harness::{Cluster, eventually, records};
 use history::{History, Operation};
 use tempfile::TempDir;
 
-/// Operations that are done before and after something befalls the cluster.
+/// The number of operations that must succeed before and after a fault.
 const OK_COUNT: u64 = 1500;
 
-/// Histories that are recorded until one has a place for each planted lie.
+/// The most histories to record while looking for one in which every defect can be planted.
 const HISTORY_COUNT_MAX: usize = 5;
 
-/// Clients of the fault suite at a cluster.
+/// The fault suite's clients, running against a cluster.
 struct Crowd {
     plan: Plan,
     load: Load,
@@ -40,7 +42,7 @@ struct Crowd {
 
 impl Crowd {
     fn start(cluster: &Cluster) -> Self {
-        // Servers that start again listen elsewhere; the ECS knows where.
+        // Restarted servers listen on new ports, which the clients can learn from the ECS.
         let mut addresses = cluster.addresses();
         addresses.push(cluster.ecs.address().to_string());
         let (seed, began_at) = (fastrand::u64(..), Instant::now());
@@ -54,7 +56,7 @@ impl Crowd {
         eventually("operations are done", || self.load.ok_count() >= enough);
     }
 
-    /// Stops the clients and reads every key; returns all that they noted.
+    /// Stops the clients and reads every key. Returns all recorded operations.
     fn stop(self) -> Vec<Operation> {
         let mut operations = self.load.stop();
         let keys: BTreeSet<String> =
@@ -64,7 +66,7 @@ impl Crowd {
     }
 }
 
-/// Judges as the fault suite does.
+/// Checks a history as the fault suite does.
 fn judge(operations: Vec<Operation>) -> Result<(), String> {
     match check::check(&operations.into_iter().collect::<History>())?.unread_count {
         0 => Ok(()),
@@ -74,7 +76,7 @@ fn judge(operations: Vec<Operation>) -> Result<(), String> {
 
 #[test]
 fn each_lie_that_is_planted_into_a_true_history_is_found() {
-    // A lie needs certain operations, which a history lacks now and then.
+    // Planting a defect needs certain operations, which a history occasionally lacks.
     let has_places = |truth: &Vec<Operation>| {
         plants::ALL.iter().all(|(_, plant)| plant(truth.clone()).is_some())
     };
@@ -155,7 +157,7 @@ fn a_record_of_one_copy_that_is_altered_missing_or_too_much_is_found() {
     compare(&flip).expect_err("a record is not what was written");
 }
 
-/// Copies the whole folder of a server: its records, and what it keeps of the cluster.
+/// Copies the whole folder of a server: its records, and its cluster state.
 fn copy_server(from: &Path, to: &Path) {
     for part in ["", "cluster"] {
         fs::create_dir(to.join(part)).unwrap();
@@ -163,10 +165,10 @@ fn copy_server(from: &Path, to: &Path) {
     }
 }
 
-/// What is written instead of a record, with the lsn after its own.
+/// Builds the write that replaces a record, given the next lsn.
 type Alter = for<'a> fn(SlotId, &'a [u8], Lsn) -> Write<'a>;
 
-/// Writes instead of some record.
+/// Replaces one record in a store with the write that `alter` builds.
 fn write(folder: &Path, alter: Alter) {
     let store = records::open(folder).unwrap();
     let (slot, key) = longest_key(&store);
@@ -175,7 +177,7 @@ fn write(folder: &Path, alter: Alter) {
     store.close().unwrap();
 }
 
-/// Flips a bit of some record in its file.
+/// Flips a bit of one record, directly in its data file.
 fn flip(folder: &Path) {
     let (_, key) = longest_key(&records::open(folder).unwrap());
     for entry in fs::read_dir(folder).unwrap() {
@@ -192,7 +194,7 @@ fn flip(folder: &Path) {
     panic!("a record is in a file");
 }
 
-/// Returns the longest live key that was written once, with its slot: no other key begins with it.
+/// Returns the longest of the live write-once keys, with its slot. No other key has it as a prefix.
 fn longest_key(store: &Store) -> (SlotId, Vec<u8>) {
     let slots = (0..SLOT_COUNT).map(|slot| SlotId::new(slot).unwrap());
     let records = slots.flat_map(|slot| {

@@ -1,4 +1,5 @@
-//! Three tests send every Redis command. This one names all the lines that a new command lacks.
+//! Three tests send every Redis command, each from its own list. This test reports all lists that
+//! lack a new command.
 
 use harness::soak::dialogue::Protocol;
 

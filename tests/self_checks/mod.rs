@@ -1,4 +1,4 @@
-//! Tests of the tests: the checkers can fail, and the harness leaves nothing behind.
+//! Tests of the tests themselves: the checkers can fail, and the harness leaves nothing behind.
 
 mod checkers;
 mod commands;

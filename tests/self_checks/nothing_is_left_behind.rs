@@ -1,4 +1,4 @@
-//! The harness itself: a test run that dies takes its processes along.
+//! Tests that the harness kills a test run's processes when that run dies.
 
 use harness::tool::Group;
 use harness::{eventually, eventually_some};
@@ -7,10 +7,12 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// Names the file in which the inner run says which process it started.
+/// The environment variable that names the file to which the inner run writes the id of the process
+/// that it started.
 const REPORT: &str = "RINGCASK_TEST_SLEEPER";
 
-/// The test run that is killed: starts a process and waits for its own end. Does nothing unless asked.
+/// The inner test run, which another test kills. It starts a process and then hangs. Does nothing
+/// unless `REPORT` is set.
 #[test]
 #[ignore = "the inner half of another test"]
 fn a_run_that_hangs() {

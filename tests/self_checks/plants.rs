@@ -1,11 +1,13 @@
-//! Lies that are planted into a true history: each as a function that changes a few operations, if it finds a place for it.
+//! Defects to plant into a correct history. Each is a function that changes a few operations, if
+//! the history has suitable ones.
 
 use sim::check::history::{Kind, Operation, Status, Told};
 
-/// A lie: returns the history with it; `None`: there is no place for it.
+/// Plants a defect, and returns the changed history. Returns `None` if the history has no suitable
+/// operations.
 pub(crate) type Plant = fn(Vec<Operation>) -> Option<Vec<Operation>>;
 
-/// All of them, by name.
+/// All defects, with their names.
 pub(crate) const ALL: [(&str, Plant); 8] = [
     ("a write that was acknowledged is lost: nobody finds it at the end", lose_unique),
     (
@@ -99,8 +101,8 @@ fn last_read(operations: &[Operation], is_it: impl Fn(&Operation) -> bool) -> Op
     operations.iter().rfind(|o| o.op == Kind::Get && is_it(o))
 }
 
-/// Returns two reads of a shared key that found one value and then another, in this order, with the second value written in
-/// between; the second read is one of the last.
+/// Returns two reads of a shared key that found different values, where the second value was
+/// written between them. The second read is as late in the history as possible.
 fn two_reads(operations: &[Operation]) -> Option<(usize, usize)> {
     let is_shared = |o: &Operation| is_found(o) && o.key.starts_with(b"h");
     (0..operations.len()).rev().filter(|index| is_shared(&operations[*index])).find_map(|after| {

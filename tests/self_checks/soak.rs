@@ -1,4 +1,5 @@
-//! Quick tests of the soak test: it has every verb, its dialogues are right, and its checks can fail.
+//! Quick tests of the soak test: it sends every verb, its dialogues are correct, and its checks can
+//! fail.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -16,7 +17,8 @@ use harness::{Setup, eventually};
 
 const MB: f64 = 1e6;
 
-/// Returns those of `names` that no dialogue of the protocol sends. A subcommand stands behind a bar.
+/// Returns those of `names` that no dialogue of the protocol sends. A subcommand is written as
+/// `command|subcommand`.
 pub(super) fn unsent(protocol: Protocol, names: Vec<String>) -> Vec<String> {
     let mut sent = BTreeSet::new();
     for dialogue in dialogue::all().iter().filter(|dialogue| dialogue.protocol == protocol) {
@@ -95,7 +97,8 @@ fn a_template_matches_whole_replies_only() {
     }
 }
 
-/// A series: its value after so many minutes, given a random number from 0 to 1.
+/// A series of measurements: returns its value after the given minutes, using a random number from
+/// 0 to 1 as noise.
 type Series = fn(f64, f64) -> f64;
 
 /// Returns in how many of twenty runs of `minutes` the series is found to keep growing.

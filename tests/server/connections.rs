@@ -1,4 +1,5 @@
-//! What clients meet on their connections: long pipelines, pauses, floods of wrong passwords, and the limit of connections.
+//! Tests client connections: long pipelines, pauses, floods of wrong passwords, and the connection
+//! limit.
 
 use crate::redis::replies::redis_address;
 use harness::resp::Resp;
@@ -18,7 +19,7 @@ trait Stream: Read + Write {}
 
 impl<T: Read + Write> Stream for T {}
 
-/// A client of either protocol, with or without TLS, that sees lines.
+/// A client of either protocol, with or without TLS, that reads replies line by line.
 struct Talk {
     stream: BufReader<Box<dyn Stream>>,
     is_redis: bool,
@@ -39,7 +40,7 @@ impl Talk {
         Self { stream: BufReader::new(stream), is_redis }
     }
 
-    /// Sends a request of words without spaces `count` times, in one write.
+    /// Sends a request `count` times, in one write. Its words must not contain spaces.
     fn send(&mut self, words: &str, count: usize) {
         let mut request = format!("{words}\n").into_bytes();
         if self.is_redis {
@@ -52,7 +53,7 @@ impl Talk {
         self.stream.get_mut().write_all(&request.repeat(count)).expect("the server reads");
     }
 
-    /// Returns the next line without its end; nothing at the end of the stream.
+    /// Returns the next line without its terminator, or an empty string at the end of the stream.
     fn line(&mut self) -> String {
         let mut line = String::new();
         self.stream.read_line(&mut line).expect("a reply in time");
@@ -92,8 +93,8 @@ fn figure_of(server: &Server, secrets: Option<&Secrets>, name: &str) -> u64 {
     figure(&talk.ask("info"), name)
 }
 
-/// Writes a pipeline without reading until the server holds a mebibyte of it, and then reads all
-/// replies. With `secrets` it uses TLS, and logs in if there are users.
+/// Writes a pipeline without reading until the server has buffered a mebibyte of it, and then reads
+/// all replies. With `secrets` it uses TLS, and logs in if there are users.
 fn check_long_pipeline(server: &Server, secrets: Option<&Secrets>, is_redis: bool) {
     const BATCH_COUNT: usize = 500;
     let (mut talk, key) = (Talk::connect(server.address(), secrets, is_redis), long_key());
@@ -112,7 +113,7 @@ fn check_long_pipeline(server: &Server, secrets: Option<&Secrets>, is_redis: boo
     eventually("the memory is free", || figure_of(server, secrets, "input_bytes") == 0);
 }
 
-/// Returns a key with which few requests fill a socket.
+/// Returns a long key, so that a few requests fill a socket buffer.
 fn long_key() -> String {
     "k".repeat(1000)
 }
@@ -159,7 +160,8 @@ fn a_client_that_pauses_with_unread_replies_is_kept() {
     let secrets = Secrets::new(&[]);
     let server = secrets.server("TLS --tls-mode allow");
     let mut paused = Vec::new();
-    // The sockets hold the first amount, and the server the rest of the second.
+    // The replies to 10 requests fit into the socket buffers. With 200, the server has to hold the
+    // rest.
     for (tls, is_redis, count) in [(false, true, 10), (false, false, 200), (true, true, 200)] {
         let mut talk = Talk::connect(server.address(), tls.then_some(&secrets), is_redis);
         talk.store("k", 100_000);
@@ -258,7 +260,7 @@ fn clients_that_have_gone_get_no_hash_and_one_that_only_shut_its_side_gets_its_r
 
     let mut root = server.connect();
     root.ask("auth root root-word");
-    // All have gone before the server sees the first.
+    // Pausing the server ensures that all clients have disconnected before it sees the first.
     server.pause();
     for number in 0..COUNT {
         Talk::connect(server.address(), None, number % 2 == 0)
@@ -274,11 +276,11 @@ fn clients_that_have_gone_get_no_hash_and_one_that_only_shut_its_side_gets_its_r
     assert_eq!(server.ask("auth bob bob-word"), "auth_success");
 }
 
-/// Tries a new wrong password of `bob` on each of many connections, of which it keeps 60 open.
-/// Returns how many were not checked.
+/// Floods the server with connections that each try a new wrong password for `bob`, keeping 60 of
+/// them open. Returns how many passwords the server did not check.
 fn guess(address: SocketAddr, is_over: &AtomicBool, count: &AtomicU64) -> usize {
     let (mut open, mut unchecked_count) = (std::collections::VecDeque::new(), 0);
-    // It also ends if the test has failed.
+    // The limit on the count ends the loop even if the test has failed.
     while !is_over.load(Ordering::Relaxed) && count.load(Ordering::Relaxed) < 5000 {
         let number = count.fetch_add(1, Ordering::Relaxed);
         let mut talk = Talk::connect(address, None, number.is_multiple_of(2));
@@ -301,7 +303,8 @@ fn guess(address: SocketAddr, is_over: &AtomicBool, count: &AtomicU64) -> usize 
 #[test]
 fn right_logins_get_through_a_flood_of_different_wrong_passwords() {
     let secrets = Secrets::new(&["bob", "eve"]);
-    // Thirty logins may wait, so the flood overflows the queue and leaves connections free.
+    // With this limit, thirty logins may wait. So the flood overflows the login queue, but leaves
+    // connections free.
     let server = secrets.server("USERS --max-connections 120");
     assert_eq!(server.ask("auth root root-word"), "auth_success");
     let (is_over, count) = (AtomicBool::new(false), AtomicU64::new(0));
@@ -323,7 +326,7 @@ fn right_logins_get_through_a_flood_of_different_wrong_passwords() {
     assert_eq!(replies[3], "+OK");
 }
 
-/// Takes all eight places of a port. The ECS may have one for a moment.
+/// Opens all eight connections that a port allows. Retries, because the ECS may briefly use one.
 fn fill(address: SocketAddr, secrets: Option<&Secrets>) -> [Talk; 8] {
     let connect = || {
         let mut talk = Talk::connect(address, secrets, true);
@@ -332,11 +335,12 @@ fn fill(address: SocketAddr, secrets: Option<&Secrets>) -> [Talk; 8] {
     [(); 8].map(|()| eventually_some("a place is free", connect))
 }
 
-/// Checks the refusals of a server that takes eight connections.
+/// Checks the refusals of a server that allows eight connections.
 fn check_refusals(server: &Server, secrets: Option<&Secrets>) {
     let refusal = "error too many connections (limit 8)";
     let _taken = [server.address(), redis_address(server)].map(|address| fill(address, secrets));
-    // They hold up nobody, although the server waits for them.
+    // These clients send nothing. The server waits for their first request, but that must not delay
+    // others.
     let mut silent: Vec<_> =
         (0..20).map(|_| Talk::connect(server.address(), secrets, false)).collect();
     let mut without_tls = server.connect();

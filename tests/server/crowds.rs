@@ -1,4 +1,4 @@
-//! More connections than a server has descriptors for.
+//! Tests a server with more connections than it has file descriptors for.
 
 use harness::{Launch, Line, eventually};
 
@@ -9,7 +9,8 @@ fn a_server_out_of_descriptors_serves_those_it_has_and_takes_more_when_they_go()
     let mut first = server.connect();
     assert_eq!(first.ask("put k v"), "put_success k");
 
-    // The kernel accepts for the server; beyond its descriptors nobody answers, or a refusal does.
+    // The kernel accepts these connections on the server's behalf. Those beyond its file
+    // descriptors get no reply, or a refusal.
     let crowd: Vec<Line> = (0..100).map(|_| server.connect()).collect();
     assert_eq!(first.ask("get k"), "get_success k v");
     assert_eq!(first.ask("put k w"), "put_update k");

@@ -1,4 +1,4 @@
-//! A standalone server's newest data file loses synced bytes, and the server says so (R99).
+//! Tests that a standalone server reports it when its newest data file has lost synced bytes (R99).
 
 use std::fs;
 use std::process::Command;

@@ -1,16 +1,16 @@
-//! What was acknowledged is there after `kill -9`.
+//! Tests that acknowledged writes survive `kill -9`.
 
 use harness::oracle::Load;
 use harness::{Server, eventually};
 
-/// Writers at once: enough for shared syncs, few enough for two processors.
+/// The number of concurrent writers: enough for shared syncs, and few enough for two processors.
 const WRITER_COUNT: u64 = 6;
 /// Small data files, so that rotation and merges are under way when the kill comes.
 const SMALL_FILES: [&str; 6] =
     ["--file-bytes", "128KiB", "--merge-dead-percent", "20", "--merge-rate", "1MiB"];
 
-/// Kills a server under load `rounds` times, each time after some hundreds more of acknowledged writes, and
-/// judges after each.
+/// Kills a server under load `rounds` times, each time after some hundred more acknowledged writes,
+/// and checks the data after each kill.
 fn kill_under_load(sync: &str, flags: &[&str], rounds: u64, seed: u64) {
     let mut random = fastrand::Rng::with_seed(seed);
     let mut load = Load::new(WRITER_COUNT, seed);
@@ -64,7 +64,8 @@ fn a_server_killed_while_it_starts_starts_all_the_same() {
         server.kill();
     });
     for _ in 0..10 {
-        // It listens as soon as it has recovered; what it then does in the background is cut off again.
+        // The server listens as soon as it has recovered, so this kill interrupts the background
+        // work that follows.
         server.start_again();
         server.kill();
     }

@@ -1,4 +1,4 @@
-//! A disk that is full, a sync that fails, and a power cut.
+//! Tests a full disk, a failing sync, and a power cut.
 
 use harness::disk::{Mount, SMALL_DISK_FLAGS, SMALL_DISK_LEN};
 use harness::oracle::Load;
@@ -6,7 +6,8 @@ use harness::{Launch, eventually, figure, has_command, is_root, skip};
 use std::fs;
 use std::time::Duration;
 
-/// The system call that syncs, made to fail from the 20th on: a start needs fewer.
+/// Wraps a server in `strace`, so that `fdatasync` fails from its 20th call on. Startup needs fewer
+/// calls.
 const FAILING_SYNC: [&str; 9] = [
     "strace",
     "-D",
@@ -53,7 +54,7 @@ fn a_server_serves_starts_and_deletes_on_a_disk_without_a_free_byte_and_heals_by
         eventually("puts are refused", || line.ask("put k v").starts_with("put_error k disk full"));
         eventually("the log says it", || server.log().contains("disk full"));
         for _ in 0..2 {
-            // Then again after a start on this disk.
+            // The second round repeats the checks after a restart on the full disk.
             let mut line = server.connect();
             assert_eq!(line.ask("get key99"), "get_success key99 v");
             let n = (0..99).find(|n| line.ask(&format!("get key{n}")).starts_with("get_success"));
@@ -67,7 +68,8 @@ fn a_server_serves_starts_and_deletes_on_a_disk_without_a_free_byte_and_heals_by
         let mut line = server.connect();
         assert!(line.ask("put k v").starts_with("put_error k disk full"));
         fs::remove_file(&filler).expect("it is there");
-        // Some were taken before it was seen that the disk is full.
+        // The key exists already, because some puts were accepted before the server noticed the
+        // full disk.
         eventually("puts are taken again", || line.ask("put k x") == "put_update k");
         eventually("the log says it", || server.log().contains("the disk has free space again"));
         assert_eq!(server.terminate().code(), Some(0));
@@ -176,7 +178,7 @@ fn many_writers_at_a_failing_sync_are_told_the_truth_r11() {
     load.judge(server.address());
 }
 
-/// Cuts the power of a server under load `rounds` times and judges after each.
+/// Cuts the power of a server under load `rounds` times, and checks the data after each cut.
 fn cut_power_under_load(rounds: u64, seed: u64) {
     if !is_root() || !has_command("mkfs.xfs") || !has_command("xfs_io") {
         return skip("cutting a file system off needs root, mkfs.xfs and xfs_io");

@@ -1,4 +1,4 @@
-//! How a server ends, and goes on where it was.
+//! Tests how a server shuts down, and how it resumes after a pause.
 
 use harness::Server;
 use rustix::process::Signal;
@@ -11,7 +11,8 @@ fn sigterm_answers_what_was_sent_before_it() {
     for (n, line) in lines.iter_mut().enumerate() {
         assert_eq!(line.ask(&format!("put own{n} 0")), format!("put_success own{n}"));
     }
-    // Paused, the server finds all requests waiting when it is resumed to the signal.
+    // The pause ensures that all requests are already waiting when the server resumes and gets the
+    // signal.
     server.pause();
     for (n, line) in lines.iter_mut().enumerate() {
         line.send(format!("put own{n} 1\nget own{n}\n"));

@@ -1,4 +1,4 @@
-//! The line protocol cannot read or forge a collection, and can delete or replace one.
+//! Tests that the line protocol cannot read or forge a collection, but can delete or replace one.
 
 use bitcask::reserved::PREFIX;
 
@@ -22,7 +22,7 @@ fn a_collection_is_an_error_for_reads_and_is_replaced_by_writes_in_each_dialect(
         }
         assert_eq!(["RPUSH a e", "RPUSH b e"].map(|it| redis.number(it)), [Some(1); 2]);
         assert_eq!(line.ask("get a"), format!("{error} a {REASON}"));
-        // Behind a write, a read goes through the state machine.
+        // A read that follows a write goes through the state machine.
         line.send("put other v\r\nget a\r\n");
         assert_eq!([line.line(), line.line()][1], format!("{error} a {REASON}"));
         assert_eq!(line.ask("delete a").trim_end(), deleted);

@@ -1,4 +1,4 @@
-//! `txn` and `snapshot` in the line protocol, in the library and in `kvclient`.
+//! Tests `txn` and `snapshot` in the line protocol, in the library and in `kvclient`.
 
 #[path = "../../crates/client/examples/transfer.rs"]
 #[allow(dead_code, reason = "`main` is for people")]
@@ -17,7 +17,7 @@ use harness::secrets::Secrets;
 use harness::wait::DEADLINE;
 use harness::{Cluster, Line, Server, Setup, eventually, figure, has_command, run, run_fed, skip};
 
-/// Returns a cluster whose servers all take transactions.
+/// Starts a cluster, and waits until all its servers accept transactions.
 pub(crate) fn cluster(setup: Setup) -> Cluster {
     let cluster = setup.start();
     for server in cluster.running() {

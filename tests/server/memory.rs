@@ -1,11 +1,11 @@
-//! A server's memory follows its data.
+//! Tests that a server's memory use follows its data.
 
 use harness::resp::Resp;
 use harness::{Server, figure};
 
 const KEY_COUNT: u64 = 10_000;
 const VALUE_LEN: usize = 1_000;
-/// Requests that are sent together.
+/// The number of requests that are sent together.
 const BATCH_COUNT: usize = 100;
 
 /// Sends a request for each key, and checks each reply.

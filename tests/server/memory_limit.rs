@@ -1,4 +1,5 @@
-//! A server keeps within its memory, whatever clients store or make it hold (R78, R79).
+//! Tests that a server stays within its memory limit, whatever clients store or make it buffer
+//! (R78, R79).
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,17 +10,17 @@ use harness::{Cluster, Launch, Server, Setup, eventually, eventually_some, figur
 
 const MIB: usize = 1 << 20;
 
-/// What clients store.
+/// The kind of data that clients store.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Load {
     SmallKeys,
     LongKeys,
-    /// Hashes that are too large for their heads, so that each has pages.
+    /// Hashes that are too large for their head records, so that each has pages.
     Collections,
 }
 
 impl Load {
-    /// Returns the keys that one request stores.
+    /// Returns the number of keys that one request stores.
     pub(crate) fn key_count(self) -> usize {
         match self {
             Self::SmallKeys => 200,
@@ -28,7 +29,8 @@ impl Load {
         }
     }
 
-    /// Returns a key. Those of one request have one tag, because transactions would fill slowly.
+    /// Returns a key. The keys of one request share a hash tag, because transactions across slots
+    /// would fill the server too slowly.
     fn key(self, number: usize) -> String {
         let key = format!("{{{}}}:{number}", number / self.key_count());
         match self {
@@ -74,12 +76,12 @@ pub(crate) fn is_full(server: &Server) -> bool {
     server.ask("info").contains(" memory_full yes")
 }
 
-/// Returns the most memory that the process has had.
+/// Returns the peak resident memory of the server's process.
 pub(crate) fn peak_len(server: &Server) -> usize {
     status_len(server, "VmHWM:")
 }
 
-/// Returns a size that the kernel tells of the process.
+/// Returns a size from the server's `/proc/PID/status`, in bytes.
 fn status_len(server: &Server, name: &str) -> usize {
     let status = fs::read_to_string(format!("/proc/{}/status", server.pid().as_raw_nonzero()));
     let status = status.unwrap();
@@ -87,7 +89,8 @@ fn status_len(server: &Server, name: &str) -> usize {
     kib.parse::<usize>().unwrap() * 1024
 }
 
-/// Waits until a server's keys take at most `len` bytes, for as long as they keep shrinking.
+/// Waits until a server's keys take at most `len` bytes. Does not time out as long as they keep
+/// shrinking.
 fn await_key_memory(server: &Server, len: usize) {
     let mut last_len = info(server, "key_memory_bytes");
     while last_len > len {
@@ -152,7 +155,8 @@ fn three_servers_under_an_rlimit_refuse_long_keys_and_stay_members_r78() {
     let version = cluster.status().version;
     let mut key_count = fill(&cluster.servers[0], Load::LongKeys);
     assert!(key_count > 10_000, "{key_count}");
-    // Under an rlimit each connection that ends makes room for keys, so this one keeps adding some.
+    // Under an rlimit, each connection that closes makes room for more keys. So this writer keeps
+    // adding keys.
     let mut writer = Resp::connect(cluster.servers[0].address());
     let mut number = key_count;
     eventually("the status names the cause", || {
@@ -171,7 +175,8 @@ fn three_servers_under_an_rlimit_refuse_long_keys_and_stay_members_r78() {
     restart_each(&mut cluster);
     let mut client = Resp::connect(cluster.servers[1].address());
     assert_eq!(client.number("DBSIZE"), i64::try_from(key_count).ok());
-    // A restarted server has fewer threads, and so is not full. Connections take that room again.
+    // A restarted server has fewer threads, and so is no longer full. These connections use up that
+    // room again.
     let connect = |server| eventually_some("a place is free", || try_connect(server));
     let _idle: Vec<_> = cluster.servers.iter().map(|server| [server; 12].map(connect)).collect();
     eventually("a server is full again", || cluster.servers.iter().any(is_full));
@@ -184,14 +189,15 @@ fn three_servers_under_an_rlimit_refuse_long_keys_and_stay_members_r78() {
 
 #[test]
 fn elastic_scaling_relieves_servers_whose_memory_is_full_r79() {
-    // Stored bytes alone neither add nor drain a server.
+    // With these thresholds, the amount of stored data alone neither adds nor drains a server.
     let elastic = [
         "--elastic=on",
         "--scale-up-bytes=1000000000000",
         "--scale-down-bytes=1",
         "--cool-down-s=1",
     ];
-    // On a ring of 16 slots a join may leave a server all its copies, and a fifth server is needed.
+    // Uses many slots. With only 16, a server might keep all its copies after a join, and a fifth
+    // server would be needed.
     let setup = Setup::steady(3).with_many_slots().with_ecs(&elastic);
     let mut cluster = setup.with_servers(&["--max-memory=80MiB", "--sync=never"]).start();
     let key_count = fill(&cluster.servers[0], Load::LongKeys);
@@ -210,7 +216,8 @@ fn elastic_scaling_relieves_servers_whose_memory_is_full_r79() {
 /// Returns a new connection, or `None` if the server refuses it.
 pub(crate) fn try_connect(server: &Server) -> Option<Resp> {
     let mut client = Resp::connect(server.address());
-    // A refusal that comes before the request may reset the connection, or be in the line protocol.
+    // A refusal that is sent before the request arrives may reset the connection, or be in the line
+    // protocol.
     client.try_send_bytes(b"*1\r\n$4\r\nPING\r\n").ok()?;
     let reply = client.next_frame(|bytes| bytes.ends_with(b"\n").then_some(bytes.len())).ok()??;
     if reply == b"+PONG\r\n" {
@@ -236,7 +243,7 @@ fn server_full_of_connections() -> (Server, Vec<Resp>) {
 #[test]
 fn connections_near_the_limit_are_refused_and_take_no_memory_from_the_open_ones_r78() {
     let (server, mut clients) = server_full_of_connections();
-    // The server waits a moment for the first request of each of these.
+    // The server waits briefly for the first request of each of these connections.
     let mut silent: Vec<_> = (0..100).map(|_| server.connect()).collect();
     for client in &mut clients {
         assert!(client.ask(&["ECHO", &"v".repeat(10_000)]).starts_with(b"$10000"));
@@ -249,7 +256,8 @@ fn connections_near_the_limit_are_refused_and_take_no_memory_from_the_open_ones_
 #[test]
 fn the_limit_of_connections_that_the_memory_sets_is_shown_and_logged_r78() {
     let server = Server::start(&["--max-memory", "64MiB"]);
-    // The program has room for 128, and half of the other 32 MiB for 170 more.
+    // The memory set aside for the program covers 128 connections, and half of the other 32 MiB
+    // covers 170 more.
     let limit = 298;
     let mut clients = vec![Resp::connect(server.address())];
     assert_eq!(clients[0].last_of("CONFIG GET maxclients"), format!("maxclients {limit}"));
@@ -352,11 +360,12 @@ fn a_request_that_needs_more_than_the_free_memory_is_refused_whole_r78() {
     assert!(peak_len(&server) < 128 * MIB, "{} MiB", peak_len(&server) / MIB);
 }
 
-/// A child of this process's memory cgroup. Dropping it removes it, once it has no process.
+/// A child of this process's memory cgroup. Dropping it removes the cgroup, once it contains no
+/// process.
 struct Cgroup(PathBuf);
 
 impl Cgroup {
-    /// Returns `None` if this process may not make one that has a limit.
+    /// Returns `None` if this process may not create a cgroup with a memory limit.
     fn new(name: &str, len: usize) -> Option<Self> {
         let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
         let own = |mark| groups.lines().find_map(|line| Some(line.split_once(mark)?.1));

@@ -1,4 +1,4 @@
-//! A server by itself: its connections, its disk and the line protocol.
+//! Tests of a single server: its connections, its disk and the line protocol.
 
 mod connections;
 mod crowds;

@@ -1,10 +1,10 @@
-//! What arrives in odd pieces, or in great amounts, or never.
+//! Tests requests that arrive in odd pieces, in large amounts, or never.
 
 use harness::{Cluster, Server, Setup, eventually, figure};
 use std::io::Write as _;
 use std::time::Duration;
 
-/// Requests sent in one go.
+/// The number of requests that are sent at once.
 const PIPELINED_COUNT: usize = 10_000;
 
 #[test]
@@ -33,7 +33,7 @@ fn a_client_that_never_reads_is_closed_and_hurts_nobody() {
     let mut deaf = server.connect();
     let connections = |server: &Server| figure(&server.ask("info"), "connections");
     eventually("the deaf client's connection is counted", || connections(&server) == 2);
-    // The server stops reading once it owes enough, so the requests may not all be taken.
+    // The server stops reading once it has enough unsent replies, so sending may time out.
     deaf.stream().set_write_timeout(Some(Duration::from_millis(200))).expect("it takes options");
     let requests = "get k\n".repeat(4_000);
     deaf.try_send(&requests).unwrap_or_default();
@@ -59,7 +59,8 @@ fn large_requests_share_little_memory_in_a_cluster_and_servers_do_not_wait_for_i
         }
     });
 
-    // Each value is behind a write whose outcome is awaited; they do not all wait in memory for it.
+    // Each large value is queued behind a write whose outcome is pending. The values must not all
+    // wait in memory for it.
     let mut line = cluster.servers[0].connect();
     let count = 50;
     let mut names = (0..).map(|n| format!("other{n}"));
@@ -102,7 +103,7 @@ fn a_request_that_was_answered_starts_the_time_anew() {
     let mut line = server.connect();
     for n in 0..3 {
         line.send("put k ");
-        // Three times this is more than the time allowed.
+        // Three of these waits together exceed the request timeout.
         line.expect_silence(Duration::from_millis(1_200));
         line.send(format!("{n}\n"));
         assert!(line.line().starts_with("put_"));

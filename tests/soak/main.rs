@@ -1,8 +1,9 @@
 //! The soak test: a cluster of three with TLS and users answers every request of both protocols, over and over. Run it with
 //! `scripts/soak.sh --minutes N`.
 //!
-//! It fails at the first unexpected reply or change of the cluster's map, and if a process logs an error. At the end it fails if memory,
-//! descriptors, threads, disk or the time for a request kept growing.
+//! It fails at the first unexpected reply, change of the cluster's map, or error in a process's
+//! log. At the end, it fails if memory, file descriptors, threads, disk usage or request latency
+//! kept growing.
 //!
 //! [`usage`] measures the processes, and [`report`] prints the tables. The clients are in
 //! [`harness::soak`], and their quick tests in `tests/self_checks/soak.rs`.
@@ -36,11 +37,11 @@ use harness::soak::worker::{Worker, wait_out};
 use report::Timings;
 use usage::Usage;
 
-/// Time between two looks at the processes.
+/// The time between two samples of the processes.
 const SAMPLE_EVERY: Duration = Duration::from_secs(1);
-/// The longest that a thread sleeps before it looks whether the run has ended.
+/// The longest that a thread sleeps before it checks whether the run has ended.
 const SLEEP_MAX: Duration = Duration::from_millis(200);
-/// Lines of each log that are shown after a failure: the last ones.
+/// How many of the last lines of each log are shown after a failure.
 const SHOWN_LINE_COUNT: usize = 30;
 
 /// Runs a cluster under every request, and fails on a wrong reply, a removal, or growth that does not end.
@@ -67,7 +68,7 @@ struct Run {
 }
 
 impl Run {
-    /// Waits until `at`. Returns whether the run goes on.
+    /// Waits until `at`. Returns whether the run continues.
     fn wait_until(&self, at: Instant) -> bool {
         while self.failure.get().is_none() && self.begun_at.elapsed() < self.duration {
             let Some(left) = at.checked_duration_since(Instant::now()) else { return true };
@@ -108,7 +109,7 @@ fn main() -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Runs the clients, prints the figures, and returns what is wrong.
+/// Runs the clients, prints the measurements, and returns the failures.
 fn soak(target: &Target, args: &Args) -> Vec<String> {
     let dialogues = dialogue::all();
     println!("soak: {} clients for {} min", dialogues.len(), args.minutes);
@@ -154,7 +155,7 @@ fn repeat(dialogue: &Dialogue, target: &Target, run: &Run, load_percent: u32) ->
     Timings { name, request_count, connection_count, samples }
 }
 
-/// Samples what the processes use, and watches their logs, until the run ends.
+/// Samples the processes' resource usage, and watches their logs, until the run ends.
 fn watch(target: &Target, run: &Run) -> Vec<Usage> {
     let mut usages: Vec<_> = target.processes().map(|(name, _)| Usage::new(name)).collect();
     let (mut at, mut minute) = (run.begun_at, 0);

@@ -1,8 +1,7 @@
-//! Prints the figures of a run, and names those that kept growing.
+//! Prints the measurements of a run, and reports those that kept growing.
 //!
-//! The verdict compares the second, third and last quarter of each measurement, by the value that a
-//! tenth of the samples are below. A run fails if that level rose in both steps, and in all by more
-//! than this:
+//! The verdict compares the second, third and last quarter of each measurement by their 10th
+//! percentile. A run fails if that level rose in both steps, and in total by more than this:
 //!
 //! | measurement | runs from 24 minutes on | shorter runs, in which tombstones still pile up |
 //! |---|---|---|
@@ -19,7 +18,7 @@ use harness::soak::growth::{self, Levels, SETTLED_AFTER, Sample, Tolerance};
 const MB: f64 = 1e6;
 const MS: f64 = 1e-3;
 
-/// What a client did.
+/// The request counts and timings of one client.
 #[derive(Debug)]
 pub(crate) struct Timings {
     pub(crate) name: String,
@@ -33,13 +32,13 @@ pub(crate) struct Timings {
 struct Row<'a> {
     name: String,
     samples: &'a [Sample],
-    /// The size of the unit in which it is shown.
+    /// The size of the unit in which the values are shown.
     unit: f64,
     tolerance: Tolerance,
 }
 
 impl Row<'_> {
-    /// Prints the row, and returns a complaint if its series keeps growing.
+    /// Prints the row, and returns a failure message if its series keeps growing.
     fn print(&self, duration: Duration) -> Option<String> {
         let show =
             |value: f64| format!("{:.*}", if self.unit == 1.0 { 0 } else { 2 }, value / self.unit);
@@ -55,14 +54,15 @@ impl Row<'_> {
     }
 }
 
-/// Prints a line that shows that the run goes on.
+/// Prints a progress line, to show that the run is still going.
 pub(crate) fn print_progress(minute: u64, usages: &[Usage]) {
     let last = |usage: &Usage| usage.memory.last().map_or(0.0, |sample| sample.value / MB);
     let all = usages.iter().map(|usage| format!("{} {:.1} MB", usage.name, last(usage)));
     println!("minute {minute}: {}", all.collect::<Vec<_>>().join(", "));
 }
 
-/// Prints the figures of a run of `duration`. Returns a complaint for each that kept growing.
+/// Prints the measurements of a run of `duration`. Returns a failure message for each one that kept
+/// growing.
 pub(crate) fn print(usages: &[Usage], timings: &[Timings], duration: Duration) -> Vec<String> {
     println!("\n{:<48}{:>8}{:>9}{:>9}{:>9}{:>9}", "", "samples", "early", "middle", "late", "peak");
     let times = timings.iter().map(|Timings { name, samples, .. }| Row {

@@ -1,4 +1,4 @@
-//! What a process uses, as the operating system tells it.
+//! A process's resource usage, as the operating system reports it.
 
 use std::path::Path;
 use std::time::Duration;
@@ -14,7 +14,7 @@ const TICK_RATE: f64 = 100.0;
 #[derive(Debug, Default)]
 pub(crate) struct Usage {
     pub(crate) name: String,
-    /// Bytes of memory that no file backs, resident or swapped out.
+    /// Bytes of anonymous memory, whether resident or swapped out.
     pub(crate) memory: Vec<Sample>,
     pub(crate) descriptors: Vec<Sample>,
     pub(crate) threads: Vec<Sample>,
