@@ -149,7 +149,7 @@ fn cluster_clients_see_one_master_that_stays_until_it_fails_r163() {
 
 #[test]
 #[ignore = "heavy: installs clients from their registries"]
-fn real_cluster_clients_get_true_answers_and_outlive_the_master_r163() {
+fn real_cluster_clients_get_correct_answers_and_survive_the_loss_of_the_master_r163() {
     if !["python3", "npm"].into_iter().all(has_command) {
         return skip("cluster clients need python3 and npm");
     }

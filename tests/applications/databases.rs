@@ -125,7 +125,7 @@ fn await_equal_copies(cluster: &Cluster) {
 }
 
 #[test]
-fn the_keys_are_whole_after_a_failover_a_join_and_a_restart_of_all_processes_r120() {
+fn all_keys_survive_a_failover_a_join_and_a_restart_of_all_processes_r120() {
     let mut cluster = Setup::of(3).start_with_past();
     let passwords = Passwords::add(&cluster, "");
     passwords.fill(&cluster.servers[0]);
@@ -248,7 +248,7 @@ fn a_cache_is_evicted_at_its_limit_and_a_store_is_refused_there_r120() {
 }
 
 #[test]
-fn a_standalone_server_on_a_copy_serves_both_forms_r120() {
+fn a_standalone_server_on_a_backup_serves_both_placements_r120() {
     let cluster = settled(Setup::steady(1).with_ecs(&["--replicas=1"]));
     let passwords = Passwords::add(&cluster, "");
     passwords.fill(&cluster.servers[0]);

@@ -26,7 +26,7 @@ fn cache(server: &Server, password: &str) -> Resp {
 }
 
 #[test]
-fn a_subscriber_misses_nothing_while_a_neighbour_switches_on_new_keys_r164() {
+fn a_subscriber_misses_nothing_while_another_application_enables_new_key_events_r164() {
     let cluster = forwarding_cluster();
     let first = &cluster.servers[0];
     let [noisy, quiet] = ["noisy", "quiet"].map(|name| add_store(first, name));
@@ -68,7 +68,7 @@ fn a_subscriber_misses_nothing_while_a_neighbour_switches_on_new_keys_r164() {
 }
 
 #[test]
-fn too_many_events_end_only_the_subscribers_and_caches_of_their_database_r164() {
+fn too_many_events_disconnect_only_the_subscribers_and_caches_of_their_database_r164() {
     let cluster = forwarding_cluster();
     let [first, second] = [&cluster.servers[0], &cluster.servers[1]];
     let [noisy, quiet] = ["noisy", "quiet"].map(|name| add_store(first, name));

@@ -62,7 +62,7 @@ fn an_administrator_of_one_database_cannot_make_another_evictable_or_see_its_cli
 }
 
 #[test]
-fn a_user_stays_out_of_the_own_channels_of_a_database_that_it_may_not_use_r104() {
+fn a_user_cannot_access_the_channels_of_a_database_that_it_may_not_use_r104() {
     let secrets = Secrets::new(&["two read write db=2"]);
     let server = secrets.server("USERS");
     let mut root = user(&server, "root");

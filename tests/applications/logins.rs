@@ -27,7 +27,7 @@ fn with_all_kinds_of_users(check: impl Fn(&Server, &mut Resp)) {
 }
 
 #[test]
-fn the_password_logs_in_with_no_name_the_default_one_or_its_own_r118() {
+fn a_password_logs_in_without_a_user_name_or_with_default_or_the_applications_name_r118() {
     with_all_kinds_of_users(|server, admin| {
         let password = add(admin, "shop", r#"{"kind":"store"}"#);
         assert_eq!(admin.last_of("SET k plain"), "+OK");
@@ -85,7 +85,7 @@ fn a_wrong_password_counts_as_a_refused_login_and_is_not_logged_r118() {
 }
 
 #[test]
-fn a_dropped_password_ends_its_idle_blocked_and_subscribed_connections_at_all_servers_r117() {
+fn a_revoked_password_closes_its_idle_blocked_and_subscribed_connections_everywhere_r117() {
     let cluster = forwarding_cluster();
     let mut admin = Resp::connect(cluster.servers[0].address());
     let old = add_store(&cluster.servers[0], "shop");
@@ -119,7 +119,7 @@ fn a_dropped_password_ends_its_idle_blocked_and_subscribed_connections_at_all_se
 }
 
 #[test]
-fn a_login_to_another_application_ends_all_that_could_tell_of_the_first_r121() {
+fn a_login_to_another_application_clears_all_connection_state_of_the_first_r121() {
     let server = Server::start(&[]);
     let [first, second] = ["first", "second"].map(|name| add_store(&server, name));
     let mut writer = log_in(server.address(), &first);
@@ -140,7 +140,7 @@ fn a_login_to_another_application_ends_all_that_could_tell_of_the_first_r121() {
 }
 
 #[test]
-fn an_administrator_uses_an_application_only_for_as_long_as_it_is_one_r127() {
+fn an_administrator_loses_access_to_an_application_with_the_admin_permission_r127() {
     let secrets = Secrets::new(&["alice read write admin"]);
     let server = secrets.server("USERS");
     let mut admin = Resp::connect(server.address());

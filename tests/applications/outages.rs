@@ -8,7 +8,7 @@ use harness::{Setup, eventually, http};
 use super::assert_closed;
 
 #[test]
-fn logins_work_while_the_settings_cannot_be_read_and_a_new_server_turns_clients_away_r117() {
+fn logins_work_while_the_settings_are_unreadable_but_a_new_server_refuses_clients_r117() {
     let setup = Setup::steady(2).with_ecs(&["--replicas=1"]);
     let mut cluster = setup.with_servers(&["--sync=never", "--metrics-port=0"]).start_with_past();
     cluster.wait_until_settled();

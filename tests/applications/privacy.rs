@@ -58,7 +58,7 @@ fn a_subscriber_without_select_hears_its_application_in_every_database_r122() {
 }
 
 #[test]
-fn each_subscriber_gets_the_events_of_its_own_letters_and_numbers_r122() {
+fn each_subscriber_gets_the_event_classes_and_database_numbers_of_its_own_application_r122() {
     let cluster = forwarding_cluster();
     let [first, second] = [&cluster.servers[0], &cluster.servers[1]];
     let mut plain = Resp::connect(first.address());
@@ -95,7 +95,7 @@ fn each_subscriber_gets_the_events_of_its_own_letters_and_numbers_r122() {
 }
 
 #[test]
-fn a_large_flush_or_a_change_of_placement_ends_no_cache_and_no_watch_of_another_r122() {
+fn a_large_flush_or_placement_change_invalidates_no_cache_or_watch_of_a_neighbour_r122() {
     let cluster = forwarding_cluster();
     let server = &cluster.servers[0];
     let [noisy, quiet] = ["noisy", "quiet"].map(|name| add_store(server, name));
@@ -121,7 +121,7 @@ fn a_large_flush_or_a_change_of_placement_ends_no_cache_and_no_watch_of_another_
 }
 
 #[test]
-fn functions_and_loaded_scripts_are_an_applications_own_at_all_servers_r122() {
+fn functions_and_loaded_scripts_are_private_to_an_application_at_all_servers_r122() {
     let cluster = forwarding_cluster();
     let password = add_store(&cluster.servers[0], "shop");
     let [mut here, mut there] = [0, 1].map(|it| log_in(cluster.servers[it].address(), &password));
@@ -176,7 +176,7 @@ fn adopted_databases_keep_their_keys_functions_and_old_clients_r127() {
 }
 
 #[test]
-fn open_connections_get_a_new_database_and_end_when_one_goes_r126() {
+fn open_connections_see_an_added_database_and_are_closed_when_one_is_removed_r126() {
     let server = Server::start(&[]);
     let mut admin = Resp::connect(server.address());
     let password = add(&mut admin, "shop", r#"{"kind":"store","event_letters":"E$"}"#);

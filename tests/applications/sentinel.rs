@@ -163,7 +163,7 @@ fn agreed_master(cluster: &Cluster, name: &str, address_of: fn(&Server) -> Socke
 }
 
 #[test]
-fn an_application_is_sent_to_its_primary_also_when_its_pool_has_grown_there_r125() {
+fn sentinel_names_an_applications_primary_even_if_its_connections_are_at_the_quota_r125() {
     let flags = ["--sentinel-port=0", "--max-connections=100", "--sync=never"];
     let cluster = Setup::steady(3).with_servers(&flags).start_with_past();
     let oldest = agreed_master(&cluster, "mymaster", sentinel_address);
@@ -188,7 +188,7 @@ fn an_application_is_sent_to_its_primary_also_when_its_pool_has_grown_there_r125
 }
 
 #[test]
-fn all_servers_go_on_naming_the_master_when_the_primary_returns_r125() {
+fn all_servers_keep_naming_the_same_master_when_the_old_primary_returns_r125() {
     let mut cluster = Setup::steady(3).with_servers(&["--sync=never"]).start();
     let shop = add_queue(&cluster, "shop", Server::address, |_| true);
     let database = stored_database(&cluster.servers[0], &shop.name);
@@ -277,7 +277,7 @@ fn an_application_hears_only_of_its_own_masters_failure_r125() {
 
 #[test]
 #[ignore = "heavy: installs clients from their registries"]
-fn sentinel_clients_of_an_application_use_its_primary_and_outlive_it_r125() {
+fn sentinel_clients_of_an_application_use_its_primary_and_survive_its_failure_r125() {
     if !["python3", "npm"].into_iter().all(has_command) {
         return skip("Sentinel clients need python3 and npm");
     }

@@ -36,7 +36,7 @@ fn the_advised_leave_works_for_an_address_whose_server_was_replaced_r85() {
 }
 
 #[test]
-fn the_status_names_each_folder_aside_with_its_size_until_it_is_deleted_r103() {
+fn the_status_lists_each_set_aside_folder_with_its_size_until_it_is_deleted_r103() {
     let mut cluster = Setup::steady(3).with_ecs(&["--metrics-port=0"]).start();
     let folders = [("aside-1700000000", 1234), ("aside-1800000000", 56)];
     let dir = cluster.servers[1].dir().to_owned();

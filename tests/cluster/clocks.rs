@@ -108,7 +108,7 @@ fn eval_before_expiry(client: &mut Resp, ttl_ms: u64, script: &[&str]) -> String
 }
 
 #[test]
-fn a_script_that_computes_past_an_expiry_sees_its_keys_all_the_time_or_never_r40() {
+fn a_script_that_runs_past_an_expiry_sees_its_keys_throughout_or_never_r40() {
     on_every_route(|client| {
         for (second_look, declared) in [
             ("redis.call('strlen', 'a')", &["1", "a"][..]),
@@ -169,7 +169,7 @@ fn a_counter_that_a_transaction_creates_with_an_expiry_never_loses_it() {
 }
 
 #[test]
-fn each_script_and_time_of_a_pipeline_or_a_transaction_gets_a_later_microsecond() {
+fn each_script_and_time_command_in_a_pipeline_or_transaction_gets_a_later_microsecond() {
     on_every_route(|client| {
         let mut times = Vec::new();
         for keys in ["1 a", "2 a b", "0"] {

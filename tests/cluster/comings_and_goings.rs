@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 const PATIENCE: Duration = Duration::from_secs(30);
 
 #[test]
-fn a_paused_primary_gives_no_stale_read_loses_no_write_and_comes_back_as_a_member_r13() {
+fn a_paused_primary_serves_no_stale_read_loses_no_write_and_rejoins_r13() {
     let mut cluster = Cluster::of(3);
     let key = cluster.keys().remove(0);
     assert_serves_while(&mut cluster, PATIENCE, |cluster, progress| {
@@ -79,10 +79,10 @@ fn a_scan_misses_nothing_while_a_server_joins_and_another_dies_p6() {
 }
 
 #[test]
-fn a_server_that_is_told_to_end_hands_everything_over_and_exits_0_p6() {
+fn a_server_that_gets_sigterm_hands_everything_over_and_exits_with_0_p6() {
     // Without `--stay`, SIGTERM makes a server leave the ring.
     let mut cluster = Cluster::of(3);
-    cluster.leave_when_told_to_end();
+    cluster.leave_on_sigterm();
     let index = cluster.start_server(Launch::new(&[]));
     cluster.wait_until_level();
     assert_serves_while(&mut cluster, PATIENCE, |cluster, progress| {
@@ -95,9 +95,9 @@ fn a_server_that_is_told_to_end_hands_everything_over_and_exits_0_p6() {
 
 /// Returns a cluster whose first server has received SIGTERM, and cannot hand its slots over
 /// because the ECS is paused.
-fn leaving_in_vain() -> Cluster {
+fn stuck_while_leaving() -> Cluster {
     let mut cluster = Cluster::of(3);
-    cluster.leave_when_told_to_end();
+    cluster.leave_on_sigterm();
     let index = cluster.start_server(Launch::new(&[]));
     cluster.wait_until_level();
     cluster.servers.swap(0, index);
@@ -108,8 +108,8 @@ fn leaving_in_vain() -> Cluster {
 }
 
 #[test]
-fn a_server_whose_ecs_goes_while_it_hands_over_ends_soon_and_stays_a_member() {
-    let mut cluster = leaving_in_vain();
+fn a_server_that_loses_its_ecs_during_a_hand_over_stops_soon_and_stays_a_member() {
+    let mut cluster = stuck_while_leaving();
     let begun_at = Instant::now();
     cluster.ecs.kill();
     assert_eq!(cluster.servers[0].ended().code(), Some(0));
@@ -123,8 +123,8 @@ fn a_server_whose_ecs_goes_while_it_hands_over_ends_soon_and_stays_a_member() {
 }
 
 #[test]
-fn a_second_signal_ends_a_server_that_hands_over_at_once() {
-    let mut cluster = leaving_in_vain();
+fn a_second_signal_stops_a_server_at_once_during_its_hand_over() {
+    let mut cluster = stuck_while_leaving();
     cluster.servers[0].signal(Signal::INT);
     assert_eq!(cluster.servers[0].ended().code(), Some(0));
     let log = cluster.servers[0].log();
@@ -132,7 +132,7 @@ fn a_second_signal_ends_a_server_that_hands_over_at_once() {
 }
 
 #[test]
-fn an_order_to_leave_empties_a_server() {
+fn the_leave_command_empties_a_server() {
     let mut cluster = Cluster::of(4);
     let mut crowd = Crowd::new(PATIENCE);
     crowd.run(&mut cluster, |cluster, progress| {

@@ -89,7 +89,7 @@ pub(crate) fn cut(server: &Server, cut_len: u64) {
 
 /// Kills a server once its file `SYNCED`, which records how much was synced, covers everything that
 /// it has written.
-pub(crate) fn kill_when_noted(server: &mut Server) {
+pub(crate) fn kill_when_sync_is_recorded(server: &mut Server) {
     let newest = newest_file(server);
     let id: u32 = newest.file_stem().unwrap().to_str().unwrap().parse().unwrap();
     let len = fs::metadata(newest).unwrap().len();
@@ -178,7 +178,7 @@ fn all_copies_are_right_after_a_file_is_emptied_and_the_good_disks_are_replaced_
 #[test]
 fn a_primary_whose_file_is_cut_after_a_kill_serves_no_older_value_r99() {
     let mut cluster = filled(Setup::steady(3));
-    kill_when_noted(&mut cluster.servers[0]);
+    kill_when_sync_is_recorded(&mut cluster.servers[0]);
     cut(&cluster.servers[0], CUT_LEN);
     assert_recovers(cluster);
 }

@@ -84,7 +84,7 @@ fn wait_until_whole(server: &Server, damaged: &Path) {
 }
 
 #[test]
-fn a_scrub_finds_damage_that_nobody_reads_and_its_file_goes_after_the_repair_r82() {
+fn a_scrub_finds_unread_damage_and_the_damaged_file_is_deleted_after_the_repair_r82() {
     let mut cluster =
         Setup::steady(3).with_servers(&FLAGS).with_servers(&["--scrub-interval-s=2"]).start();
     let keys = keys_of_one_slot(2);
@@ -186,7 +186,7 @@ fn a_record_without_a_good_copy_fails_alone_and_is_reported_until_its_key_is_wri
 }
 
 #[test]
-fn no_older_value_comes_back_where_no_hint_file_names_the_damage_r81() {
+fn no_older_value_returns_if_no_hint_file_identifies_the_damaged_record_r81() {
     let mut cluster = Setup::steady(3).with_servers(&FLAGS).start();
     let keys = keys_of_one_slot(3);
     // Without this live data, a merge would remove the older values.
@@ -271,7 +271,7 @@ fn the_log_names_the_old_values_that_may_be_deleted_after_damage_on_all_copies_r
 }
 
 #[test]
-fn a_pulled_backup_takes_what_it_cannot_read_from_other_members_r80() {
+fn a_pulled_backup_fetches_unreadable_records_from_other_members_r80() {
     let cluster = Setup::steady(3).with_servers(&FLAGS).start();
     let keys = keys_of_one_slot(6);
     let mut redis = Resp::connect(cluster.servers[0].address());
@@ -299,7 +299,7 @@ fn a_pulled_backup_takes_what_it_cannot_read_from_other_members_r80() {
 }
 
 #[test]
-fn a_standalone_server_keeps_the_damaged_file_and_names_the_lost_key_also_after_a_restart() {
+fn a_standalone_server_keeps_the_damaged_file_and_reports_the_lost_key_after_a_restart() {
     let mut server = Server::start(&FLAGS);
     let keys = keys_of_one_slot(2);
     fill(std::slice::from_ref(&server), &keys);
@@ -322,7 +322,7 @@ fn a_standalone_server_keeps_the_damaged_file_and_names_the_lost_key_also_after_
 }
 
 #[test]
-fn a_scrub_goes_on_after_a_restart_with_the_files_that_it_has_not_read_r82() {
+fn a_scrub_resumes_after_a_restart_with_the_files_that_it_has_not_read_r82() {
     let mut server = Server::start(&[FLAGS[0], "--scrub-rate=1MiB"]);
     for number in 0..80 {
         set(&server, &format!("key{number}"), &"x".repeat(100_000));

@@ -56,7 +56,7 @@ fn differing_copy_count(cluster: &Cluster) -> usize {
 
 /// Asserts that health, status and metrics all report differing copies, and that `server` is named
 /// as one side of the difference.
-fn assert_red(cluster: &Cluster, server: &Server) {
+fn assert_difference_reported(cluster: &Cluster, server: &Server) {
     // The exit code is 2 until all slots are served.
     let health = eventually_some("all slots are served", || {
         Some(kvclient(server, &["cluster", "health"])).filter(|health| health.code() != 2)
@@ -125,7 +125,7 @@ fn wait_for_both_sides(cluster: &Cluster) {
             && status.slots.complete == usize::from(SLOT_COUNT) - CONTESTED_COUNT
             && cluster.running().all(has_share)
     });
-    assert_red(cluster, &cluster.servers[RESTORED]);
+    assert_difference_reported(cluster, &cluster.servers[RESTORED]);
 }
 
 /// Returns a cluster in which a server has accepted writes on an old disk image, and the data that
@@ -178,7 +178,7 @@ fn an_old_image_that_has_taken_writes_differs_until_both_others_are_discarded_r1
     let (mut imaged, served) = cluster_with_two_sides();
     let cluster = &mut imaged.cluster;
     discard(&cluster.servers[1]);
-    assert_red(cluster, &cluster.servers[2]);
+    assert_difference_reported(cluster, &cluster.servers[2]);
     discard(&cluster.servers[2]);
     served.assert_in_all_copies(cluster);
     for server in &cluster.servers[1..3] {
@@ -198,7 +198,7 @@ fn cluster_with_a_silent_difference(rank: usize) -> (Cluster, Data, usize) {
     let wrong = cluster.members(VICTIM)[rank];
     lose_key(&mut cluster.servers[wrong], VICTIM);
     eventually("a comparison finds it", || !cluster.status().differences.is_empty());
-    assert_red(&cluster, &cluster.servers[wrong]);
+    assert_difference_reported(&cluster, &cluster.servers[wrong]);
     (cluster, data, wrong)
 }
 
@@ -226,7 +226,7 @@ fn a_difference_that_a_scrub_has_found_outlasts_restarts_and_ends_when_its_key_i
     // again.
     let launch = cluster.launch().with_flags(["--scrub-interval-s=0".to_owned()]);
     cluster.servers.iter_mut().for_each(|server| server.start_again_as(launch.clone()));
-    assert_red(&cluster, &cluster.servers[wrong]);
+    assert_difference_reported(&cluster, &cluster.servers[wrong]);
 
     let mut client = Resp::connect(cluster.servers[wrong].address());
     eventually("the key is written", || client.last_of("SET key4 10004") == "+OK");
@@ -236,7 +236,7 @@ fn a_difference_that_a_scrub_has_found_outlasts_restarts_and_ends_when_its_key_i
 }
 
 #[test]
-fn a_standalone_server_serves_the_discarded_values_from_the_folder_aside_r103() {
+fn a_standalone_server_serves_the_discarded_values_from_the_set_aside_folder_r103() {
     // A standalone server finds keys only in a store with the default number of slots.
     let mut cluster = Setup::of(2).with_whole_ring().with_ecs(&["--replicas=2"]).start();
     let elements: String = (0..300).map(|number| format!(" element{number}")).collect();

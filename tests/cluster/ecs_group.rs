@@ -58,7 +58,7 @@ fn remove(cluster: &Cluster, name: &str, config: &Config) -> String {
 }
 
 #[test]
-fn clients_and_the_map_notice_nothing_when_any_one_node_is_killed_or_paused() {
+fn clients_and_the_map_are_unaffected_when_any_one_node_is_killed_or_paused() {
     assert_serves_while(
         &mut Setup::steady(3).with_nodes(3).start(),
         PATIENCE,
@@ -176,7 +176,7 @@ fn every_node_is_replaced_at_its_address_or_by_a_spare_while_clients_write() {
 }
 
 #[test]
-fn a_server_that_is_given_one_follower_finds_the_leader_also_when_that_follower_is_down() {
+fn a_server_that_knows_only_one_follower_finds_the_leader_even_if_that_follower_is_down() {
     let mut cluster = Setup::of(2).with_nodes(3).start();
     let follower = cluster.follower();
     let address = cluster.node(follower).address().to_string();
@@ -285,7 +285,7 @@ fn the_status_names_a_flag_while_it_differs_between_nodes() {
 }
 
 #[test]
-fn a_server_of_the_spawn_command_is_started_once_whoever_leads_afterwards() {
+fn a_spawned_server_is_started_only_once_even_if_the_leader_changes() {
     let home = TempDir::new_in(scratch()).unwrap();
     let starts = home.path().join("starts");
     let command = format!(

@@ -124,7 +124,7 @@ pub(crate) fn fill(cluster: &Cluster, count: usize) {
 }
 
 #[test]
-fn an_ecs_that_lacks_a_server_starts_one_and_ends_it_when_it_was_drained() {
+fn an_ecs_that_lacks_a_server_starts_one_and_stops_it_after_it_was_drained() {
     let binary = binary("kvserver");
     let command = format!("'{}' -b {{ecs}} --standby -p 0 --dir {{dir}}/data", binary.display());
     let mut cluster = spawning(&command).start();
@@ -178,7 +178,7 @@ fn an_ecs_that_lacks_a_server_starts_one_and_ends_it_when_it_was_drained() {
 }
 
 #[test]
-fn a_command_that_fails_is_told_and_tried_again_later_and_the_ecs_minds_its_work() {
+fn a_failing_spawn_command_is_reported_and_retried_while_the_ecs_keeps_working() {
     for (command, why) in [
         ("no-such-program {number}", "cannot start `no-such-program`: "),
         ("sh -c 'echo this will not do >&2; exit 3'", "exit status: 3"),
@@ -218,7 +218,7 @@ fn ask_for(server: &Server, keys: &[String], count: usize) {
 }
 
 #[test]
-fn an_arc_that_is_asked_for_much_is_split_and_a_single_hot_key_is_told_and_stays() {
+fn a_busy_arc_is_split_and_a_single_hot_key_is_reported_but_not_moved() {
     let cluster = Setup::steady(3).start();
     let owner = |key: &str| cluster.primary(key);
     let slot_of = |key: &str| hashring::Token::of_key(key.as_bytes()).0 >> 124;

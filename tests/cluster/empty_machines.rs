@@ -85,7 +85,7 @@ fn take_lock(server: &Server, holder: &str) -> String {
 }
 
 #[test]
-fn with_the_same_flags_an_empty_first_machine_waits_joins_and_replaces_its_old_self_r83_r85() {
+fn with_identical_flags_an_empty_first_machine_waits_joins_and_replaces_its_old_entry_r83_r85() {
     let mut machines = Machines::start(true);
     let before = machines.wait_until_whole();
     machines.stop_and_lose_first_disk();
@@ -109,7 +109,7 @@ fn with_the_same_flags_an_empty_first_machine_waits_joins_and_replaces_its_old_s
 }
 
 #[test]
-fn empty_nodes_found_no_cluster_beside_servers_with_maps_and_join_a_rebuilt_one_r83() {
+fn empty_nodes_create_no_cluster_while_servers_have_maps_and_join_a_rebuilt_one_r83() {
     let mut machines = Machines::start(true);
     let before = machines.wait_until_whole();
     machines.nodes.iter_mut().for_each(Server::kill);

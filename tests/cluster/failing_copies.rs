@@ -39,7 +39,7 @@ fn fill(client: &mut Client) -> (u64, String) {
 }
 
 #[test]
-fn a_full_disk_of_one_copy_refuses_puts_and_lets_gets_and_deletes_through_r8() {
+fn one_full_disk_makes_the_cluster_refuse_puts_but_not_gets_and_deletes_r8() {
     let Some((_disk, mut cluster)) = with_small_disk(3) else { return };
     let mut client = cluster.client(PATIENCE);
     let (count, refusal) = fill(&mut client);
@@ -145,18 +145,18 @@ fn log_of_failing_syncs(flags: &[&str]) -> Option<String> {
 }
 
 #[test]
-fn a_copy_whose_sync_fails_is_taken_out_and_nothing_is_lost_r3() {
+fn a_copy_whose_sync_fails_is_removed_and_nothing_is_lost_r3() {
     log_of_failing_syncs(&[]);
 }
 
 #[test]
-fn a_copy_whose_disk_fails_in_the_background_says_so_and_is_made_anew_r3() {
+fn a_copy_whose_disk_fails_in_the_background_logs_it_and_is_rebuilt_r3() {
     let log = log_of_failing_syncs(&["--sync", "interval=10"]);
     assert!(log.is_none_or(|log| log.contains("this server gets new copies")));
 }
 
 #[test]
-fn a_server_that_takes_no_connections_loses_its_slots_until_it_does_r16() {
+fn a_server_that_accepts_no_connections_loses_its_slots_until_it_recovers_r16() {
     if !has_command("strace") {
         return skip("making a thread hang needs strace");
     }

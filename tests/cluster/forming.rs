@@ -8,7 +8,7 @@ use std::time::Duration;
 const PATIENCE: Duration = Duration::from_secs(30);
 
 #[test]
-fn a_new_cluster_loses_nothing_with_a_server_and_its_folder_however_soon_p2() {
+fn a_new_cluster_loses_no_data_even_if_a_server_and_its_disk_are_lost_at_once_p2() {
     let mut cluster = Setup::of(3).with_many_slots().start_only();
     let mut client = cluster.client(PATIENCE);
     let entries: Vec<(String, String)> =
@@ -24,7 +24,7 @@ fn a_new_cluster_loses_nothing_with_a_server_and_its_folder_however_soon_p2() {
 }
 
 #[test]
-fn writes_wait_for_as_many_copies_as_are_asked_for_and_the_status_says_so() {
+fn writes_are_refused_until_min_copies_is_met_and_the_status_says_so() {
     let mut cluster = Setup::of(1).with_ecs(&["--min-copies", "2"]).start();
     assert_eq!(cluster.servers[0].ask("get k"), "get_error k not found");
     let refusal = cluster.servers[0].ask("put k v");

@@ -25,7 +25,7 @@ fn answer_to(cluster: &Cluster, opening: &str) -> String {
 }
 
 #[test]
-fn all_servers_see_who_is_dead_and_who_came_back_also_while_the_ecs_is_away() {
+fn all_servers_see_deaths_and_returns_even_while_the_ecs_is_down() {
     let mut cluster = Cluster::of(3);
     let addresses: Vec<_> = cluster.servers.iter().map(Server::address).collect();
     let is_seen = |cluster: &Cluster, other: usize, how: &str| {
@@ -48,7 +48,7 @@ fn all_servers_see_who_is_dead_and_who_came_back_also_while_the_ecs_is_away() {
 }
 
 #[test]
-fn a_stranger_who_gossips_nonsense_is_cut_off_and_nobody_minds() {
+fn an_unknown_peer_that_sends_invalid_gossip_is_disconnected_without_harm() {
     let cluster = Cluster::of(1);
     let id = cluster.status().servers[0].id;
     let nonsense = format!("gossip 1 {:032x} {id}\nping 1 nonsense\n", 7);

@@ -44,7 +44,7 @@ fn new_cluster() -> Cluster {
 
 /// Founds a cluster with a server on `dir`. Asserts that the server has all its data, and accepts
 /// writes.
-fn begins(dir: &Path, replies: &[(String, String)]) -> Cluster {
+fn found_cluster(dir: &Path, replies: &[(String, String)]) -> Cluster {
     let mut cluster = new_cluster();
     let first = cluster.start_server(Launch::new(&[]).on(dir));
     cluster.wait_for(first, "read key0", |said| *said == *replies[0].1);
@@ -61,7 +61,7 @@ fn begins(dir: &Path, replies: &[(String, String)]) -> Cluster {
 }
 
 /// Adds two servers, and removes the first for good. Asserts that all data is still there.
-fn grows(mut cluster: Cluster, replies: &[(String, String)]) {
+fn grow_and_lose_founder(mut cluster: Cluster, replies: &[(String, String)]) {
     for _ in 0..2 {
         cluster.start_server(Launch::new(&[]));
     }
@@ -90,31 +90,31 @@ fn restored(home: &TempDir) -> (PathBuf, Vec<(String, String)>) {
 }
 
 #[test]
-fn a_server_that_began_alone_goes_on_as_the_first_of_a_cluster() {
+fn a_standalone_server_becomes_the_first_server_of_a_cluster() {
     let (alone, replies) = stored();
-    begins(alone.dir(), &replies);
+    found_cluster(alone.dir(), &replies);
     let home = TempDir::new_in(scratch()).expect("a folder can be made");
     let (restored, replies) = restored(&home);
-    begins(&restored, &replies);
+    found_cluster(&restored, &replies);
 }
 
 #[test]
 #[ignore = "heavy: copies of 4,096 slots"]
-fn a_server_that_began_alone_grows_into_a_cluster_that_can_do_without_it() {
+fn a_standalone_server_grows_into_a_cluster_that_survives_its_loss() {
     let (alone, replies) = stored();
-    grows(begins(alone.dir(), &replies), &replies);
+    grow_and_lose_founder(found_cluster(alone.dir(), &replies), &replies);
 }
 
 #[test]
 #[ignore = "heavy: copies of 4,096 slots"]
-fn a_backup_of_a_server_alone_grows_into_a_cluster_that_can_do_without_it() {
+fn a_restored_standalone_backup_grows_into_a_cluster_that_survives_its_loss() {
     let home = TempDir::new_in(scratch()).expect("a folder can be made");
     let (restored, replies) = restored(&home);
-    grows(begins(&restored, &replies), &replies);
+    grow_and_lose_founder(found_cluster(&restored, &replies), &replies);
 }
 
 #[test]
-fn only_the_first_server_of_a_cluster_can_bring_data_and_another_keeps_it() {
+fn only_the_first_server_can_bring_data_and_a_later_one_is_refused_and_keeps_its_data() {
     let (mut alone, replies) = stored();
     let mut cluster = new_cluster();
     let first = cluster.start_server(Launch::new(&[]));
@@ -132,7 +132,7 @@ fn only_the_first_server_of_a_cluster_can_bring_data_and_another_keeps_it() {
 }
 
 #[test]
-fn a_folder_that_lacks_slots_begins_no_cluster() {
+fn a_folder_that_lacks_slots_cannot_found_a_cluster() {
     let home = TempDir::new_in(scratch()).expect("a folder can be made");
     let (store, _) = Store::open(home.path(), Config::default()).expect("a store can be made");
     let some: Vec<SlotId> = SlotId::all().skip(7).collect();

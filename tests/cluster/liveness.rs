@@ -26,7 +26,7 @@ pub(crate) fn assert_nobody_accused(cluster: &Cluster) {
 
 /// Repeats a request until it succeeds. It may be refused with `TRYAGAIN`, but its outcome must
 /// never be unknown.
-pub(crate) fn insist(client: &mut Resp, request: &[&[u8]]) -> Vec<u8> {
+pub(crate) fn retry_until_done(client: &mut Resp, request: &[&[u8]]) -> Vec<u8> {
     loop {
         let reply = client.ask(request);
         if !reply.starts_with(b"-TRYAGAIN") {
@@ -55,17 +55,17 @@ fn shimmed(shims: &[Shim; 3]) -> Cluster {
 }
 
 #[test]
-fn a_value_that_needs_longer_than_a_stall_on_a_full_network_removes_nobody_r16() {
+fn a_value_that_takes_longer_than_the_stall_timeout_to_send_gets_no_server_removed_r16() {
     let throttles = [(); 3].map(|()| Throttle::new(4_000_000));
     let mut cluster = Setup::of(0).start_only();
     for throttle in &throttles {
         let index = cluster.start_server(Launch::new(&[]).with_flags(throttle.flags()));
-        throttle.lead_to(cluster.servers[index].address());
+        throttle.forward_to(cluster.servers[index].address());
     }
     eventually("all copies are there", || cluster.status().slots.complete == 16);
     let zeros = vec![0; 16_000_000];
     assert_eq!(
-        insist(&mut Resp::connect(cluster.servers[0].address()), &[b"SET", b"k", &zeros]),
+        retry_until_done(&mut Resp::connect(cluster.servers[0].address()), &[b"SET", b"k", &zeros]),
         OK
     );
     assert_nobody_accused(&cluster);
@@ -112,16 +112,16 @@ fn write_and_read(cluster: &Cluster) {
     crowd(cluster, 30, |index, server| {
         let (mut client, key) = (Resp::connect(server.address()), format!("key{index}"));
         for count in 1..=5 {
-            let sum = insist(&mut client, &[b"INCR", key.as_bytes()]);
+            let sum = retry_until_done(&mut client, &[b"INCR", key.as_bytes()]);
             assert_eq!(sum, format!(":{count}\r\n").as_bytes());
-            let value = insist(&mut client, &[b"GET", key.as_bytes()]);
+            let value = retry_until_done(&mut client, &[b"GET", key.as_bytes()]);
             assert_eq!(value, format!("$1\r\n{count}\r\n").as_bytes());
         }
     });
 }
 
 #[test]
-fn one_slow_disk_stays_and_is_named_in_log_status_and_metrics_r28() {
+fn a_server_with_a_slow_disk_stays_and_is_reported_in_log_status_and_metrics_r28() {
     let shims = [(); 3].map(|()| Shim::new());
     shims[2].delay_syncs(800);
     let cluster = shimmed(&shims);
@@ -175,7 +175,7 @@ fn a_server_whose_main_lock_is_stuck_is_replaced_r16() {
 }
 
 #[test]
-fn a_script_under_which_a_server_stalls_is_not_repeated_at_its_successor() {
+fn a_script_during_which_its_server_stalls_is_not_repeated_by_the_successor() {
     let shims = [(); 3].map(|()| Shim::new());
     let cluster = shimmed(&shims);
     let (key, mut client) = (&cluster.keys()[0], Resp::connect(cluster.servers[1].address()));
@@ -190,12 +190,12 @@ fn a_script_under_which_a_server_stalls_is_not_repeated_at_its_successor() {
     for successor in &cluster.servers[1..] {
         assert_eq!(harness::figure(&successor.ask("info"), "script_starts"), 0);
     }
-    let value = insist(&mut client, &[b"GET", key.as_bytes()]);
+    let value = retry_until_done(&mut client, &[b"GET", key.as_bytes()]);
     assert!(value == b"$1\r\n1\r\n" || value == b"$1\r\n2\r\n", "{}", value.escape_ascii());
 }
 
 #[test]
-fn a_killed_server_is_replaced_when_its_leases_end_and_not_after_the_grace_r27() {
+fn a_killed_server_is_replaced_when_its_leases_end_without_the_full_failure_timeout_r27() {
     let times = ["--grace-ms", "5000"].map(String::from).to_vec();
     let setup = Setup::of(3).with_all(times).with_servers(&["--silence-ms", "5000"]);
     let mut cluster = setup.start();

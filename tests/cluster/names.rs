@@ -17,7 +17,7 @@ fn named(front: Option<&str>) -> (Launch, String) {
 }
 
 #[test]
-fn maps_status_sentinel_and_cluster_carry_a_name_and_keyrange_keeps_the_address() {
+fn maps_status_sentinel_and_cluster_show_the_host_name_and_keyrange_keeps_the_address() {
     let servers = [named(None), named(None), named(Some("front.test:7000"))];
     let mut setup = Setup::steady(3);
     for (index, (launch, _)) in servers.iter().enumerate() {
@@ -48,7 +48,7 @@ fn maps_status_sentinel_and_cluster_carry_a_name_and_keyrange_keeps_the_address(
 #[test]
 fn kvclient_reaches_all_servers_although_their_certificates_have_no_addresses() {
     let secrets = Secrets::new(&[]);
-    secrets.sign_itself_as("localhost", (-1, 100), false);
+    secrets.self_sign_as("localhost", (-1, 100), false);
     let tls = secrets.config().tls.map(|tls| tls.with_name("localhost").unwrap());
     let config = client::Config { tls, credentials: None, ..secrets.config() };
     let servers = [named(None), named(None), named(None)];

@@ -317,7 +317,7 @@ fn the_last_write_that_an_image_lacks_is_served_again_when_the_others_return_r18
 }
 
 #[test]
-fn the_last_write_that_an_image_lacks_is_set_aside_if_the_slot_has_a_later_write_r180() {
+fn the_last_write_that_an_image_lacks_stays_set_aside_if_the_slot_has_a_later_write_r180() {
     let mut cluster = serving_image_without_last_write(&ONE_COPY);
     set_balance(&cluster.servers[RESTORED], "later");
     assert_last_write_is_set_aside(&mut cluster);
@@ -377,7 +377,7 @@ fn an_image_from_the_middle_of_a_first_copy_replaces_no_whole_copy_r101() {
 }
 
 #[test]
-fn a_new_member_that_is_killed_has_stored_its_commit_points_also_with_sync_never_r20() {
+fn a_new_member_has_stored_its_commit_points_before_a_kill_even_with_sync_never_r20() {
     let mut cluster = Setup::steady(1).with_servers(&["--sync", "never"]).start();
     Data::default().write(Round::Old, &cluster.servers[0]);
     let joined = cluster.start_server(Launch::new(&[]));

@@ -20,7 +20,7 @@ const KEY_COUNT: usize = 64;
 
 /// Starts a cluster with leases so long that a busy machine does not make them expire. Only map
 /// changes end them.
-fn patient_cluster() -> Cluster {
+fn cluster_with_long_leases() -> Cluster {
     let flags = ["--lease-ms", "2000", "--read-lease-ms", "2000", "--silence-ms", "3000"];
     let cluster = Setup::of(3).with_servers(&flags).with_servers(&["--grace-ms", "5000"]).start();
     let mut client = cluster.client(Duration::from_secs(20));
@@ -72,7 +72,7 @@ impl Reader {
 
 /// Asserts that no read was refused, unless some read has waited for the full time, as may happen
 /// on a busy machine.
-fn assert_patient(refused: &[(String, Duration)]) {
+fn assert_no_early_refusal(refused: &[(String, Duration)]) {
     let has_waited = refused.iter().any(|(_, after)| *after >= WAIT);
     assert!(refused.is_empty() || has_waited, "{refused:?}");
     let is_lock = |(answer, _): &(String, Duration)| answer == "server_write_lock";
@@ -81,8 +81,8 @@ fn assert_patient(refused: &[(String, Duration)]) {
 
 #[test]
 fn a_read_is_not_refused_while_a_server_joins_and_leaves() {
-    let mut cluster = patient_cluster();
-    cluster.leave_when_told_to_end();
+    let mut cluster = cluster_with_long_leases();
+    cluster.leave_on_sigterm();
     let is_over = AtomicBool::new(false);
     let readers: Vec<Reader> = (0..READER_COUNT).map(|_| Reader::new(&cluster)).collect();
     let refused = thread::scope(|scope| {
@@ -101,11 +101,11 @@ fn a_read_is_not_refused_while_a_server_joins_and_leaves() {
         is_over.store(true, Ordering::Relaxed);
         readers.into_iter().flat_map(|reader| reader.join().expect("it reads")).collect::<Vec<_>>()
     });
-    assert_patient(&refused);
+    assert_no_early_refusal(&refused);
 }
 
 #[test]
-fn a_read_at_a_server_that_stood_still_waits_until_that_knows_what_is_true_r13() {
+fn a_read_at_a_resumed_server_waits_until_the_server_has_the_current_state_r13() {
     let cluster = Cluster::of(3);
     let key = cluster.keys().remove(0);
     cluster.wait_for(0, &format!("put {key} old"), |said| said.starts_with("put_"));

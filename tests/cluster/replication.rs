@@ -26,7 +26,7 @@ fn a_put_is_on_three_servers_before_it_is_acknowledged_r10() {
 }
 
 #[test]
-fn one_server_of_three_has_every_acknowledged_write_and_serves_when_the_others_are_taken_off_p8() {
+fn one_of_three_servers_has_all_acknowledged_writes_and_serves_after_the_others_leave_p8() {
     let mut cluster = Cluster::of(3);
     let mut client = cluster.client(PATIENCE);
     for n in 0..100 {
@@ -47,7 +47,7 @@ fn one_server_of_three_has_every_acknowledged_write_and_serves_when_the_others_a
 }
 
 #[test]
-fn everything_acknowledged_is_there_when_all_were_killed_at_once_p2() {
+fn all_acknowledged_writes_survive_killing_all_servers_at_once_p2() {
     let mut cluster = Cluster::of(3);
     let mut crowd = Crowd::new(Duration::from_millis(500));
     for is_ecs_killed in [false, true] {
@@ -104,7 +104,7 @@ fn assert_read(line: &mut Line, key: &str, newest: usize) {
 }
 
 #[test]
-fn a_write_sent_again_under_its_id_is_done_once_also_by_the_next_primary_r24() {
+fn a_write_repeated_with_its_id_is_executed_once_even_by_the_next_primary_r24() {
     let mut cluster = Cluster::of(3);
     let key = cluster.keys().remove(0);
     let primary = cluster.primary(&key);
@@ -127,7 +127,7 @@ fn a_write_sent_again_under_its_id_is_done_once_also_by_the_next_primary_r24() {
 }
 
 #[test]
-fn flags_of_durability_do_not_weaken_what_three_copies_promise() {
+fn sync_never_does_not_weaken_the_guarantees_of_three_copies() {
     let mut cluster = Setup::of(3).with_servers(&["--sync", "never"]).start();
     let mut crowd = Crowd::new(PATIENCE);
     crowd.run(&mut cluster, |cluster, progress| {

@@ -60,7 +60,7 @@ fn a_stopped_server_keeps_its_place_on_the_ring_and_nothing_is_copied() {
 }
 
 #[test]
-fn a_server_that_min_copies_needs_is_a_member_until_its_clients_are_answered() {
+fn a_stopping_server_that_min_copies_needs_stays_a_member_until_its_clients_are_answered() {
     let mut cluster = setup_of(3).with_ecs(&["--min-copies", "3"]).start();
     let mut workers = workers_at(&cluster.servers[..1]);
     assert_eq!(cluster.servers[0].terminate().code(), Some(0));

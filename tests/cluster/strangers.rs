@@ -27,7 +27,7 @@ fn a_server_with_another_secret_is_refused_and_the_others_do_not_notice() {
 }
 
 #[test]
-fn a_server_of_one_cluster_takes_nothing_from_the_ecs_of_another() {
+fn a_server_of_one_cluster_accepts_nothing_from_the_ecs_of_another() {
     let mut one = Cluster::of(1);
     let other = Cluster::of(1);
     assert_eq!(one.servers[0].ask("put k mine"), "put_success k");

@@ -13,7 +13,7 @@ fn status_code(server: &Server, path: &str) -> u16 {
 }
 
 #[test]
-fn a_server_has_caught_up_when_it_has_all_its_copies_and_stays_so() {
+fn a_server_reports_caught_up_once_it_has_all_its_copies_and_stays_so() {
     let flags = ["--metrics-port=0", "--sync=never", "--move-rate=1MiB"];
     let mut cluster = Setup::of(3).with_servers(&flags).start();
     let caught_up = |server: &Server| status_code(server, "/readyz?caught-up") == 200;

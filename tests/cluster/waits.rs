@@ -76,7 +76,7 @@ fn await_service(cluster: &Cluster) {
 }
 
 #[test]
-fn slots_that_wait_for_a_whole_copy_are_unserved_and_the_last_leave_asks_r114() {
+fn slots_that_wait_for_a_whole_copy_are_unserved_and_the_last_leave_needs_confirmation_r114() {
     let (cluster, [first, last]) = start_unfinished_image(&SHORT_GRACE);
     await_lone_wait(&cluster);
     let monitors = site_of(&cluster.ecs, "monitors");
@@ -108,7 +108,7 @@ fn slots_that_wait_for_a_whole_copy_are_unserved_and_the_last_leave_asks_r114() 
 }
 
 #[test]
-fn recover_serves_the_unfinished_copies_also_within_the_rejoin_grace_r114() {
+fn recover_serves_the_unfinished_copies_even_within_the_rejoin_timeout_r114() {
     let (cluster, [first, last]) = start_unfinished_image(&LONG_GRACE);
     eventually("the survivor waits in all slots", || {
         let waits = cluster.status().waits;
@@ -122,7 +122,7 @@ fn recover_serves_the_unfinished_copies_also_within_the_rejoin_grace_r114() {
 }
 
 #[test]
-fn the_status_names_the_rejoin_grace_which_ends_when_the_others_are_told_to_leave_r114() {
+fn the_status_shows_the_rejoin_wait_which_ends_when_the_others_are_told_to_leave_r114() {
     let mut cluster = Setup::of(3).with_ecs(&LONG_GRACE).start();
     let data = Data::default().write(Round::Old, &cluster.servers[0]);
     cluster.wait_until_level();

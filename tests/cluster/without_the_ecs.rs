@@ -70,7 +70,7 @@ fn a_server_waits_for_an_ecs_whose_name_does_not_exist_yet() {
 }
 
 #[test]
-fn health_is_told_by_the_exit_code_and_the_status_without_the_ecs_is_a_result() {
+fn health_reports_by_exit_code_and_status_works_without_the_ecs() {
     let mut cluster = Cluster::of(3);
     let address = cluster.servers[0].address().to_string();
     let ask = |words: &[&str]| {
@@ -93,7 +93,7 @@ fn health_is_told_by_the_exit_code_and_the_status_without_the_ecs_is_a_result() 
 }
 
 #[test]
-fn a_paused_ecs_is_no_harm() {
+fn a_paused_ecs_does_not_affect_clients() {
     let mut cluster = Cluster::of(3);
     assert_serves_while(&mut cluster, PATIENCE, |cluster, progress| {
         cluster.ecs.pause();
@@ -104,7 +104,7 @@ fn a_paused_ecs_is_no_harm() {
 }
 
 #[test]
-fn an_ecs_that_comes_back_with_an_empty_folder_ends_nobody_p4() {
+fn an_ecs_that_restarts_with_an_empty_folder_stops_no_server_p4() {
     let mut cluster = Cluster::of(3);
     let (folder, kept) = (cluster.ecs.dir().to_owned(), cluster.ecs.dir().with_extension("kept"));
     assert_serves_while(&mut cluster, PATIENCE, |cluster, progress| {
@@ -135,7 +135,7 @@ fn an_ecs_that_comes_back_with_an_empty_folder_ends_nobody_p4() {
 }
 
 #[test]
-fn an_ecs_made_anew_knows_what_servers_heard_and_could_not_write_yet() {
+fn a_rebuilt_ecs_includes_maps_that_servers_received_but_had_not_stored_yet() {
     if !has_command("strace") {
         return skip("making syncs hang needs strace");
     }

@@ -34,7 +34,7 @@ fn operate(cluster: &Cluster, words: &str) -> Ended {
 }
 
 #[test]
-fn nine_servers_lose_any_of_three_zones_with_its_disks_and_every_key_is_there_and_writable_r59() {
+fn nine_servers_survive_the_loss_of_any_of_three_zones_with_all_keys_intact_and_writable_r59() {
     for lost in 0..3 {
         // The rejoin timeout is too long for any new copy to be made. So writes continue only if
         // each slot already has two copies in other zones.
@@ -56,7 +56,7 @@ fn nine_servers_lose_any_of_three_zones_with_its_disks_and_every_key_is_there_an
 }
 
 #[test]
-fn status_page_metrics_and_alerts_name_a_zone_that_must_not_be_lost_until_that_is_mended() {
+fn status_page_metrics_and_alerts_name_a_zone_at_risk_until_that_is_fixed() {
     let flags = ["--metrics-port", "0", "--page-port", "0", "--rejoin-grace-ms", "3600000"];
     let mut cluster = Setup::of(5).with_ecs(&flags).start();
     replace_values(&cluster, None, "before");
@@ -95,7 +95,7 @@ fn status_page_metrics_and_alerts_name_a_zone_that_must_not_be_lost_until_that_i
 }
 
 #[test]
-fn health_exits_with_0_only_when_the_next_zone_may_go() {
+fn health_exits_with_0_only_when_the_next_zone_can_be_stopped_safely() {
     let flags = ["--min-copies", "2", "--rejoin-grace-ms", "1000"];
     let mut cluster = Setup::of(0).with_ecs(&flags).start_only();
     for zone in ["a", "a", "b", "c", "c"] {
@@ -124,7 +124,7 @@ fn health_exits_with_0_only_when_the_next_zone_may_go() {
 }
 
 #[test]
-fn health_misses_a_server_that_has_just_fallen_silent() {
+fn health_fails_for_a_server_that_has_just_fallen_silent() {
     let cluster = Cluster::steady(3);
     operate(&cluster, "health --wait 150").succeeded();
     cluster.servers[2].pause();

@@ -48,7 +48,7 @@ fn shared_modes(folder: &Path) -> Vec<(String, u32)> {
 }
 
 #[test]
-fn a_process_that_other_machines_reach_starts_only_with_logins_or_on_purpose() {
+fn a_process_on_a_public_address_starts_only_with_logins_or_with_insecure() {
     let secrets = Secrets::new(&[]);
     let member = "--bootstrap=127.0.0.1:1 --advertise=127.0.0.1:2";
     for (program, flags, missing) in [
@@ -76,7 +76,7 @@ fn a_process_that_other_machines_reach_starts_only_with_logins_or_on_purpose() {
 }
 
 #[test]
-fn insecure_switches_off_neither_a_secret_nor_users() {
+fn insecure_disables_neither_the_secret_nor_users() {
     let secrets = Secrets::new(&[]);
     let ecs = on_all_addresses("ecs", secrets.flags("SECRET --insecure --slots=2")).start();
     let greeting = "follow 1 00000000000000000000000000000001";
@@ -87,7 +87,7 @@ fn insecure_switches_off_neither_a_secret_nor_users() {
 }
 
 #[test]
-fn new_files_are_their_owners_alone_also_in_a_folder_that_is_open_to_all() {
+fn new_files_are_private_to_their_owner_even_in_a_world_readable_folder() {
     let home = folder();
     let start = |program, name: &str, flags: &[&str]| {
         let dir = home.path().join(name);
@@ -141,7 +141,7 @@ fn kvclient_refuses_a_password_that_it_cannot_use() {
 }
 
 #[test]
-fn an_application_that_is_named_behind_the_value_gets_the_key() {
+fn an_app_flag_after_the_value_still_selects_the_application() {
     let server = Server::start(&["--sync=never"]);
     let mut plain = Resp::connect(server.address());
     applications::add(&mut plain, "shop", r#"{"kind":"store"}"#);

@@ -148,7 +148,7 @@ fn a_value_that_changes_after_the_snapshot_is_exported_with_a_version_that_allow
 }
 
 #[test]
-fn an_export_is_refused_until_the_user_names_the_part_that_it_may_read_r153() {
+fn an_export_is_refused_until_the_user_limits_it_to_what_it_may_read_r153() {
     let site = Site::new();
     let mut redis = site.root();
     redis.last_of("SET cart:1 a,RPUSH cart:2 a,SET user:1 a,SELECT 3,SET cart:3 a");
@@ -212,7 +212,7 @@ fn an_export_without_a_snapshot_has_the_same_keys_of_every_type_as_one_with_it()
 }
 
 #[test]
-fn a_collection_that_cannot_be_read_in_one_request_is_named_and_replaces_no_file_r153() {
+fn an_export_reports_a_collection_that_it_cannot_read_atomically_and_replaces_no_file_r153() {
     let site = Site::new();
     site.root().last_of("SET city Bern,RPUSH jobs a");
     let ended = run(&mut site.export("careful", "all.jsonl --without applications"));

@@ -132,7 +132,7 @@ fn a_script_deletes_all_keys_of_a_pattern_beside_busy_writers_r193() {
 }
 
 #[test]
-fn a_script_that_deletes_until_no_key_is_left_ends_without_a_copy_to_guess_by_r60() {
+fn a_script_that_deletes_until_no_key_is_left_terminates_even_without_a_local_copy_r60() {
     let purge = "for pass = 1, math.huge do
             local keys = redis.call('KEYS', 'job:*')
             if #keys == 0 then return pass end

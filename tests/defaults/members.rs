@@ -18,7 +18,7 @@ const TOO_FEW: &str = "without leaving the ring: fewer servers than --replicas w
 /// Returns a cluster with keys, whose servers run without `--stay`.
 fn cluster_without_stay(server_count: usize) -> Cluster {
     let mut cluster = Setup::of(0).start_only();
-    cluster.leave_when_told_to_end();
+    cluster.leave_on_sigterm();
     for _ in 0..server_count {
         cluster.start_server(Launch::new(&[]));
     }
@@ -140,7 +140,7 @@ fn sigterm_counts_no_server_that_has_died_r149() {
 }
 
 #[test]
-fn the_last_of_three_servers_takes_writes_only_when_another_returns_or_leaves_r150() {
+fn the_last_of_three_servers_accepts_writes_only_after_another_returns_or_leaves_r150() {
     // The fourth server leaves first. It must not count as one of the three afterwards.
     let mut cluster = Setup::of(4).with_nodes(3).start();
     cluster.order("leave", cluster.servers[3].address());
@@ -195,7 +195,7 @@ fn one_copy_is_enough_with_min_copies_1_r150() {
 }
 
 #[test]
-fn a_standby_that_has_ended_on_sigterm_holds_up_no_change_of_an_application_r149() {
+fn a_standby_stopped_by_sigterm_blocks_no_change_of_an_application_r149() {
     let mut cluster = cluster_without_stay(2);
     let mut standby = cluster.launch().with_flags(["--standby".to_owned()]).start();
     eventually("the standby has the map", || standby.ask("info").contains(" standby "));

@@ -26,7 +26,11 @@ fn connect(server: &Server, database: u8) -> Resp {
 }
 
 /// Returns by how much `work` increases the named counters of `info`, summed over all servers.
-fn rises<const N: usize>(cluster: &Cluster, names: [&str; N], work: impl FnOnce()) -> [u64; N] {
+fn counter_increases<const N: usize>(
+    cluster: &Cluster,
+    names: [&str; N],
+    work: impl FnOnce(),
+) -> [u64; N] {
     let sums = || {
         let infos: Vec<_> = cluster.servers.iter().map(|server| server.ask("info")).collect();
         names.map(|name| infos.iter().map(|info| figure(info, name)).sum::<u64>())
@@ -92,9 +96,11 @@ fn a_spread_pipeline_shares_one_commit_and_a_pinned_or_relaxed_one_needs_no_vote
     let cluster = cluster_of(3);
     let costs = |database| {
         let mut connection = connect(&cluster.servers[0], database);
-        rises(&cluster, ["groups", "group_members", "votes_cast", "transactions_committed"], || {
-            set_keys(&mut connection, 100)
-        })
+        counter_increases(
+            &cluster,
+            ["groups", "group_members", "votes_cast", "transactions_committed"],
+            || set_keys(&mut connection, 100),
+        )
     };
     // Pinned and relaxed writes share batches at the primaries, which count as groups. So check
     // only votes and transactions.
@@ -112,7 +118,7 @@ fn reads_of_other_servers_keys_are_one_snapshot_without_a_request_for_each_r151(
         set_keys(&mut connection, 100);
         let gets: Vec<_> = (0..100).map(|number| format!("GET key:{number}")).collect();
         let [forwarded_count, vote_count] =
-            rises(&cluster, ["requests_forwarded", "votes_cast"], || {
+            counter_increases(&cluster, ["requests_forwarded", "votes_cast"], || {
                 let replies = together(&mut connection, &gets);
                 assert!(replies.iter().map(|reply| number_in(reply)).eq(0..100), "{replies:?}");
             });
@@ -124,7 +130,7 @@ fn reads_of_other_servers_keys_are_one_snapshot_without_a_request_for_each_r151(
 }
 
 #[test]
-fn reads_of_large_values_leave_their_snapshot_and_keep_their_order_r151() {
+fn reads_of_large_values_fall_back_from_the_snapshot_and_keep_their_order_r151() {
     let cluster = cluster_of(6);
     let mut connection = connect(&cluster.servers[0], SPREAD);
     let value_of = |number: usize| number.to_string().repeat(if number < 10 { 1 } else { 40_000 });

@@ -15,9 +15,9 @@ use tempfile::TempDir;
 const LIMIT: &str = "CONFIG SET maxmemory 1mb maxmemory-policy allkeys-lru";
 
 /// A folder in which `kvclient` runs.
-struct Desk(TempDir);
+struct QueueFixture(TempDir);
 
-impl Desk {
+impl QueueFixture {
     fn new() -> Self {
         Self(folder())
     }
@@ -84,7 +84,7 @@ fn wait_for_data(server: &Server, len_min: u64) {
 
 #[test]
 fn the_name_of_an_export_chooses_its_format_and_expiry_times_are_written_r153() {
-    let desk = Desk::new();
+    let desk = QueueFixture::new();
     let server = server_after("SET session =1+1 EX 9000,SET city Bern");
     let other = server_after("PING");
     for (name, text) in [
@@ -109,7 +109,7 @@ fn the_name_of_an_export_chooses_its_format_and_expiry_times_are_written_r153() 
 }
 
 #[test]
-fn an_export_that_would_leave_data_out_unasked_replaces_no_file_r153() {
+fn an_export_that_would_silently_omit_data_replaces_no_file_r153() {
     let library = "#!lua name=lib\nredis.register_function('f', function() return 1 end)";
     for (part, refusing, holding) in [
         ("applications", &["a.jsonl", "a.csv", "a.rdb", "a.txt"][..], &[][..]),
@@ -118,7 +118,7 @@ fn an_export_that_would_leave_data_out_unasked_replaces_no_file_r153() {
         ("other-keys", &["a.csv", "a.txt"], &["a.jsonl", "a.rdb"]),
         ("expiry", &["a.txt"], &["a.jsonl", "a.csv", "a.rdb"]),
     ] {
-        let desk = Desk::new();
+        let desk = QueueFixture::new();
         let server = server_after("SET city Bern");
         let plain = &mut Resp::connect(server.address());
         match part {
@@ -150,7 +150,7 @@ fn an_export_that_would_leave_data_out_unasked_replaces_no_file_r153() {
 
 #[test]
 fn data_that_would_be_evicted_is_refused_from_any_source_until_the_risk_is_accepted_r113() {
-    let desk = Desk::new();
+    let desk = QueueFixture::new();
     let source = server_after("PING");
     desk.write_puts("all.txt", "k", 3000);
     desk.run(&source, "kvclient import all.txt");
@@ -191,8 +191,8 @@ fn data_that_would_be_evicted_is_refused_from_any_source_until_the_risk_is_accep
 }
 
 #[test]
-fn keys_that_are_there_count_for_the_limit_and_a_wrong_estimate_fails_the_import_r113() {
-    let desk = Desk::new();
+fn existing_keys_count_towards_the_limit_and_a_wrong_estimate_fails_the_import_r113() {
+    let desk = QueueFixture::new();
     let server = server_after(LIMIT);
     desk.write_puts("first.txt", "a", 700);
     desk.write_puts("second.txt", "b", 600);
@@ -208,7 +208,7 @@ fn keys_that_are_there_count_for_the_limit_and_a_wrong_estimate_fails_the_import
 
 #[test]
 fn only_the_data_of_a_cache_is_restored_into_a_smaller_cache_r113() {
-    let desk = Desk::new();
+    let desk = QueueFixture::new();
     let source = server_after("PING");
     let target = server_after("PING");
     desk.write_puts("all.txt", "k", 2000);
@@ -226,7 +226,7 @@ fn only_the_data_of_a_cache_is_restored_into_a_smaller_cache_r113() {
 
 #[test]
 fn with_named_columns_only_a_named_column_lets_values_expire() {
-    let desk = Desk::new();
+    let desk = QueueFixture::new();
     let server = server_after("PING");
     let json = r#"{"id":1,"name":"Ann","expires_at":"2020-01-31"}
 {"id":2,"name":"Bob","expires_at":"2099-01-31"}"#;
@@ -255,8 +255,8 @@ fn with_named_columns_only_a_named_column_lets_values_expire() {
 }
 
 #[test]
-fn an_export_refuses_a_name_that_promises_a_format_which_it_does_not_write_r153() {
-    let desk = Desk::new();
+fn an_export_refuses_a_file_name_that_implies_an_unsupported_format_r153() {
+    let desk = QueueFixture::new();
     let server = server_after("SET a =1+1");
     for name in ["x.csv.gz", "dump.rdb.GZ", "x.xlsx"] {
         let refused = run(&mut desk.shell(&server, &format!("kvclient export {name}")));

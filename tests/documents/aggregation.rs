@@ -64,7 +64,7 @@ fn an_aggregation_sees_the_changes_of_its_transaction_or_script_and_gets_no_curs
 }
 
 #[test]
-fn a_user_aggregates_only_what_it_may_read_and_cannot_use_the_cursor_of_other_rights_r195() {
+fn a_user_aggregates_only_what_it_may_read_and_cannot_use_another_users_cursor_r195() {
     let secrets = Secrets::new(&["shop read=book:2"]);
     let server = secrets.server("USERS");
     let client = &mut Resp::connect(server.address());
@@ -124,7 +124,7 @@ fn a_cursor_gives_each_row_once_at_any_server_spread_and_pinned_r195() {
 }
 
 #[test]
-fn a_row_that_exceeds_a_page_comes_from_its_own_server_and_through_another_r195() {
+fn a_row_larger_than_a_page_is_returned_both_locally_and_through_another_server_r195() {
     let cluster = Setup::steady(2).with_servers(&NO_SYNC).start();
     let clients = &mut [0, 1].map(|index| Resp::connect(cluster.servers[index].address()));
     let text = "t".repeat(900_000);

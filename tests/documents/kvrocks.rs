@@ -88,9 +88,9 @@ fn command(random: &mut Rng) -> Vec<String> {
 
 /// Normalises a reply for comparison: JSON texts are parsed, which sorts their members, and all
 /// errors become equal.
-fn meaning(reply: &Reply<'_>) -> Value {
+fn normalized(reply: &Reply<'_>) -> Value {
     match reply {
-        Reply::Array(items) => items.iter().map(meaning).collect(),
+        Reply::Array(items) => items.iter().map(normalized).collect(),
         Reply::Bulk(text) | Reply::Simple(text) => {
             serde_json::from_slice(text).unwrap_or_else(|_| json!(String::from_utf8_lossy(text)))
         }
@@ -104,7 +104,7 @@ fn meaning(reply: &Reply<'_>) -> Value {
 fn outcome(client: &mut Resp, document: &str, words: &[String]) -> [Value; 2] {
     assert_eq!(client.ask(&["JSON.SET", "k", "$", document]), b"+OK\r\n");
     let replies = [client.ask(words), client.ask(&["JSON.GET", "k", "$"])];
-    replies.map(|bytes| meaning(&read_reply(&bytes).unwrap().unwrap().0))
+    replies.map(|bytes| normalized(&read_reply(&bytes).unwrap().unwrap().0))
 }
 
 /// The commands for which Kvrocks replies with the last match first.

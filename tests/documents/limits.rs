@@ -10,7 +10,7 @@ fn nested(depth: usize) -> String {
 }
 
 #[test]
-fn a_document_has_128_levels_also_after_an_edit() {
+fn a_document_is_limited_to_128_levels_even_after_an_edit() {
     let cluster = Setup::steady(3).with_servers(&NO_SYNC).start();
     let deepest = nested(128);
     let innermost = format!("${}", "[0]".repeat(127));
@@ -35,7 +35,7 @@ fn a_document_has_128_levels_also_after_an_edit() {
 }
 
 #[test]
-fn a_document_is_as_long_as_a_value_may_be() {
+fn a_document_is_limited_to_the_maximum_value_length() {
     let flags = ["--sync=never", "--max-value-bytes=100000"];
     let cluster = Setup::steady(3).with_servers(&flags).start();
     let longest = format!("\"{}\"", "v".repeat(100_000 - 2));
@@ -48,7 +48,7 @@ fn a_document_is_as_long_as_a_value_may_be() {
 }
 
 #[test]
-fn long_work_leaves_the_servers_lock_and_takes_effect_once_r87() {
+fn long_json_work_runs_outside_the_servers_lock_and_takes_effect_once_r87() {
     let cluster = Setup::steady(3).with_servers(&NO_SYNC).start();
     let standalone = Server::start(&NO_SYNC);
     let zeros = vec!["0"; 400_000].join(",");
@@ -96,7 +96,7 @@ fn a_command_for_many_documents_needs_memory_for_one_parsed_document_at_a_time_r
 }
 
 #[test]
-fn many_paths_into_one_document_take_steps_for_that_document_only_once() {
+fn many_paths_into_one_document_parse_and_write_it_only_once() {
     let server = Server::start(&NO_SYNC);
     let client = &mut Resp::connect(server.address());
     // Parsing and writing the documents once for each path would take eight times the steps that a

@@ -29,7 +29,7 @@ fn assert_replies(servers: &[Server]) {
 }
 
 #[test]
-fn each_command_has_its_reply_in_each_way_of_a_standalone_server() {
+fn each_command_gives_its_reply_on_each_execution_path_of_a_standalone_server() {
     for flags in [&[][..], &["--budget", "batches"], &["--budget", "tiny"]] {
         assert_replies(&[Server::start(&[&NO_SYNC, flags].concat())]);
     }
@@ -59,7 +59,7 @@ fn libraries_find_the_module_and_its_commands() {
 }
 
 #[test]
-fn a_change_has_an_event_of_the_class_d_and_a_command_without_a_change_has_none() {
+fn a_change_emits_an_event_of_class_d_and_a_command_without_a_change_emits_none() {
     let server = Server::start(&NO_SYNC);
     eventually("it is set", || ask_at(&server, "CONFIG SET notify-keyspace-events Kd") == "+OK");
     let subscriber = &mut Resp::connect(server.address());

@@ -21,7 +21,7 @@ fn a_document_survives_a_kill_r51() {
 }
 
 #[test]
-fn dump_and_restore_have_the_payload_of_redis() {
+fn dump_and_restore_use_the_payload_format_of_redis() {
     let server = Server::start(&NO_SYNC);
     let client = &mut Resp::connect(server.address());
     assert_eq!(client.ask(&[b"RESTORE", &b"k"[..], b"900000", PAYLOAD]), b"+OK\r\n");

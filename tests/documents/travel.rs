@@ -64,7 +64,7 @@ fn documents_come_back_from_each_kind_of_backup_and_export() {
 }
 
 #[test]
-fn a_dump_may_have_documents_as_cbor_and_an_unknown_encoding_names_what_works() {
+fn a_dump_may_contain_cbor_documents_and_an_unknown_encoding_gets_advice() {
     // Builds the dump record of a module's key: its name, the id of `ReJSON-RL` with the encoding's
     // version, and one string.
     let record = |name: u8, version: u8, bytes: &[u8]| {

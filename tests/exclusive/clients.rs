@@ -94,15 +94,15 @@ fn outlive_a_server(mut cluster: Cluster, programs: &[String], application: Opti
         let mut index = 1;
         while !running.is_finished() {
             // Waits until the programs have written some more keys, or have ended.
-            let go_on = |server: &Server| {
+            let await_writes = |server: &Server| {
                 let count = || connect(server).number("DBSIZE").unwrap_or_default();
                 let before = count();
                 eventually("programs write", || running.is_finished() || count() > before + 50);
             };
-            go_on(&cluster.servers[0]);
+            await_writes(&cluster.servers[0]);
             cluster.servers[index].kill();
             kill_count += 1;
-            go_on(&cluster.servers[0]);
+            await_writes(&cluster.servers[0]);
             cluster.servers[index].start_again();
             eventually("the cluster is level", || {
                 running.is_finished() || cluster.status().slots.complete == 16

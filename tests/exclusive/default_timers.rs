@@ -18,7 +18,7 @@ fn connect(cluster: &Cluster, index: usize) -> Resp {
 }
 
 #[test]
-fn thousands_of_keys_and_tens_of_megabytes_in_one_request_remove_nobody_r62() {
+fn thousands_of_keys_and_tens_of_megabytes_in_one_request_get_no_server_removed_r62() {
     // A debug build needs several times as long for a script.
     let cluster = Setup::of(3).with_servers(&["--max-script-ms", "30000"]).start();
     use_many_keys(&mut connect(&cluster, 0));
@@ -27,7 +27,7 @@ fn thousands_of_keys_and_tens_of_megabytes_in_one_request_remove_nobody_r62() {
 }
 
 #[test]
-fn a_backlog_of_20_000_jobs_is_built_and_worked_off_and_removes_nobody_r55() {
+fn building_and_draining_a_backlog_of_20_000_jobs_gets_no_server_removed_r55() {
     const BATCH_COUNT: usize = 40;
     const JOB_COUNT: usize = 500;
     let cluster = Cluster::of(3);
@@ -52,7 +52,7 @@ fn a_backlog_of_20_000_jobs_is_built_and_worked_off_and_removes_nobody_r55() {
 }
 
 #[test]
-fn a_crowd_of_300_producers_is_served_once_each_and_removes_nobody_r66() {
+fn three_hundred_concurrent_producers_are_each_served_once_and_get_no_server_removed_r66() {
     let cluster = Cluster::of(3);
     let mut clients: Vec<_> = (0..300).map(|index| connect(&cluster, index)).collect();
     for client in &mut clients {

@@ -81,7 +81,7 @@ fn a_pipeline_of_1000_transactions_or_mixed_writes_takes_few_commits_r68() {
 
 /// This test must run alone, because an open vote counts as stuck after two seconds.
 #[test]
-fn a_blocked_client_that_goes_while_its_pop_waits_takes_no_element_r57() {
+fn a_blocked_client_that_disconnects_while_its_pop_waits_takes_no_element_r57() {
     let shim = Shim::new();
     let cluster = slow_cluster(&shim, Setup::steady(3));
     // Use the second server. The first is only a replica here, and may not answer `info` while its

@@ -56,7 +56,7 @@ fn thousands_of_keys_and_tens_of_megabytes_work_on_one_three_and_six_servers_r62
 }
 
 #[test]
-fn beyond_a_limit_of_a_cluster_nothing_is_done_and_the_connection_goes_on() {
+fn a_request_beyond_a_clusters_limit_has_no_effect_and_keeps_its_connection() {
     let cluster = cluster(Setup::steady(3));
     let other = (cluster.primary("k0") + 1) % 3;
     let mut line = cluster.servers[other].connect();

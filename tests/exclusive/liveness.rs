@@ -8,10 +8,10 @@ use harness::oracle::End;
 use harness::resp::Resp;
 use harness::{Cluster, Server, Setup, eventually};
 
-use crate::cluster::liveness::{OK, assert_nobody_accused, crowd, insist};
+use crate::cluster::liveness::{OK, assert_nobody_accused, crowd, retry_until_done};
 
 #[test]
-fn fifty_writers_of_4_mb_remove_nobody_and_no_small_write_is_refused_r26() {
+fn fifty_writers_of_4_mb_get_no_server_removed_and_no_small_write_refused_r26() {
     let cluster = Setup::of(3).with_many_slots().start();
     let value = vec![b'v'; 4_000_000];
     let is_over = AtomicBool::new(false);
@@ -26,7 +26,7 @@ fn fifty_writers_of_4_mb_remove_nobody_and_no_small_write_is_refused_r26() {
         crowd(&cluster, 50, |index, server| {
             let key = format!("large{index}");
             let mut client = Resp::connect(server.address());
-            insist(&mut client, &[b"SET", key.as_bytes(), &value]);
+            retry_until_done(&mut client, &[b"SET", key.as_bytes(), &value]);
             let mut line = cluster.servers[cluster.primary(&key)].connect();
             eventually("the line is not refused", || {
                 line.send([b"put ", key.as_bytes(), b" ", &value, b"\n"].concat());
@@ -43,7 +43,7 @@ fn fifty_writers_of_4_mb_remove_nobody_and_no_small_write_is_refused_r26() {
 }
 
 #[test]
-fn fifty_clients_with_long_scripts_and_a_long_transaction_remove_nobody_r16() {
+fn fifty_clients_with_long_scripts_and_a_long_transaction_get_no_server_removed_r16() {
     const SCRIPT: &[u8] = b"for i = 1, tonumber(ARGV[1]) do end return redis.call('incr', KEYS[1])";
     let probe = Server::start(&["--max-script-ms", "100"]);
     let mut client = Resp::connect(probe.address());
@@ -62,7 +62,7 @@ fn fifty_clients_with_long_scripts_and_a_long_transaction_remove_nobody_r16() {
     crowd(&cluster, 50, |_, server| {
         let mut client = Resp::connect(server.address());
         for _ in 0..3 {
-            insist(&mut client, &[b"EVAL", SCRIPT, b"1", b"counter", count.as_bytes()]);
+            retry_until_done(&mut client, &[b"EVAL", SCRIPT, b"1", b"counter", count.as_bytes()]);
         }
     });
     assert_eq!(client.words("GET counter"), "$3\r\n150\r\n");
@@ -75,7 +75,7 @@ fn fifty_clients_with_long_scripts_and_a_long_transaction_remove_nobody_r16() {
 }
 
 #[test]
-fn many_scripts_that_run_to_their_time_limit_remove_nobody_r16() {
+fn many_scripts_that_run_to_their_time_limit_get_no_server_removed_r16() {
     let cluster = Setup::of(3).with_servers(&["--max-script-ms", "100"]).start();
     crowd(&cluster, 48, |_, server| {
         let mut client = Resp::connect(server.address());

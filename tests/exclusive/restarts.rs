@@ -33,7 +33,7 @@ fn roll(mut cluster: Cluster, count: usize) {
 }
 
 #[test]
-fn a_server_that_stops_under_its_clients_answers_them_and_has_no_other_removed() {
+fn a_server_that_stops_under_load_answers_its_clients_and_accuses_no_other() {
     let mut cluster = setup_of(3).start();
     let workers = workers_at(&cluster.servers[..1]);
     assert_eq!(cluster.servers[0].terminate().code(), Some(0));
@@ -85,7 +85,7 @@ fn servers_that_stop_together_lose_no_job_with_the_ecs_or_without() {
 }
 
 #[test]
-fn a_rolling_restart_is_no_error_to_a_client_with_a_deadline_of_five_seconds() {
+fn a_rolling_restart_causes_no_error_for_a_client_with_a_five_second_timeout() {
     let mut cluster = Cluster::of(3);
     assert_serves_while(&mut cluster, Duration::from_secs(5), |cluster, progress| {
         for index in 0..3 {

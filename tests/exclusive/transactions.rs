@@ -19,7 +19,7 @@ fn numbers(reply: &str) -> Vec<i64> {
 }
 
 #[test]
-fn a_transaction_is_the_same_on_both_sides_of_the_sizes_at_which_it_goes_in_parts() {
+fn a_transaction_behaves_the_same_below_and_above_the_sizes_at_which_it_is_split() {
     const FILL: &str = "for n = 1, ARGV[1] do redis.call('incr', 'filled' .. n) end return 1";
     let cluster = Setup::steady(3).with_servers(&NO_SYNC).start();
     let mut client = Resp::connect(cluster.servers[0].address());
@@ -186,7 +186,7 @@ fn every_reply_survives_the_death_of_another_server_r47() {
         let other_count = if number % 4 >= 2 { count } else { 0 };
         assert_eq!(client.number(&format!("INCRBY other{number} 0")), Some(other_count));
     };
-    let go_on = || {
+    let await_progress = || {
         let before = round_count.load(Ordering::Relaxed);
         let has_gone_on = || round_count.load(Ordering::Relaxed) > before + 200;
         eventually("clients go on", || is_over.load(Ordering::Relaxed) || has_gone_on());
@@ -194,9 +194,9 @@ fn every_reply_survives_the_death_of_another_server_r47() {
     thread::scope(|scope| {
         (0..24).for_each(|number| _ = scope.spawn(move || work(number)));
         for index in [1, 2] {
-            go_on();
+            await_progress();
             cluster.servers[index].kill();
-            go_on();
+            await_progress();
             cluster.servers[index].start_again();
             cluster.wait_until_level();
         }

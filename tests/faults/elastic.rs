@@ -42,7 +42,7 @@ const END_MAX: Duration = Duration::from_secs(60);
 
 /// A round in which the ring grows and shrinks.
 #[derive(Debug)]
-pub(crate) struct Tide {
+pub(crate) struct ElasticRound {
     /// How often the ring had grown and shrunk before this round.
     before: (usize, usize),
     ballast: Ballast,
@@ -57,7 +57,7 @@ struct Ballast {
     count: u64,
 }
 
-impl Tide {
+impl ElasticRound {
     /// Turns automatic scaling on, and starts the thread that changes the load.
     pub(crate) fn begin(cluster: &mut Cluster) -> Self {
         let before = decided(cluster);

@@ -351,7 +351,7 @@ impl Fault {
                 cuts.into_iter().for_each(|direction| cluster.network.mend(direction));
             }
             Undo::Hasten(late, delay) => {
-                late.into_iter().for_each(|direction| cluster.network.hasten(direction, delay));
+                late.into_iter().for_each(|direction| cluster.network.undelay(direction, delay));
             }
             Undo::Empty(place) => cluster.node(place).empty(),
             Undo::Untrace(strace) => end(strace),

@@ -174,7 +174,7 @@ impl Network {
     }
 
     /// Undoes one delay. Frames that are already held still arrive at their scheduled times.
-    pub(crate) fn hasten(&mut self, direction: Direction, delay: Delay) {
+    pub(crate) fn undelay(&mut self, direction: Direction, delay: Delay) {
         let delays = self.delays.get_mut(&direction).expect("it was late");
         let index = delays.iter().rposition(|other| *other == delay).expect("it was late");
         delays.remove(index);

@@ -105,7 +105,7 @@ impl Queue {
         };
         let mut opener = worker(CLIENT_COUNT, Caller::new(&sockets, 0));
         let is_over = Arc::<AtomicBool>::default();
-        opener.insist("LPUSH", |it| it.push(FIRST_COUNT))?;
+        opener.retry_until_done("LPUSH", |it| it.push(FIRST_COUNT))?;
         let begin = |number| {
             let mut worker = worker(number, Caller::with_user(&sockets, number));
             let is_over = Arc::clone(&is_over);
@@ -141,9 +141,9 @@ impl Queue {
         // A move with an unknown outcome may still take effect, so read all keys atomically.
         let lists = opener.lists.join(" ");
         let read = format!("EVAL_RO {READ_SCRIPT} {} {}", keys.len(), keys.join(" "));
-        let left = opener.insist("reading", |it| it.ask(&read))?;
+        let left = opener.retry_until_done("reading", |it| it.ask(&read))?;
         opener.jobs.check(&left)?;
-        opener.insist("DEL", |it| it.ask(&format!("DEL {lists}")))?;
+        opener.retry_until_done("DEL", |it| it.ask(&format!("DEL {lists}")))?;
         Ok(opener.jobs)
     }
 }
@@ -171,7 +171,7 @@ impl Worker {
     }
 
     /// Repeats `attempt` until it succeeds, and returns the jobs in its reply.
-    fn insist(
+    fn retry_until_done(
         &mut self,
         what: &str,
         mut attempt: impl FnMut(&mut Self) -> Result<Told, String>,

@@ -27,7 +27,7 @@ use crate::bursts::Bursts;
 use crate::cluster::{Cluster, Movement, RING_COUNT_MIN};
 use crate::copies;
 use crate::counters::Counters;
-use crate::elastic::Tide;
+use crate::elastic::ElasticRound;
 use crate::everyday;
 use crate::fault::{Fault, Kind};
 use crate::metrics::Metrics;
@@ -97,7 +97,7 @@ struct Run {
 
 /// Runs rounds until the time is over or a check fails.
 pub(crate) fn run(args: &Args) -> ExitCode {
-    shelter::end_with_the_outer_one();
+    shelter::exit_with_parent();
     let seed = args.seed.unwrap_or_default();
     let Args { ecs, servers, clients, .. } = args;
     println!("faults: seed {seed}, an ECS of {ecs}, {servers} servers, {clients} clients");
@@ -163,7 +163,7 @@ impl Run {
             Events::Everyday => Movement::Still,
             Events::Faults(_) => self.begin_movement(),
         };
-        let tide = (movement == Movement::Elastic).then(|| Tide::begin(&mut self.cluster));
+        let tide = (movement == Movement::Elastic).then(|| ElasticRound::begin(&mut self.cluster));
         let mut down = Duration::ZERO;
         match events {
             Events::Everyday => {

@@ -74,7 +74,7 @@ fn unshared() -> Command {
 }
 
 /// Makes the inner program exit when the outer one has ended.
-pub(crate) fn end_with_the_outer_one() {
+pub(crate) fn exit_with_parent() {
     thread::spawn(|| {
         let mut byte = [0];
         while std::io::stdin().read(&mut byte).is_ok_and(|len| len > 0) {}

@@ -26,7 +26,7 @@ fn watch(cluster: &Cluster) -> Option<Prometheus> {
 }
 
 #[test]
-fn copies_are_missing_for_as_long_as_servers_are_and_the_last_loss_is_critical() {
+fn the_missing_copies_alert_lasts_while_servers_are_down_and_the_last_loss_is_critical() {
     let mut cluster = setup(3).with_ecs(&["--rejoin-grace-ms", "1000"]).start();
     let Some(prometheus) = watch(&cluster) else { return };
     cluster.servers[0].kill();
@@ -194,7 +194,7 @@ fn copies_that_differ_are_critical_until_they_are_equal() {
 #[test]
 fn a_certificate_that_expires_in_ten_days_is_a_warning() {
     let secrets = Secrets::new(&[]);
-    secrets.sign_itself((-1, 10), false);
+    secrets.self_sign((-1, 10), false);
     let server = secrets.server("TLS --metrics-port 0");
     let Some(prometheus) = Prometheus::watch([&server], Some(&secrets.path("certs/ca.pem"))) else {
         return;

@@ -75,7 +75,7 @@ fn each_command_of_an_operator_leaves_a_line_with_user_and_address_and_no_key_r1
 }
 
 #[test]
-fn an_administrator_keeps_its_name_in_an_application_and_a_name_forges_no_line_r190() {
+fn the_log_names_an_administrator_inside_an_application_and_an_index_name_forges_no_line_r190() {
     let secrets = Secrets::new(&[]);
     let (server, password) = with_shop(&secrets);
     let mut admin = Resp::connect(server.address());
@@ -100,7 +100,7 @@ fn an_administrator_keeps_its_name_in_an_application_and_a_name_forges_no_line_r
 }
 
 #[test]
-fn a_client_in_a_loop_gets_twenty_lines_and_hides_nothing_r190() {
+fn a_client_in_a_loop_gets_twenty_log_lines_and_cannot_hide_other_actions_r190() {
     let server = Server::start(&["--sync=never"]);
     let mut client = Resp::connect(server.address());
     assert_eq!(client.last_of(&["SCRIPT FLUSH"; 100].join(",")), "+OK");
@@ -112,7 +112,7 @@ fn a_client_in_a_loop_gets_twenty_lines_and_hides_nothing_r190() {
 }
 
 #[test]
-fn only_a_user_who_could_do_it_announces_an_export_or_a_restore() {
+fn only_a_permitted_user_can_announce_an_export_or_a_restore() {
     let secrets = Secrets::new(&["reader read"]);
     let server = secrets.server("USERS");
     let mut line = server.connect();
@@ -127,7 +127,7 @@ fn only_a_user_who_could_do_it_announces_an_export_or_a_restore() {
 }
 
 #[test]
-fn the_ecs_logs_who_has_given_an_order_and_no_question_r190() {
+fn the_ecs_logs_who_gave_each_command_but_logs_no_queries_r190() {
     let cluster = Setup::steady(1).with_ecs(&["--replicas=1"]).start();
     eventually("it is pinned", || cluster.ask(&cluster.ecs, "pin 3").starts_with("pin_success"));
     await_act(&cluster.ecs, "order pin \"3\" by user default");

@@ -14,14 +14,14 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::Command;
 
 /// Runs `kvclient` so that file permissions apply to it, even if the tests run as root.
-fn obedient(server: &Server, words: &[&str]) -> Ended {
+fn kvclient_without_override(server: &Server, words: &[&str]) -> Ended {
     let mut command = Command::new(if is_root() { "setpriv" } else { "env" });
     command.args(is_root().then_some("--bounding-set=-dac_override")).arg(binary("kvclient"));
     run(command.args(["-s", &server.address().to_string()]).args(words))
 }
 
 #[test]
-fn a_backup_that_fails_names_its_cause_and_deletes_only_the_folders_that_it_made() {
+fn a_failed_backup_reports_its_cause_and_deletes_only_the_folders_that_it_made() {
     let cluster = Setup::steady(2).with_ecs(&["--replicas", "1"]).start();
     let home = folder();
     let backup = home.path().join("monday");
@@ -66,9 +66,12 @@ fn a_read_only_backup_without_its_cluster_json_is_verified_and_restored() {
 
     chmod("a-w");
     let new = Server::start(&["--sync", "never"]);
-    let verified = obedient(&new, &["verify", backup]);
-    let whole = obedient(&new, &["restore", "--cluster", backup]);
-    let one = obedient(&new, &["restore", copies[0].to_str().unwrap(), restored.to_str().unwrap()]);
+    let verified = kvclient_without_override(&new, &["verify", backup]);
+    let whole = kvclient_without_override(&new, &["restore", "--cluster", backup]);
+    let one = kvclient_without_override(
+        &new,
+        &["restore", copies[0].to_str().unwrap(), restored.to_str().unwrap()],
+    );
     chmod("u+w");
     assert_eq!(verified.succeeded().stdout.matches("no damage").count(), 4);
     whole.succeeded();

@@ -110,7 +110,7 @@ fn a_backup_pulled_from_a_busy_bank_has_the_same_total_after_all_folders_are_del
 }
 
 #[test]
-fn a_pause_ends_by_itself_and_a_copy_with_a_vote_since_its_mark_does_not_count_r49() {
+fn a_pause_times_out_and_a_copy_with_a_vote_since_its_mark_is_not_exact_r49() {
     let (mut cluster, home) = (Setup::of(1).with_ecs(&["--replicas", "1"]).start(), folder());
     let (server, path) = (&cluster.servers[0], home.path().join("never"));
     let keys: Vec<_> = (0..ACCOUNT_COUNT).map(|n| format!("account{n} 1")).collect();
@@ -143,7 +143,7 @@ fn a_pause_ends_by_itself_and_a_copy_with_a_vote_since_its_mark_does_not_count_r
 }
 
 #[test]
-fn a_vote_that_stays_open_is_named_and_no_backup_or_restore_takes_it_r49() {
+fn a_vote_that_stays_open_is_reported_and_no_backup_or_restore_accepts_it_r49() {
     let setup = Setup::of(2).with_ecs(&["--replicas", "1", "--rejoin-grace-ms", "600000"]);
     let (cluster, home) = (setup.start(), folder());
     let [server, other] = &cluster.servers[..] else { unreachable!() };

@@ -18,12 +18,12 @@ fn a_certificate_that_peers_would_refuse_does_not_replace_a_good_one() {
         ((3, 30), false, "the certificate becomes valid only in"),
         ((-1, 30), true, "-addext basicConstraints=critical,CA:FALSE"),
     ] {
-        until_logged(&server, why, || secrets.sign_itself(days, is_authority));
+        until_logged(&server, why, || secrets.self_sign(days, is_authority));
         assert!(!server.log().contains("reloaded the certificates"));
         ping("old.pem").succeeded();
     }
     until_logged(&server, "the certificate of --tls-cert expires in ", || {
-        secrets.sign_itself((-1, 10), false);
+        secrets.self_sign((-1, 10), false);
         fs::copy(secrets.path("certs/ca.pem"), secrets.path("new.pem")).unwrap();
     });
     ping("new.pem").succeeded();
@@ -35,7 +35,7 @@ fn a_client_says_in_plain_words_what_is_wrong_with_a_certificate() {
         [((-1, 30), true, "as `openssl req -x509` does"), ((-30, -3), false, "expired 3 days ago")]
     {
         let secrets = Secrets::new(&[]);
-        secrets.sign_itself(days, is_authority);
+        secrets.self_sign(days, is_authority);
         let server = secrets.server("TLS");
         let ended = run(&mut secrets
             .command(&format!("kvclient -s {} --tls-ca certs/ca.pem ping", server.address())));
@@ -50,7 +50,7 @@ fn a_client_says_in_plain_words_what_is_wrong_with_a_certificate() {
 #[test]
 fn the_status_warns_of_certificates_that_expire_soon() {
     let secrets = Secrets::new(&[]);
-    secrets.sign_itself((-1, 10), false);
+    secrets.self_sign((-1, 10), false);
     let config = client::Config { credentials: None, ..secrets.config() };
     let cluster = Setup::of(1).with_all(secrets.flags("TLS")).with_clients(config).start();
     for whom in ["the ECS".to_owned(), cluster.servers[0].address().to_string()] {

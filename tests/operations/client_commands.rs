@@ -30,7 +30,7 @@ fn record(n: usize) -> (Vec<u8>, Vec<u8>) {
 }
 
 #[test]
-fn an_option_that_put_lacks_is_refused_in_a_value_unless_the_options_have_ended() {
+fn an_unknown_option_in_the_value_of_put_is_refused_unless_it_follows_the_end_of_options() {
     let server = Server::start(&["--sync", "never"]);
     let put = |words: &str| {
         let line: Vec<&str> = ["put", "a"].into_iter().chain(words.split(' ')).collect();
@@ -76,7 +76,7 @@ fn the_client_speaks_the_dialect_of_the_server_or_says_what_that_cannot_do() {
 }
 
 #[test]
-fn at_the_limit_of_connections_every_command_tells_what_the_server_said() {
+fn at_the_connection_limit_every_command_reports_the_servers_error() {
     let server = Server::start(&["--max-connections", "1"]);
     let mut taken = server.connect();
     assert_eq!(taken.ask("ping"), "pong");

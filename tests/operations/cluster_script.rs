@@ -130,7 +130,7 @@ fn the_flags_of_the_ecs_pin_databases_r106() {
 }
 
 #[test]
-fn a_cluster_goes_up_lives_through_what_befalls_it_and_keeps_its_data() {
+fn a_cluster_starts_survives_faults_and_keeps_its_data() {
     let cluster = Cluster::new();
     assert_eq!(cluster.run(&["status"]).code(), 1);
     assert_eq!(cluster.said(&["down"]), "not running\n");
@@ -286,7 +286,7 @@ fn the_demonstration_loses_nothing_and_leaves_nothing_behind() {
 }
 
 #[test]
-fn a_demonstration_leaves_a_folder_alone_that_has_something_in_it() {
+fn a_demonstration_refuses_a_folder_that_is_not_empty() {
     let cluster = Cluster::new();
     let thesis = cluster.dir().join("thesis");
     fs::write(&thesis, "mine").unwrap();
@@ -348,7 +348,7 @@ fn the_demonstration_of_growing_loses_nothing_and_leaves_nothing_behind() {
 }
 
 #[test]
-fn what_a_reboot_leaves_behind_does_no_harm() {
+fn stale_pid_files_from_before_a_reboot_do_no_harm() {
     let cluster = Cluster::new();
     cluster.said(&["up", "1", "--port", "0"]);
     assert_eq!(cluster.client(&["put", "k", "v"]).code(), 0);
@@ -420,7 +420,7 @@ fn without_a_checkout_the_programs_beside_kvclient_are_started() {
 }
 
 #[test]
-fn programs_that_are_missing_are_named() {
+fn missing_programs_are_named_in_the_error() {
     let cluster = Cluster::new();
     let alone = cluster.dir().join("kvclient");
     // Copy with another process. A child that another test forks would inherit a file that is open
@@ -443,7 +443,7 @@ fn programs_that_are_missing_are_named() {
 }
 
 #[test]
-fn what_up_was_told_holds_for_servers_that_are_added_and_is_not_changed_by_another_up() {
+fn the_options_of_up_apply_to_added_servers_and_a_second_up_does_not_change_them() {
     let cluster = Cluster::new();
     // The ECS needs the port below this one, so neither may be an ephemeral port that other tests'
     // connections could get.
@@ -466,7 +466,7 @@ fn what_up_was_told_holds_for_servers_that_are_added_and_is_not_changed_by_anoth
 }
 
 #[test]
-fn what_is_suggested_works_in_the_dialect_that_was_chosen() {
+fn the_suggested_commands_work_in_the_chosen_dialect() {
     let cluster = Cluster::new();
     let up = cluster.said(&["up", "1", "--port", "0", "--", "--dialect", "toronto"]);
     assert!(!up.contains("kvbench"), "{up}");
@@ -534,7 +534,7 @@ fn a_build_names_its_programs_and_its_time_and_shows_progress_without_a_terminal
 }
 
 #[test]
-fn wrong_usage_is_said_and_nothing_is_started() {
+fn wrong_usage_is_reported_and_nothing_is_started() {
     // Build `kvclient` first, or the script would do so.
     binary("kvclient");
     for wrong in [

@@ -130,7 +130,7 @@ fn assert_refused(ended: &Ended, parts: &[&str]) {
 }
 
 #[test]
-fn a_whole_redis_moves_into_a_cluster_whose_backup_restores_everything() {
+fn a_whole_redis_is_imported_into_a_cluster_whose_backup_restores_everything() {
     if !has_command("redis-server") {
         return skip("the source is Debian's package redis-server");
     }
@@ -163,7 +163,7 @@ fn a_whole_redis_moves_into_a_cluster_whose_backup_restores_everything() {
 }
 
 #[test]
-fn json_lines_hold_everything_also_if_imported_twice_and_other_formats_say_what_they_lack() {
+fn json_lines_hold_everything_even_if_imported_twice_and_other_formats_report_omissions() {
     let (old, new, home) = (Server::start(&FLAGS), Server::start(&FLAGS), folder());
     load(old.address());
     let file = home.path().join("all.jsonl");
@@ -189,7 +189,7 @@ fn json_lines_hold_everything_also_if_imported_twice_and_other_formats_say_what_
 }
 
 #[test]
-fn an_import_that_ends_within_a_key_continues_at_its_first_piece() {
+fn an_import_that_stops_within_a_key_resumes_at_the_keys_first_piece() {
     let (server, home) = (Server::start(&FLAGS), folder());
     let (mut connection, file) = (Resp::connect(server.address()), home.path().join("in.jsonl"));
     let import = |lines: &[&str], from_line: &str| {
@@ -253,7 +253,7 @@ fn small_collections_of_mixed_types_and_databases_share_their_syncs() {
 }
 
 #[test]
-fn thousands_of_small_keys_share_transactions_and_a_refused_one_costs_only_itself() {
+fn small_keys_are_imported_in_shared_transactions_and_a_refused_key_fails_alone() {
     let secrets = Secrets::new(&["app read write=k"]);
     let server = secrets.server("USERS");
     let import = |last_line: &str| {
@@ -305,7 +305,7 @@ fn spoil_page(folder: &Path, is_deleted: bool) {
 }
 
 #[test]
-fn a_missing_or_wrong_page_is_named_and_costs_only_its_key() {
+fn a_missing_or_wrong_page_is_reported_and_only_its_key_is_lost() {
     for is_deleted in [true, false] {
         let (mut old, new, home) = (Server::start(&FLAGS), Server::start(&FLAGS), folder());
         let mut connection = Resp::connect(old.address());

@@ -45,7 +45,7 @@ pub(crate) fn assert_loaded(server: &Server) {
 }
 
 #[test]
-fn the_backup_of_a_cluster_restores_to_one_of_another_size_also_without_one_of_its_copies() {
+fn a_cluster_backup_restores_to_a_cluster_of_another_size_even_if_one_copy_is_missing() {
     let cluster = Setup::steady(4).with_servers(&["--sync", "never"]).start();
     load(&mut library(&cluster.servers[0]));
     let home = folder();
@@ -93,7 +93,7 @@ pub(crate) fn names(folder: &std::path::Path) -> Vec<String> {
 }
 
 #[test]
-fn the_strings_of_a_running_redis_come_with_their_ends() {
+fn strings_are_imported_from_a_running_redis_with_their_ttls() {
     if !has_command("redis-server") {
         return skip("the source is Debian's package redis-server");
     }
@@ -110,7 +110,7 @@ fn the_strings_of_a_running_redis_come_with_their_ends() {
 }
 
 #[test]
-fn databases_of_a_redis_that_are_not_read_are_named_and_its_password_never_is() {
+fn a_redis_import_reports_skipped_databases_and_never_prints_the_password() {
     if !has_command("redis-server") {
         return skip("the source is Debian's package redis-server");
     }
@@ -147,7 +147,7 @@ fn databases_of_a_redis_that_are_not_read_are_named_and_its_password_never_is() 
 }
 
 #[test]
-fn the_limits_of_the_server_count_and_not_the_defaults() {
+fn kvclient_applies_the_servers_size_limits_instead_of_the_defaults() {
     let roomy = Server::start(&[
         "--sync",
         "never",
@@ -175,7 +175,7 @@ fn the_limits_of_the_server_count_and_not_the_defaults() {
 }
 
 #[test]
-fn an_export_with_ends_and_versions_gives_each_value_its_own() {
+fn an_export_keeps_the_expiry_time_and_version_of_each_value() {
     let (old, new) = (Server::start(&["--sync", "never"]), Server::start(&["--sync", "never"]));
     load(&mut library(&old));
     let home = folder();
@@ -196,7 +196,7 @@ fn an_export_with_ends_and_versions_gives_each_value_its_own() {
 }
 
 #[test]
-fn every_command_of_the_pages_about_data_works_as_it_is_typed() {
+fn every_documented_import_export_and_backup_command_works_as_written() {
     let page = concat!(
         include_str!("../../docs/reference/import-and-export.md"),
         include_str!("../../docs/reference/backups.md")

@@ -67,17 +67,17 @@ pub(super) fn assert_deploys(script: &str, files: &[&str]) {
 }
 
 #[test]
-fn an_application_behind_haproxy_loses_nothing_through_a_kill_a_new_machine_and_a_renewal() {
+fn an_application_behind_haproxy_loses_nothing_in_a_crash_a_join_and_a_renewal() {
     assert_deploys(DEPLOYED, &[]);
 }
 
 #[test]
-fn machines_with_names_are_deployed_grown_and_renewed_too() {
+fn a_deployment_with_host_names_can_be_installed_grown_and_renewed() {
     assert_deploys(&DEPLOYED.replace("10.0.0.", "db"), &[]);
 }
 
 #[test]
-fn a_machine_with_a_name_joins_machines_without_names() {
+fn a_machine_with_a_host_name_joins_machines_with_ip_addresses() {
     assert_deploys(&DEPLOYED.replace("10.0.0.8", "db8"), &[]);
 }
 
@@ -101,7 +101,7 @@ fn add_changes_only_the_lists_of_machines_and_renew_only_the_certificates() {
 }
 
 #[test]
-fn a_change_of_the_plan_or_the_users_reaches_all_machines_also_after_a_second_renewal() {
+fn a_change_of_the_plan_or_the_users_reaches_all_machines_even_after_a_second_renewal() {
     let place = deployed();
     deploy(&place, "add prod 10.0.0.8=west").succeeded();
     let removal = r#"perl -0pi -e 's/,\s*\{[^{]*10.0.0.8[^}]*\}//' deployment.json"#;
@@ -127,7 +127,7 @@ fn a_change_of_the_plan_or_the_users_reaches_all_machines_also_after_a_second_re
 }
 
 #[test]
-fn only_the_operator_reads_secrets_and_no_machine_gets_the_authoritys_key() {
+fn only_the_operator_can_read_secrets_and_no_machine_gets_the_ca_key() {
     let place = deployed();
     let files = files(&place);
     let secrets = ["authority.key", "admin.password"].map(|name| &files[&format!("./prod/{name}")]);
@@ -143,7 +143,7 @@ fn only_the_operator_reads_secrets_and_no_machine_gets_the_authoritys_key() {
 }
 
 #[test]
-fn the_authority_lasts_twenty_years_and_every_certificate_has_each_one_address_so_far() {
+fn the_ca_lasts_twenty_years_and_certificates_keep_every_one_address_name_ever_used() {
     if !has_command("openssl") {
         return skip("`openssl` is needed");
     }
@@ -170,7 +170,7 @@ fn the_authority_lasts_twenty_years_and_every_certificate_has_each_one_address_s
 }
 
 #[test]
-fn prometheus_takes_its_settings_and_haproxy_has_those_of_the_guide() {
+fn the_prometheus_config_is_valid_and_the_haproxy_config_matches_the_guide() {
     let place = deployed();
     let guide = fs::read_to_string(top().join("docs/reference/deployment.md")).unwrap();
     let block = guide.split("```").find_map(|block| block.strip_prefix("haproxy\n")).unwrap();
@@ -186,7 +186,7 @@ fn prometheus_takes_its_settings_and_haproxy_has_those_of_the_guide() {
 }
 
 #[test]
-fn a_command_that_is_refused_names_the_cause_and_changes_nothing() {
+fn a_refused_deploy_command_reports_the_cause_and_changes_nothing() {
     let other = deployed();
     let foreign_key = format!("cp {}/prod/authority.key .", other.path().display());
     for (damage, words, code, cause) in [
@@ -278,7 +278,7 @@ fn only_the_standby_has_the_historys_key_and_each_promotion_gets_a_new_remote_fo
 }
 
 #[test]
-fn a_standby_site_that_grows_keeps_its_follower_which_knows_the_servers_memory_r212() {
+fn a_growing_standby_site_keeps_its_follower_which_gets_the_servers_memory_limit_r212() {
     let place = with_standby();
     let flags = "--max-memory 2GiB";
     let edit = format!(r#"sed -i 's/"server": ""/"server": "{flags}"/' deployment.json"#);
@@ -365,7 +365,7 @@ fn flags_that_a_service_would_refuse_are_refused_and_change_nothing() {
 }
 
 #[test]
-fn flags_that_the_services_take_pass_whatever_variables_the_shell_has() {
+fn valid_service_flags_are_accepted_regardless_of_environment_variables() {
     let place = deployed();
     set_in_plan(&place, "/flags/server", "--max-memory=1g  -ll debug".into());
     let spawning = "--elastic on --scale-up-bytes 1g --spawn-command 'kvserver -b {ecs}'";
@@ -376,7 +376,7 @@ fn flags_that_the_services_take_pass_whatever_variables_the_shell_has() {
 }
 
 #[test]
-fn an_ecs_has_each_node_once_and_at_most_seven() {
+fn a_plan_lists_each_ecs_node_once_and_at_most_seven_nodes() {
     let place = deployed();
     deploy(&place, "add prod a b c d e f g h").succeeded();
     for (nodes, cause) in [

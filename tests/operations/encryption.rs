@@ -27,7 +27,7 @@ fn locked(secrets: &Secrets, setup: Setup) -> Setup {
 }
 
 #[test]
-fn every_port_speaks_tls_with_other_peoples_clients_and_refuses_plain_text() {
+fn every_port_speaks_tls_with_third_party_clients_and_refuses_plain_text() {
     if !["curl", "redis-cli"].into_iter().all(has_command) {
         return skip("`curl` and `redis-cli` are needed");
     }
@@ -82,7 +82,7 @@ fn every_port_speaks_tls_with_other_peoples_clients_and_refuses_plain_text() {
 }
 
 #[test]
-fn an_encrypted_cluster_outlives_a_crash_a_join_and_the_loss_of_its_ecs() {
+fn an_encrypted_cluster_survives_a_crash_a_join_and_the_loss_of_its_ecs() {
     let secrets = Secrets::new(&[]);
     let mut cluster = locked(&secrets, Setup::of(3)).start();
     // These values fill the socket buffers in both directions.
@@ -120,7 +120,7 @@ fn an_encrypted_cluster_outlives_a_crash_a_join_and_the_loss_of_its_ecs() {
 }
 
 #[test]
-fn a_rebuild_that_is_not_let_in_names_the_missing_flags_and_advises_no_loss() {
+fn a_rebuild_that_is_denied_access_names_the_missing_flags_and_never_advises_accept_loss() {
     let secrets = Secrets::new(&[]);
     let foreign = Secrets::new(&[]);
     fs::write(secrets.path("wrong"), "theirs\n").unwrap();
@@ -146,7 +146,7 @@ fn a_rebuild_that_is_not_let_in_names_the_missing_flags_and_advises_no_loss() {
 }
 
 #[test]
-fn a_client_that_is_not_let_in_hears_why_and_that_nothing_was_done() {
+fn a_client_that_is_denied_access_learns_why_and_that_nothing_was_executed() {
     let (secrets, others) = (Secrets::new(&["bob"]), Secrets::new(&[]));
     fs::rename(others.path("certs"), secrets.path("other")).unwrap();
     let (server, plain) = (secrets.server("TLS USERS --tls-client-certs"), secrets.server(""));
@@ -190,7 +190,7 @@ fn certificates_are_replaced_without_a_restart_and_unusable_ones_change_nothing(
 }
 
 #[test]
-fn a_running_cluster_gets_tls_and_users_server_by_server_while_it_serves() {
+fn tls_and_users_can_be_enabled_server_by_server_while_the_cluster_serves() {
     let (secrets, everybody) = (Secrets::new(&[]), "default nopass read write admin\n");
     secrets.edit_users(|users| users + everybody);
     // Servers keep their addresses. Otherwise a slow client could be left without one that it knows.
@@ -225,7 +225,7 @@ fn a_running_cluster_gets_tls_and_users_server_by_server_while_it_serves() {
 }
 
 #[test]
-fn the_commands_of_the_document_work() {
+fn the_commands_of_the_guide_work_as_written() {
     if !has_command("redis-cli") {
         return skip("`redis-cli` is needed");
     }

@@ -154,7 +154,7 @@ const ALL_MARKS: &str =
     "name value replaced renamed member field hash element scored trimmed paged single separator";
 
 #[test]
-fn deleted_data_of_every_type_leaves_the_files_of_a_standalone_server_r187() {
+fn compaction_erases_deleted_data_of_every_type_on_a_standalone_server_r187() {
     let mut servers = [Server::start(&["--sync", "never"])];
     write_live_keys(&servers[0]);
     write(&servers[0], ENDINGS);
@@ -165,7 +165,7 @@ fn deleted_data_of_every_type_leaves_the_files_of_a_standalone_server_r187() {
 }
 
 #[test]
-fn deleted_data_leaves_all_servers_also_those_that_have_dropped_its_slots_r187() {
+fn compaction_erases_deleted_data_even_on_servers_that_have_dropped_its_slots_r187() {
     let mut cluster = Cluster::steady(3);
     let mut client = Resp::connect(cluster.servers[0].address());
     write_live_keys(&cluster.servers[0]);
@@ -206,7 +206,7 @@ fn a_compaction_waits_for_stored_replies_and_expired_values_and_then_erases_them
 
 #[test]
 #[ignore = "heavy: waits a minute for the tombstones"]
-fn a_server_that_is_down_is_named_and_gets_the_deletes_when_it_returns_r188() {
+fn compaction_reports_a_server_that_is_down_and_it_gets_the_deletes_when_it_returns_r188() {
     let mut cluster = Cluster::steady(3);
     let mut client = Resp::connect(cluster.servers[0].address());
     assert_eq!(client.last_of("SET GONEname GONEvalue"), "+OK");
@@ -226,7 +226,7 @@ fn a_server_that_is_down_is_named_and_gets_the_deletes_when_it_returns_r188() {
 }
 
 #[test]
-fn a_folder_that_was_set_aside_is_named_and_never_deleted_r187() {
+fn compaction_reports_a_folder_that_was_set_aside_and_never_deletes_it_r187() {
     let servers = [Server::start(&[])];
     let mut client = Resp::connect(servers[0].address());
     assert_eq!(client.last_of("SET key GONEvalue,SET key new"), "+OK");
@@ -242,7 +242,7 @@ fn a_folder_that_was_set_aside_is_named_and_never_deleted_r187() {
 }
 
 #[test]
-fn a_compaction_fills_no_disk_with_copies_of_files_that_a_backup_shares_r187() {
+fn compaction_does_not_fill_the_disk_by_copying_files_that_a_backup_shares_r187() {
     if !is_root() {
         return skip("mounting a small file system needs root");
     }

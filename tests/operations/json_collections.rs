@@ -16,7 +16,7 @@ fn import(server: &Server, options: &[&str], lines: &[&str]) -> Ended {
 }
 
 #[test]
-fn objects_types_databases_and_an_early_expiry_are_read_as_meant() {
+fn objects_types_databases_and_an_early_expiry_are_read_as_intended() {
     let server = Server::start(&["--sync", "never"]);
     let ask = |requests| Resp::connect(server.address()).last_of(requests);
     let databases = [r#"{"key":"k","value":"zero"}"#, r#"{"database":1,"key":"k","value":"one"}"#];
@@ -66,7 +66,7 @@ fn objects_types_databases_and_an_early_expiry_are_read_as_meant() {
 }
 
 #[test]
-fn a_key_that_is_cut_or_invalid_leaves_the_old_one_and_fails_a_dry_run_too() {
+fn a_truncated_or_invalid_key_keeps_the_old_value_and_also_fails_a_dry_run() {
     let server = Server::start(&["--sync", "never", "--max-value-bytes", "2000"]);
     let mut connection = Resp::connect(server.address());
     connection.words("RPUSH k old");

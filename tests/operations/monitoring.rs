@@ -80,7 +80,7 @@ fn promtool(words: &[&str], input: &str) -> Ended {
 }
 
 #[test]
-fn metrics_keep_to_the_conventions_of_prometheus() {
+fn metrics_follow_the_conventions_of_prometheus() {
     if !has_promtool() {
         return;
     }
@@ -141,7 +141,7 @@ fn alert_test(alert: &str, series: &str, values: &str, slow: &str) -> String {
 }
 
 #[test]
-fn each_alert_comes_when_it_should_and_not_before() {
+fn each_alert_fires_when_it_should_and_not_before() {
     if !has_promtool() {
         return;
     }
@@ -222,7 +222,7 @@ fn assert_rules_pass(test: &str) {
 }
 
 #[test]
-fn an_alert_about_the_cluster_outlasts_a_change_of_leader() {
+fn an_alert_about_the_cluster_survives_a_change_of_leader() {
     if !has_promtool() {
         return;
     }
@@ -287,7 +287,7 @@ fn a_history_is_old_if_all_servers_of_a_cluster_say_so_or_a_standalone_one_does(
 }
 
 #[test]
-fn with_the_charts_labels_only_the_release_that_has_a_fault_has_an_alert() {
+fn with_the_helm_charts_labels_only_the_faulty_release_has_an_alert() {
     if !has_promtool() {
         return;
     }
@@ -337,7 +337,7 @@ fn a_server_is_ready_while_it_serves_its_slots() {
 }
 
 #[test]
-fn a_server_that_starts_is_healthy_and_not_ready() {
+fn a_starting_server_is_healthy_but_not_ready() {
     // Nothing listens at that address, so the server keeps waiting for its ECS.
     let mut waiting = Launch::new(&[&METRICS[..], &["-b", "127.0.0.1:1"]].concat()).start_refused();
     let site = eventually_some("it has a port", || site_in(&waiting.log(), "monitors"));
@@ -383,7 +383,7 @@ fn a_folder_with_a_strange_name_stays_one_label() {
 }
 
 #[test]
-fn a_port_that_is_taken_is_named_with_its_flag() {
+fn a_port_that_is_in_use_is_reported_with_its_flag() {
     let server = Server::start(&METRICS);
     let port = site_of(&server, "monitors").port().to_string();
     for program in ["kvserver", "ecs"] {
@@ -400,7 +400,7 @@ fn a_port_that_is_taken_is_named_with_its_flag() {
 }
 
 #[test]
-fn a_web_page_cannot_have_a_browser_give_orders() {
+fn commands_in_an_http_request_from_a_browser_are_not_executed() {
     let cluster = cluster(Setup::steady(3));
     let victim = cluster.servers[0].address();
     let order = format!("leave {victim}\n");
@@ -424,7 +424,7 @@ fn a_web_page_cannot_have_a_browser_give_orders() {
 }
 
 #[test]
-fn the_commands_of_the_document_work() {
+fn the_commands_of_the_guide_work_as_written() {
     if !["curl", "promtool"].into_iter().all(has_command) {
         return skip("`curl` and `promtool` are needed");
     }

@@ -101,7 +101,7 @@ fn name_of(year: u32) -> String {
 
 #[test]
 #[ignore = "heavy: needs rclone, age and zstd"]
-fn the_new_backup_always_stays_and_so_does_the_newest_that_is_over_twice_as_large() {
+fn pruning_keeps_the_new_backup_and_the_newest_one_that_is_over_twice_as_large() {
     // As adapted for this test, the guide's command keeps two backups.
     for (before, kept, warning) in [
         (&[(2001, 9000), (2002, 9000), (2003, 100), (2004, 100)][..], &[2002, 2004][..], "twice"),
@@ -144,7 +144,7 @@ fn the_chunks_for_s3_hold_625_gib_or_four_times_the_largest_backup() {
 
 #[test]
 #[ignore = "heavy: needs rclone, age and zstd"]
-fn a_backup_comes_back_and_one_that_fails_half_way_replaces_and_deletes_nothing() {
+fn a_backup_is_restored_and_one_that_fails_half_way_replaces_and_deletes_nothing() {
     if !["rclone", "age", "zstd"].into_iter().all(has_command) {
         return skip("the recipe needs rclone, age and zstd");
     }
@@ -228,7 +228,7 @@ impl Site {
 
 #[test]
 #[ignore = "heavy: needs rclone, age and zstd"]
-fn a_remote_history_loses_files_only_before_a_base_with_an_old_moment_r134() {
+fn a_remote_history_deletes_files_only_before_a_base_with_an_old_restore_point_r134() {
     const OLD: &str = "1-1-b1 1-1-m";
     for (local, is_old_deleted) in [
         ("", false),

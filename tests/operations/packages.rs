@@ -225,8 +225,7 @@ pub(super) fn home() -> TempDir {
 }
 
 #[test]
-fn the_debian_package_serves_alone_and_in_a_cluster_and_keeps_data_when_it_is_upgraded_and_removed()
-{
+fn the_debian_package_runs_standalone_and_clustered_and_keeps_data_on_upgrade_and_removal() {
     if !is_possible() {
         return;
     }
@@ -265,7 +264,7 @@ fn the_tarball_starts_a_cluster_where_it_is_unpacked() {
 }
 
 #[test]
-fn every_command_for_operators_is_tried() {
+fn every_documented_command_for_operators_is_covered_by_a_test() {
     for name in PAGES_FOR_OPERATORS {
         let path = top().join("docs").join(name).with_extension("md");
         let text = fs::read_to_string(path).unwrap().replace("\\\n", "");
@@ -288,7 +287,7 @@ fn every_command_for_operators_is_tried() {
 }
 
 #[test]
-fn the_commands_for_operators_work_as_they_stand() {
+fn the_commands_for_operators_work_as_written() {
     if !has_command("redis-cli") {
         return skip("`redis-cli` is needed");
     }
@@ -332,7 +331,7 @@ fn services(compose: &str) -> Vec<(&str, Vec<String>)> {
 }
 
 #[test]
-fn the_commands_of_the_containers_make_a_cluster_of_the_files_that_the_image_has() {
+fn the_container_commands_start_a_cluster_from_the_files_of_the_image() {
     if !is_possible() {
         return;
     }

@@ -73,7 +73,7 @@ fn the_rate_falls_with_the_load_and_a_dead_server_stays_red() {
 }
 
 #[test]
-fn the_page_fits_a_phone_obeys_the_keyboard_and_shows_names_as_text() {
+fn the_page_fits_a_phone_works_by_keyboard_and_escapes_names() {
     let cluster = Setup::of(1).with_ecs(&PAGE).start();
     let mut stranger = cluster.ecs.connect();
     let id = "0000000000000000000000000000000a";
@@ -111,7 +111,7 @@ fn the_page_fits_a_phone_obeys_the_keyboard_and_shows_names_as_text() {
 }
 
 #[test]
-fn a_page_lists_the_nodes_and_that_of_a_follower_says_who_leads() {
+fn the_page_lists_the_nodes_and_a_followers_page_names_the_leader() {
     let mut cluster = Setup::of(3).with_nodes(3).with_ecs(&PAGE).start();
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let page = |index| format!("http://{}/", site_of(cluster.node(index), "browsers"));
@@ -150,7 +150,7 @@ fn a_page_lists_the_nodes_and_that_of_a_follower_says_who_leads() {
 }
 
 #[test]
-fn the_page_and_the_metrics_show_the_form_and_the_policy_of_each_database() {
+fn the_page_and_the_metrics_show_the_placement_and_the_policy_of_each_database() {
     let flags = [&PAGE[..], &["--metrics-port=0", "--replicas=2", "--pin=1"]].concat();
     let cluster = Setup::steady(2).with_ecs(&flags).start();
     Resp::connect(cluster.servers[0].address()).last_of("MSET a 1 b 2,SELECT 1,MSET a 1 b 2 c 3");

@@ -96,7 +96,7 @@ fn check_failure(program: &str, arguments: &[&str], texts: &[&str]) {
 }
 
 #[test]
-fn what_cannot_be_had_exits_with_1_and_one_line_that_says_what_to_do() {
+fn an_unavailable_resource_exits_with_1_and_one_line_that_says_what_to_do() {
     for program in PROGRAMS {
         let home = folder();
         let (busy, free) = (home.path().join("busy"), home.path().join("free"));
@@ -114,7 +114,7 @@ fn what_cannot_be_had_exits_with_1_and_one_line_that_says_what_to_do() {
 }
 
 #[test]
-fn an_ecs_lets_other_machines_in_on_purpose_only_and_keeps_the_shape_of_its_cluster() {
+fn an_ecs_admits_other_machines_only_on_request_and_keeps_its_clusters_settings() {
     let home = folder();
     let (free, kept) = (home.path().join("free"), home.path().join("kept"));
     let (free_name, kept_name) = (free.to_str().unwrap(), kept.to_str().unwrap());
@@ -141,7 +141,7 @@ fn an_ecs_lets_other_machines_in_on_purpose_only_and_keeps_the_shape_of_its_clus
 }
 
 #[test]
-fn other_machines_are_let_in_on_purpose_only() {
+fn a_server_admits_other_machines_only_on_request() {
     let home = folder();
     let dir = home.path().to_str().unwrap();
     let secret = home.path().join("secret");
@@ -159,7 +159,7 @@ fn other_machines_are_let_in_on_purpose_only() {
 }
 
 #[test]
-fn the_folder_of_a_server_of_a_cluster_is_not_taken_for_one_alone() {
+fn the_folder_of_a_cluster_member_is_refused_by_a_standalone_server() {
     let home = folder();
     fs::create_dir_all(home.path().join("cluster")).unwrap();
     fs::write(home.path().join("cluster/about"), "{}").unwrap();
@@ -168,7 +168,7 @@ fn the_folder_of_a_server_of_a_cluster_is_not_taken_for_one_alone() {
 }
 
 #[test]
-fn a_signal_ends_it_cleanly_and_what_was_there_is_there_at_the_next_start() {
+fn a_signal_stops_a_program_cleanly_and_its_data_survives_the_restart() {
     let mut server = Launch::new(&["-ll", "INFO"]).start();
     let mut ecs = Launch::new(&["--slots", "16"]).of("ecs").start();
     let mut welcomes = Vec::new();
@@ -192,7 +192,7 @@ fn a_signal_ends_it_cleanly_and_what_was_there_is_there_at_the_next_start() {
 }
 
 #[test]
-fn the_full_path_of_the_folder_is_told_and_whether_it_is_new() {
+fn a_server_reports_the_full_path_of_its_folder_and_whether_it_is_new() {
     let home = folder();
     let full = home.path().canonicalize().unwrap().join("data").to_str().unwrap().to_owned();
     let here = ["env", "-C", home.path().to_str().unwrap()];
@@ -225,7 +225,7 @@ fn the_log_goes_to_a_file_if_asked_and_is_appended_to() {
 }
 
 #[test]
-fn a_log_file_that_was_moved_away_is_opened_again_on_sighup_and_the_program_goes_on() {
+fn sighup_reopens_a_log_file_that_was_moved_away_and_the_program_continues() {
     for program in PROGRAMS {
         let home = folder();
         let (path, moved) = (home.path().join("log.txt"), home.path().join("log.txt.1"));
@@ -242,7 +242,7 @@ fn a_log_file_that_was_moved_away_is_opened_again_on_sighup_and_the_program_goes
 }
 
 #[test]
-fn sighup_without_a_log_file_ends_nothing_that_has_no_terminal() {
+fn sighup_without_a_log_file_does_not_stop_a_program_that_has_no_terminal() {
     let mut server = Server::start(&[]);
     server.signal(Signal::HUP);
     assert_eq!(server.ask("ping"), "pong");
@@ -263,7 +263,7 @@ fn a_server_that_waits_for_its_ecs_ends_on_a_signal_and_says_why() {
 }
 
 #[test]
-fn every_name_that_info_gives_is_in_the_document() {
+fn every_field_of_info_is_documented() {
     let document = include_str!("../../docs/reference/info.md");
     let (part, _) = document.split_once("\n## What to watch").expect("it follows the fields");
     let words: Vec<_> = part.split('`').collect();

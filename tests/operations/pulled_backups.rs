@@ -64,7 +64,7 @@ fn fill(redis: &mut Resp, word: &str) {
 }
 
 #[test]
-fn a_pull_has_the_moment_of_its_cut_while_writes_and_merges_go_on_r75() {
+fn a_pulled_backup_has_the_data_of_its_snapshot_while_writes_and_merges_continue_r75() {
     let (server, mut redis) = start_filled();
     push_long(&mut redis, "jobs");
     let (child, mut file) = begin_pull(&server);
@@ -156,11 +156,11 @@ fn await_three_servers(cluster: &Cluster) {
 
 #[test]
 #[ignore = "heavy: waits for the pause before a retry"]
-fn a_pull_into_a_file_begins_again_when_its_server_dies() {
+fn a_pull_into_a_file_restarts_when_its_server_dies() {
     let mut server = Launch::new(&FLAGS).at(free_address()).start();
     fill(&mut Resp::connect(server.address()), "old");
     let slow = Throttle::new(500_000);
-    slow.lead_to(server.address());
+    slow.forward_to(server.address());
     pull_through_failure(&slow.flags()[1], || {
         server.kill();
         server.start_again();
@@ -169,14 +169,14 @@ fn a_pull_into_a_file_begins_again_when_its_server_dies() {
 
 #[test]
 #[ignore = "heavy: waits for the pause before a retry"]
-fn a_pull_from_a_cluster_begins_again_without_the_server_that_has_died() {
+fn a_pull_from_a_cluster_restarts_without_the_server_that_has_died() {
     let slow = Throttle::new(500_000);
     let mut cluster = Setup::of(0).with_ecs(&["--replicas", "2"]).start_only();
     for _ in 0..2 {
         cluster.start_server(Launch::new(&FLAGS));
     }
     cluster.start_server(Launch::new(&FLAGS).with_flags(slow.flags()));
-    slow.lead_to(cluster.servers[2].address());
+    slow.forward_to(cluster.servers[2].address());
     await_three_servers(&cluster);
     let first = cluster.servers[0].address();
     fill(&mut Resp::connect(first), "older");
@@ -184,7 +184,7 @@ fn a_pull_from_a_cluster_begins_again_without_the_server_that_has_died() {
 }
 
 #[test]
-fn the_servers_note_a_backup_without_confirmation_only_when_it_is_confirmed() {
+fn servers_record_a_no_confirm_backup_only_once_it_is_confirmed() {
     let cluster = Setup::steady(2).with_ecs(&["--replicas", "1"]).start();
     let home = folder();
     let back_up = |words| run(command(&cluster.servers[0], words).current_dir(&home));
@@ -258,7 +258,7 @@ fn a_restore_brings_back_a_database_or_a_prefix_and_keeps_existing_keys_r75() {
 }
 
 #[test]
-fn a_cut_file_stores_nothing_and_a_cut_pipe_leaves_no_half_key_to_be_kept_r75() {
+fn a_truncated_file_stores_nothing_and_a_truncated_pipe_leaves_no_partial_key_r75() {
     let server = Server::start(&FLAGS);
     let home = folder();
     let mut redis = Resp::connect(server.address());
@@ -280,7 +280,7 @@ fn a_cut_file_stores_nothing_and_a_cut_pipe_leaves_no_half_key_to_be_kept_r75() 
 }
 
 #[test]
-fn fields_keep_their_deadlines_also_where_the_lines_of_a_server_are_short() {
+fn fields_keep_their_expiry_times_even_on_a_server_with_a_low_line_limit() {
     let server = Server::start(&["--sync", "never", "--max-value-bytes", "1024"]);
     let mut redis = Resp::connect(server.address());
     for n in 0..150 {

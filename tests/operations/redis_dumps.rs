@@ -233,7 +233,7 @@ fn all_keys_move_from_redis_8_and_valkey_9_into_a_server_and_back() {
 }
 
 #[test]
-fn all_keys_of_redis_6_go_back_to_it_also_streams_with_groups_and_trims() {
+fn all_keys_of_redis_6_can_be_moved_back_including_streams_with_groups_and_trims() {
     let Some(program) = peer("redis6") else { return };
     let (_process, theirs, home) = start_program(&program, "16");
     let mut source = Resp::connect(theirs);
@@ -271,7 +271,7 @@ fn shell(server: &Server, line: &str) -> Command {
 }
 
 #[test]
-fn fields_keep_their_deadlines_and_functions_are_stored_and_modules_are_named() {
+fn a_dump_import_keeps_field_ttls_stores_functions_and_reports_module_types() {
     const DEADLINES: &str = "SELECT 9,HPEXPIRETIME expiring FIELDS 3 a b c";
     let expected = ":4000000000007 :4000000000000 :-1";
     let server = Server::start(&FLAGS);
@@ -307,7 +307,7 @@ fn fields_keep_their_deadlines_and_functions_are_stored_and_modules_are_named() 
 }
 
 #[test]
-fn a_cut_or_damaged_dump_stores_nothing_however_it_arrives() {
+fn a_truncated_or_damaged_dump_stores_nothing_however_it_arrives() {
     let server = Server::start(&FLAGS);
     let home = folder();
     let import = |line, bytes: &[u8]| run_fed(shell(&server, line).current_dir(home.path()), bytes);
@@ -337,7 +337,7 @@ fn a_cut_or_damaged_dump_stores_nothing_however_it_arrives() {
 }
 
 #[test]
-fn a_dump_with_an_index_is_refused_unless_the_user_does_without_r113() {
+fn a_dump_with_an_index_is_refused_unless_indexes_are_omitted_explicitly_r113() {
     let server = Server::start(&FLAGS);
     let file = saved_by("redis-stack-7.4");
     for words in [&["import", &file][..], &["import", &file, "--dry-run"]] {

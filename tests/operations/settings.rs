@@ -8,7 +8,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
 #[test]
-fn a_flag_comes_from_its_variable_unless_it_is_given_and_the_last_one_counts() {
+fn a_flag_overrides_its_environment_variable_and_the_last_occurrence_wins() {
     let variables = [
         "env",
         "RINGCASK_SERVER_SYNC=never",

@@ -18,7 +18,7 @@ fn assert_passes(function: &str) {
 }
 
 #[test]
-fn the_standby_of_a_killed_site_serves_the_printed_moment_with_the_old_passwords() {
+fn the_standby_of_a_killed_site_serves_the_printed_restore_point_with_the_old_passwords() {
     assert_passes("lose_the_site");
 }
 
@@ -28,6 +28,6 @@ fn a_planned_switch_there_and_back_under_load_loses_no_acknowledged_write_r213()
 }
 
 #[test]
-fn the_guide_takes_back_a_flush_a_bad_release_and_a_lost_machine() {
+fn the_guide_recovers_from_a_flush_a_bad_release_and_a_lost_machine() {
     assert_passes("take_back_mistakes");
 }

@@ -42,7 +42,7 @@ fn converse(mut ask: impl FnMut(&str) -> String, script: &str) {
 }
 
 #[test]
-fn each_line_needs_a_login_and_its_right() {
+fn each_line_protocol_request_needs_a_login_and_its_permission() {
     let secrets = Secrets::new(&[SHOP]);
     let server = secrets.server("USERS");
     let mut line = server.connect();
@@ -77,7 +77,7 @@ fn each_line_needs_a_login_and_its_right() {
 }
 
 #[test]
-fn only_who_has_logged_in_may_send_large_requests() {
+fn only_a_logged_in_client_may_send_large_requests() {
     let secrets = Secrets::new(&[]);
     let server = secrets.server("USERS");
     let put = |len: usize| format!("put k {}\nping\n", "v".repeat(len - 7));
@@ -164,7 +164,7 @@ fn redis_clients_reach_no_other_keys_by_scripts_transactions_or_lists() {
 }
 
 #[test]
-fn collections_and_databases_open_no_way_to_other_keys() {
+fn collections_and_databases_give_no_access_to_other_keys() {
     let secrets = Secrets::new(&[SHOP]);
     let (alone, cluster) = (secrets.server("USERS"), cluster(&secrets));
     for server in cluster.running().chain([&alone]) {
@@ -384,7 +384,7 @@ fn new_restrictions_hold_for_open_connections_queued_commands_and_blocked_client
 }
 
 #[test]
-fn a_user_who_may_read_nothing_starts_no_walk_over_the_keys() {
+fn a_user_who_may_read_nothing_cannot_start_a_scan_of_the_keys() {
     let secrets = Secrets::new(&["blind write=wo:"]);
     let cluster = cluster(&secrets);
     let mut redis = Resp::connect(cluster.servers[0].address());
@@ -396,7 +396,7 @@ fn a_user_who_may_read_nothing_starts_no_walk_over_the_keys() {
 }
 
 #[test]
-fn logins_and_refusals_are_those_of_redis() {
+fn logins_and_refusals_match_redis() {
     if !has_command("redis-server") {
         return skip("the reference is Debian's package redis-server");
     }
@@ -419,7 +419,7 @@ fn logins_and_refusals_are_those_of_redis() {
 }
 
 #[test]
-fn no_redis_command_works_without_a_login_and_none_with_a_key_without_a_right() {
+fn no_redis_command_works_without_a_login_and_no_key_command_without_a_permission() {
     let secrets = Secrets::new(&["guest"]);
     let server = secrets.server("USERS");
     let [mut stranger, mut guest] = [(); 2].map(|()| Resp::connect(server.address()));
@@ -474,7 +474,7 @@ fn every_user_may_look_at_the_cluster_and_only_admins_may_change_it() {
 }
 
 #[test]
-fn changes_of_the_file_hold_for_open_connections_and_a_mistake_changes_nothing() {
+fn changes_to_the_users_file_apply_to_open_connections_and_a_mistake_changes_nothing() {
     let secrets = Secrets::new(&["bob read write"]);
     let server = secrets.server("USERS");
     let (mut line, mut redis) = (server.connect(), Resp::connect(server.address()));
@@ -522,7 +522,7 @@ fn passwd_keeps_comments_and_the_mode_and_changes_nothing_after_a_mistake() {
 }
 
 #[test]
-fn a_process_that_lets_in_other_machines_is_named_in_log_status_and_page() {
+fn a_process_that_is_open_to_other_machines_is_reported_in_log_status_and_page() {
     let secrets = Secrets::new(&[]);
     let port = harness::cluster::free_port();
     let everywhere = |port| Launch::new(&["--insecure"]).at((Ipv4Addr::UNSPECIFIED, port).into());
@@ -548,7 +548,7 @@ fn a_process_that_lets_in_other_machines_is_named_in_log_status_and_page() {
 }
 
 #[test]
-fn a_rename_that_a_script_is_denied_leaves_the_collection_its_pages_r54() {
+fn a_denied_rename_in_a_script_leaves_the_collections_pages_intact_r54() {
     let secrets = Secrets::new(&[SHOP]);
     let server = secrets.server("USERS");
     let mut redis = Resp::connect(server.address());

@@ -84,7 +84,7 @@ fn now_ms() -> i64 {
 }
 
 #[test]
-fn a_time_to_live_in_a_transaction_begins_when_it_is_carried_out() {
+fn a_ttl_in_a_transaction_begins_when_the_transaction_is_executed() {
     const TTL_MS: i64 = 100_000;
     let server = Server::start(&["--sync", "never"]);
     let mut connection = Resp::connect(server.address());
@@ -216,7 +216,7 @@ fn counters_and_locks_are_neither_lost_nor_doubled_when_servers_are_killed() {
 }
 
 #[test]
-fn nobody_sees_half_of_a_transaction_on_a_server_alone() {
+fn nobody_sees_half_of_a_transaction_on_a_standalone_server() {
     let mut server = Server::start(&["--sync", "never"]);
     Resp::connect(server.address()).words("MSET a 0 b 0");
     let (address, is_over) = (server.address(), AtomicBool::new(false));
@@ -258,7 +258,7 @@ pub(crate) fn clients_command() -> Command {
 }
 
 #[test]
-fn what_a_script_may_not_do_harms_nobody_else() {
+fn a_script_that_breaks_a_limit_harms_no_other_client() {
     let flags = ["--sync", "never", "--max-value-bytes", "100000", "--max-script-ms", "100"];
     let alone = Server::start(&flags);
     let cluster = Setup::steady(3).with_servers(&flags).start();
@@ -389,7 +389,7 @@ fn a_server_answers_reads_from_its_own_copies_and_notices_their_damage_r4() {
 }
 
 #[test]
-fn a_script_runs_once_also_if_its_error_reads_like_a_word_between_servers() {
+fn a_script_runs_once_even_if_its_error_looks_like_an_internal_reply() {
     const SCRIPT: &str = "redis.call('incr', KEYS[1]) return {err = ARGV[1]}";
     let cluster = Cluster::steady(2);
     for server in &cluster.servers {

@@ -38,7 +38,7 @@ fn elements(connection: &mut Resp, key: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_list_of_thousands_of_pages_is_read_changed_and_moved_at_any_server_and_after_a_restart_r53() {
+fn a_list_of_thousands_of_pages_works_at_any_server_and_after_a_restart_r53() {
     let (mut alone, mut cluster) = ([Server::start(&[])], Cluster::steady(3));
     for servers in [&mut alone[..], &mut cluster.servers] {
         let mut all: Vec<_> = servers.iter().map(|it| Resp::connect(it.address())).collect();
@@ -78,7 +78,7 @@ fn a_cluster_returns_a_list_beyond_its_64_mib_for_values() {
 }
 
 #[test]
-fn a_damaged_page_is_an_error_for_its_key_alone_and_that_can_be_deleted_r52() {
+fn a_damaged_page_is_an_error_only_for_its_key_which_can_still_be_deleted_r52() {
     let mut server = Server::start(&[]);
     let mut connection = Resp::connect(server.address());
     push(&mut connection, "damaged", 100, 100);

@@ -60,7 +60,7 @@ fn assert_hears(subscriber: &mut Resp, expected: &[(&str, &str)]) {
 }
 
 #[test]
-fn a_subscriber_at_any_server_hears_each_write_once_whichever_way_it_takes_r70() {
+fn a_subscriber_at_any_server_gets_each_write_once_on_every_execution_path_r70() {
     let standalone = Server::start(&[]);
     let cluster = settled(Setup::steady(4));
     for servers in [std::slice::from_ref(&standalone), &cluster.servers] {
@@ -114,7 +114,7 @@ fn a_subscriber_at_any_server_hears_each_write_once_whichever_way_it_takes_r70()
 }
 
 #[test]
-fn classes_come_and_go_under_load_and_no_subscriber_is_disconnected_r70() {
+fn event_classes_can_be_switched_under_load_without_disconnecting_a_subscriber_r70() {
     const WRITER_COUNT: usize = 6;
     let cluster = settled(Setup::steady(3));
     switch(&cluster.servers[0], "K$");
@@ -238,7 +238,7 @@ fn expired_fields_are_removed_and_announced_without_a_read_r73() {
 }
 
 #[test]
-fn a_dead_primary_disconnects_only_the_subscribers_of_events_and_learns_the_setting_later_r70() {
+fn a_dead_primary_disconnects_only_event_subscribers_and_learns_the_setting_later_r70() {
     let mut cluster = settled(Setup::of(3));
     switch(&cluster.servers[0], "E$");
     let mut of_events = subscriber(&cluster.servers[0], "SUBSCRIBE __keyevent@0__:set");
@@ -276,7 +276,7 @@ fn a_standalone_server_keeps_the_setting_and_announces_only_what_is_synced_r70()
 }
 
 #[test]
-fn a_user_hears_only_of_its_own_keys_and_databases_in_a_cluster_with_tls() {
+fn a_user_gets_only_the_events_of_its_own_keys_and_databases_in_a_cluster_with_tls() {
     let secrets = Secrets::new(&["shop read=cart: db=1"]);
     let setup = Setup::steady(2).with_all(secrets.flags("TLS USERS SECRET"));
     let cluster = settled(setup.with_clients(secrets.config()));
@@ -298,7 +298,7 @@ fn a_user_hears_only_of_its_own_keys_and_databases_in_a_cluster_with_tls() {
 }
 
 #[test]
-fn other_settings_are_refused_with_their_flag() {
+fn config_set_refuses_other_settings_and_names_their_flag() {
     let server = Server::start(&NO_SYNC);
     for (pairs, why) in [
         ("appendfsync always", "start kvserver with --sync instead"),

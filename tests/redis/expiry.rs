@@ -80,7 +80,7 @@ fn a_key_whose_renewal_waits_for_its_sync_is_not_seen_to_expire_r76() {
 }
 
 #[test]
-fn every_server_tells_both_protocols_that_a_value_has_expired_r76() {
+fn every_server_reports_an_expired_value_as_missing_in_both_protocols_r76() {
     let cluster = Cluster::steady(3);
     let deadline_ms = now_ms() + LEAD_MS;
     let client = &mut Resp::connect(cluster.servers[0].address());
@@ -132,7 +132,7 @@ fn the_time_to_live_of_a_put_that_waits_for_a_script_counts_from_its_execution()
 }
 
 #[test]
-fn a_watch_fails_for_what_expires_after_it_and_not_for_the_sweep_of_the_rest_r45() {
+fn a_watch_fails_for_a_later_expiry_but_not_for_the_sweep_of_an_earlier_one_r45() {
     let alone = Server::start(&[]);
     let cluster = Cluster::steady(3);
     // The hash and the string have their primaries on other servers, so the requests are forwarded.

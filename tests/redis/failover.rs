@@ -264,7 +264,7 @@ pub(crate) fn run_jobs(clients: &mut [Client]) {
 
 #[test]
 #[ignore = "heavy: installs clients from their registries"]
-fn sentinel_clients_lose_no_job_in_a_rolling_restart_and_outlive_a_kill() {
+fn sentinel_clients_lose_no_job_in_a_rolling_restart_and_survive_a_kill() {
     if !["python3", "npm", "sidekiq"].into_iter().all(has_command) {
         return skip("Sentinel clients need python3, npm and ruby-sidekiq");
     }

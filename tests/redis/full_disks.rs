@@ -157,17 +157,17 @@ fn work_off_by_commands(site: &Site<'_>) {
 }
 
 #[test]
-fn a_backlog_that_has_filled_the_disk_is_worked_off_r65() {
+fn a_backlog_that_has_filled_the_disk_can_be_drained_r65() {
     standalone(work_off_by_commands);
 }
 
 #[test]
-fn a_backlog_that_has_filled_all_disks_of_a_cluster_is_worked_off_r65() {
+fn a_backlog_that_has_filled_all_disks_of_a_cluster_can_be_drained_r65() {
     on_three_servers(3, work_off_by_commands);
 }
 
 #[test]
-fn a_backlog_that_has_filled_one_disk_of_a_cluster_is_worked_off_r65() {
+fn a_backlog_that_has_filled_one_disk_of_a_cluster_can_be_drained_r65() {
     on_three_servers(1, work_off_by_commands);
 }
 

@@ -46,7 +46,7 @@ fn every_server_calls_the_library_that_was_stored_last_r96() {
 }
 
 #[test]
-fn libraries_travel_in_imports_backups_and_dumps_r96() {
+fn libraries_are_included_in_imports_backups_and_dumps_r96() {
     let Some(program) = harness::peer("redis74") else { return };
     let (_redis, address, _folder) = start_program(&program, "16");
     let redis = &mut Resp::connect(address);
@@ -84,7 +84,7 @@ fn libraries_travel_in_imports_backups_and_dumps_r96() {
 }
 
 #[test]
-fn a_move_follows_changes_of_libraries_r96() {
+fn a_migration_follows_changes_of_libraries_r96() {
     let Some(program) = harness::peer("redis74") else { return };
     let (_redis, address, _folder) = start_program(&program, "16");
     let redis = &mut Resp::connect(address);
@@ -198,7 +198,7 @@ fn load_with(client: &mut Resp, top_level: &str, body: &str) {
 }
 
 #[test]
-fn a_library_runs_once_whatever_its_functions_change_r96() {
+fn the_top_level_of_a_library_runs_once_whatever_its_functions_change_r96() {
     let server = Server::start(&NO_SYNC);
     let client = &mut Resp::connect(server.address());
     for (top_level, body) in KEPT {
@@ -210,7 +210,7 @@ fn a_library_runs_once_whatever_its_functions_change_r96() {
 }
 
 #[test]
-fn a_library_that_is_too_large_to_keep_is_called_all_the_same_r96() {
+fn a_library_that_is_too_large_to_keep_can_still_be_called_r96() {
     let server = Server::start(&["--max-memory=64MiB", "--sync=never"]);
     let client = &mut Resp::connect(server.address());
     for count in [500, 700, 900, 14_000, 17_000, 20_000] {
@@ -225,7 +225,7 @@ fn a_library_that_is_too_large_to_keep_is_called_all_the_same_r96() {
 }
 
 #[test]
-fn a_call_that_fails_or_returns_its_library_s_table_leaves_nothing_in_it_r96() {
+fn a_call_that_fails_or_returns_a_library_table_leaves_the_library_unchanged_r96() {
     let server = Server::start(&["--max-memory=64MiB", "--sync=never"]);
     let client = &mut Resp::connect(server.address());
     let other = "#!lua name=o\nlocal n = 0 redis.register_function('other', function() n = n + 1 return n end)";

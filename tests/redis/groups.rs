@@ -50,7 +50,7 @@ fn one_client_that_waits_for_each_reply_forms_no_group_r66() {
 }
 
 #[test]
-fn a_member_that_fails_or_is_long_or_large_leaves_the_others_in_their_order_r67() {
+fn a_failing_long_or_large_group_member_does_not_reorder_the_others_r67() {
     let cluster = Cluster::steady(3);
     let server = &cluster.servers[0];
     let mut client = Resp::connect(server.address());
@@ -76,7 +76,7 @@ fn a_member_that_fails_or_is_long_or_large_leaves_the_others_in_their_order_r67(
 }
 
 #[test]
-fn watch_sees_an_earlier_member_that_restores_the_value_and_time_rises_r67() {
+fn watch_sees_an_earlier_group_member_restore_the_value_and_time_rises_in_a_group_r67() {
     let cluster = Cluster::steady(3);
     let mut client = Resp::connect(cluster.servers[0].address());
     client.words("SET k old");
@@ -93,7 +93,7 @@ fn watch_sees_an_earlier_member_that_restores_the_value_and_time_rises_r67() {
 }
 
 #[test]
-fn each_member_has_its_own_user_and_protocol_r67() {
+fn each_group_member_has_its_own_user_and_protocol_r67() {
     let secrets = Secrets::new(&["a read=q write=q write=a: read=a:", "b read=q write=q"]);
     let credentials = Some(Credentials::new("root", "root-word"));
     let setup = Setup::steady(3).with_all(secrets.flags("USERS SECRET"));

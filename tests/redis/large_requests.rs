@@ -97,7 +97,7 @@ fn a_standalone_server_votes_on_more_keys_than_one_step_commits_r69() {
 }
 
 #[test]
-fn a_standalone_backup_with_open_votes_gives_those_that_are_committed_r69() {
+fn a_standalone_backup_with_open_votes_restores_only_the_committed_ones_r69() {
     let home = folder();
     let copy = home.path().join("copy");
     let server = Server::start(&FLAGS);

@@ -39,7 +39,7 @@ fn disk_len(server: &Server) -> u64 {
 }
 
 #[test]
-fn a_bit_of_a_large_string_costs_a_page_and_the_string_survives_a_restart_r91() {
+fn changing_a_bit_of_a_large_string_costs_one_page_and_survives_a_restart_r91() {
     let mut alone = [Server::start(&[])];
     let mut cluster = Setup::steady(3).start();
     for servers in [&mut alone[..], &mut cluster.servers] {
@@ -78,7 +78,7 @@ fn a_bit_of_a_large_string_costs_a_page_and_the_string_survives_a_restart_r91() 
 }
 
 #[test]
-fn a_new_deadline_writes_a_long_string_once_and_then_only_its_head_r91() {
+fn a_new_ttl_writes_a_long_string_once_and_after_that_only_its_head_r91() {
     let mut alone = [Server::start(&[])];
     // One of the four servers must forward the commands.
     let mut cluster = Setup::steady(4).start();
@@ -117,7 +117,7 @@ fn a_new_deadline_writes_a_long_string_once_and_then_only_its_head_r91() {
 }
 
 #[test]
-fn the_length_type_and_expiry_of_a_long_record_are_told_without_reading_it() {
+fn the_length_type_and_expiry_of_a_long_record_are_returned_without_reading_it() {
     // One of the four servers must forward the reads.
     let alone = [Server::start(&[])];
     let cluster = Setup::steady(4).start();
@@ -144,7 +144,7 @@ fn the_length_type_and_expiry_of_a_long_record_are_told_without_reading_it() {
 }
 
 #[test]
-fn neither_a_transaction_nor_a_script_nor_a_pipeline_reads_a_long_record_for_these() {
+fn transactions_scripts_and_pipelines_get_a_long_records_metadata_without_reading_it() {
     const LOOK: &str = "return(redis.call(ARGV[1],KEYS[1]))";
     const WRITE_AND_LOOK: &str = "redis.call('incr',KEYS[2])return(redis.call(ARGV[1],KEYS[1]))";
     const LOOK_AT_UNDECLARED: &str = "redis.call('incr',KEYS[1])return(redis.call(ARGV[1],'k'))";
@@ -185,7 +185,7 @@ fn neither_a_transaction_nor_a_script_nor_a_pipeline_reads_a_long_record_for_the
 }
 
 #[test]
-fn a_script_that_reads_one_long_string_reads_no_other_for_its_length() {
+fn a_script_that_reads_one_long_string_gets_the_length_of_another_without_reading_it() {
     const SCRIPT: &str = "redis.call('incr', KEYS[3]) redis.call('get', KEYS[1]) \
         return redis.call(ARGV[1], KEYS[2])";
     let alone = [Server::start(&[])];
@@ -253,7 +253,7 @@ fn a_pipeline_keeps_its_order_around_reads_of_whole_strings_in_pages_r91() {
 }
 
 #[test]
-fn the_line_protocol_sees_a_string_in_pages_as_one_value_r91() {
+fn the_line_protocol_sees_a_paged_string_as_one_value_r91() {
     let alone = [Server::start(&[])];
     let cluster = Setup::steady(3).start();
     for (servers, primary) in [(&alone[..], 0), (&cluster.servers, cluster.primary("k"))] {
@@ -277,7 +277,7 @@ fn the_line_protocol_sees_a_string_in_pages_as_one_value_r91() {
 }
 
 #[test]
-fn exports_and_backups_hold_a_string_in_pages_as_one_value_r91() {
+fn exports_and_backups_hold_a_paged_string_as_one_value_r91() {
     let cluster = Setup::steady(3).with_servers(&["--sync", "never"]).start();
     let old = &cluster.servers[0];
     let new = Server::start(&["--sync", "never"]);

@@ -14,7 +14,7 @@ fn ask(connection: &mut Resp, line: &str) -> String {
 }
 
 #[test]
-fn deadlines_of_fields_survive_an_import_a_backup_and_an_export() {
+fn field_ttls_survive_an_import_a_backup_and_an_export() {
     let Some(program) = harness::peer("redis74") else { return };
     let (_redis, address, _folder) = start_program(&program, "16");
     let redis = &mut Resp::connect(address);
@@ -68,7 +68,7 @@ fn deadlines_of_fields_survive_an_import_a_backup_and_an_export() {
 }
 
 #[test]
-fn long_keys_and_the_empty_key_travel_like_others() {
+fn long_keys_and_the_empty_key_are_imported_and_exported_like_others() {
     let Some(program) = harness::peer("redis74") else { return };
     let (_redis, address, _folder) = start_program(&program, "16");
     let redis = &mut Resp::connect(address);
@@ -127,7 +127,7 @@ fn restore_takes_a_payload_that_is_longer_than_any_value() {
 }
 
 #[test]
-fn a_standalone_server_has_the_commands_for_connections_and_keeps_its_limit_of_values() {
+fn a_standalone_server_has_the_connection_commands_and_enforces_its_value_limit() {
     let server = Server::start(&["--sync", "always", "--max-value-bytes", "21"]);
     let other = &mut Resp::connect(server.address());
     let connection = &mut Resp::connect(server.address());
@@ -151,7 +151,7 @@ fn a_standalone_server_has_the_commands_for_connections_and_keeps_its_limit_of_v
 }
 
 #[test]
-fn places_and_timed_writes_work_at_every_server_of_a_cluster() {
+fn geo_commands_and_writes_with_a_ttl_work_at_every_server_of_a_cluster() {
     let cluster = Setup::steady(3).with_servers(&FLAGS).start();
     for (number, server) in cluster.servers.iter().enumerate() {
         let connection = &mut Resp::connect(server.address());

@@ -102,7 +102,7 @@ fn check_all(connect: impl Fn() -> [Resp; 3], mode: &str) {
 }
 
 #[test]
-fn counts_clients_and_scripts_are_those_of_all_servers_with_tls_and_users() {
+fn counts_clients_and_scripts_cover_all_servers_with_tls_and_users() {
     let secrets = Secrets::new(&[]);
     let setup = Setup::steady(3).with_all(secrets.flags("TLS USERS SECRET"));
     let setup = setup.with_servers(&["--redis-mode=standalone", "--sync=never"]);
@@ -126,7 +126,7 @@ fn a_standalone_server_has_the_same_commands_and_can_call_itself_a_cluster() {
 }
 
 #[test]
-fn a_script_that_is_killed_while_lua_starts_is_told_of_the_kill() {
+fn a_script_that_is_killed_while_lua_starts_reports_the_kill() {
     let server = Server::start(&["--sync=never"]);
     let [mut admin, mut busy] = [server.address(); 2].map(Resp::connect);
     for _ in 0..10 {
@@ -238,7 +238,7 @@ fn commands_in_transactions_and_scripts_count_as_processed_once() {
 }
 
 #[test]
-fn info_counts_traffic_errors_and_the_rate_and_config_names_the_flags_values() {
+fn info_counts_traffic_errors_and_the_rate_and_config_shows_the_flag_values() {
     let server = Server::start(&["--sync", "never", "--idle-timeout-s", "77"]);
     let client = &mut Resp::connect(server.address());
     let number = |client: &mut Resp, name| field(client, name).parse::<u64>().unwrap();
@@ -322,7 +322,7 @@ fn a_monitor_sees_commands_without_passwords_while_it_may_read_all_keys() {
 }
 
 #[test]
-fn each_expired_key_counts_once_at_its_primary_whatever_becomes_of_it() {
+fn each_expired_key_counts_once_at_its_primary_whatever_happens_to_it() {
     let mut server = Server::start(&["--sync", "always"]);
     let cluster = Setup::steady(4).with_servers(&["--sync", "never"]).start();
     for addresses in [vec![server.address()], cluster.running().map(Server::address).collect()] {

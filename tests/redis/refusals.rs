@@ -38,7 +38,7 @@ fn a_refusal_is_a_code_for_a_server_and_a_sentence_for_a_client() {
 }
 
 #[test]
-fn the_error_of_a_script_is_taken_for_neither_a_code_nor_a_refusal() {
+fn a_scripts_error_is_mistaken_for_neither_an_internal_code_nor_a_refusal() {
     const SCRIPT: &str = "redis.call('incr', KEYS[1]) return redis.error_reply(ARGV[1])";
     let cluster = Cluster::steady(2);
     for server in &cluster.servers {

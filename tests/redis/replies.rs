@@ -279,7 +279,7 @@ pub(crate) fn redis_address(server: &Server) -> SocketAddr {
 }
 
 #[test]
-fn every_reply_is_that_of_redis_or_a_listed_difference() {
+fn every_reply_matches_redis_or_is_a_listed_difference() {
     compare_all(&[], &|compare| compare(&Server::start(&FLAGS), None));
 }
 

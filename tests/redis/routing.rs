@@ -65,7 +65,7 @@ fn a_pointer_is_not_stored_without_its_data_r30() {
 }
 
 #[test]
-fn tryagain_means_that_nothing_was_done_and_no_reply_leaves_a_dead_server_out_r31() {
+fn tryagain_means_nothing_was_executed_and_no_reply_omits_a_dead_servers_keys_r31() {
     let (mut cluster, keys) = unreplicated();
     let (live, dead) = (&keys[0], &keys[1]);
     let address = cluster.servers[0].address();
@@ -110,7 +110,7 @@ fn tryagain_means_that_nothing_was_done_and_no_reply_leaves_a_dead_server_out_r3
 }
 
 #[test]
-fn a_hung_server_holds_up_nothing_after_its_failover_and_is_found_at_its_next_address() {
+fn a_hung_server_blocks_nothing_after_its_failover_and_is_found_at_its_new_address() {
     let mut cluster = Cluster::of(3);
     let key = cluster.keys().swap_remove(1);
     let mut connection = Resp::connect(cluster.servers[0].address());
@@ -143,7 +143,7 @@ fn a_hung_server_holds_up_nothing_after_its_failover_and_is_found_at_its_next_ad
 }
 
 #[test]
-fn watch_notices_a_key_that_came_and_went_at_every_server() {
+fn watch_notices_a_key_that_was_created_and_deleted_at_every_server() {
     let (alone, cluster) = (Server::start(&[]), Cluster::steady(2));
     for server in cluster.servers.iter().chain([&alone]) {
         let [mut watcher, mut other] = [server.address(); 2].map(Resp::connect);

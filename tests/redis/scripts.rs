@@ -58,7 +58,7 @@ pub(crate) fn load(client: &mut Resp, source: &str) -> String {
 }
 
 #[test]
-fn twelve_clients_that_recurse_through_gsub_abort_no_server() {
+fn twelve_clients_that_recurse_through_gsub_crash_no_server() {
     let script = "local n = 0 \
         local function f() n = n + 1 if n < 150 then string.gsub('x', 'x', f) end end f() \
         redis.call('set', KEYS[1], n) return n";
@@ -112,7 +112,7 @@ fn loaded_scripts_are_never_evicted_and_one_too_many_is_refused() {
 }
 
 #[test]
-fn a_transaction_or_script_reads_a_large_value_from_disk_a_few_times_however_often_it_uses_it() {
+fn a_transaction_or_script_reads_a_large_value_from_disk_only_a_few_times() {
     const LEN: usize = 1 << 20;
     let (standalone, cluster) = (Server::start(&[]), Cluster::steady(3));
     for server in [&standalone, &cluster.servers[cluster.primary("k")]] {

@@ -23,7 +23,7 @@ fn port_in(reply: &str) -> Option<u16> {
 }
 
 #[test]
-fn the_port_is_only_a_sentinel_without_a_password_and_the_others_are_none() {
+fn the_sentinel_port_is_only_a_sentinel_and_needs_no_password_unlike_the_other_ports() {
     let secrets = Secrets::new(&[]);
     let server = secrets.server("USERS --sentinel-port=0");
     let [sentinel, listener] = &mut [sentinel_address(&server); 2].map(Resp::connect);
@@ -81,7 +81,7 @@ fn a_master_that_hangs_is_announced_as_down_r72() {
 }
 
 #[test]
-fn a_user_with_prefixes_subscribes_as_sentinel_clients_do_and_hears_no_client() {
+fn a_user_with_prefixes_may_subscribe_to_sentinel_channels_and_gets_no_client_messages() {
     let secrets = Secrets::new(&["shop read=shop:"]);
     let server = secrets.server("USERS");
     let [listener, root] = &mut [server.address(); 2].map(Resp::connect);
@@ -110,7 +110,7 @@ fn clients_are_sent_to_a_server_that_has_room_r72() {
 }
 
 #[test]
-fn a_client_that_listens_for_changes_is_not_sent_past_a_full_master_r72() {
+fn a_client_that_listens_for_changes_is_not_redirected_from_a_full_master_r72() {
     let flags = ["--sentinel-port=0", "--redis-port=0", "--max-connections=100", "--sync=never"];
     let cluster = Setup::steady(2).with_servers(&flags).start();
     let [sentinel, listener] = &mut [sentinel_address(&cluster.servers[0]); 2].map(Resp::connect);
@@ -126,7 +126,7 @@ fn a_client_that_listens_for_changes_is_not_sent_past_a_full_master_r72() {
 }
 
 #[test]
-fn clients_are_sent_past_a_server_whose_memory_allows_no_more_connections_r72() {
+fn clients_are_redirected_from_a_server_whose_memory_allows_no_more_connections_r72() {
     let flags = ["--sentinel-port=0", "--max-memory=64MiB", "--sync=never"];
     let cluster = Setup::steady(2).with_servers(&flags).start();
     let sentinel = &mut Resp::connect(sentinel_address(&cluster.servers[0]));

@@ -59,7 +59,7 @@ fn the_usual_clean_up_scripts_delete_all_their_keys_and_no_others() {
 }
 
 #[test]
-fn a_step_fits_into_unpack_with_one_tag_and_with_keys_that_the_script_has_made() {
+fn a_scan_step_fits_into_unpack_even_with_one_tag_and_keys_that_the_script_created() {
     let server = Server::start(&[]);
     let client = &mut Resp::connect(server.address());
     client.words("SELECT 1");
@@ -71,7 +71,7 @@ fn a_step_fits_into_unpack_with_one_tag_and_with_keys_that_the_script_has_made()
 }
 
 #[test]
-fn a_script_that_asks_too_much_is_refused_whole() {
+fn a_script_with_too_many_keyspace_queries_is_refused_as_a_whole() {
     let server = Server::start(&[]);
     let client = &mut Resp::connect(server.address());
     let chain = "local count = redis.call('incr', 'count')

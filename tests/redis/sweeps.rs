@@ -33,7 +33,7 @@ pub(crate) fn await_pages(servers: &[Server], count: u64) {
 }
 
 #[test]
-fn pages_go_however_their_head_ends_and_those_of_live_collections_stay_r54() {
+fn pages_are_swept_however_their_head_is_removed_and_those_of_live_collections_stay_r54() {
     let (mut alone, mut cluster) = ([Server::start(&[])], Cluster::steady(3));
     for servers in [&mut alone[..], &mut cluster.servers] {
         let mut connection = Resp::connect(servers[0].address());
@@ -62,7 +62,7 @@ fn pages_go_however_their_head_ends_and_those_of_live_collections_stay_r54() {
 }
 
 #[test]
-fn the_pages_that_a_trim_cuts_off_go_also_after_a_rename_and_a_crash_r64() {
+fn pages_that_a_trim_detaches_are_swept_even_after_a_rename_and_a_crash_r64() {
     let (mut alone, mut cluster) = ([Server::start(&[])], Cluster::steady(3));
     for servers in [&mut alone[..], &mut cluster.servers] {
         let mut connection = Resp::connect(servers[0].address());
@@ -82,7 +82,7 @@ fn the_pages_that_a_trim_cuts_off_go_also_after_a_rename_and_a_crash_r64() {
 }
 
 #[test]
-fn pages_go_after_a_clearing_r54() {
+fn pages_are_swept_after_a_flush_clears_their_slots_r54() {
     let servers = [Server::start(&["--sync", "never"])];
     let mut connection = Resp::connect(servers[0].address());
     push(&mut connection, "list", 30);

@@ -42,7 +42,7 @@ fn categories(client: &mut Resp) -> BTreeMap<String, Vec<String>> {
 }
 
 #[test]
-fn fields_of_info_and_categories_of_commands_are_those_of_redis() {
+fn info_fields_and_command_categories_match_redis() {
     let Some(program) = harness::peer("redis74") else { return };
     let (_redis, address, _folder) = start_program(&program, "16");
     let redis = &mut Resp::connect(address);
@@ -130,7 +130,7 @@ fn acl_shows_a_user_itself_and_an_administrator_everybody() {
 }
 
 #[test]
-fn the_prometheus_exporter_for_redis_shows_true_figures() {
+fn the_prometheus_exporter_for_redis_shows_correct_values() {
     if !has_command("prometheus-redis-exporter") {
         return skip("the exporter is Debian's package prometheus-redis-exporter");
     }

@@ -21,7 +21,7 @@ fn tracking(server: &Server, options: &str) -> Resp {
 }
 
 #[test]
-fn a_cache_at_any_server_hears_of_each_kind_of_change_r95() {
+fn a_client_cache_at_any_server_is_invalidated_by_each_kind_of_change_r95() {
     let cluster = cluster_of(4);
     let mut clients: Vec<_> = cluster.servers.iter().map(|it| tracking(it, "ON")).collect();
     let writer = &mut Resp::connect(cluster.servers[3].address());
@@ -55,7 +55,7 @@ fn a_cache_at_any_server_hears_of_each_kind_of_change_r95() {
 }
 
 #[test]
-fn a_client_of_resp2_hears_through_another_connection_r95() {
+fn a_resp2_client_gets_invalidations_through_another_connection_r95() {
     let cluster = cluster_of(3);
     let [target, client] = &mut [(); 2].map(|()| Resp::connect(cluster.servers[0].address()));
     let id = target.number("CLIENT ID").unwrap();
@@ -66,7 +66,7 @@ fn a_client_of_resp2_hears_through_another_connection_r95() {
 }
 
 #[test]
-fn a_user_hears_only_of_keys_that_it_may_read_r95() {
+fn a_user_gets_invalidations_only_for_keys_that_it_may_read_r95() {
     let secrets = Secrets::new(&["shop read=shop: write=shop:"]);
     let server = secrets.server("USERS");
     let [client, writer] = &mut [(); 2].map(|()| Resp::connect(server.address()));

@@ -131,7 +131,7 @@ fn released_folders_open_with_applications_of_each_kind() {
 }
 
 #[test]
-fn released_backups_and_a_released_history_are_verified_and_bring_back_their_applications() {
+fn released_backups_and_histories_verify_and_restore_their_applications() {
     for release in releases() {
         let copy = copy_of(&release);
         for name in ["all.backup", "backup", "history"] {
@@ -149,7 +149,7 @@ fn released_backups_and_a_released_history_are_verified_and_bring_back_their_app
 }
 
 #[test]
-fn an_earlier_moment_of_a_released_history_has_a_key_that_was_deleted_later() {
+fn an_earlier_restore_point_of_a_released_history_has_a_key_that_was_deleted_later() {
     for release in releases() {
         let history = copy_of(&release.join("history"));
         let time = fs::read_to_string(release.join("history-time")).unwrap();

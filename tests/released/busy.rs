@@ -95,7 +95,7 @@ fn wait_until_votes_end(cluster: &Cluster) {
 }
 
 #[test]
-fn a_cluster_that_was_killed_under_transactions_and_a_join_opens_whole_r155() {
+fn a_cluster_that_was_killed_during_transactions_and_a_join_opens_intact_r155() {
     for folder in busy_folders() {
         let copy = copy_of(&folder);
         let servers = server_folders(copy.path());

@@ -86,7 +86,7 @@ fn released_folders_open_with_indexes_and_the_restrictions_of_applications() {
 }
 
 #[test]
-fn released_backups_and_a_released_history_bring_back_indexes_and_restrictions() {
+fn released_backups_and_histories_restore_indexes_and_restrictions() {
     for release in releases() {
         let copy = copy_of(&release);
         for name in ["all.backup", "backup", "history"] {

@@ -82,7 +82,7 @@ fn released_folders_open_with_expiring_fields_and_their_notifications() {
 }
 
 #[test]
-fn a_released_backup_file_is_verified_and_brings_back_all_types_and_expiring_fields() {
+fn a_released_backup_file_verifies_and_restores_all_types_and_expiring_fields() {
     for release in releases() {
         let file = release.join("all.backup");
         let file = file.to_str().unwrap();

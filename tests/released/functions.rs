@@ -72,7 +72,7 @@ fn released_folders_open_with_functions_settings_of_caches_and_long_values() {
 }
 
 #[test]
-fn a_released_backup_file_of_version_2_or_later_brings_back_functions_and_long_values() {
+fn a_released_backup_file_of_version_2_or_later_restores_functions_and_long_values() {
     for (release, version) in releases().zip([2, 2, 3, 4]) {
         let file = release.join("all.backup");
         // The version follows the first line and the length of the head.

@@ -64,7 +64,7 @@ fn discard_wrong_copy(cluster: &mut Cluster) {
 
 #[test]
 #[ignore = "heavy: builds the released version"]
-fn a_cluster_that_is_held_at_level_9_goes_through_incidents_and_is_taken_back_r48() {
+fn a_cluster_held_at_level_9_goes_through_incidents_and_is_rolled_back_r48() {
     let Some(old) = programs_of(LAST_RELEASE) else { return };
     let cluster = &mut released_group(&old);
     write_values(cluster);

@@ -118,7 +118,7 @@ fn assert_old_programs_restore_backups(cluster: &Cluster, old: &Path, applicatio
 
 #[test]
 #[ignore = "heavy: builds the released version"]
-fn a_cluster_that_is_held_at_level_9_is_used_taken_back_and_then_raised_to_level_10_r48() {
+fn a_cluster_held_at_level_9_is_used_rolled_back_and_then_raised_to_level_10_r48() {
     let Some(old) = programs_of(LAST_RELEASE) else { return };
     let cluster = &mut released_group(&old);
     write_values(cluster);

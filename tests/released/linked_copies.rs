@@ -21,7 +21,7 @@ fn assert_restores(backup: &str, value: &str) {
 
 #[test]
 #[ignore = "heavy: builds the released version"]
-fn released_servers_make_their_copies_and_a_damaged_one_that_they_cannot_delete_is_named_r154() {
+fn released_servers_make_their_copies_and_an_undeletable_damaged_one_is_reported_r154() {
     let Some(old) = programs_of(LAST_RELEASE) else { return };
     let cluster = Setup::steady(3).of_version(&old).start();
     assert_eq!(cluster.status().level, Some(Level::OLDEST));

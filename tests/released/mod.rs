@@ -98,7 +98,7 @@ fn assert_replies<'a>(folder: &Path, servers: impl Iterator<Item = &'a Server>) 
 }
 
 #[test]
-fn a_released_server_s_folder_opens_with_every_value_and_version() {
+fn a_released_servers_folder_opens_with_every_value_and_version() {
     for folder in folders("alone") {
         let copy = copy_of(&folder);
         let mut server = Launch::new(&[]).on(&copy.path().join("server")).start();
@@ -148,7 +148,7 @@ fn wait_for_format_level(cluster: &Cluster) {
 }
 
 #[test]
-fn a_released_cluster_s_folders_open_with_every_value_version_and_time_to_live() {
+fn a_released_clusters_folders_open_with_every_value_version_and_ttl() {
     for folder in folders("cluster") {
         let copy = copy_of(&folder);
         let server = |n: usize| copy.path().join(format!("server{n}"));
@@ -161,7 +161,7 @@ fn a_released_cluster_s_folders_open_with_every_value_version_and_time_to_live()
 }
 
 #[test]
-fn a_released_ecs_s_folder_opens_as_a_group_of_one_and_grows_to_three_while_clients_write() {
+fn a_released_ecs_folder_opens_as_a_group_of_one_and_grows_to_three_while_clients_write() {
     // Only the killed folders are used. Whether a process was killed only matters when its folder
     // is opened, which the test above covers.
     for folder in folders("cluster").iter().filter(|it| it.ends_with("killed/cluster")) {
@@ -184,7 +184,7 @@ fn a_released_ecs_s_folder_opens_as_a_group_of_one_and_grows_to_three_while_clie
 }
 
 #[test]
-fn a_released_cluster_s_backup_is_restored_with_every_value() {
+fn a_released_clusters_backup_is_restored_with_every_value() {
     let released = top().join("tests/released/23c9d8a");
     let (copy, cluster) = (copy_of(&released.join("backup")), Cluster::steady(2));
     let mut restore = Command::new(binary("kvclient"));

@@ -33,7 +33,7 @@ fn idle_folders() -> impl Iterator<Item = PathBuf> {
 }
 
 /// Asserts that the cluster has every write that the old cluster in `folder` acknowledged.
-fn assert_whole(folder: &Path, servers: &[Server]) {
+fn assert_no_violation(folder: &Path, servers: &[Server]) {
     if folder.join("transfers").exists() {
         assert_transfers(folder, &servers[0]);
     } else {
@@ -97,20 +97,20 @@ fn assert_opens_without_server(folder: &Path, lost_index: usize, time: Duration)
 
     kvclient_succeeds(&cluster.servers[0], &["cluster", "leave", &id]);
     wait_for_format_level(&cluster);
-    assert_whole(folder, &cluster.servers);
+    assert_no_violation(folder, &cluster.servers);
     cluster.wait_until_level();
     assert!(cluster.client(DEADLINE).put(b"new", b"value").is_done());
 }
 
 #[test]
-fn an_idle_cluster_waits_for_a_lost_server_and_opens_whole_when_that_has_left_r155() {
+fn an_idle_cluster_waits_for_a_lost_server_and_opens_intact_once_it_is_removed_r155() {
     for (index, folder) in idle_folders().enumerate() {
         assert_opens_without_server(&folder, index, Duration::ZERO);
     }
 }
 
 #[test]
-fn a_busy_cluster_fails_no_lost_server_over_and_opens_whole_when_that_has_left_r155() {
+fn a_busy_cluster_does_not_fail_over_a_lost_server_and_opens_intact_once_it_is_removed_r155() {
     // The last folder loses the server that was joining.
     for (index, folder) in busy_folders().enumerate() {
         assert_opens_without_server(&folder, index, WATCH_TIME);
@@ -123,7 +123,7 @@ fn a_cluster_at_level_9_does_not_wait_for_a_lost_server_r155() {
     let copy = copy_of(&folder);
     let mut cluster = ecs_on(copy.path()).start_only();
     start_servers(&mut cluster, &server_folders(copy.path())[1..]);
-    assert_whole(&folder, &cluster.servers);
+    assert_no_violation(&folder, &cluster.servers);
     assert_eq!(cluster.status().level, Some(Level::OLDEST));
 }
 
@@ -140,17 +140,17 @@ fn a_stored_hold_below_level_9_waits_until_an_operator_raises_it_r155() {
 
     kvclient_succeeds(&cluster.servers[0], &["cluster", "raise-level"]);
     wait_for_format_level(&cluster);
-    assert_whole(&folder, &cluster.servers);
+    assert_no_violation(&folder, &cluster.servers);
     kvclient_succeeds(&cluster.servers[0], &["cluster", "health", "--settled", "--wait", "150"]);
 }
 
 #[test]
-fn the_flag_of_a_hold_at_level_8_raises_a_released_cluster_to_level_9_r155() {
+fn max_format_level_8_still_raises_a_released_cluster_to_level_9_r155() {
     let folder = idle_folders().last().unwrap();
     let copy = copy_of(&folder);
     let mut cluster = ecs_on(copy.path()).with_ecs(&["--max-format-level", "8"]).start_only();
     start_servers(&mut cluster, &server_folders(copy.path()));
-    assert_whole(&folder, &cluster.servers);
+    assert_no_violation(&folder, &cluster.servers);
     assert_eq!(cluster.status().level, Some(Level::OLDEST));
     assert!(only_obstacle(&cluster).contains("held at level 9"));
 }
@@ -173,6 +173,6 @@ fn the_lost_folder_of_a_released_ecs_is_rebuilt_from_its_servers_r155() {
         run(rebuild.arg("--dir").arg(&ecs_folder)).succeeded();
         let _ecs = Launch::new(&[]).of("ecs").at(ecs_address).on(&ecs_folder).start();
         kvclient_succeeds(&servers[0], &["cluster", "health", "--settled", "--wait", "150"]);
-        assert_whole(&folder, &servers);
+        assert_no_violation(&folder, &servers);
     }
 }

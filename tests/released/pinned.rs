@@ -85,7 +85,7 @@ fn released_folders_open_with_their_pinned_databases_and_own_channels() {
 
 /// The module `fields` restores the same file into spread databases.
 #[test]
-fn a_released_backup_file_brings_pinned_keys_back_into_pinned_databases() {
+fn a_released_backup_file_restores_pinned_keys_into_pinned_databases() {
     for release in releases() {
         let file = release.join("all.backup");
         let cluster = Setup::steady(2).with_ecs(&["--pin=3,4"]).start();

@@ -74,7 +74,7 @@ impl Counting {
 
 #[test]
 #[ignore = "heavy: builds the released version"]
-fn a_released_cluster_is_raised_while_it_serves_and_can_go_back_until_then_r48() {
+fn a_released_cluster_is_upgraded_while_it_serves_and_can_roll_back_until_the_end_r48() {
     let Some(old) = programs_of(LAST_RELEASE) else { return };
     let servers = [0, 1, 2].map(Process::Server);
     let nodes = [0, 1, 2].map(Process::Node);

@@ -55,7 +55,7 @@ fn is_marked(folder: &Path) -> bool {
 }
 
 #[test]
-fn a_client_that_states_no_level_or_a_lower_one_saves_nothing_and_silences_no_alert_r191() {
+fn a_client_with_no_level_or_a_lower_one_can_neither_back_up_nor_silence_an_alert_r191() {
     let (server, home) = (&Server::start(&[]), folder());
     for request in saving_requests(&home.path().join("copy")) {
         for line in [request.clone(), format!("level 9 {request}")] {
@@ -70,7 +70,7 @@ fn a_client_that_states_no_level_or_a_lower_one_saves_nothing_and_silences_no_al
 }
 
 #[test]
-fn an_old_kvclient_lists_no_applications_and_other_redis_clients_do_r191() {
+fn an_old_kvclient_cannot_list_applications_but_other_redis_clients_can_r191() {
     let server = &Server::start(&[]);
     let refusal = format!("-ERR the command was not executed: {REFUSAL}");
     assert_eq!(list_after(server, &["PING"]), [refusal.as_str(); 2]);
@@ -161,7 +161,7 @@ fn the_released_kvclient_moves_data_only_while_the_level_is_held_r191() {
 
 #[test]
 #[ignore = "heavy: builds the released version"]
-fn the_released_server_refuses_a_standalone_folder_that_today_s_has_used_r192() {
+fn the_released_server_refuses_a_standalone_folder_that_the_current_one_has_used_r192() {
     let Some(old) = programs_of(LAST_RELEASE) else { return };
     let mut server = Launch::new(&[]).of_version(&old).start();
     assert_eq!(server.ask("put city Bern"), "put_success city");

@@ -112,7 +112,7 @@ fn released_folders_open_with_all_types_databases_and_expiries() {
 }
 
 #[test]
-fn a_released_backup_and_a_released_export_bring_back_all_types() {
+fn a_released_backup_and_a_released_export_restore_all_types() {
     for release in releases() {
         let backup = copy_of(&release.join("backup"));
         let cluster = Cluster::steady(2);

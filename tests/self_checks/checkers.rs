@@ -75,7 +75,7 @@ fn judge(operations: Vec<Operation>) -> Result<(), String> {
 }
 
 #[test]
-fn each_lie_that_is_planted_into_a_true_history_is_found() {
+fn each_defect_that_is_planted_into_a_correct_history_is_found() {
     // Planting a defect needs certain operations, which a history occasionally lacks.
     let has_places = |truth: &Vec<Operation>| {
         plants::ALL.iter().all(|(_, plant)| plant(truth.clone()).is_some())
@@ -97,7 +97,7 @@ fn each_lie_that_is_planted_into_a_true_history_is_found() {
 }
 
 #[test]
-fn writes_that_all_disks_forgot_are_found() {
+fn writes_that_all_disks_have_lost_are_found() {
     let mut cluster = Cluster::of(3);
     let crowd = Crowd::start(&cluster);
     crowd.work();
@@ -121,7 +121,7 @@ fn writes_that_all_disks_forgot_are_found() {
 }
 
 #[test]
-fn a_record_of_one_copy_that_is_altered_missing_or_too_much_is_found() {
+fn an_altered_missing_or_extra_record_in_one_copy_is_found() {
     let mut cluster = Cluster::steady(3);
     let crowd = Crowd::start(&cluster);
     crowd.work();

@@ -23,7 +23,7 @@ fn a_run_that_hangs() {
 }
 
 #[test]
-fn a_test_run_that_is_killed_takes_its_processes_along() {
+fn killing_a_test_run_kills_its_processes() {
     let home = tempfile::tempdir().unwrap();
     let report = home.path().join("pid");
     let mut inner = Command::new(env::current_exe().unwrap());
@@ -40,7 +40,7 @@ fn a_test_run_that_is_killed_takes_its_processes_along() {
 }
 
 #[test]
-fn a_handle_that_is_dropped_ends_its_process_and_what_that_started() {
+fn dropping_a_handle_kills_its_process_and_that_process_group() {
     let mut command = Command::new("sh");
     command.args(["-c", "sleep 1000 & echo $!; wait"]).stdout(Stdio::piped());
     let group = Group::spawn(&mut command);

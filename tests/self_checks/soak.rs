@@ -114,7 +114,7 @@ fn growing_count(series: Series, tolerance: Tolerance, minutes: u64) -> usize {
 }
 
 #[test]
-fn series_that_level_off_are_no_growth_in_a_run_of_any_length() {
+fn series_that_level_off_do_not_count_as_growth_in_a_run_of_any_length() {
     let table: [(&str, Series, Tolerance); 7] = [
         ("tombstones pile up", |at, noise| (30.0 + 10.0 * at.min(5.0) + 20.0 * noise) * MB, MEMORY),
         ("ever slower", |at, _| (80.0 - 40.0 * (-at / 2.0).exp()) * MB, MEMORY),

@@ -129,7 +129,7 @@ fn a_pipeline_that_is_written_before_anything_is_read_is_answered() {
 }
 
 #[test]
-fn a_long_pipeline_is_answered_in_a_cluster_also_by_a_server_without_a_copy() {
+fn a_long_pipeline_is_answered_in_a_cluster_even_by_a_server_without_a_copy() {
     let secrets = Secrets::new(&[]);
     let setup = Setup::steady(2).with_ecs(&["--replicas", "1"]);
     let cluster = setup.with_all(secrets.flags("TLS SECRET --tls-mode prefer")).start();
@@ -141,7 +141,7 @@ fn a_long_pipeline_is_answered_in_a_cluster_also_by_a_server_without_a_copy() {
 
 #[test]
 #[ignore = "heavy: the server waits for 10 s"]
-fn a_pipeline_beyond_the_limit_whose_client_reads_nothing_is_closed_and_the_log_says_why() {
+fn a_client_that_reads_nothing_is_closed_at_the_pipeline_limit_and_the_log_says_why() {
     let server = Server::start(&["--sync", "never", "--buffer-bytes", "2MiB"]);
     let mut line = server.connect();
     line.ask(&format!("put k {}", "v".repeat(100_000)));
@@ -175,7 +175,7 @@ fn a_client_that_pauses_with_unread_replies_is_kept() {
 }
 
 #[test]
-fn given_time_outs_close_idle_and_paused_redis_clients() {
+fn configured_timeouts_close_idle_and_paused_redis_clients() {
     let server = Server::start(&["--sync", "never", "--write-timeout-s", "0.3"]);
     let mut paused = Talk::connect(server.address(), None, true);
     paused.store("k", 100_000);
@@ -195,7 +195,7 @@ fn given_time_outs_close_idle_and_paused_redis_clients() {
 }
 
 #[test]
-fn by_default_only_a_line_client_gets_an_idle_time_out_and_no_client_a_user_time_out() {
+fn by_default_only_line_clients_get_an_idle_timeout_and_no_client_a_tcp_user_timeout() {
     if !has_command("strace") {
         return skip("seeing a socket's options needs strace");
     }
@@ -240,7 +240,7 @@ fn an_old_password_costs_one_hash_wherever_it_is_tried() {
 }
 
 #[test]
-fn a_password_that_was_wrong_is_right_when_the_file_says_so() {
+fn a_wrong_password_is_accepted_once_the_users_file_has_it() {
     let secrets = Secrets::new(&[]);
     let server = secrets.server("USERS");
     assert_eq!(server.ask("auth bob bob-word"), "error wrong user name or password");
@@ -249,7 +249,7 @@ fn a_password_that_was_wrong_is_right_when_the_file_says_so() {
 }
 
 #[test]
-fn clients_that_have_gone_get_no_hash_and_one_that_only_shut_its_side_gets_its_reply() {
+fn disconnected_clients_cost_no_hash_and_a_half_closed_one_gets_its_reply() {
     const COUNT: usize = 200;
     let secrets = Secrets::new(&["bob"]);
     let server = secrets.server("USERS");
@@ -301,7 +301,7 @@ fn guess(address: SocketAddr, is_over: &AtomicBool, count: &AtomicU64) -> usize 
 }
 
 #[test]
-fn right_logins_get_through_a_flood_of_different_wrong_passwords() {
+fn correct_logins_get_through_a_flood_of_different_wrong_passwords() {
     let secrets = Secrets::new(&["bob", "eve"]);
     // With this limit, thirty logins may wait. So the flood overflows the login queue, but leaves
     // connections free.

@@ -3,7 +3,7 @@
 use harness::{Launch, Line, eventually};
 
 #[test]
-fn a_server_out_of_descriptors_serves_those_it_has_and_takes_more_when_they_go() {
+fn a_server_out_of_descriptors_serves_open_connections_and_accepts_more_when_they_close() {
     let narrow = ["sh", "-c", "ulimit -n 64; exec \"$@\"", "sh"];
     let server = Launch::new(&["--sync", "never"]).wrapped_by(&narrow).start();
     let mut first = server.connect();

@@ -7,11 +7,11 @@ use harness::binaries::binary;
 use harness::{Launch, Server, kvclient, run};
 
 use crate::cluster::cut_files::{
-    CUT_LEN, NO_MERGES, accepting, cut, fill, kill_when_noted, refused_loss,
+    CUT_LEN, NO_MERGES, accepting, cut, fill, kill_when_sync_is_recorded, refused_loss,
 };
 
 #[test]
-fn a_standalone_server_with_a_cut_file_does_not_start_until_an_operator_accepts_the_loss_r99() {
+fn a_truncated_file_stops_a_standalone_server_until_an_operator_accepts_the_loss_r99() {
     for has_flag in [true, false] {
         let mut server = Server::start(&[NO_MERGES]);
         fill(&server);
@@ -38,14 +38,14 @@ fn a_standalone_server_does_not_start_on_a_file_that_is_emptied_after_a_kill_r99
     for sync in ["--sync=always", "--sync=interval=50"] {
         let mut server = Server::start(&[NO_MERGES, sync]);
         fill(&server);
-        kill_when_noted(&mut server);
+        kill_when_sync_is_recorded(&mut server);
         cut(&server, u64::MAX);
         refused_loss(Launch::new(&[sync]), &server);
     }
 }
 
 #[test]
-fn a_missing_data_file_refuses_the_start_r99() {
+fn a_server_with_a_missing_data_file_refuses_to_start_r99() {
     let mut server = Server::start(&[NO_MERGES]);
     fill(&server);
     server.terminate();

@@ -56,7 +56,7 @@ fn a_hundred_kills_under_load_lose_no_acknowledged_write() {
 }
 
 #[test]
-fn a_server_killed_while_it_starts_starts_all_the_same() {
+fn a_server_that_is_killed_during_startup_starts_again() {
     let mut load = Load::new(WRITER_COUNT, 4);
     let mut server = Server::start(&[&["--sync", "never"][..], &SMALL_FILES].concat());
     load.run(server.address(), |progress| {

@@ -21,7 +21,7 @@ const FAILING_SYNC: [&str; 9] = [
 ];
 
 #[test]
-fn on_a_small_disk_overwritten_values_do_not_lie_there_until_it_is_full() {
+fn on_a_small_disk_overwritten_values_are_merged_away_before_it_is_full() {
     if !is_root() {
         return skip("mounting a small file system needs root");
     }
@@ -38,7 +38,7 @@ fn on_a_small_disk_overwritten_values_do_not_lie_there_until_it_is_full() {
 }
 
 #[test]
-fn a_server_serves_starts_and_deletes_on_a_disk_without_a_free_byte_and_heals_by_itself_r8() {
+fn a_server_serves_starts_and_deletes_on_a_full_disk_and_recovers_by_itself_r8() {
     if !is_root() {
         return skip("mounting a small file system needs root");
     }
@@ -142,7 +142,7 @@ fn a_failed_sync_poisons_the_store_and_says_so_r3() {
 }
 
 #[test]
-fn nobody_hears_of_a_write_before_it_is_on_the_disk_r3() {
+fn no_client_sees_a_write_before_it_is_on_disk_r3() {
     if !has_command("strace") {
         return skip("making a sync hang needs strace");
     }
@@ -164,7 +164,7 @@ fn nobody_hears_of_a_write_before_it_is_on_the_disk_r3() {
 }
 
 #[test]
-fn many_writers_at_a_failing_sync_are_told_the_truth_r11() {
+fn concurrent_writers_get_truthful_replies_when_a_sync_fails_r11() {
     if !has_command("strace") {
         return skip("making a sync fail needs strace");
     }
@@ -203,12 +203,12 @@ fn cut_power_under_load(rounds: u64, seed: u64) {
 }
 
 #[test]
-fn a_power_cut_takes_nothing_that_was_acknowledged() {
+fn a_power_cut_loses_no_acknowledged_write() {
     cut_power_under_load(2, 11);
 }
 
 #[test]
 #[ignore = "heavy: twenty power cuts"]
-fn twenty_power_cuts_take_nothing_that_was_acknowledged() {
+fn twenty_power_cuts_lose_no_acknowledged_write() {
     cut_power_under_load(20, 12);
 }

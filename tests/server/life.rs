@@ -30,7 +30,7 @@ fn sigterm_answers_what_was_sent_before_it() {
 }
 
 #[test]
-fn sigterm_does_not_wait_for_clients_that_say_nothing() {
+fn sigterm_does_not_wait_for_silent_clients() {
     let mut server = Server::start(&["--idle-timeout-s", "0"]);
     let mut idle = server.connect();
     let mut half = server.connect();
@@ -43,7 +43,7 @@ fn sigterm_does_not_wait_for_clients_that_say_nothing() {
 }
 
 #[test]
-fn a_paused_server_goes_on_where_it_was() {
+fn a_paused_server_resumes_where_it_stopped() {
     let server = Server::start(&["--request-timeout-s", "0.5"]);
     let mut line = server.connect();
     server.pause();

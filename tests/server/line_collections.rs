@@ -44,7 +44,7 @@ fn no_request_shows_a_head_or_a_key_of_another_database() {
 }
 
 #[test]
-fn a_value_that_would_pass_for_a_head_is_refused() {
+fn a_value_that_looks_like_a_collection_head_is_refused() {
     let server = Server::start(&[]);
     let (mut line, value) = (server.connect(), PREFIX.escape_ascii());
     let reason = "the value begins with bytes that are reserved for collections";

@@ -59,7 +59,7 @@ fn the_example_of_the_document_runs_with_nc() {
 }
 
 #[test]
-fn conditions_decide_about_all_changes() {
+fn a_transaction_applies_all_changes_or_none_according_to_its_conditions() {
     everywhere(|address| {
         let client = &mut Client::at(address.to_string());
         let mut transaction = client.transaction();
@@ -92,7 +92,7 @@ fn conditions_decide_about_all_changes() {
 }
 
 #[test]
-fn the_example_moves_money_while_others_do() {
+fn the_transfer_example_works_with_concurrent_clients() {
     everywhere(|address| {
         let client = || Client::at(address.to_string());
         thread::scope(|scope| {
@@ -131,7 +131,7 @@ fn a_transaction_keeps_its_place_among_the_requests_of_its_connection() {
 }
 
 #[test]
-fn a_repetition_gets_the_first_reply_at_any_server_and_after_a_crash_r47() {
+fn a_retry_gets_the_first_reply_at_any_server_and_after_a_crash_r47() {
     let (done, failed) =
         ("txn id=5:1 if a absent put a 1 put b 1", "txn id=6:1 if c present put b 2");
     let first = |server: &Server| {
@@ -158,7 +158,7 @@ fn a_repetition_gets_the_first_reply_at_any_server_and_after_a_crash_r47() {
 }
 
 #[test]
-fn the_library_goes_on_at_a_server_that_it_was_not_given() {
+fn the_library_fails_over_to_a_server_that_it_was_not_given() {
     let mut cluster = cluster(Setup::of(3));
     let mut client = Client::at(cluster.servers[0].address().to_string());
     transfer::run(&mut client).unwrap();
@@ -168,7 +168,7 @@ fn the_library_goes_on_at_a_server_that_it_was_not_given() {
 }
 
 #[test]
-fn the_limit_of_a_value_is_not_that_of_a_transaction() {
+fn the_value_limit_applies_to_each_value_and_not_to_the_whole_transaction() {
     let cluster = Setup::of(3).with_servers(&["--max-value-bytes", "10"]).start();
     let request = many("txn id=1:1", 400, |n| format!("put k{n} 0123456789"));
     eventually("it commits", || cluster.servers[0].ask(&request) == "txn_success");

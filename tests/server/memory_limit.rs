@@ -241,7 +241,7 @@ fn server_full_of_connections() -> (Server, Vec<Resp>) {
 }
 
 #[test]
-fn connections_near_the_limit_are_refused_and_take_no_memory_from_the_open_ones_r78() {
+fn connections_near_the_memory_limit_are_refused_and_do_not_starve_open_ones_r78() {
     let (server, mut clients) = server_full_of_connections();
     // The server waits briefly for the first request of each of these connections.
     let mut silent: Vec<_> = (0..100).map(|_| server.connect()).collect();
@@ -254,7 +254,7 @@ fn connections_near_the_limit_are_refused_and_take_no_memory_from_the_open_ones_
 }
 
 #[test]
-fn the_limit_of_connections_that_the_memory_sets_is_shown_and_logged_r78() {
+fn the_connection_limit_that_memory_imposes_is_shown_and_logged_r78() {
     let server = Server::start(&["--max-memory", "64MiB"]);
     // The memory set aside for the program covers 128 connections, and half of the other 32 MiB
     // covers 170 more.

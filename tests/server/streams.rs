@@ -8,7 +8,7 @@ use std::time::Duration;
 const PIPELINED_COUNT: usize = 10_000;
 
 #[test]
-fn ten_thousand_pipelined_reads_are_answered_by_one_of_a_cluster() {
+fn ten_thousand_pipelined_reads_are_answered_by_a_server_of_a_cluster() {
     let cluster = Cluster::steady(3);
     let key = cluster.keys().swap_remove(0);
     let primary = cluster.primary(&key);
@@ -81,7 +81,7 @@ fn large_requests_share_little_memory_in_a_cluster_and_servers_do_not_wait_for_i
 }
 
 #[test]
-fn a_request_that_drips_in_is_cut_off_after_its_time() {
+fn an_unfinished_request_is_cut_off_at_the_request_timeout() {
     let server = Server::start(&["--request-timeout-s", "0.2", "--idle-timeout-s", "0"]);
     let mut line = server.connect();
     line.send("put k half");
@@ -90,7 +90,7 @@ fn a_request_that_drips_in_is_cut_off_after_its_time() {
 }
 
 #[test]
-fn a_connection_that_asks_nothing_is_closed_after_its_time() {
+fn an_idle_connection_is_closed_at_the_idle_timeout() {
     let server = Server::start(&["--idle-timeout-s", "2"]);
     let mut line = server.connect();
     assert_eq!(line.ask("put k v"), "put_success k");
@@ -98,7 +98,7 @@ fn a_connection_that_asks_nothing_is_closed_after_its_time() {
 }
 
 #[test]
-fn a_request_that_was_answered_starts_the_time_anew() {
+fn an_answered_request_restarts_the_request_timeout() {
     let server = Server::start(&["--request-timeout-s", "3", "--idle-timeout-s", "0"]);
     let mut line = server.connect();
     for n in 0..3 {

@@ -379,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn both_forms_of_the_familys_flags_are_read() {
+    fn short_and_long_forms_of_the_common_flags_are_parsed() {
         for line in [
             "ecs -a ::1 -p 0 -d data -l log.txt -ll FINE",
             "ecs --address ::1 --port 0 --dir data --log-file log.txt --log-level debug",
@@ -393,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_are_those_of_the_machine() {
+    fn the_default_flags_match_the_coordinators_default_settings() {
         let (args, machine) =
             (parse("ecs").unwrap().serve, cluster::coordinator::Settings::default());
         assert_eq!(usize::from(args.tokens), machine.token_count);

@@ -142,7 +142,7 @@ fn every_flipped_bit_and_every_cut_of_the_snapshot_is_refused() {
 }
 
 #[test]
-fn a_snapshot_takes_the_log_s_place_wherever_a_crash_comes() {
+fn a_crash_at_any_step_of_writing_a_snapshot_loses_no_decision() {
     let (dir, bytes, map) = written();
     // A crash before the rename: the next snapshot overwrites the unfinished file.
     fs::write(dir.path().join("snapshot.new"), b"begun").unwrap();
@@ -197,7 +197,7 @@ fn inode_and_birth_time(path: &Path) -> (u64, u128) {
 
 #[cfg(target_env = "gnu")]
 #[test]
-fn a_folder_without_a_birth_time_starts_and_gets_one_and_a_wrong_one_is_refused_r37() {
+fn a_missing_birth_time_is_filled_in_but_a_wrong_identity_is_refused_r37() {
     let dir = tempfile::tempdir().unwrap();
     let folder = Folder::take(dir.path()).unwrap();
     folder.found(None).unwrap();

@@ -117,7 +117,7 @@ fn wait_until(what: &str, is_so: impl Fn() -> bool) {
 }
 
 #[test]
-fn nobody_is_told_before_it_is_durable_and_those_who_wait_share_a_sync() {
+fn decisions_are_sent_only_when_durable_and_waiting_decisions_share_a_sync() {
     let fixture = start();
     let mut first = fixture.server(1);
     register(&mut first, 1);
@@ -150,7 +150,7 @@ fn nobody_is_told_before_it_is_durable_and_those_who_wait_share_a_sync() {
 }
 
 #[test]
-fn what_cannot_be_made_durable_is_told_to_nobody_and_nothing_follows_it() {
+fn after_a_failed_sync_the_decision_is_not_sent_and_no_more_are_made() {
     let fixture = start();
     let mut first = fixture.server(1);
     register(&mut first, 1);
@@ -169,7 +169,7 @@ fn what_cannot_be_made_durable_is_told_to_nobody_and_nothing_follows_it() {
 }
 
 #[test]
-fn a_panic_while_a_thread_carries_ends_the_program_and_not_only_that_thread() {
+fn a_panic_in_the_store_thread_ends_the_whole_program() {
     let Fixture { server, host, given, tell, failed } = start();
     drop(tell);
     let fixture = Fixture { server, host, given, tell: unbounded().0, failed };

@@ -56,14 +56,14 @@ impl<F: LogFile> Log<F> {
     /// # Errors
     /// After an error, the write may not be durable.
     pub(crate) fn write(&mut self, write: &Write) -> Result<bool, Error> {
-        let mut is_told = false;
+        let mut was_logged = false;
         while let Some(why) = self.try_write(write)? {
-            if !std::mem::replace(&mut is_told, true) {
+            if !std::mem::replace(&mut was_logged, true) {
                 log::error!("{why}; nothing is decided until there is free space");
             }
             thread::park_timeout(FULL_RETRY);
         }
-        if is_told {
+        if was_logged {
             log::info!("{}: there is free space again", self.folder.path(journal::LOG).display());
         }
         Ok(self.files.is_long())

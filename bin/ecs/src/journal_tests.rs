@@ -126,7 +126,7 @@ fn the_log_is_long_past_its_limit_and_short_after_a_snapshot() {
 }
 
 #[test]
-fn on_a_full_disk_a_compaction_is_left_out_and_the_leaders_snapshot_is_not() {
+fn a_full_disk_skips_a_compaction_but_retries_the_leaders_snapshot() {
     let (dir, disk, mut log) = log();
     log.write(&append("a")).unwrap();
     let fill = || std::os::unix::fs::symlink("/dev/full", dir.path().join("snapshot.new")).unwrap();

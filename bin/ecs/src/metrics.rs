@@ -14,9 +14,9 @@ use cluster::coordinator::{
 use net::MetricsText;
 
 /// A per-server metric: its name, value and help text.
-type OfServer = (&'static str, fn(&ServerStatus) -> u64, &'static str);
+type ServerMetric = (&'static str, fn(&ServerStatus) -> u64, &'static str);
 
-const SERVERS: [OfServer; 9] = [
+const SERVERS: [ServerMetric; 9] = [
     (
         "ringcask_cluster_server_seen",
         |server| server.is_seen.into(),
@@ -65,11 +65,11 @@ const SERVERS: [OfServer; 9] = [
 ];
 
 /// A per-application metric: its name, value and help text.
-type OfApplication = (&'static str, fn(&ApplicationStatus) -> f64, &'static str);
+type ApplicationMetric = (&'static str, fn(&ApplicationStatus) -> f64, &'static str);
 
 /// The per-application metrics. None is a counter, because a sum over servers drops when a server
 /// restarts. The servers export the counters themselves.
-const APPLICATIONS: [OfApplication; 9] = [
+const APPLICATIONS: [ApplicationMetric; 9] = [
     ("ringcask_cluster_application_keys", |it| it.keys as f64, "Keys of an application."),
     (
         "ringcask_cluster_application_bytes",
@@ -114,9 +114,9 @@ const APPLICATIONS: [OfApplication; 9] = [
 ];
 
 /// A per-node metric: its name, value and help text.
-type OfNode = (&'static str, fn(&NodeStatus) -> u64, &'static str);
+type NodeMetric = (&'static str, fn(&NodeStatus) -> u64, &'static str);
 
-const NODES: [OfNode; 2] = [
+const NODES: [NodeMetric; 2] = [
     (
         "ringcask_cluster_ecs_node_seen",
         |node| node.is_seen.into(),
@@ -130,9 +130,9 @@ const NODES: [OfNode; 2] = [
 ];
 
 /// A per-zone metric: its name, value and help text.
-type OfZone = (&'static str, fn(&ZoneStatus) -> usize, &'static str);
+type ZoneMetric = (&'static str, fn(&ZoneStatus) -> usize, &'static str);
 
-const ZONES: [OfZone; 3] = [
+const ZONES: [ZoneMetric; 3] = [
     ("ringcask_cluster_zone_servers", |zone| zone.server_count, "Servers in the zone."),
     (
         "ringcask_cluster_zone_slots_at_risk",
@@ -147,9 +147,9 @@ const ZONES: [OfZone; 3] = [
 ];
 
 /// A metric that counts slots: its name, value and help text.
-type OfSlots = (&'static str, fn(&Status) -> usize, &'static str);
+type SlotMetric = (&'static str, fn(&Status) -> usize, &'static str);
 
-const SLOTS: [OfSlots; 8] = [
+const SLOTS: [SlotMetric; 8] = [
     (
         "ringcask_cluster_slots_to_spread",
         |status| status.slots_to_spread,

@@ -258,7 +258,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_whose_name_leads_elsewhere_is_reached_where_it_was_heard() {
+    fn a_node_whose_name_resolves_wrongly_is_reached_at_the_ip_of_its_last_message() {
         // `localhost` resolves to 127.0.0.1, so a connection by name does not reach this listener.
         let node = TcpListener::bind("127.0.0.2:0").unwrap();
         let listens_at = node.local_addr().unwrap();

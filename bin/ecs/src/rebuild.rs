@@ -39,7 +39,7 @@ use crate::server_queries::{Cause, QueryError, ServerQueries};
 const END_WAIT_MAX: Duration = Duration::from_secs(20);
 
 /// Interval for polling a server that is still connected to an ECS.
-const END_LOOK: Duration = Duration::from_millis(200);
+const END_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Builds the new folder, and reports progress to `out`.
 ///
@@ -65,11 +65,11 @@ pub(crate) fn rebuild(args: &Rebuild, out: &mut dyn Write) -> Result<(), Error> 
                 });
             }
             Ok(map) => {
-                say(out, &format!("{address}: map {}", map.delta.to));
+                report(out, &format!("{address}: map {}", map.delta.to));
                 maps.push((address.as_str(), map));
             }
             Err(why) if args.accept_loss && may_be_gone(why.cause) => {
-                say(out, &format!("{address}: {why}; skipped"));
+                report(out, &format!("{address}: {why}; skipped"));
             }
             Err(why) => {
                 return Err(Error::Rebuild {
@@ -80,14 +80,14 @@ pub(crate) fn rebuild(args: &Rebuild, out: &mut dyn Write) -> Result<(), Error> 
     }
     // A server's promise to ignore the old ECS cannot be revoked. So first run every check that
     // works without the promises.
-    check_asked(&newest(&maps)?.1, &maps, args.accept_loss)?;
+    check_all_queried(&newest(&maps)?.1, &maps, args.accept_loss)?;
     let folder = Folder::take(&args.dir)?;
     if folder.is_founded() {
         return Err(Error::Exists { dir: args.dir.clone() });
     }
-    let made = take_promises(&queries, &mut maps, out).and_then(|generation| {
+    let made = collect_promises(&queries, &mut maps, out).and_then(|generation| {
         let (cluster, map) = newest(&maps)?;
-        check_asked(&map, &maps, args.accept_loss)?;
+        check_all_queried(&map, &maps, args.accept_loss)?;
         folder.found(Some((cluster, generation, map.clone()))).map(|()| (cluster, map))
     });
     if made.is_err() && !is_there {
@@ -95,7 +95,7 @@ pub(crate) fn rebuild(args: &Rebuild, out: &mut dyn Write) -> Result<(), Error> 
         std::fs::remove_dir_all(&args.dir).unwrap_or_default();
     }
     let (cluster, map) = made?;
-    say(
+    report(
         out,
         &format!(
             "made {} of cluster {cluster:032x}: map {}, {} servers; start `ecs --dir {}` at the address that the servers know",
@@ -132,7 +132,7 @@ fn advice(cause: Cause) -> &'static str {
 
 /// Asks every server that supports promises to ignore the old group, and then fetches that server's
 /// map again. Returns the new group's generation.
-fn take_promises(
+fn collect_promises(
     queries: &ServerQueries,
     maps: &mut [(&str, WholeMap)],
     out: &mut dyn Write,
@@ -142,7 +142,7 @@ fn take_promises(
     for (address, map) in maps.iter_mut().filter(|(_, map)| map.generation.is_some()) {
         let promised = queries.promise(address, generation);
         if promised == Ok(false) {
-            say(
+            report(
                 out,
                 &format!(
                     "{address} cannot store its promise: make sure that no old node of the ECS runs again"
@@ -160,7 +160,7 @@ fn take_promises(
 }
 
 /// Reports progress. Errors are ignored, because only the folder matters.
-fn say(out: &mut dyn Write, line: &str) {
+fn report(out: &mut dyn Write, line: &str) {
     writeln!(out, "{line}").unwrap_or_default();
 }
 
@@ -171,16 +171,16 @@ fn query_when_disconnected(
     address: &str,
     out: &mut dyn Write,
 ) -> Result<WholeMap, QueryError> {
-    let (until, mut is_told) = (Instant::now() + END_WAIT_MAX, false);
+    let (until, mut was_reported) = (Instant::now() + END_WAIT_MAX, false);
     loop {
         match queries.json::<WholeMap>(address, "map") {
             Ok(map) if map.has_ecs && Instant::now() < until => {
-                if !std::mem::replace(&mut is_told, true) {
+                if !std::mem::replace(&mut was_reported, true) {
                     let seconds = END_WAIT_MAX.as_secs();
                     let what = "is still connected to an ECS; waiting for that ECS to end";
-                    say(out, &format!("{address} {what}, at most {seconds} s ..."));
+                    report(out, &format!("{address} {what}, at most {seconds} s ..."));
                 }
-                std::thread::sleep(END_LOOK);
+                std::thread::sleep(END_POLL_INTERVAL);
             }
             outcome => return outcome,
         }
@@ -218,7 +218,11 @@ fn newest(maps: &[(&str, WholeMap)]) -> Result<(u128, Map), Error> {
 
 /// Checks that every server in the map was queried. Servers that have left are exempt, because they
 /// received no later decisions.
-fn check_asked(map: &Map, maps: &[(&str, WholeMap)], is_loss_accepted: bool) -> Result<(), Error> {
+fn check_all_queried(
+    map: &Map,
+    maps: &[(&str, WholeMap)],
+    is_loss_accepted: bool,
+) -> Result<(), Error> {
     let is_asked = |address: &str| maps.iter().any(|(asked, _)| *asked == address);
     let left_out: Vec<_> = map
         .servers()

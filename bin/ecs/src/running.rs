@@ -83,7 +83,7 @@ impl Running {
         log_start(&stored, args, &settings.address);
         let is_ending = Arc::new(AtomicBool::new(false));
         let mut log = Log::open(folder, (&stored, log_len), Arc::clone(&is_ending))?;
-        let is_alone = stored.state().is_some_and(|state| state.members.voters.len() == 1);
+        let is_only_voter = stored.state().is_some_and(|state| state.members.voters.len() == 1);
         let node = Node::new(clock::now(), settings, stored);
         let ((failing, failed), (writing, writes)) = (bounded(1), unbounded());
         let queries = ServerQueries::new(security.connector(), secret.clone());
@@ -101,7 +101,7 @@ impl Running {
             host.end();
         })?;
         let threads = [storing, ticks];
-        if is_alone {
+        if is_only_voter {
             host.tick();
             host.wait_to_lead(ELECTION_WAIT_MAX);
         }

@@ -15,14 +15,14 @@ use crate::server_facts::{ServerFacts, room};
 use crate::server_queries::{Cause, ServerQueries};
 
 /// How often the thread checks for newly started servers.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Minimum interval between two polls of the same server.
-const ASK_EVERY_MIN: Duration = Duration::from_secs(2);
+const POLL_INTERVAL_MIN: Duration = Duration::from_secs(2);
 
 /// Average time between two polls across all servers. It sets the polling interval in a large
 /// cluster.
-const ASK_STEP: Duration = Duration::from_millis(50);
+const POLL_SPACING: Duration = Duration::from_millis(50);
 
 /// How long after the web page's last request the servers are still asked for key counts. Counting
 /// may scan all keys.
@@ -41,8 +41,8 @@ pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
     let mut answers: BTreeMap<Run, ServerFacts> = BTreeMap::new();
     let mut reported_at = Instant::now();
     let mut spaces_asked_at = Instant::now();
-    let mut look = move || {
-        thread::sleep(LOOK_EVERY);
+    let mut poll_once = move || {
+        thread::sleep(CHECK_INTERVAL);
         report_spaces(&queries, &host, &mut spaces_asked_at)?;
         let (runs, needs_space) = host.upgrade().map(|host| {
             (connected_runs(&host), host.peek_leader(Coordinator::wants_room) == Some(true))
@@ -51,8 +51,8 @@ pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
             host.upgrade()?.page_seen_at().is_some_and(|at| at.elapsed() < COUNT_FOR);
         // While a disk is full, or a server will soon return to standby, the coordinator needs the
         // free space of all servers. So they are all polled and reported together.
-        let is_report_due = needs_space && reported_at.elapsed() >= ASK_EVERY_MIN;
-        let every = ask_every(runs.len());
+        let is_report_due = needs_space && reported_at.elapsed() >= POLL_INTERVAL_MIN;
+        let every = poll_interval(runs.len());
         let (mut before, mut fresh) = (std::mem::take(&mut answers), BTreeMap::new());
         for run in runs {
             let mut old = before.remove(&run);
@@ -79,7 +79,7 @@ pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
         Some(())
     };
     let started =
-        thread::Builder::new().name("survey".into()).spawn(move || while look().is_some() {});
+        thread::Builder::new().name("survey".into()).spawn(move || while poll_once().is_some() {});
     started.map(drop).map_err(|cause| Error::System { what: "start a thread", cause })
 }
 
@@ -115,7 +115,7 @@ fn report_spaces(queries: &ServerQueries, host: &Weak<Host>, asked_at: &mut Inst
         let receivers = host.peek_leader(|it, _| it.receivers().collect::<BTreeMap<_, _>>());
         (connected_runs(&host), receivers.unwrap_or_default())
     })?;
-    let is_due = asked_at.elapsed() >= ask_every(receivers.len());
+    let is_due = asked_at.elapsed() >= poll_interval(receivers.len());
     for (id, incarnation, address) in runs {
         if receivers.get(&id).is_some_and(|is_awaited| *is_awaited || is_due) {
             let event = Event::Space((id, incarnation), ask_space(queries, &address));
@@ -149,8 +149,8 @@ pub(crate) fn spaces_of(
 }
 
 /// Returns the polling interval of each server when there are `server_count` of them.
-fn ask_every(server_count: usize) -> Duration {
-    ASK_EVERY_MIN.max(ASK_STEP * u32::try_from(server_count).unwrap_or(u32::MAX))
+fn poll_interval(server_count: usize) -> Duration {
+    POLL_INTERVAL_MIN.max(POLL_SPACING * u32::try_from(server_count).unwrap_or(u32::MAX))
 }
 
 fn connected_runs(host: &Host) -> Vec<Run> {

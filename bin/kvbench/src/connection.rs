@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_arrive_whole_however_the_buffer_must_move_and_grow() {
+    fn no_byte_is_lost_when_the_buffer_is_compacted_or_grows() {
         let (mut connection, mut peer) = pair(0, 1 << 20);
         let sent: Vec<u8> = (0..200_000_u32).map(|n| (n % 251) as u8).collect();
         let copy = sent.clone();
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reply_without_end_is_given_up_at_the_limit() {
+    fn an_endless_reply_is_abandoned_at_the_length_limit() {
         let (mut connection, mut peer) = pair(0, 100_000);
         let writer = std::thread::spawn(move || peer.write_all(&[b'x'; 400_000]).ok());
         while connection.receive().unwrap() {}

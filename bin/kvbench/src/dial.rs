@@ -15,15 +15,15 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of bytes read of the reply to a login.
 const ANSWER_LEN_MAX: u64 = 1024;
 
-/// Connects to the server of `target` at `address`. `patience` limits each later read and write.
-pub(crate) fn dial(target: &Target, address: SocketAddr, patience: Duration) -> io::Result<Socket> {
+/// Connects to the server of `target` at `address`. `timeout` limits each later read and write.
+pub(crate) fn dial(target: &Target, address: SocketAddr, timeout: Duration) -> io::Result<Socket> {
     let mut socket = Socket::from(TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?);
     socket.tcp().set_nodelay(true)?;
     if let Some(tls) = &target.access.tls {
         tls.connect(&socket, &address.to_string(), CONNECT_TIMEOUT)?;
     }
-    socket.tcp().set_read_timeout(Some(patience))?;
-    socket.tcp().set_write_timeout(Some(patience))?;
+    socket.tcp().set_read_timeout(Some(timeout))?;
+    socket.tcp().set_write_timeout(Some(timeout))?;
     if let Some(credentials) = &target.access.credentials {
         log_in(&mut socket, target.protocol, credentials)?;
     }

@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hexadecimal_digits_are_those_of_the_standard_library_and_come_back() {
+    fn hex_matches_the_standard_library_and_unhex_reverses_it() {
         let mut rng = fastrand::Rng::with_seed(1);
         let edges = [0, 9, 10, 15, 16, 0x9ABC_DEF0, u32::MAX];
         for n in edges.into_iter().chain((0..10_000).map(|_| rng.u32(..))) {
@@ -123,14 +123,14 @@ mod tests {
     }
 
     #[test]
-    fn a_key_of_somebody_else_has_no_index() {
+    fn a_key_from_another_program_has_no_index() {
         for key in [&b"greeting"[..], b"ringcaskgreeting", b"longcask00000001"] {
             assert_eq!(index_of(key), None);
         }
     }
 
     #[test]
-    fn short_keys_hold_sixteen_to_the_power_of_their_length() {
+    fn the_number_of_short_keys_is_sixteen_to_the_power_of_their_length() {
         assert_eq!([1, 4, 7, 8, 100].map(capacity), [16, 65_536, 1 << 28, 1 << 32, 1 << 32]);
     }
 }

@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_count_is_refused() {
+    fn an_invalid_count_is_refused() {
         for text in ["", "k", "-1", "1.5", "3x", "99999999999999999999", "99999999999g", "1 000"] {
             assert!(count(text).is_err(), "{text}");
         }
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_are_seconds_unless_said_otherwise() {
+    fn a_duration_without_a_unit_is_in_seconds() {
         for (text, millis) in
             [("5", 5000), ("0.5", 500), ("500ms", 500), ("2s", 2000), ("2m", 120_000)]
         {

@@ -267,7 +267,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn ycsb_mixes_bring_their_own_choice_of_keys() {
+    fn each_ycsb_mix_has_its_own_default_key_distribution() {
         for (flags, choice) in [
             ("--mix get", Choice::Uniform),
             ("--mix get --dist zipf", Choice::Zipf),

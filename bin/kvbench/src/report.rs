@@ -115,10 +115,10 @@ impl Series {
 }
 
 /// Returns the middle value, or the mean of the middle two; 0 if there are none.
-pub(crate) fn median(mut figures: Vec<f64>) -> f64 {
-    figures.sort_by(f64::total_cmp);
-    let (lower, upper) = (figures.len().saturating_sub(1) / 2, figures.len() / 2);
-    match (figures.get(lower), figures.get(upper)) {
+pub(crate) fn median(mut metrics: Vec<f64>) -> f64 {
+    metrics.sort_by(f64::total_cmp);
+    let (lower, upper) = (metrics.len().saturating_sub(1) / 2, metrics.len() / 2);
+    match (metrics.get(lower), metrics.get(upper)) {
         (Some(lower), Some(upper)) => f64::midpoint(*lower, *upper),
         _ => 0.0,
     }
@@ -183,11 +183,11 @@ fn table(out: &mut String, load: &Workload, series: &Series) {
         "   run        ops/s      MB/s    p50 µs    p99 µs  p99.9 µs    max µs  not found  refused  unknown  wrong",
     );
     for (number, run) in (1..).zip(&series.runs) {
-        figures(out, &format!("{number}"), run);
+        metrics(out, &format!("{number}"), run);
     }
     let medians = series.medians();
     if series.runs.len() > 1 {
-        figures(out, "median", &medians);
+        metrics(out, "median", &medians);
     }
     if medians.counts.gets > 0 && medians.counts.sets > 0 {
         let reads = if load.mix.has_scans() { "scans" } else { "gets" };
@@ -237,7 +237,7 @@ pub(crate) fn hints(load: &Workload, series: &Series) -> Vec<String> {
     hints
 }
 
-fn figures(out: &mut String, name: &str, run: &Summary) {
+fn metrics(out: &mut String, name: &str, run: &Summary) {
     let (c, l) = (&run.counts, run.latency);
     let [not_found, refused, unknown, wrong] =
         [c.not_found, c.refused, c.unknown, c.wrong].map(grouped);
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_keeps_its_columns_whoever_is_missing() {
+    fn a_row_keeps_all_columns_even_if_a_protocol_is_missing() {
         let ours = series(Protocol::Ringcask, &[200_000]);
         let redis = series(Protocol::Redis, &[100_000]);
         let memcached = series(Protocol::Memcached, &[50_000]);

@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ringcask_clusters_routes_are_its_arcs() {
+    fn routes_of_a_ringcask_cluster_follow_its_arcs() {
         let (low, high) = ("127.0.0.1:1", "127.0.0.1:2");
         let half = "7fffffffffffffffffffffffffffffff";
         let rest = "80000000000000000000000000000000";
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_redis_clusters_routes_are_its_slots_primaries() {
+    fn routes_of_a_redis_cluster_lead_to_each_slots_primary() {
         let seed = answering(
             "*2\r\n*4\r\n:0\r\n:8191\r\n*3\r\n$9\r\n127.0.0.1\r\n:7001\r\n$1\r\na\r\n*3\r\n$9\r\n127.0.0.1\r\n:7009\r\n$1\r\nx\r\n\
              *3\r\n:8192\r\n:16383\r\n*4\r\n$0\r\n\r\n:7002\r\n$1\r\nb\r\n*0\r\n",
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_map_is_an_error() {
+    fn a_reply_that_is_not_a_map_is_an_error() {
         for answer in ["error unknown request at column 1\r\n", "keyrange_read_success x\r\n", ""] {
             assert!(ringcask(&plain(), answering(answer)).is_err(), "{answer}");
         }

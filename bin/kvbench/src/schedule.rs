@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_fall_due_evenly_and_after_a_stall_each_with_the_time_it_was_due() {
+    fn requests_are_due_evenly_and_keep_their_due_times_after_a_stall() {
         let (start, ms) = (Instant::now(), Duration::from_millis(1));
         let mut schedule = Schedule::new(start, 1000, 0, 1);
         assert_eq!(taken(&mut schedule, start), [start]);

@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn kinds_come_in_the_shares_asked_for() {
+    fn request_kinds_occur_in_the_proportions_of_the_mix() {
         for (mix, gets, modifies, sets) in [
             ("get", 100, 0, 0),
             ("set", 0, 0, 100),
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn uniform_keys_are_all_alike() {
+    fn the_uniform_distribution_chooses_all_keys_equally_often() {
         let mut generator = generator("get", Choice::Uniform, 100);
         let mut hits = [0_u32; 100];
         (0..100_000).for_each(|_| hits[generator.next().key as usize] += 1);
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn latest_reads_what_is_there_and_prefers_what_was_inserted_last() {
+    fn the_latest_distribution_reads_only_existing_keys_and_prefers_the_newest() {
         let mut generator = generator("d", Choice::Latest, 1000);
         let mut newest = None;
         let (mut gets, mut newest_hits) = (0_u32, 0_u32);

@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn latencies_are_kept_to_a_thousandth_and_the_longest_is_not_lost() {
+    fn latencies_are_precise_to_a_thousandth_and_very_long_ones_still_count() {
         let mut stats = Stats::new();
         stats.record(Kind::Get, Duration::from_micros(500), 99);
         stats.record(Kind::Set, Duration::from_secs(3600), 1);
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_servers_words_are_cut_and_made_printable() {
+    fn a_servers_message_is_truncated_and_made_printable() {
         assert_eq!(shortened(b"a\r\nb\xff"), "a\\r\\nb\\xff");
         assert_eq!(shortened(&[b'x'; 500]).chars().count(), WORDS_LEN_MAX + 1);
     }

@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn any_cut_is_noticed() {
+    fn any_truncation_of_a_value_is_noticed() {
         let values = Values::new();
         let right = value(&values, 77, 123, 200);
         for len in 17..right.len() {

@@ -469,13 +469,13 @@ impl Shared<'_> {
     /// Counts wrong values among the entries of a scan, and returns the length of all values. Entries of other
     /// programs are ignored.
     fn check_items(&self, stats: &mut Stats, items: &[u8]) -> usize {
-        let judged = ringcask::items(items).map(|(key, value)| {
+        let value_lens = ringcask::items(items).map(|(key, value)| {
             if index_of(key).is_some_and(|index| !self.values.is_right(index, value)) {
                 stats.record_bad(key, Outcome::Value(value));
             }
             value.len()
         });
-        judged.sum()
+        value_lens.sum()
     }
 }
 

@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn scrambling_loses_no_key_and_parts_the_popular_ones() {
+    fn scrambling_loses_no_key_and_separates_the_popular_keys() {
         for count in [1, 2, 10, 997, 1000, 65_536, 100_003] {
             let zipf = Zipf::new(count);
             let mut places: Vec<u64> = (0..u64::from(count)).map(|r| zipf.scramble(r)).collect();

@@ -10,7 +10,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::process::{Command, Output};
 use std::time::Duration;
 
-use fake::{Cluster, Manner};
+use fake::{Cluster, ServerBehavior};
 use serde_json::Value;
 
 const PROTOCOLS: [&str; 3] = ["ringcask", "redis", "memcached"];
@@ -95,7 +95,7 @@ fn nonsense_on_the_command_line_is_refused_with_exit_code_2() {
 }
 
 #[test]
-fn a_server_that_is_not_there_is_said_to_be_so() {
+fn an_unreachable_server_is_reported() {
     // A port that was just free; nobody listens on it.
     let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     assert_fails(&bench("redis", address, ""), 1, &["cannot connect", &address.to_string()]);
@@ -105,7 +105,7 @@ fn a_server_that_is_not_there_is_said_to_be_so() {
 fn an_honest_server_of_each_protocol_gets_a_clean_report() {
     for protocol in PROTOCOLS {
         for mix in ["get", "set", "mixed=80", "a", "b", "c", "d", "f"] {
-            let server = fake::start(protocol, Manner::Honest);
+            let server = fake::start(protocol, ServerBehavior::Honest);
             let args =
                 format!("--load --json --ops 2000 --depth 7 --mix {mix} --value-bytes 1-300");
             let output = bench(protocol, server, &args);
@@ -124,8 +124,8 @@ fn an_honest_server_of_each_protocol_gets_a_clean_report() {
 }
 
 #[test]
-fn the_same_seed_sends_the_same_requests_and_each_further_run_takes_the_next() {
-    let server = fake::start("ringcask", Manner::Honest);
+fn a_seed_determines_the_requests_and_each_further_run_uses_the_next_seed() {
+    let server = fake::start("ringcask", ServerBehavior::Honest);
     let get_counts = |seed: u32| {
         let args = format!("--load --json --mix mixed=50 --ops 1000 --runs 2 --seed {seed}");
         let report = json(&bench("ringcask", server, &args));
@@ -139,7 +139,7 @@ fn the_same_seed_sends_the_same_requests_and_each_further_run_takes_the_next() {
 #[test]
 fn a_wrong_value_is_noticed_in_each_protocol() {
     for protocol in PROTOCOLS {
-        for manner in [Manner::Lies, Manner::Mixes] {
+        for manner in [ServerBehavior::Lies, ServerBehavior::Mixes] {
             let server = fake::start(protocol, manner);
             let output = bench(protocol, server, "--load --json --ops 1000");
             assert_fails(&output, 1, &["wrong value", "ringcask0000"]);
@@ -155,21 +155,21 @@ fn a_wrong_value_is_noticed_in_each_protocol() {
 #[test]
 fn refusals_and_unknown_outcomes_are_counted_apart_and_fail_the_run() {
     for protocol in PROTOCOLS {
-        let server = fake::start(protocol, Manner::Refuses);
+        let server = fake::start(protocol, ServerBehavior::Refuses);
         let output = bench(protocol, server, "--json --mix set --ops 100");
         assert_fails(&output, 1, &["100 refused", "disk full"]);
         assert_eq!(json(&output)["targets"][0]["runs"][0]["refused"], 100, "{protocol}");
     }
-    let server = fake::start("ringcask", Manner::Doubts);
+    let server = fake::start("ringcask", ServerBehavior::Doubts);
     let output = bench("ringcask", server, "--json --mix set --ops 100");
     assert_fails(&output, 1, &["100 unknown", "lost its backup"]);
     assert_eq!(json(&output)["targets"][0]["runs"][0]["unknown"], 100);
 }
 
 #[test]
-fn keys_that_are_not_there_are_counted_and_explained() {
+fn missing_keys_are_counted_and_explained() {
     for protocol in PROTOCOLS {
-        let server = fake::start(protocol, Manner::Honest);
+        let server = fake::start(protocol, ServerBehavior::Honest);
         let output = bench(protocol, server, "--ops 100");
         assert_eq!(output.status.code(), Some(0));
         let report = text(&output.stdout);
@@ -181,9 +181,9 @@ fn keys_that_are_not_there_are_counted_and_explained() {
 }
 
 #[test]
-fn a_server_that_goes_away_ends_the_run_with_one_line() {
+fn a_server_that_disconnects_ends_the_run_with_a_one_line_error() {
     for protocol in PROTOCOLS {
-        let server = fake::start(protocol, Manner::HangsUp(2_000));
+        let server = fake::start(protocol, ServerBehavior::HangsUp(2_000));
         let output = bench(protocol, server, "--mix set --duration 60 --depth 3");
         assert_fails(&output, 1, &["closed the connection", &server.to_string()]);
     }
@@ -192,10 +192,10 @@ fn a_server_that_goes_away_ends_the_run_with_one_line() {
 #[test]
 fn a_server_of_another_protocol_is_recognised() {
     for (speaks, asked) in [("ringcask", "memcached"), ("memcached", "ringcask")] {
-        let server = fake::start(speaks, Manner::Honest);
+        let server = fake::start(speaks, ServerBehavior::Honest);
         assert_fails(&bench(asked, server, "--ops 10"), 1, &["does not speak", asked, "answered"]);
     }
-    let server = fake::start("ringcask", Manner::Greets);
+    let server = fake::start("ringcask", ServerBehavior::Greets);
     let output = bench("ringcask", server, "--ops 10");
     assert_fails(&output, 1, &["does not speak ringcask", "Connection to KVServer"]);
 }
@@ -204,7 +204,7 @@ fn a_server_of_another_protocol_is_recognised() {
 fn at_a_fixed_rate_a_stall_counts_for_every_request_it_kept_waiting() {
     let stall = Duration::from_millis(500);
     let p90 = |args: &str| {
-        let server = fake::start("ringcask", Manner::Stalls(500, stall));
+        let server = fake::start("ringcask", ServerBehavior::Stalls(500, stall));
         let output = bench("ringcask", server, &format!("-c 1 --json --mix set {args}"));
         assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
         let latency = &json(&output)["targets"][0]["runs"][0]["latency_us"];
@@ -222,7 +222,7 @@ fn at_a_fixed_rate_a_stall_counts_for_every_request_it_kept_waiting() {
 
 #[test]
 fn runs_are_taken_in_turn_and_ratios_are_shown_for_each_round() {
-    let servers = PROTOCOLS.map(|protocol| fake::start(protocol, Manner::Honest));
+    let servers = PROTOCOLS.map(|protocol| fake::start(protocol, ServerBehavior::Honest));
     let args = format!(
         "--load --ops 200 --runs 3 --compare redis@{} --compare memcached@{}",
         servers[1], servers[2]
@@ -252,7 +252,7 @@ fn runs_are_taken_in_turn_and_ratios_are_shown_for_each_round() {
 #[test]
 fn in_a_cluster_each_request_goes_to_the_server_of_its_key() {
     for protocol in ["ringcask", "redis"] {
-        let cluster = Cluster::start(protocol, Manner::Honest);
+        let cluster = Cluster::start(protocol, ServerBehavior::Honest);
         let [low, high] = cluster.addresses;
         let args = "--load --mix mixed=50 --depth 8 --ops 4000 --json -c 3";
         let output = kvbench(&format!("-s {low},{high} --proto {protocol} {SMALL} {args}"));
@@ -267,10 +267,10 @@ fn in_a_cluster_each_request_goes_to_the_server_of_its_key() {
 }
 
 #[test]
-fn cleaning_deletes_the_loaded_and_the_inserted_keys_and_counts_in_no_run() {
+fn cleaning_deletes_loaded_and_inserted_keys_and_is_not_measured() {
     let args = "--load --mix d --ops 4000 --json -c 3";
     for protocol in ["ringcask", "redis"] {
-        let cluster = Cluster::start(protocol, Manner::Honest);
+        let cluster = Cluster::start(protocol, ServerBehavior::Honest);
         let [low, high] = cluster.addresses;
         let line = format!("-s {low},{high} --proto {protocol} {SMALL} {args}");
         assert!(kvbench(&line).status.success());
@@ -281,7 +281,7 @@ fn cleaning_deletes_the_loaded_and_the_inserted_keys_and_counts_in_no_run() {
         assert_eq!(run["gets"].as_u64().unwrap() + run["sets"].as_u64().unwrap(), 4000);
         assert_eq!(cluster.counts(), [0, 0]);
     }
-    let address = fake::start("memcached", Manner::Honest);
+    let address = fake::start("memcached", ServerBehavior::Honest);
     assert!(bench("memcached", address, &format!("{args} --clean")).status.success());
     let found = json(&bench("memcached", address, "--mix get --ops 100 --json"));
     assert_eq!(found["targets"][0]["runs"][0]["not_found"].as_u64(), Some(100));
@@ -291,7 +291,7 @@ fn cleaning_deletes_the_loaded_and_the_inserted_keys_and_counts_in_no_run() {
 #[test]
 fn a_pinned_connection_asks_one_server_for_its_own_keys() {
     for protocol in ["ringcask", "redis"] {
-        let cluster = Cluster::start(protocol, Manner::Honest);
+        let cluster = Cluster::start(protocol, ServerBehavior::Honest);
         let [low, high] = cluster.addresses;
         let pinned = |args: &str| {
             let servers = format!("-s {low},{high} --proto {protocol} {SMALL}");
@@ -310,8 +310,8 @@ fn a_pinned_connection_asks_one_server_for_its_own_keys() {
 }
 
 #[test]
-fn one_server_of_a_cluster_leads_to_all_of_them() {
-    let cluster = Cluster::start("ringcask", Manner::Honest);
+fn all_servers_of_a_cluster_are_discovered_from_one_address() {
+    let cluster = Cluster::start("ringcask", ServerBehavior::Honest);
     let output = bench("ringcask", cluster.addresses[0], "--load --mix get --ops 1000 --json");
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
     let run = &json(&output)["targets"][0]["runs"][0];
@@ -321,8 +321,8 @@ fn one_server_of_a_cluster_leads_to_all_of_them() {
 }
 
 #[test]
-fn a_cluster_that_cannot_be_learned_is_an_error() {
-    let [first, second] = [0, 1].map(|_| fake::start("ringcask", Manner::Honest));
+fn a_cluster_whose_map_cannot_be_fetched_is_an_error() {
+    let [first, second] = [0, 1].map(|_| fake::start("ringcask", ServerBehavior::Honest));
     let output = kvbench(&format!("-s {first},{second} {SMALL} --ops 10"));
     assert_fails(&output, 1, &["which server", "has which keys"]);
     let output = kvbench(&format!("-s {first},{second} --proto memcached {SMALL} --ops 10"));
@@ -330,7 +330,7 @@ fn a_cluster_that_cannot_be_learned_is_an_error() {
 }
 
 #[test]
-fn a_redis_batch_is_answered_when_its_copies_are_there() {
+fn a_redis_batch_counts_as_answered_when_enough_replicas_confirm_it() {
     let address = fake::replicated(2);
     let args = "--mix mixed=50 --load --ops 500 --depth 4 --redis-wait 2 --json";
     let output = bench("redis", address, args);
@@ -342,8 +342,8 @@ fn a_redis_batch_is_answered_when_its_copies_are_there() {
 }
 
 #[test]
-fn an_outage_run_finds_all_that_was_acknowledged_or_says_what_is_lost() {
-    let cluster = Cluster::start("ringcask", Manner::Honest);
+fn an_outage_run_checks_all_acknowledged_writes_and_reports_lost_ones() {
+    let cluster = Cluster::start("ringcask", ServerBehavior::Honest);
     let [low, high] = cluster.addresses;
     for wanted in ["", "--strict"] {
         let output = kvbench(&format!(
@@ -356,7 +356,7 @@ fn an_outage_run_finds_all_that_was_acknowledged_or_says_what_is_lost() {
         assert!(found["outage_ms"].as_f64().unwrap() <= 2000.0, "{found}");
         assert_eq!(found["by_primary"].as_array().unwrap().len(), 2);
     }
-    let [liar, _] = Cluster::start("ringcask", Manner::Lies).addresses;
+    let [liar, _] = Cluster::start("ringcask", ServerBehavior::Lies).addresses;
     let output = kvbench(&format!("outage -s {liar} --writers 1 --duration 2000ms"));
     assert_fails(&output, 1, &["acknowledged writes lost"]);
     let output = kvbench("outage --duration 61m");

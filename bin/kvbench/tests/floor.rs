@@ -34,7 +34,7 @@ impl Drop for Model {
 }
 
 #[test]
-fn the_floor_answers_each_whole_command_when_all_three_files_have_it() {
+fn the_model_answers_a_complete_command_only_when_all_three_files_hold_it() {
     const COMMAND: &[u8] = b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n";
     let folder = tempfile::tempdir().unwrap();
     let files = ["a", "b", "c"].map(|name| folder.path().join(name));

@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn servers_come_from_either_form() {
+    fn servers_are_given_as_a_list_or_as_an_address_and_a_port() {
         for (line, servers) in [
             (&[][..], &["127.0.0.1:5153"][..]),
             (&["-p", "7"], &["127.0.0.1:7"]),

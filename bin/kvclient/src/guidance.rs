@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_guessed_command_gets_the_tip_for_its_purpose() {
+    fn a_wrongly_guessed_command_gets_a_tip_that_names_the_right_one() {
         for (line, tip) in [
             ("status", "tip: `kvclient cluster status`"),
             ("set k v", "tip: `kvclient put KEY VALUE`"),

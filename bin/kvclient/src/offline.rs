@@ -38,11 +38,11 @@ pub(crate) fn examine(
         true => stored::broken_collections(folder, is_wanted).map_err(|error| error.to_string())?,
         false => Vec::new(),
     };
-    Ok((shown(&report, &broken), report.is_clean() && broken.is_empty()))
+    Ok((findings_text(&report, &broken), report.is_clean() && broken.is_empty()))
 }
 
 /// Formats a check's findings as lines. `broken` holds the reason for each unreadable collection.
-fn shown(report: &VerifyReport, broken: &[String]) -> String {
+fn findings_text(report: &VerifyReport, broken: &[String]) -> String {
     let damage = report.damage.iter().map(|damage| {
         let path = damage.path.display();
         format!("damaged: {path} at {}, {} bytes: {}", damage.offset, damage.len, damage.what)
@@ -84,7 +84,7 @@ pub(crate) fn restore(source: &Path, target: &Path, out: &mut impl Write) -> io:
         Err(error) => return Ok(refuse(&error)),
     };
     if !report.is_clean() {
-        writeln!(out, "{}", shown(&report, &[]))?;
+        writeln!(out, "{}", findings_text(&report, &[]))?;
         return Ok(refuse(&"the backup is damaged, so nothing was restored"));
     }
     let interrupt = Interrupt::default();
@@ -98,7 +98,7 @@ pub(crate) fn restore(source: &Path, target: &Path, out: &mut impl Write) -> io:
                 target.display()
             )?;
             writeln!(out, "start a server on it with: kvserver --dir {}", target.display())?;
-            Ok(missing_share(source).map_or(Status::Done, |missing| refuse(&missing)))
+            Ok(missing_keys_message(source).map_or(Status::Done, |missing| refuse(&missing)))
         }
         Err(error) => Ok(refuse(&format!("cannot restore to {}: {error}", target.display()))),
     })
@@ -106,7 +106,7 @@ pub(crate) fn restore(source: &Path, target: &Path, out: &mut impl Write) -> io:
 
 /// Returns a message that says what fraction of the cluster's keys a server's copy lacks. Returns
 /// `None` if the copy is complete.
-pub(crate) fn missing_share(copy: &Path) -> Option<String> {
+pub(crate) fn missing_keys_message(copy: &Path) -> Option<String> {
     let all_count = all_slots().len();
     let missing_count = all_count.saturating_sub(label_of(copy)?.slots.len());
     if missing_count == 0 {

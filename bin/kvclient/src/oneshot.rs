@@ -192,7 +192,7 @@ fn back_up(
                 )
             };
             let status = with_client(session, send)?;
-            Ok(note_moves(session, status))
+            Ok(note_migrations(session, status))
         }
         OneShot::Backup { to: Some(file), no_confirm, keeping, recording, .. } => {
             let confirming = if no_confirm { Confirming::Later } else { Confirming::AtOnce };
@@ -200,13 +200,13 @@ fn back_up(
                 pull::run(client, &file, application, confirming, &recording.stores)
             };
             let status = keeping.around(&file, &recording.stores, || with_client(session, pull))?;
-            Ok(note_moves(session, status))
+            Ok(note_migrations(session, status))
         }
         OneShot::Backup { folder: Some(folder), .. } => {
             Signals::take_all(interrupt)?.finish(|| {
                 let copied = session.client().and_then(|client| copy_cluster::run(client, &folder));
                 let status = write(&copied.unwrap_or_else(|answer| answer))?;
-                Ok(note_moves(session, status))
+                Ok(note_migrations(session, status))
             })
         }
         other => unreachable!("{other:?} is run by the caller"),
@@ -260,7 +260,7 @@ fn read_backup(
 }
 
 /// Warns if a successful backup includes the keys of an unfinished migration.
-fn note_moves(session: &mut Session, status: Status) -> Status {
+fn note_migrations(session: &mut Session, status: Status) -> Status {
     const EFFECT: &str =
         "A restore into running servers sets the expiry times that --finish will set";
     let application = session.application().map(str::to_owned);

@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn an_option_that_is_known_is_one_wherever_it_stands_before_two_hyphens() {
+    fn a_known_option_is_recognized_anywhere_before_two_hyphens() {
         for (line, expected) in [
             ("put greeting hello world", "put -- greeting hello world"),
             ("put greeting hello -p 27012", "-p 27012 put -- greeting hello"),
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn any_other_word_stays_where_it_is() {
+    fn a_word_that_is_not_a_known_option_stays_in_place() {
         for (line, expected) in [
             ("put k -5", "put -- k -5"),
             ("put k ---", "put -- k ---"),

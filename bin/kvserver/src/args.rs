@@ -415,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn both_forms_of_the_familys_flags_are_read() {
+    fn short_and_long_forms_of_the_common_flags_are_parsed() {
         for line in [
             "kvserver -a ::1 -p 0 -d data -l log.txt -ll FINE",
             "kvserver --address ::1 --port 0 --dir data --log-file log.txt --log-level debug",
@@ -429,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_are_those_of_the_engine_and_of_the_protocol() {
+    fn the_default_flags_match_the_defaults_of_the_engine_and_the_protocol() {
         let (args, engine) = (parse("kvserver").unwrap(), bitcask::Config::default());
         assert_eq!(args.sync, SyncPolicy::Always);
         assert_eq!(args.limits().key_len_max, protocol::KEY_LEN_MAX);
@@ -490,7 +490,7 @@ mod tests {
     }
 
     #[test]
-    fn times_that_are_not_safe_together_are_wrong_usage() {
+    fn an_unsafe_combination_of_timeouts_is_wrong_usage() {
         assert!(parse("kvserver -b 127.0.0.1:5100 --standby --grace-ms 850").is_ok());
         for bad in ["--grace-ms 849", "--beacon-ms 201", "--silence-ms 449", "--lease-ms 0"] {
             let error = parse(&format!("kvserver -b 127.0.0.1:5100 {bad}")).unwrap_err();
@@ -499,7 +499,7 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_of_a_cluster_are_those_of_its_state_machine() {
+    fn the_default_cluster_flags_match_the_state_machines_defaults() {
         let args = parse("kvserver -b 127.0.0.1:5100").unwrap();
         assert_eq!(args.cluster_config(), cluster::Config::default());
         assert!(parse("kvserver --standby").is_err(), "of no cluster");

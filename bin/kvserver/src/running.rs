@@ -303,7 +303,7 @@ impl Listeners {
     fn bind(args: &Args, config: net::Config, security: &Security) -> Result<Self, Error> {
         let bind = |port, config| {
             let listener = Listener::bind(&args.address, port, config).map_err(Error::Net)?;
-            check_findable(args, listener.address())?;
+            check_reachable_address(args, listener.address())?;
             security.check_exposure(listener.address()).map_err(Error::Access)?;
             Ok::<_, Error>(listener.with_tls(security.acceptor()))
         };
@@ -568,7 +568,7 @@ fn call_context(args: &Args, limits: Limits) -> redis::CallContext {
 }
 
 /// Checks that the other servers of a cluster can find this one.
-fn check_findable(args: &Args, address: SocketAddr) -> Result<(), Error> {
+fn check_reachable_address(args: &Args, address: SocketAddr) -> Result<(), Error> {
     if args.bootstrap.is_some() && address.ip().is_unspecified() && args.advertise.is_none() {
         return Err(Error::NoAddress);
     }

@@ -149,7 +149,7 @@ fn every_reply_of_the_native_dialect() {
 }
 
 #[test]
-fn what_is_behind_a_quit_and_half_a_line_at_the_end_are_not_done() {
+fn requests_after_quit_and_an_unfinished_last_line_are_not_executed() {
     let folder = tempfile::tempdir().unwrap();
     let server = start(folder.path(), "--advertise 192.0.2.1:99");
     assert_eq!(talk(&server, "put k v\nquit\nput k w\n"), "put_success k\r\n");
@@ -161,7 +161,7 @@ fn what_is_behind_a_quit_and_half_a_line_at_the_end_are_not_done() {
 }
 
 #[test]
-fn a_read_tells_a_version_that_rises_with_each_write() {
+fn a_read_returns_a_version_that_rises_with_each_write() {
     let folder = tempfile::tempdir().unwrap();
     let server = start(folder.path(), "");
     let mut client = Client::connect(&server);
@@ -285,7 +285,7 @@ const SHARED_COUNT: usize = 50;
 
 /// Makes eight clients send `request` concurrently for each shared key, with `#` replaced by the
 /// key. Returns how many answers begin with `word`.
-fn count_told(server: &Running, request: &str, word: &str) -> usize {
+fn count_replies(server: &Running, request: &str, word: &str) -> usize {
     thread::scope(|scope| {
         let ask = || {
             let mut client = Client::connect(server);
@@ -299,12 +299,12 @@ fn count_told(server: &Running, request: &str, word: &str) -> usize {
 }
 
 #[test]
-fn of_many_who_put_a_new_key_at_once_one_is_told_so_and_of_many_who_delete_it_one_finds_it() {
+fn exactly_one_concurrent_put_creates_a_key_and_exactly_one_delete_removes_it() {
     let folder = tempfile::tempdir().unwrap();
     for flags in ["--sync always", "--sync never", "--sync always --dialect toronto"] {
         let server = start(&folder.path().join(flags.replace(' ', "")), flags);
-        assert_eq!(count_told(&server, "put k# v", "put_success"), SHARED_COUNT, "{flags}");
-        assert_eq!(count_told(&server, "delete k#", "delete_success"), SHARED_COUNT, "{flags}");
+        assert_eq!(count_replies(&server, "put k# v", "put_success"), SHARED_COUNT, "{flags}");
+        assert_eq!(count_replies(&server, "delete k#", "delete_success"), SHARED_COUNT, "{flags}");
         server.stop().unwrap();
     }
 }
@@ -479,15 +479,15 @@ fn info_answers_pairs_of_names_and_values() {
     server.stop().unwrap();
 }
 
-/// Waits until the metric `name` in `info` satisfies `is_so`.
-fn wait_for_metric(server: &Running, name: &str, is_so: impl Fn(u64) -> bool) {
+/// Waits until the metric `name` in `info` satisfies `condition`.
+fn wait_for_metric(server: &Running, name: &str, condition: impl Fn(u64) -> bool) {
     let mut client = Client::connect(server);
     let until = std::time::Instant::now() + PATIENCE;
     loop {
         let info = client.ask("info");
         let mut words = info.split(' ').skip_while(|word| *word != name);
         let metric = words.nth(1).unwrap_or_else(|| panic!("no {name} in {info}"));
-        if is_so(metric.parse().unwrap()) {
+        if condition(metric.parse().unwrap()) {
             return;
         }
         assert!(std::time::Instant::now() < until, "{name} {metric}");
@@ -496,7 +496,7 @@ fn wait_for_metric(server: &Running, name: &str, is_so: impl Fn(u64) -> bool) {
 }
 
 #[test]
-fn large_requests_beyond_the_memory_for_them_wait_and_are_all_answered() {
+fn large_requests_that_exceed_the_buffer_memory_wait_and_are_all_answered() {
     let folder = tempfile::tempdir().unwrap();
     let server = start(folder.path(), "--buffer-bytes 1MiB --sync never");
     let value = "v".repeat(3_000_000);
@@ -526,7 +526,7 @@ fn large_requests_beyond_the_memory_for_them_wait_and_are_all_answered() {
 }
 
 #[test]
-fn readers_of_large_values_beyond_the_memory_for_them_take_turns() {
+fn large_replies_that_exceed_the_buffer_memory_are_sent_in_turn() {
     let folder = tempfile::tempdir().unwrap();
     let server = start(folder.path(), "--buffer-bytes 24MiB --sync never");
     let value = "v".repeat(16_000_000);

@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_password_has_the_shape_and_a_shorter_one_has_not_r118() {
+    fn a_new_password_has_the_application_format_and_a_shorter_one_does_not_r118() {
         let password = generate().unwrap();
         assert_ne!(password, generate().unwrap());
         assert!(has_shape(password.as_bytes()));

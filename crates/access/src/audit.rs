@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn one_act_too_many_replaces_the_oldest_and_is_logged() {
+    fn a_full_limiter_replaces_its_oldest_act_and_logs_the_new_one() {
         let mut limiter = Limiter(BTreeMap::new());
         let start = Instant::now();
         limiter.admit(start, source("oldest"));

@@ -27,7 +27,7 @@ const WAITING_COUNT_MIN: usize = 8;
 const CONNECTION_SHARE: usize = 4;
 
 /// How often a waiting connection checks whether its client has gone.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Minimum interval between two warnings about logins that were refused without a hash.
 const WARNING_EVERY: Duration = Duration::from_secs(10);
@@ -86,10 +86,10 @@ impl Checker {
         }
         let name = digest_of(&[credentials.user.as_bytes()]);
         let digest = password.digest_of_attempt(&name, &credentials.password);
-        let (ticket, told) = self.arrive(Attempt { digest, name, address: remote.ip() });
+        let (ticket, actions) = self.arrive(Attempt { digest, name, address: remote.ip() });
         let is_gone = || has_ended() && self.lock().queue.is_suspect(Instant::now(), remote.ip());
         loop {
-            match told.recv_timeout(LOOK_EVERY).ok() {
+            match actions.recv_timeout(CHECK_INTERVAL).ok() {
                 Some(Action::Accept) => return Verdict::Right,
                 Some(Action::Refuse) => return Verdict::WrongAgain,
                 Some(Action::TurnAway) => return Verdict::Unchecked,
@@ -120,12 +120,12 @@ impl Checker {
     }
 
     fn arrive(&self, attempt: Attempt) -> (Ticket, Receiver<Action>) {
-        let (mut state, (tell, told)) = (self.lock(), channel());
+        let (mut state, (sender, actions)) = (self.lock(), channel());
         state.next_ticket += 1;
         let ticket = Ticket(state.next_ticket);
-        state.waiting.insert(ticket, tell);
+        state.waiting.insert(ticket, sender);
         state.step(Event::Arrived(ticket, attempt));
-        (ticket, told)
+        (ticket, actions)
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -136,9 +136,9 @@ impl Checker {
 impl State {
     fn step(&mut self, event: Event) {
         for (ticket, action) in self.queue.step(Instant::now(), event) {
-            if let Some(tell) = self.waiting.remove(&ticket) {
+            if let Some(sender) = self.waiting.remove(&ticket) {
                 // The send cannot fail: a connection listens until it has left the queue.
-                tell.send(action).unwrap_or_default();
+                sender.send(action).unwrap_or_default();
             }
         }
     }

@@ -430,7 +430,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_connection_whose_login_was_not_checked_gets_no_other_try() {
+    fn a_connection_whose_login_was_turned_away_gets_no_further_attempt() {
         let users = Arc::new(Users::load("/dev/null".as_ref(), Some(b"secret")).unwrap());
         let connect = || Login::new(Some(Arc::clone(&users)), ([127, 0, 0, 1], 1).into());
         let try_as = |login: &mut Login, password: &str| {

@@ -6,7 +6,7 @@ use super::*;
 const RIGHT: u64 = 0;
 
 /// A login queue whose hashes finish when the test says so.
-struct Desk {
+struct QueueFixture {
     queue: LoginQueue,
     now: Instant,
     /// The password of each ticket.
@@ -24,7 +24,7 @@ fn address(host: u8) -> IpAddr {
     IpAddr::from([10, 0, 0, host])
 }
 
-impl Desk {
+impl QueueFixture {
     fn new(waiting_count_max: usize) -> Self {
         let (queue, now) = (LoginQueue::new(waiting_count_max), Instant::now());
         Self { queue, now, passwords: Vec::new(), told: HashMap::new(), hashing: None }
@@ -70,7 +70,7 @@ impl Desk {
 
     /// Floods the queue until `ticket` gets an action. Returns the action, and how many hashes it
     /// took.
-    fn flood_until_told(&mut self, ticket: Ticket, has_new_names: bool) -> (Action, usize) {
+    fn flood_until_answered(&mut self, ticket: Ticket, has_new_names: bool) -> (Action, usize) {
         for count in 0..1000 {
             if let Some(action) = self.told.get(&ticket) {
                 return (*action, count);
@@ -84,7 +84,7 @@ impl Desk {
 #[test]
 fn equal_attempts_cost_one_hash_and_no_place_in_the_queue() {
     for (password, action) in [(RIGHT, Action::Accept), (7, Action::Refuse)] {
-        let mut desk = Desk::new(1);
+        let mut desk = QueueFixture::new(1);
         desk.arrive(1, 2, RIGHT);
         let tickets: Vec<_> = (0..=255).map(|host| desk.arrive(host, 1, password)).collect();
         desk.end_hash();
@@ -96,7 +96,7 @@ fn equal_attempts_cost_one_hash_and_no_place_in_the_queue() {
 
 #[test]
 fn wrong_passwords_are_remembered_up_to_the_limit() {
-    let mut desk = Desk::new(1);
+    let mut desk = QueueFixture::new(1);
     for password in 1..=REMEMBERED_COUNT_MAX as u64 + 1 {
         desk.arrive(1, 1, password);
         desk.end_hash();
@@ -108,20 +108,20 @@ fn wrong_passwords_are_remembered_up_to_the_limit() {
 }
 
 #[test]
-fn the_queue_takes_its_limit_and_turns_one_more_away() {
-    let mut desk = Desk::new(3);
+fn a_full_queue_turns_the_next_attempt_away() {
+    let mut desk = QueueFixture::new(3);
     let tickets = [1, 2, 3, 4, 5].map(|name| desk.arrive(1, name, RIGHT));
     let told = tickets.map(|ticket| desk.told.get(&ticket).copied());
     assert_eq!(told, [Some(Action::Hash), None, None, None, Some(Action::TurnAway)]);
 }
 
 #[test]
-fn a_first_login_from_another_address_or_of_another_user_passes_a_flood() {
+fn a_first_login_from_another_address_or_user_overtakes_a_flood() {
     for (host, name, has_new_names) in [(2, 1, false), (1, 2, false), (2, 2, true)] {
-        let mut desk = Desk::new(32);
+        let mut desk = QueueFixture::new(32);
         (0..20).for_each(|_| desk.flood(has_new_names));
         let ticket = desk.arrive(host, name, RIGHT);
-        let (action, hash_count) = desk.flood_until_told(ticket, has_new_names);
+        let (action, hash_count) = desk.flood_until_answered(ticket, has_new_names);
         assert!(
             action == Action::Hash && hash_count <= 2,
             "{host} {name}: {action:?} {hash_count}"
@@ -130,9 +130,9 @@ fn a_first_login_from_another_address_or_of_another_user_passes_a_flood() {
 }
 
 #[test]
-fn a_login_that_looks_like_the_flood_passes_it_at_its_second_try() {
+fn a_login_that_resembles_the_flood_overtakes_it_at_its_second_attempt() {
     for (has_new_names, does_leave) in [(false, false), (true, false), (false, true)] {
-        let mut desk = Desk::new(32);
+        let mut desk = QueueFixture::new(32);
         (0..20).for_each(|_| desk.flood(has_new_names));
         let first = desk.arrive(1, 1, RIGHT);
         if does_leave {
@@ -146,25 +146,25 @@ fn a_login_that_looks_like_the_flood_passes_it_at_its_second_try() {
             (0..20).for_each(|_| desk.flood(has_new_names));
         }
         let second = desk.arrive(1, 1, RIGHT);
-        let (action, hash_count) = desk.flood_until_told(second, has_new_names);
+        let (action, hash_count) = desk.flood_until_answered(second, has_new_names);
         assert!(action == Action::Hash && hash_count <= 2, "{action:?} {hash_count}");
     }
 }
 
 #[test]
-fn the_last_in_the_order_does_not_wait_for_ever() {
-    let mut desk = Desk::new(1000);
+fn the_lowest_ranked_attempt_does_not_wait_forever() {
+    let mut desk = QueueFixture::new(1000);
     desk.arrive(1, 1, 7);
     desk.end_hash();
     desk.arrive(1, 2, 7);
     let ticket = desk.arrive(1, 1, RIGHT);
-    let (action, hash_count) = desk.flood_until_told(ticket, true);
+    let (action, hash_count) = desk.flood_until_answered(ticket, true);
     assert!(action == Action::Hash && hash_count as u64 <= OLDEST_EVERY, "{hash_count}");
 }
 
 #[test]
-fn who_leaves_gets_no_hash_and_its_turn_goes_to_the_next() {
-    let mut desk = Desk::new(8);
+fn a_client_that_leaves_gets_no_hash_and_its_turn_goes_to_the_next() {
+    let mut desk = QueueFixture::new(8);
     let [first, gone, equal] = [1, 2, 1].map(|password| desk.arrive(1, 1, password));
     desk.leave(gone);
     desk.leave(first);
@@ -174,8 +174,8 @@ fn who_leaves_gets_no_hash_and_its_turn_goes_to_the_next() {
 }
 
 #[test]
-fn an_address_is_suspect_from_the_limit_of_failures_on_while_they_are_recent() {
-    let mut desk = Desk::new(1);
+fn an_address_is_suspect_while_its_recent_failures_reach_the_limit() {
+    let mut desk = QueueFixture::new(1);
     for password in 1..=FAILURE_COUNT_MAX as u64 {
         assert!(!desk.queue.is_suspect(desk.now, address(1)));
         desk.arrive(1, 1, password);

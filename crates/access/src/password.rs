@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn costs_are_taken_up_to_their_limits() {
+    fn hash_costs_are_accepted_up_to_their_limits() {
         let with = |costs| Password::parse(&HASH.replace("m=256,t=2", costs)).is_ok();
         assert!(with("m=262144,t=16") && !with("m=262145,t=16") && !with("m=262144,t=17"));
     }

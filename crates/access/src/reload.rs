@@ -13,7 +13,7 @@ use std::time::Duration;
 use crate::error::Error;
 
 /// The polling interval. A change takes effect after two polls.
-const LOOK_EVERY: Duration = Duration::from_millis(400);
+const CHECK_INTERVAL: Duration = Duration::from_millis(400);
 
 /// For each file: its inode, length and time of the last change; `None` if it is missing.
 type Stamps = Vec<Option<(u64, u64, i64, i64)>>;
@@ -36,12 +36,12 @@ impl Watch {
     }
 
     /// Starts a thread that polls the files for as long as `owner` exists. The thread calls
-    /// `reload` after each change, and `look` at every poll.
+    /// `reload` after each change, and `on_poll` at every poll.
     pub(crate) fn start<T: Send + Sync + 'static>(
         mut self,
         owner: Weak<T>,
         reload: fn(&T) -> Result<(), Error>,
-        mut look: impl FnMut(&T) + Send + 'static,
+        mut on_poll: impl FnMut(&T) + Send + 'static,
     ) -> Result<(), Error> {
         if self.paths.is_empty() {
             return Ok(());
@@ -66,9 +66,9 @@ impl Watch {
                         }
                     }
                 }
-                look(&owner);
+                on_poll(&owner);
                 drop(owner);
-                thread::sleep(LOOK_EVERY);
+                thread::sleep(CHECK_INTERVAL);
             }
         };
         thread::Builder::new().name("reload".into()).spawn(run).map(drop).map_err(Error::Thread)

@@ -65,8 +65,8 @@ impl Security {
             is_insecure: flags.insecure,
         });
         let mut warned = None;
-        let look = move |security: &Self| security.warn_of_certificate(&mut warned);
-        certificates.start(Arc::downgrade(&security), Self::reload_certificates, look)?;
+        let on_poll = move |security: &Self| security.warn_of_certificate(&mut warned);
+        certificates.start(Arc::downgrade(&security), Self::reload_certificates, on_poll)?;
         if let Some(users) = &security.users {
             users_file.start(Arc::downgrade(users), Users::reload, |_| {})?;
         }

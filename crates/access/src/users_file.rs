@@ -90,7 +90,7 @@ mod tests {
     use crate::permissions::Need;
 
     #[test]
-    fn prefixes_have_the_escapes_of_keys_and_comments_give_no_rights() {
+    fn prefixes_use_the_escapes_of_keys_and_comments_grant_no_permissions() {
         let user = parse_line(" default\tnopass read=a\\sb= write=#  # admin").unwrap().unwrap();
         let allows = |need| user.permissions.allow(need);
         assert!([Need::Read(b"a b=c"), Need::Write(b"#")].into_iter().all(allows));

@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_ends_exactly_the_connections_that_have_lost_something_r117() {
+    fn a_change_ends_exactly_the_connections_that_lose_a_password_or_database_r117() {
         for (changed, ended) in [
             (settings(6, 1, &[16, 17, 18], &["old", "new"]), &[][..]),
             (settings(6, 1, &[16, 17], &["new"]), &[1]),
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn a_revision_is_confirmed_only_when_those_connections_have_ended_r117() {
+    fn a_revision_is_confirmed_only_when_its_revoked_connections_have_ended_r117() {
         let mut logins = server();
         let old = logins.grant_for("old").unwrap();
         logins.apply(&settings(6, 1, &[16, 17], &["new"]));

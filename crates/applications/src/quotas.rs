@@ -265,13 +265,13 @@ impl<'h> KeySpaces<'h> {
             // its quota, because it must not prevent every rewind.
             let needs = neighbours.iter().map(|data| data.kept_len(len_of).div_ceil(3));
             let needed_len = needs.filter(|len| *len <= room_len).max().unwrap_or(0);
-            let share_len = client_memory::quota_limit(room_len, needed_len);
+            let quota_len = client_memory::quota_limit(room_len, needed_len);
 
             // Also limit by the space that is free now: caches and deleted keys release their space
             // only later, and a full server refuses writes from all applications.
             let used_len_max = space.len_max - room_len / COPY_MARGIN_PART;
             let free_len = used_len_max.saturating_add(held).saturating_sub(space.used_len);
-            SpaceQuota { kept: Quota { held, limit: share_len.min(free_len) }, evictable: None }
+            SpaceQuota { kept: Quota { held, limit: quota_len.min(free_len) }, evictable: None }
         }))
     }
 
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sibling_has_a_share_and_takes_nothing_from_that_of_its_application_r159() {
+    fn a_sibling_has_its_own_quota_and_does_not_reduce_its_applications_r159() {
         let disk = Some(Space { len_max: 10_000, used_len: 0 });
         let mut holdings = Holdings { disk, ..Holdings::default() };
         holdings.held.0[16] = [1, 0, 4000, 0].into();
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_leaves_each_neighbour_its_share_and_fills_no_server_r186() {
+    fn a_copy_leaves_other_applications_their_quotas_and_fills_no_server_r186() {
         let entry = |database| Application::new(1, Kind::Store, vec![database]);
         let work = crate::settings::Work {
             id: 1,
@@ -371,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn kept_data_shares_the_whole_space_and_caches_share_their_part_r123() {
+    fn non_evictable_data_and_caches_have_separate_quotas_r123() {
         let entry = |database: u8, kind: Kind| {
             let rule = Some(Rule { len_max: 0, policy: kind.policy() });
             let entry = Application { rule, ..Application::new(1, kind, vec![database]) };

@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_site_that_may_have_been_open_since_the_confirmation_is_not_called_closed_r213() {
+    fn a_site_that_may_have_reopened_since_the_confirmation_is_not_marked_closed_r213() {
         for (mut stored, expected) in [
             (settings(7, Site::Closing), Ok(Site::Closed)),
             (settings(8, Site::Closing), Ok(Site::Closing)),

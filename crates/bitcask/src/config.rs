@@ -46,9 +46,9 @@ const BUSY_DEAD_PERCENT_MAX: u8 = 50;
 
 impl MergeConfig {
     fn dead_percent(&self, is_busy: bool) -> u8 {
-        let patient = self.dead_percent.saturating_add(self.dead_percent / 3 * 2);
+        let raised = self.dead_percent.saturating_add(self.dead_percent / 3 * 2);
         match is_busy {
-            true => patient.min(BUSY_DEAD_PERCENT_MAX).max(self.dead_percent),
+            true => raised.min(BUSY_DEAD_PERCENT_MAX).max(self.dead_percent),
             false => self.dead_percent,
         }
     }
@@ -113,8 +113,8 @@ impl Config {
     /// urgent also needs half a file of dead bytes. Otherwise a small store that is constantly
     /// overwritten would be constantly copied.
     pub(crate) fn merge_trigger(&self, is_busy: bool, is_urgent: bool) -> Trigger {
-        let is_patient = self.has_background && !is_urgent;
-        let dead_len_min = if is_patient { self.file_len_max / 2 } else { 0 };
+        let can_wait = self.has_background && !is_urgent;
+        let dead_len_min = if can_wait { self.file_len_max / 2 } else { 0 };
         Trigger { dead_percent: self.merge.dead_percent(is_busy), dead_len_min }
     }
 
@@ -139,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn while_much_is_written_merges_wait_for_more_dead_bytes_but_not_for_more_than_half() {
+    fn a_busy_store_raises_its_merge_threshold_up_to_50_percent() {
         for (dead_percent, busy) in [(30, 50), (1, 1), (12, 20), (40, 50), (50, 50), (95, 95)] {
             let config = MergeConfig { dead_percent, ..MergeConfig::default() };
             assert_eq!(

@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_overwritten_and_deleted_is_so_after_a_restart_and_a_power_cut() {
+    fn puts_overwrites_and_deletes_survive_a_restart_and_a_power_cut() {
         let world = SimWorld::new(1);
         let database = open(&world).unwrap();
         for (key, value) in [("apple", "green"), ("apple", "red"), ("plum", "blue"), ("", "none")] {
@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn the_folder_of_a_server_and_an_open_one_are_refused() {
+    fn a_servers_folder_and_a_folder_in_use_are_refused() {
         let world = SimWorld::new(1);
         let config = Config { has_background: false, reserve_len: 0, ..Config::default() };
         let (store, _) = Store::open_on(Arc::new(world.folder("/fruits")), config).unwrap();

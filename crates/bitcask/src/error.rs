@@ -256,16 +256,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_system_lacks_passes_but_not_at_a_sync_and_other_failures_do_not() {
+    fn only_a_shortage_in_an_operation_without_effect_is_a_transient_error() {
         let lacks_room = [Errno::NOSPC, Errno::DQUOT];
-        let lacks_means = [Errno::MFILE, Errno::NFILE, Errno::NOMEM, Errno::AGAIN];
-        for errno in [&lacks_room[..], &lacks_means, &[Errno::IO, Errno::ROFS]].concat() {
+        let lacks_resources = [Errno::MFILE, Errno::NFILE, Errno::NOMEM, Errno::AGAIN];
+        for errno in [&lacks_room[..], &lacks_resources, &[Errno::IO, Errno::ROFS]].concat() {
             for op in ["create", "open", "list", "link", START_THREAD, "write", "sync", "rename"] {
                 let failed: io::Result<()> = Err(errno.into());
                 let error = failed.context(op, PathBuf::new).unwrap_err();
                 let is_harmless = !["write", "sync", "rename"].contains(&op);
                 assert_eq!(error.is_full(), is_harmless && lacks_room.contains(&errno), "{op}");
-                let lacks_any = lacks_room.contains(&errno) || lacks_means.contains(&errno);
+                let lacks_any = lacks_room.contains(&errno) || lacks_resources.contains(&errno);
                 assert_eq!(error.is_passing(), is_harmless && lacks_any, "{op}: {errno}");
                 assert_eq!(error.is_refusal(), error.is_passing());
             }

@@ -62,7 +62,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "lsn out of range")]
-    fn an_epoch_past_its_bits_is_a_bug() {
+    fn an_epoch_that_exceeds_24_bits_panics() {
         assert!(Lsn::new(Lsn::EPOCH_MAX + 1, 0) > Lsn(0));
     }
 }

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_generation_holds_its_slot_and_its_life() {
+    fn a_generation_holds_its_slot_and_its_incarnation() {
         let slot = SlotId::new(SLOT_COUNT - 1).unwrap();
         let generation = Generation::new(slot, Generation::LIFE_MAX);
         assert_eq!((generation.slot(), generation.life()), (slot, Generation::LIFE_MAX));

@@ -66,10 +66,10 @@ impl ClientState {
     ) -> Attempt<T> {
         let (mut backoff, mut is_doubtful) = (Backoff::new(), false);
         let has_id = kind == Kind::WriteWithId;
-        let mut patience = if has_id { self.config.attempt_timeout } else { PATIENCE_MIN };
+        let mut attempt_limit = if has_id { self.config.attempt_timeout } else { PATIENCE_MIN };
         loop {
             let has_others = kind != Kind::Write && self.router.server_count() > 1;
-            let within = if has_others { deadline.within(patience) } else { deadline.clone() };
+            let within = if has_others { deadline.within(attempt_limit) } else { deadline.clone() };
             let found = self.find_home(&within).map_err(Failure::definite);
             let mut failure = match found.and_then(|()| attempt(self, &within)) {
                 Ok(value) => return Ok(value),
@@ -84,13 +84,13 @@ impl ClientState {
             let pause = backoff.next_pause();
             let is_late = has_others && matches!(failure.error, Error::Late { .. });
             if is_late {
-                patience = patience.saturating_mul(2);
+                attempt_limit = attempt_limit.saturating_mul(2);
             }
             let is_safe = kind != Kind::Write || failure.is_definite;
-            let may_tell = is_late || has_id && matches!(failure.error, Error::Doubt { .. });
+            let may_resolve = is_late || has_id && matches!(failure.error, Error::Doubt { .. });
             let has_time =
                 deadline.remaining().is_some_and(|left| left > pause.saturating_add(ATTEMPT_MIN));
-            if !((failure.error.is_retryable() || may_tell) && is_safe && has_time) {
+            if !((failure.error.is_retryable() || may_resolve) && is_safe && has_time) {
                 return Err(failure);
             }
             log::debug!("{}; trying again in {} ms", failure.error, pause.as_millis());

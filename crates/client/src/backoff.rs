@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_grow_by_half_stay_short_for_a_second_and_keep_their_upper_half() {
+    fn pauses_grow_by_half_stay_short_for_a_second_and_vary_by_at_most_half() {
         let mut backoff = Backoff::new();
         let (mut full, mut total) = (PAUSE_MIN, Duration::ZERO);
         for _ in 0..200 {

@@ -111,17 +111,17 @@ impl Coordinator {
         deadline: &Deadline,
         mut search: Search,
     ) -> Result<String, Error> {
-        let mut patience = PROBE_FIRST.min(deadline.limit() / 4);
+        let mut probe_timeout = PROBE_FIRST.min(deadline.limit() / 4);
         // End the search early: a request that is sent at the last moment would have an unknown
         // outcome.
         let end =
-            deadline.within(deadline.remaining().unwrap_or_default().saturating_sub(patience));
+            deadline.within(deadline.remaining().unwrap_or_default().saturating_sub(probe_timeout));
         let mut backoff = Backoff::new();
         while let Some(left) = end.remaining() {
             if let Some(node) = self.nodes.iter().find(|node| !search.asked.contains(node)) {
                 search.asked.push(node.clone());
-                self.turn_to(node.clone());
-                match self.probe(&end.within(patience)) {
+                self.switch_to(node.clone());
+                match self.probe(&end.within(probe_timeout)) {
                     Ok(connection) => match self.send(connection, line, deadline, &mut search)? {
                         Some(answer) => return Ok(answer),
                         None => continue,
@@ -130,7 +130,8 @@ impl Coordinator {
                 }
             } else if search.was_late || search.was_redirected {
                 if search.was_late {
-                    patience = (patience * 2).min(self.config.attempt_timeout.max(patience));
+                    probe_timeout =
+                        (probe_timeout * 2).min(self.config.attempt_timeout.max(probe_timeout));
                 }
                 search.asked.clear();
                 (search.was_late, search.was_redirected) = (false, false);
@@ -144,7 +145,7 @@ impl Coordinator {
     }
 
     /// Makes `node` the current node.
-    fn turn_to(&mut self, node: String) {
+    fn switch_to(&mut self, node: String) {
         if node != self.address {
             (self.address, self.connection) = (node, None);
         }
@@ -221,7 +222,7 @@ impl Coordinator {
     /// Returns the error if it ends the search.
     fn note_failure(&mut self, error: Error, search: &mut Search) -> Result<(), Error> {
         log::debug!("{error}");
-        let is_telling = match &error {
+        let is_informative = match &error {
             Error::Complaint { .. } if !error.is_not_taken() => return Err(error),
             Error::Late { .. } => {
                 search.was_late = true;
@@ -233,7 +234,7 @@ impl Coordinator {
             }
             other => other.is_useless_answer(),
         };
-        if is_telling || search.error.is_none() {
+        if is_informative || search.error.is_none() {
             search.error = Some(error);
         }
         self.nodes.sort_by_key(|node| *node == self.address);

@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deadline_comes_at_once_while_it_is_interrupted() {
+    fn a_deadline_counts_as_passed_while_the_interrupt_is_raised() {
         let interrupt = Interrupt::default();
         let deadline = Deadline::after(Duration::from_secs(60), Some(&interrupt));
         assert!(deadline.piece().is_some_and(|piece| piece <= PIECE_MAX));

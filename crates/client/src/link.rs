@@ -110,7 +110,7 @@ impl Link {
     }
 
     /// Returns when the link will have been quiet for too long, if no byte moves until then.
-    pub(crate) fn patience_ends_at(&mut self, now: Instant) -> Instant {
+    pub(crate) fn quiet_limit_at(&mut self, now: Instant) -> Instant {
         self.quiet_since(now) + self.patience
     }
 

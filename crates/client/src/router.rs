@@ -181,7 +181,7 @@ impl Router {
 
     /// If too many servers are known, forgets the map and the servers that came from maps. Returns
     /// whether it did.
-    pub(crate) fn forget_many(&mut self) -> bool {
+    pub(crate) fn forget_if_too_many(&mut self) -> bool {
         let is_many = self.servers.len() > KNOWN_COUNT_MAX.max(self.given_count);
         if is_many {
             self.servers.truncate(self.given_count);
@@ -257,7 +257,7 @@ impl Router {
         now: Instant,
     ) -> Option<Instant> {
         let is_primary = self.primary(route.token) == Some(server);
-        let is_backup_read = route.need == Need::Read && !is_primary;
+        let is_replica_read = route.need == Need::Read && !is_primary;
         route.tried.push(server);
         match setback {
             Setback::NotResponsible => {
@@ -271,7 +271,7 @@ impl Router {
                 }
                 None
             }
-            Setback::Stopped if is_backup_read => None,
+            Setback::Stopped if is_replica_read => None,
             Setback::Stopped => {
                 if route.need == Need::Write {
                     self.distrust_map(route);

@@ -48,7 +48,7 @@ fn read() -> Route {
 }
 
 #[test]
-fn without_a_map_it_is_learned_first_from_the_servers_in_turn() {
+fn a_router_without_a_map_requests_one_from_each_server_in_turn() {
     let now = Instant::now();
     let mut router = Router::new(vec![address(0), address(1)], true);
     assert_eq!(router.next(&mut write(), now), Step::QueryMap);
@@ -62,7 +62,7 @@ fn without_a_map_it_is_learned_first_from_the_servers_in_turn() {
 }
 
 #[test]
-fn writes_go_to_the_primary_and_reads_in_turn() {
+fn writes_go_to_the_primary_and_reads_to_all_members_in_turn() {
     let (mut router, now) = router();
     for (token, primary) in [(LOWER, 0), (UPPER, 1)] {
         for _ in 0..3 {
@@ -76,7 +76,7 @@ fn writes_go_to_the_primary_and_reads_in_turn() {
 }
 
 #[test]
-fn what_each_answer_leads_to() {
+fn each_kind_of_failure_leads_to_the_expected_next_step() {
     // Each row: an operation that fails at a server (0 is the primary), the reason, and the
     // immediate next step, or `None` for a pause.
     for (need, server, setback, expected) in [
@@ -106,7 +106,7 @@ fn what_each_answer_leads_to() {
 }
 
 #[test]
-fn a_read_that_every_member_passed_on_learns_the_map_and_begins_anew() {
+fn a_read_that_every_member_refused_requests_the_map_and_starts_over() {
     let (mut router, now) = router();
     let mut route = read();
     for server in [1, 2] {
@@ -148,7 +148,7 @@ fn a_member_that_took_a_write_of_a_slot_is_its_primary_until_there_is_another_ma
 }
 
 #[test]
-fn the_newcomer_is_asked_for_a_write_that_no_member_takes_before_the_map_is() {
+fn a_write_that_no_member_accepts_tries_the_newcomer_before_requesting_the_map() {
     let (mut router, now) = router();
     assert!(router.handle_new_map(0, &ranges_of([&[0, 1, 2], &[1, 2, 3]]), Duration::ZERO, now));
     let route = &mut write();
@@ -168,7 +168,7 @@ fn the_newcomer_is_asked_for_a_write_that_no_member_takes_before_the_map_is() {
 }
 
 #[test]
-fn a_map_that_is_out_of_date_is_asked_for_now_and_then() {
+fn an_outdated_map_is_requested_again_only_after_a_pause() {
     let (mut router, now) = router();
     assert!(!router.is_stale(now + STALE_PAUSE));
     router.note_failure(&mut write(), 0, Setback::NotResponsible, now);
@@ -190,7 +190,7 @@ fn a_map_that_took_long_to_come_is_asked_for_less_often() {
 }
 
 #[test]
-fn questions_for_the_map_that_bring_nothing_new_get_rarer_after_a_second_up_to_the_limit() {
+fn map_requests_that_bring_no_change_get_rarer_after_a_second_up_to_the_limit() {
     let (mut router, mut now) = router();
     let same = ranges_of([&[0, 1, 2], &[1, 2, 0]]);
     let learned_at = now.checked_sub(MAP_QUERY_PAUSE_MIN).unwrap();
@@ -217,7 +217,7 @@ fn questions_for_the_map_that_bring_nothing_new_get_rarer_after_a_second_up_to_t
 }
 
 #[test]
-fn whoever_doubted_a_map_is_content_with_one_that_was_learned_since() {
+fn one_new_map_serves_all_operations_that_distrusted_the_old_one() {
     let (mut router, now) = router();
     let (mut first, mut second) = (write(), write());
     for route in [&mut first, &mut second] {
@@ -230,7 +230,7 @@ fn whoever_doubted_a_map_is_content_with_one_that_was_learned_since() {
 }
 
 #[test]
-fn a_lost_server_is_left_alone_longer_and_longer_up_to_the_limit() {
+fn a_lost_server_is_avoided_longer_and_longer_up_to_the_limit() {
     let (mut router, now) = router();
     router.note_lost(0, now);
     assert_eq!(router.next(&mut write(), now), Step::Ask(0), "it may have closed one connection");
@@ -254,7 +254,7 @@ fn a_lost_server_is_left_alone_longer_and_longer_up_to_the_limit() {
 }
 
 #[test]
-fn a_server_that_took_long_to_find_away_is_left_alone_at_least_as_long() {
+fn an_unreachable_server_is_avoided_at_least_as_long_as_the_failed_attempt_took() {
     let (mut router, now) = router();
     router.note_unreachable(0, 400 * MS, now);
     assert_ne!(router.next(&mut write(), now + 399 * MS), Step::Ask(0));
@@ -279,7 +279,7 @@ fn a_write_to_a_lost_primary_waits_for_it_or_for_another_map() {
 }
 
 #[test]
-fn a_map_of_one_server_is_asked_where_it_was_found() {
+fn the_only_server_of_a_map_is_asked_at_the_address_where_it_was_found() {
     let now = Instant::now();
     let mut router = Router::new(vec!["name:1".to_owned(), "other:1".to_owned()], true);
     router.handle_new_map(1, &ranges_of([&[9], &[9]]), Duration::ZERO, now);
@@ -288,13 +288,13 @@ fn a_map_of_one_server_is_asked_where_it_was_found() {
 }
 
 #[test]
-fn servers_that_were_learned_are_asked_when_the_given_ones_are_away() {
+fn servers_from_the_map_are_asked_when_the_given_ones_are_unreachable() {
     let now = Instant::now();
     let mut router = Router::new(vec![address(0)], true);
     router.handle_new_map(0, &ranges_of([&[0, 1, 2], &[1, 2, 0]]), Duration::ZERO, now);
     router.note_unreachable(0, Duration::ZERO, now);
-    let teachers = [router.map_source(None, now), router.map_source(None, now)];
-    assert_eq!(teachers, [Ok(1), Ok(2)]);
+    let sources = [router.map_source(None, now), router.map_source(None, now)];
+    assert_eq!(sources, [Ok(1), Ok(2)]);
     assert_eq!(router.map_source(Some(1), now), Ok(2), "not the one that is slow");
     // A server that left the map is still asked when no other can be.
     router.handle_new_map(1, &ranges_of([&[1], &[1]]), Duration::ZERO, now);
@@ -303,7 +303,7 @@ fn servers_that_were_learned_are_asked_when_the_given_ones_are_away() {
 }
 
 #[test]
-fn a_hole_in_the_map_is_doubted() {
+fn a_gap_in_the_map_causes_a_new_map_request() {
     let now = Instant::now();
     let mut router = Router::new(vec![address(0)], true);
     router.handle_new_map(0, &ranges_of([&[], &[1, 2]]), Duration::ZERO, now);
@@ -319,7 +319,7 @@ fn servers_are_forgotten_one_past_the_limit() {
         let ranges: Vec<Range> =
             (1..count).map(|n| Range { arc: Arc::WHOLE, server: number(n) }).collect();
         router.handle_new_map(0, &ranges, Duration::ZERO, Instant::now());
-        assert_eq!((router.server_count(), router.forget_many()), (count, is_many));
+        assert_eq!((router.server_count(), router.forget_if_too_many()), (count, is_many));
         assert_eq!(router.server_count() == 1, is_many);
         assert_eq!(router.address(0), address(0));
     }

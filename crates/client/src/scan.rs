@@ -70,16 +70,16 @@ impl Client {
         mut left_out: Option<&mut Vec<LeftOut>>,
     ) -> Result<Page, Error> {
         let deadline = self.state.deadline(self.state.config.timeout);
-        let (mut backoff, mut patience) = (Backoff::new(), PATIENCE_MIN);
+        let (mut backoff, mut attempt_limit) = (Backoff::new(), PATIENCE_MIN);
         loop {
-            let limit = deadline.within(patience);
+            let limit = deadline.within(attempt_limit);
             let error = match self.scan_next_page(cursor, count, left_out.as_deref_mut(), &limit) {
                 Ok(page) => return Ok(page),
                 Err(error) => error,
             };
             let is_late = matches!(error, Error::Late { .. });
             if is_late {
-                patience = patience.saturating_mul(2);
+                attempt_limit = attempt_limit.saturating_mul(2);
             }
             let pause = backoff.next_pause();
             let has_time =
@@ -107,7 +107,7 @@ impl Client {
             let map = Map::new(&ranges, |range| position(&ranges, range.server));
             let next = left.iter().find_map(|slot| map.primary(slot.first_token()));
             let out = match next.and_then(|at| ranges.get(at)) {
-                Some(range) => &left & &slots_of(&ranges, &range.server.to_string()),
+                Some(range) => &left & &slot_ranges_text(&ranges, &range.server.to_string()),
                 None => left,
             };
             cursor.read.extend(&out);
@@ -119,8 +119,8 @@ impl Client {
         let at = part.slot()?;
         let mut rest = part.held.split_off(&at);
         cursor.read.append(&mut part.held);
-        let is_there = matches!(error, Error::NotNow { .. } | Error::Rejected { .. });
-        if !is_there {
+        let is_reachable = matches!(error, Error::NotNow { .. } | Error::Rejected { .. });
+        if !is_reachable {
             cursor.read.extend(&rest);
             return Some(rest);
         }
@@ -153,7 +153,7 @@ impl Client {
             answer::scan(server, &mut answered, reply)
         };
         if let Err(error) = self.state.ask_one(&part.address, &request, deadline, take) {
-            let (Some(list), Some((why, next))) = (left_out, behind_damage(&error)) else {
+            let (Some(list), Some((why, next))) = (left_out, resume_after_damage(&error)) else {
                 return Err(error);
             };
             answered.next = Some(next);
@@ -203,7 +203,7 @@ impl Client {
     fn leave_lost_server(&mut self, cursor: &mut Cursor) {
         let Some(part) = cursor.part.as_mut().filter(|part| !part.is_alone) else { return };
         if let Ok(ranges) = self.keyrange() {
-            let own = slots_of(&ranges, &part.address);
+            let own = slot_ranges_text(&ranges, &part.address);
             part.held.retain(|slot| own.contains(slot));
             if part.held.is_empty() {
                 cursor.part = None;
@@ -244,12 +244,12 @@ impl ClientState {
             Some(answer::ranges(server, false, reply))
         };
         let ranges = self.ask_one(address, &Request::Keyrange, deadline, take)?;
-        Ok(slots_of(&ranges, address))
+        Ok(slot_ranges_text(&ranges, address))
     }
 }
 
 /// Returns the slots whose primary listens at `address`.
-fn slots_of(ranges: &[Range], address: &str) -> BTreeSet<SlotId> {
+fn slot_ranges_text(ranges: &[Range], address: &str) -> BTreeSet<SlotId> {
     let address: Option<SocketAddr> = address.parse().ok();
     let map = Map::new(ranges, |range| usize::from(Some(range.server) == address));
     SlotId::all().filter(|slot| map.primary(slot.first_token()) == Some(1)).collect()
@@ -257,7 +257,7 @@ fn slots_of(ranges: &[Range], address: &str) -> BTreeSet<SlotId> {
 
 /// If `error` reports a damaged record, returns the damage's description and the server's cursor
 /// after it.
-fn behind_damage(error: &Error) -> Option<(String, String)> {
+fn resume_after_damage(error: &Error) -> Option<(String, String)> {
     let Error::Rejected { server, reason } = error else { return None };
     let (what, next) = reason.split_once("; on this connection, go on with ")?;
     Some((format!("{server}: {what}"), next.to_owned()))

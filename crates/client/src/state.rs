@@ -112,7 +112,7 @@ impl ClientState {
                 self.has_strays |= link.lose().iter().any(has_id);
             }
         }
-        if self.router.forget_many() {
+        if self.router.forget_if_too_many() {
             self.close();
             (self.home, self.listed_by) = (0, None);
         }

@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_allocator_keeps_is_not_there_for_a_large_value_r78() {
+    fn memory_that_the_allocator_keeps_is_not_available_to_a_large_value_r78() {
         let spare = spare_of_96_mib();
         spare.set_gauge(Unused(60 * MIB));
         for (value, len_max) in [
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_held_value_keeps_other_large_ones_out_and_no_small_one_r78() {
+    fn a_held_value_blocks_other_large_values_but_not_small_ones_r78() {
         let spare = spare_of_96_mib();
         let held = spare.hold(LargeValue::Received(22 * MIB));
         let large = LargeValue::Read(RUN_LEN_MIN + 1);

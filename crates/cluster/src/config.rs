@@ -186,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_default_times_are_safe_and_shorter_graces_are_refused() {
+    fn the_default_times_are_accepted_and_unsafe_times_are_refused() {
         let config = Config::default();
         assert_eq!(config.check(), Ok(()));
         let short = Config { grace: Duration::from_millis(849), ..config.clone() };

@@ -451,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_turns_to_a_newer_leader_at_once_and_never_back_r35() {
+    fn a_server_switches_to_a_newer_leader_at_once_and_never_back_r35() {
         assert_needs("a server turns back to an older leader", || {
             let mut it = Fixture::of(&["a", "b"]);
             it.lead(A, (0, 2), &["a", "b"]);
@@ -486,7 +486,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_promise_the_old_group_is_left_and_dismissed_r39() {
+    fn after_a_rebuild_is_announced_the_old_ecs_is_left_and_dismissed_r39() {
         let promised = || {
             let mut it = Fixture::of(&["a", "b"]);
             it.lead(A, (0, 2), &["a", "b"]);
@@ -542,7 +542,7 @@ mod tests {
     }
 
     #[test]
-    fn other_clusters_stop_no_server_of_a_group_or_of_one_address_and_half_are_too_few_r84() {
+    fn only_a_single_node_contradicted_by_most_of_several_addresses_stops_a_server_r84() {
         for (given, nodes, foreign) in [
             (&["a", "b", "c"][..], &["a", "b", "c"][..], &[B, C][..]),
             (&["a"], &[], &[A]),
@@ -558,7 +558,7 @@ mod tests {
     }
 
     #[test]
-    fn one_followers_address_is_enough_and_the_leaders_list_is_stored() {
+    fn one_node_s_address_leads_to_the_leader_whose_list_of_nodes_is_stored() {
         let mut it = Fixture::of(&["a"]);
         let addresses = vec!["a".into(), "b".into()];
         let follows = Announcement { is_leader: false, addresses, ..leader() };
@@ -570,7 +570,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_opening_is_followed_by_a_pause() {
+    fn a_refused_handshake_is_retried_only_after_a_pause() {
         let mut it = Fixture::of(&["a"]);
         assert_eq!(it.step(Event::Refused(A)), []);
         assert_eq!(it.wait(RETRY_REFUSED - Duration::from_nanos(1)), []);

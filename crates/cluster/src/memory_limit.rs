@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_may_have_the_memory_that_an_unloaded_index_has_left_in_the_process_r175() {
+    fn keys_may_reuse_the_memory_of_an_unloaded_index_r175() {
         let mut limit = limit();
         let before = Reading { program_len: 24 * MIB, keys_len: 10 * MIB, ..Reading::default() };
         limit.step(Reading { indexes_len: 500 * MIB, process_len: 800 * MIB, ..before });
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn near_its_limit_a_process_takes_only_keys_for_which_it_does_not_grow_r78() {
+    fn near_its_limit_a_process_accepts_keys_only_while_it_does_not_grow_r78() {
         let mut limit = limit();
         for (what, keys_mib, process_mib, is_full) in [
             ("below", 400, 921, false),

@@ -68,13 +68,13 @@ mod tests {
     }
 
     #[test]
-    fn ticks_up_to_a_beacon_s_time_apart_are_no_pause() {
+    fn a_gap_of_up_to_one_renewal_interval_is_not_a_pause() {
         let pauses = after((0..=20).map(|index| index * 100));
         assert_eq!(pauses.awake(ms(0), ms(2000)), Duration::from_millis(2000));
     }
 
     #[test]
-    fn a_pause_counts_for_no_silence_but_for_a_beacon_s_time() {
+    fn only_one_renewal_interval_of_a_pause_counts_as_silence() {
         let pauses = after([0, 100, 5100, 5200]);
         assert_eq!(pauses.awake(ms(0), ms(5200)), Duration::from_millis(300));
         assert_eq!(pauses.awake(ms(5100), ms(5200)), Duration::from_millis(100));
@@ -83,14 +83,14 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_stutters_each_second_counts_a_second_of_silence_in_little_more() {
+    fn short_pauses_each_second_delay_the_detection_of_silence_only_a_little() {
         let ticks = (0..1560).step_by(10).filter(|at| at % 1000 >= 150);
         let pauses = after(ticks);
         assert_eq!(pauses.awake(ms(500), ms(1560)), Duration::from_millis(1000));
     }
 
     #[test]
-    fn one_that_ticks_too_rarely_all_the_time_still_counts_most_of_it() {
+    fn a_server_that_always_ticks_late_still_counts_most_of_a_silence() {
         let pauses = after((0..1000).map(|index| index * 120));
         let awake = pauses.awake(ms(118_680), ms(119_880));
         assert_eq!(awake, Duration::from_millis(1000));

@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_pending_until_its_last_record_is_removed_and_few_others_seem_so() {
+    fn a_key_is_pending_until_its_last_record_is_removed_and_false_positives_are_rare() {
         let keys = PendingKeys::new(4096);
         let name = |number: u32| format!("session:{number}").into_bytes();
         for number in (0..1000).chain(0..1000) {

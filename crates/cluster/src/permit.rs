@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_read_over_a_withdrawal_is_not_told_though_there_is_a_permit_again_r13() {
+    fn a_read_that_spans_a_withdrawal_is_not_confirmed_even_under_a_new_permit_r13() {
         let permits = Permits::new(4);
         permits.grant(slot(), Time(10));
         let snapshot = permits.snapshot(slot(), Time(1)).unwrap();
@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_used_is_found_in_its_turn_before_it_ends() {
+    fn a_permit_in_use_is_listed_for_renewal_before_it_ends() {
         let (permits, mut used, every) =
             (Permits::new(7), UsedPermits::default(), Duration::from_nanos(100));
         let mut check = |permits: &Permits, at| {
@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn threads_that_look_read_and_confirm_never_tell_what_is_no_more_permitted_r13() {
+    fn concurrent_readers_never_confirm_a_value_read_during_a_withdrawal_r13() {
         let permits = Permits::new(4);
         // The value has two halves, so that a read in the middle of a change shows. A complete
         // value has equal, even halves.
@@ -391,16 +391,16 @@ mod tests {
         let is_over = AtomicU64::new(0);
         std::thread::scope(|scope| {
             let reader = || {
-                let mut told_count = 0;
+                let mut confirmed_count = 0;
                 while is_over.load(Ordering::Relaxed) == 0 {
                     let Some(snapshot) = permits.snapshot(slot(), Time(1)) else { continue };
                     let read = value.each_ref().map(|half| half.load(Ordering::Acquire));
                     if permits.confirm(snapshot, Time(1)) {
                         assert!(read[0] == read[1] && read[0] % 2 == 0, "{read:?}");
-                        told_count += 1;
+                        confirmed_count += 1;
                     }
                 }
-                told_count
+                confirmed_count
             };
             let readers = [scope.spawn(reader), scope.spawn(reader)];
             for round in 0..200_000 {
@@ -414,8 +414,8 @@ mod tests {
                 permits.grant(slot(), Time(10));
             }
             is_over.store(1, Ordering::Relaxed);
-            let told_count: u64 = readers.map(|reader| reader.join().unwrap()).iter().sum();
-            assert_eq!(permits.read_count(slot()), told_count);
+            let confirmed_count: u64 = readers.map(|reader| reader.join().unwrap()).iter().sum();
+            assert_eq!(permits.read_count(slot()), confirmed_count);
         });
     }
 }

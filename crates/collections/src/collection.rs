@@ -331,7 +331,7 @@ impl<'k> Database<'k> {
             if !collection.pages.has_changed.get() && !collection.has_new_meta {
                 return Ok(());
             }
-            collection.remove_share_of_expired();
+            collection.remove_some_expired();
         }
         let expiry = collection.field_expiry(collection.expires_at_ms);
         self.access.check()?;

@@ -172,7 +172,7 @@ impl Collection<'_> {
 
     /// Removes a few expired fields, as every command that changes the hash does.
     #[inline]
-    pub(crate) fn remove_share_of_expired(&mut self) {
+    pub(crate) fn remove_some_expired(&mut self) {
         if !self.deadlines.was_swept && self.expired_count() > 0 {
             self.remove_expired(REMOVED_PER_WRITE_COUNT + self.deadlines.set_count);
         }

@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_thread_keeps_spares_up_to_their_limits_and_without_their_bytes() {
+    fn a_thread_keeps_emptied_spares_up_to_the_count_and_size_limits() {
         let kept = || std::iter::from_fn(|| Spares::take(&BYTES)).collect::<Vec<_>>();
         for (len, count, kept_count) in [
             (SPARE_LEN_MAX, SPARE_COUNT_MAX, SPARE_COUNT_MAX),

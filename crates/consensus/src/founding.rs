@@ -133,7 +133,7 @@ impl Node {
 
     /// Tells the empty node `to` that this node is empty too, provided that this node is empty and
     /// listed. `asked` is the address at which that node contacted this one.
-    pub(crate) fn say_empty(&mut self, to: NodeId, asked: String) {
+    pub(crate) fn report_empty(&mut self, to: NodeId, asked: String) {
         let is_ready = self.founding.is_listed() && self.founding.has_listened(self.now);
         if self.state().is_some() || !is_ready || self.settings.join.len() > NODE_COUNT_MAX {
             return;
@@ -147,7 +147,7 @@ impl Node {
         self.send(to, Body::Empty(empty));
     }
 
-    pub(crate) fn hear_empty(&mut self, id: NodeId, address: String, empty: Empty) {
+    pub(crate) fn receive_empty_report(&mut self, id: NodeId, address: String, empty: Empty) {
         if self.settings.join.contains(&empty.asked) {
             let asked = empty.asked.clone();
             self.founding.answers.insert(asked, Answer { id, address, empty, heard_at: self.now });

@@ -78,8 +78,9 @@ impl Node {
 
     fn address_of(&self, id: NodeId) -> Option<&str> {
         let listed = self.members().and_then(|members| members.addresses.get(&id));
-        let told = self.peers.get(&id).filter(|_| self.is_seen(self.now, id) || listed.is_none());
-        told.map(|peer| &peer.address).or(listed).map(String::as_str)
+        let reported =
+            self.peers.get(&id).filter(|_| self.is_seen(self.now, id) || listed.is_none());
+        reported.map(|peer| &peer.address).or(listed).map(String::as_str)
     }
 
     fn send_to(&mut self, receiver: String, to: Option<NodeId>, body: Body) {
@@ -124,7 +125,9 @@ impl Node {
                     }
                 }
             }
-            (Body::Empty(empty), None) if to.is_some() => self.hear_empty(from, address, empty),
+            (Body::Empty(empty), None) if to.is_some() => {
+                self.receive_empty_report(from, address, empty)
+            }
             (Body::Nodes(addresses), _) if self.seeds.len() < PEER_COUNT_MAX => {
                 self.seeds.extend(addresses)
             }
@@ -159,7 +162,7 @@ impl Node {
             return self.stop(Stop::OldPrograms(format!("the ECS's node at {address}")));
         }
         if let Some(asked) = &hello.asked {
-            self.say_empty(from, asked.clone());
+            self.report_empty(from, asked.clone());
         }
         let answer = self.members().and_then(|members| match () {
             () if members.removed.contains(&from) => Some(Body::Removed),

@@ -129,9 +129,9 @@ impl Node {
     }
 
     pub(crate) fn tick_coordinator(&mut self) {
-        let has_rivals = self.members().is_some_and(|members| !members.has_single_voter());
+        let has_other_voters = self.members().is_some_and(|members| !members.has_single_voter());
         let sync_max = SYNC_MAX + 3 * self.timers.sync(self.now);
-        if has_rivals && self.leader.is_some() && self.sync_age(self.now) > sync_max {
+        if has_other_voters && self.leader.is_some() && self.sync_age(self.now) > sync_max {
             // Give up the leadership now: `raft` is paused during the write, so it would not learn
             // that a successor was elected.
             self.actions

@@ -148,9 +148,10 @@ impl Node {
     /// more work.
     fn act_on_role(&mut self) -> bool {
         let raft = &self.raft.raft;
-        let is_alone =
+        let is_only_voter =
             self.members().is_some_and(|it| it.has_single_voter() && it.has_vote(self.id));
-        if is_alone && raft.state == StateRole::Follower && raft.leader_id == raft::INVALID_ID {
+        if is_only_voter && raft.state == StateRole::Follower && raft.leader_id == raft::INVALID_ID
+        {
             // A single voter need not wait for an election timeout.
             return self.raft.campaign().is_ok() && self.raft.has_ready();
         }

@@ -137,9 +137,9 @@ impl Node {
     /// address.
     fn has_new_address(&self, members: &Members) -> Option<(NodeId, &String)> {
         let seen = self.peers.iter().filter(|(id, _)| self.is_seen(self.now, **id));
-        let mut told =
+        let mut reported =
             seen.map(|(id, peer)| (*id, &peer.address)).chain([(self.id, &self.settings.address)]);
-        told.find(|(id, address)| {
+        reported.find(|(id, address)| {
             members.addresses.get(id).is_some_and(|listed| listed != *address)
         })
     }
@@ -186,8 +186,8 @@ impl Node {
     fn hand_over(&mut self) {
         let voters = self.members().into_iter().flat_map(|members| members.voters.iter().copied());
         let others = voters.filter(|id| *id != self.id && self.is_seen(self.now, *id));
-        if let Some(heir) = others.max_by_key(|id| self.matched(*id)) {
-            self.raft.transfer_leader(heir.raw());
+        if let Some(successor) = others.max_by_key(|id| self.matched(*id)) {
+            self.raft.transfer_leader(successor.raw());
             self.check_leadership();
         }
     }

@@ -32,7 +32,7 @@ pub struct ColdKeys(BTreeMap<u64, Vec<ColdKey>>);
 
 /// Returns the number by which servers identify a pool: the bits of its shared databases or, if it
 /// has none, the bits of its other databases.
-fn name_of(pool: Pool) -> u64 {
+fn id_of(pool: Pool) -> u64 {
     match pool.databases.0 & Databases::PLAIN.0 {
         0 => pool.databases.0,
         plain => plain,
@@ -55,7 +55,7 @@ impl ColdKeys {
         let mut keys: Vec<_> = left.map(cold_key).collect();
         keys.sort_unstable_by_key(|key| Reverse(key.rank));
         keys.truncate(COUNT_MAX);
-        self.0.insert(name_of(pool), keys);
+        self.0.insert(id_of(pool), keys);
     }
 
     /// Returns whether a victim must be evicted, given the coldest keys of the other servers.
@@ -68,7 +68,7 @@ impl ColdKeys {
     ) -> bool {
         let rank = victim.rank(task.pool.rule.policy, now_ms);
         let colder_len = |other: &&Self| {
-            let keys = other.0.get(&name_of(task.pool))?;
+            let keys = other.0.get(&id_of(task.pool))?;
             Some(keys.iter().filter(|key| key.rank > rank).map(|key| key.len).sum::<u64>())
         };
         others.iter().map(colder_len).sum::<Option<u64>>().is_some_and(|len| len < task.excess_len)

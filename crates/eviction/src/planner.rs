@@ -228,7 +228,7 @@ impl Planner {
     pub fn choose(&mut self, task: &Task, sample: &[Candidate], now_ms: u64) -> Vec<Candidate> {
         let mut victims = task.choose(sample, now_ms);
         let policy = task.pool.rule.policy;
-        let has_order = policy.goes_by_use() || policy == Policy::VolatileTtl;
+        let has_order = policy.ranks_by_use() || policy == Policy::VolatileTtl;
         let has_keys = |it: &&Report| it.primary.evictable(task.pool).key_count > 0;
         let others = self.counted_reports().filter(|it| it.server != self.own_id).filter(has_keys);
         let others: Vec<_> = others.filter_map(|report| report.coldest.as_ref()).collect();

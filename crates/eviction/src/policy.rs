@@ -117,7 +117,7 @@ impl Policy {
 
     /// Returns whether the policy ranks keys by how often or how recently they are used.
     #[must_use]
-    pub fn goes_by_use(self) -> bool {
+    pub fn ranks_by_use(self) -> bool {
         self.counts_uses() || matches!(self, Self::VolatileLru | Self::AllkeysLru)
     }
 }

@@ -66,7 +66,7 @@ impl Candidate {
         let Sampled { lives_until_ms, coldness, .. } = self.key;
         let by_policy = match policy {
             Policy::VolatileTtl => u64::MAX - lives_until_ms,
-            _ if policy.goes_by_use() => coldness.into(),
+            _ if policy.ranks_by_use() => coldness.into(),
             _ => 0,
         };
         (lives_until_ms <= now_ms, by_policy)
@@ -183,7 +183,7 @@ mod tests {
     use crate::{Databases, Pool, Rule};
 
     #[test]
-    fn a_slot_with_half_of_all_keys_gives_half_of_a_sample_wherever_it_comes_r94() {
+    fn a_slot_with_half_of_all_keys_supplies_half_of_a_sample_in_any_slot_order_r94() {
         let rule = Rule { len_max: 0, policy: Policy::AllkeysLru };
         let pool = Pool { databases: Databases(1), rule };
         let task = Task {
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn expired_keys_go_first_then_those_of_the_policy_and_never_most_of_a_sample_r94() {
+    fn expired_keys_are_evicted_first_and_at_most_a_fifth_of_a_sample_is_evicted_r94() {
         let candidate = |number: u8| {
             let key = Sampled {
                 key: vec![number].into(),

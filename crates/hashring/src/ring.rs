@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ring_with_nobody_on_it_has_no_owners() {
+    fn a_ring_without_servers_has_no_owners() {
         let ring = Ring::default();
         assert_eq!(ring.slot_count(), SLOT_COUNT);
         assert_eq!(ring.owner(slot(0)), None);
@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_refused_and_said_exactly() {
+    fn an_invalid_list_of_tokens_is_refused_with_the_exact_error() {
         for found in [0, 3, 4095, 8192] {
             assert_eq!(Ring::from_tokens(found, []), Err(Error::SlotCount { found }));
         }
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn arcs_by_what_slots_have_in_common_are_those_of_the_ring() {
+    fn arcs_grouped_by_owner_equal_the_rings_arcs() {
         let ring = pictured();
         let by_owner = arcs_by(8, |slot| ring.owner(slot).unwrap());
         assert_eq!(by_owner, ring.arcs().collect::<Vec<_>>());

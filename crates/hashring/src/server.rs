@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_id_is_refused() {
+    fn an_invalid_server_id_is_refused() {
         let good = "0123456789abcdef0123456789abcdef";
         assert!(good.parse::<ServerId>().is_ok());
         let bad = [

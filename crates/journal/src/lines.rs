@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_is_these_bytes_and_is_read_back() {
+    fn a_line_has_the_expected_bytes_and_round_trips() {
         let mut line = Vec::new();
         write_line(&mut line, "123456789");
         assert_eq!(line, b"cbf43926 123456789\n");

@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_last_line_is_dropped_only_for_an_owner_who_asks() {
+    fn a_damaged_last_line_is_dropped_only_if_the_caller_asks_for_it() {
         let dir = tempfile::tempdir().unwrap();
         let (path, mut bytes) = (dir.path().join(LOG), lines_of(["a", "b"].into_iter()));
         bytes[20] ^= 1;

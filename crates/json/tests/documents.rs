@@ -55,7 +55,7 @@ fn a_text_keeps_its_order_its_integers_and_its_doubles() {
 }
 
 #[test]
-fn bad_json_is_refused_with_its_place() {
+fn bad_json_is_refused_with_its_line_and_column() {
     for (text, place) in [
         (&b"{\"a\":1,}"[..], "line 1 column 8"),
         (b"[1]\n x", "line 2 column 2"),
@@ -125,7 +125,7 @@ fn paths_select_what_the_rfc_and_redis_say() {
 }
 
 #[test]
-fn a_comparison_holds_if_any_match_fits_and_unequal_if_none_is_equal() {
+fn a_comparison_needs_any_match_but_not_equal_needs_all_matches_to_differ() {
     let document = r#"[{"i":0,"t":["keep","gift"],"p":["^x","^g"]},{"i":1,"t":["x"]},{"i":2}]"#;
     for (filter, expected) in [
         ("@.t[*] != 'keep'", "[1,2]"),
@@ -150,7 +150,7 @@ fn a_comparison_counts_each_pair_of_values() {
 }
 
 #[test]
-fn a_tilde_at_the_end_reads_names_and_elsewhere_is_refused_or_a_letter() {
+fn a_tilde_is_the_names_operator_or_an_error_or_part_of_a_name() {
     let root = value(r#"{"o":{"a":1,"b":{"c":2}},"r":[1],"o~":3,"a~b":4}"#);
     for (text, tilde, expected) in [
         ("$.o~", Tilde::Operator, Some(r#"["a","b"]"#)),
@@ -178,7 +178,7 @@ fn a_tilde_at_the_end_reads_names_and_elsewhere_is_refused_or_a_letter() {
 }
 
 #[test]
-fn a_bad_path_is_refused_with_its_place() {
+fn a_bad_path_is_refused_with_the_offset_of_the_mistake() {
     for (text, expected_offset) in [
         ("", 0),
         ("$.", 2),
@@ -202,7 +202,7 @@ fn a_bad_path_is_refused_with_its_place() {
 }
 
 #[test]
-fn a_path_may_reach_its_limits_and_not_pass_them() {
+fn a_path_may_reach_its_limits_but_not_exceed_them() {
     let filters = |depth: usize| format!("${}{}", "[?@".repeat(depth), "]".repeat(depth));
     assert_eq!(selected(&nested(DEPTH_MAX), &filters(FILTER_DEPTH_MAX)), nested(DEPTH_MAX));
     let error = path(&filters(FILTER_DEPTH_MAX + 1)).unwrap_err().to_string();
@@ -245,7 +245,7 @@ fn random_paths_never_panic_and_locate_what_they_select() {
 }
 
 #[test]
-fn a_removal_takes_each_value_once_and_keeps_the_order() {
+fn a_removal_counts_each_value_once_and_keeps_the_order_of_the_rest() {
     for (document, text, count, rest) in [
         ("[0,1,2,3]", "$[2,0,0]", 2, "[1,3]"),
         (r#"{"a":{"a":1},"b":[{"a":2,"c":3}],"d":4}"#, "$..a", 2, r#"{"b":[{"c":3}],"d":4}"#),
@@ -275,7 +275,7 @@ fn a_merge_patch_replaces_adds_and_removes() {
 }
 
 #[test]
-fn a_merge_reaches_each_match_that_the_earlier_ones_have_left() {
+fn a_merge_is_applied_to_each_match_that_earlier_merges_have_not_removed() {
     for (patch, expected) in [
         (r#"{"f":3}"#, r#"{"b":{"a":0,"b":{"f":3},"f":3}}"#),
         (r#"{"a":null}"#, r#"{"b":{"b":{}}}"#),

@@ -102,7 +102,7 @@ fn reads_and_edits_give_the_same_results_as_on_the_whole_document() {
 }
 
 #[test]
-fn what_a_path_passes_by_takes_no_memory_and_a_step_for_32_bytes() {
+fn skipped_text_takes_no_memory_and_one_step_per_32_bytes() {
     let items = vec![r#"{"id":1,"tags":["a","b"]}"#; 4000].join(",");
     let text = format!(r#"{{"items":[{items}],"user":{{"count":7}}}}"#);
     let path = Path::parse(b"$.user.count", &mut Cost::default()).unwrap();

@@ -83,9 +83,9 @@ pub(crate) fn accept_loop<S: Service>(
                 log_recovery(pause.take());
                 admit(socket, remote, shared, service);
             }
-            Err((Failure::NobodyThere, _)) => {
+            Err((Failure::NoConnection, _)) => {
                 log_recovery(pause.take());
-                wait_for_somebody(listener);
+                wait_for_connection(listener);
             }
             Err((Failure::OfOneConnection, _)) => {}
             Err(_) if shared.is_stopping() => {}
@@ -110,7 +110,7 @@ fn log_recovery(pause: Option<Duration>) {
 }
 
 /// Waits until a peer connects, the listener is shut down, or `TURN_MAX` has passed.
-fn wait_for_somebody(listener: &TcpListener) {
+fn wait_for_connection(listener: &TcpListener) {
     let mut descriptors = [PollFd::new(listener, PollFlags::IN)];
     // If `poll` fails, a short pause keeps the loop from using a whole processor.
     if let Err(errno) = poll(&mut descriptors, Some(&TURN_MAX))
@@ -124,7 +124,7 @@ fn wait_for_somebody(listener: &TcpListener) {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Failure {
     /// There is no connection to accept.
-    NobodyThere,
+    NoConnection,
     /// One connection failed before it was accepted.
     OfOneConnection,
     /// The machine has no descriptors or memory left for now.
@@ -139,7 +139,7 @@ impl Failure {
         let of_one = [E::INTR, E::CONNABORTED, E::PROTO, E::NETDOWN, E::HOSTUNREACH, E::NETUNREACH];
         let of_machine = [E::MFILE, E::NFILE, E::NOBUFS, E::NOMEM];
         match Errno::from_io_error(error) {
-            Some(E::AGAIN) => Self::NobodyThere,
+            Some(E::AGAIN) => Self::NoConnection,
             Some(errno) if of_one.contains(&errno) => Self::OfOneConnection,
             Some(errno) if of_machine.contains(&errno) => Self::OfMachine,
             _ => Self::OfListener,

@@ -191,7 +191,7 @@ impl Loop<'_> {
                 }
                 Ok(Read::Quiet) if self.is_large => {
                     self.is_large = false;
-                    self.give_back();
+                    self.free_input_memory();
                     self.replies.rest();
                     session.rest();
                 }
@@ -339,7 +339,7 @@ impl Loop<'_> {
     }
 
     /// Frees unused input memory.
-    fn give_back(&mut self) {
+    fn free_input_memory(&mut self) {
         self.input.shrink();
         self.replies.input_claim.shrink_to(self.input.extra_len());
     }

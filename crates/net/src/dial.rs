@@ -77,7 +77,7 @@ pub fn dial_remote<S: Service>(
     failed: impl FnOnce(io::Error) + Send + 'static,
 ) -> Result<()> {
     let config = *config;
-    let life = move |_| match connect(&remote, tls.as_ref(), connect_timeout, &config) {
+    let serve = move |_| match connect(&remote, tls.as_ref(), connect_timeout, &config) {
         Ok((socket, peer)) => {
             let counters = Arc::default();
             let connection = Connection {
@@ -94,7 +94,7 @@ pub fn dial_remote<S: Service>(
         }
         Err(error) => failed(error),
     };
-    start_or_use_reserved("dialled", config.stack_len, Box::new(life))
+    start_or_use_reserved("dialled", config.stack_len, Box::new(serve))
         .map_err(|cause| Error::Thread { cause })
 }
 

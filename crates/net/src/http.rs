@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_of_http_are_told_from_others() {
+    fn http_lines_are_distinguished_from_other_lines() {
         for (line, is_of_http) in [
             ("GET / HTTP/1.1\r", true),
             ("POST /leave HTTP/1.0", true),

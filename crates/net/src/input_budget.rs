@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_goes_on_when_memory_is_given_back_and_gives_up_when_the_listener_stops() {
+    fn a_waiting_claim_is_granted_when_memory_is_freed_and_ends_when_the_listener_stops() {
         let (input_budget, counters) = input_budget(10);
         let mut first = InputClaim::new(Some(Arc::clone(&input_budget)));
         assert_eq!(grow(&mut first, 10, NOW), Grant::Granted);
@@ -429,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_exempt_is_neither_counted_nor_held_up() {
+    fn an_exempt_connection_is_neither_counted_nor_delayed() {
         let (input_budget, counters) = input_budget(10);
         let mut claim = InputClaim::new(Some(Arc::clone(&input_budget)));
         assert_eq!(grow(&mut claim, 10, NOW), Grant::Granted);

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn labels_keep_their_text_and_a_histogram_counts_upwards() {
+    fn labels_are_escaped_and_histogram_buckets_are_cumulative() {
         let mut metrics = MetricsText::default();
         for (folder, value) in [("a\\b \"c\"\nd", 1), ("é", 0)] {
             metrics.metric("x_info", "Says x.");

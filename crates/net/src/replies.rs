@@ -28,7 +28,7 @@ const LARGE_LEN: usize = 16 * 1024;
 const BUFFER_LEN_KEPT: usize = 16 * 1024;
 
 /// How long a peer that has yet to log in may be idle: enough for a person to type a password.
-const STRANGER_IDLE: Duration = Duration::from_secs(60);
+const UNAUTHENTICATED_IDLE: Duration = Duration::from_secs(60);
 
 /// Collects the replies of one connection, in the order of its requests.
 #[derive(Debug)]
@@ -267,7 +267,7 @@ impl Replies {
     }
 
     pub(crate) fn idle_timeout(&self) -> Option<Duration> {
-        self.idle_timeout.into_iter().chain(self.is_stranger.then_some(STRANGER_IDLE)).min()
+        self.idle_timeout.into_iter().chain(self.is_stranger.then_some(UNAUTHENTICATED_IDLE)).min()
     }
 
     /// Returns the refusal for a line that exceeds the limit.

@@ -355,8 +355,8 @@ impl ReplyAccount {
             }
             let slow = head.map_or(Vec::new(), |head| claims.take_slow(head, len_max));
             if slow.is_empty() {
-                let look = if head.is_some() { CHECK_EVERY } else { CHECK_IN_QUEUE_EVERY };
-                drop(waiter.wait_timeout(claims, look).unwrap_or_else(PoisonError::into_inner));
+                let timeout = if head.is_some() { CHECK_EVERY } else { CHECK_IN_QUEUE_EVERY };
+                drop(waiter.wait_timeout(claims, timeout).unwrap_or_else(PoisonError::into_inner));
             } else {
                 self.reply_budget.update_counters(&claims);
                 drop(claims);
@@ -515,7 +515,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_is_larger_than_all_room_is_granted_when_nobody_has_any() {
+    fn a_claim_above_the_whole_limit_is_granted_when_there_is_no_other_claim() {
         let reply_budget = ReplyBudget::new(100, Arc::default());
         let [first, second] = accounts(&reply_budget);
         let large = first.try_claim(1_000);
@@ -526,7 +526,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tenant_that_waits_for_its_share_holds_up_no_other_r123() {
+    fn a_tenant_that_waits_for_its_quota_delays_no_other_tenant_r123() {
         let counters = Arc::new(Counters::default());
         let reply_budget = ReplyBudget::new(100, Arc::clone(&counters));
         let [greedy, waiting, neighbour, plain] = accounts(&reply_budget);
@@ -578,7 +578,7 @@ mod tests {
     }
 
     #[test]
-    fn who_takes_too_long_is_cut_off_and_who_has_time_left_is_not() {
+    fn only_a_reader_that_has_exceeded_its_time_is_disconnected() {
         let reply_budget = ReplyBudget::new(100, Arc::default());
         let readers @ [slow, large, young, unanswered, just_answered] = &accounts(&reply_budget);
         let all = readers.each_ref().map(|account| account.try_claim(10).unwrap());
@@ -615,7 +615,7 @@ mod tests {
     }
 
     #[test]
-    fn beyond_the_backlog_of_all_a_connection_may_have_everyday_replies_ready() {
+    fn above_the_shared_limit_a_connection_may_still_have_ordinary_replies_unsent() {
         let counters = Arc::new(Counters::default());
         let reply_budget = ReplyBudget::new(10 * ORDINARY_LEN, Arc::clone(&counters));
         let [first, second] = accounts(&reply_budget);

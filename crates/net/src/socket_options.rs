@@ -27,7 +27,7 @@ use crate::config::Config;
 const ASK_EVERY_MAX: Duration = Duration::from_secs(5);
 
 /// The shortest time between two probes. The kernel counts in whole seconds, from 1 on.
-const ASK_EVERY_MIN: Duration = Duration::from_secs(1);
+const POLL_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// Probes without an answer after which the peer counts as dead.
 const PROBE_COUNT: u32 = 3;
@@ -49,7 +49,7 @@ pub(crate) fn set_socket_options(
     socket.set_nonblocking(false)?;
     socket.set_nodelay(true)?;
     socket.set_write_timeout(Some(config.write_timeout))?;
-    let every = (config.write_timeout / GIVE_UP_AFTER).clamp(ASK_EVERY_MIN, ASK_EVERY_MAX);
+    let every = (config.write_timeout / GIVE_UP_AFTER).clamp(POLL_INTERVAL_MIN, ASK_EVERY_MAX);
     #[cfg(target_os = "linux")]
     {
         let give_up = config.write_timeout.clamp(every * GIVE_UP_AFTER, GIVE_UP_MAX);
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_idle_connection_outlives_two_lost_questions_and_a_busy_one_the_write_time_out() {
+    fn the_user_time_out_covers_three_keepalive_probes_and_the_write_time_out() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let year = 366 * 24 * 3600;
         for (write_timeout_s, give_up) in [
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_may_pause_has_no_user_time_out_and_is_found_dead_by_keepalive_as_early() {
+    fn a_client_that_may_pause_has_keepalive_probes_in_place_of_the_user_time_out() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let socket = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         set_socket_options(&socket, &Config::default()).unwrap();

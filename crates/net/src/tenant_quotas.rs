@@ -100,8 +100,7 @@ mod tests {
     const MAIL: Option<Tenant> = Some(Tenant(17));
 
     #[test]
-    fn a_tenant_gets_its_share_or_one_reply_of_any_size_and_clients_without_an_application_the_rest_r123()
-     {
+    fn a_tenant_gets_its_quota_or_one_reply_of_any_size_and_other_clients_the_rest_r123() {
         // Each row: the claims of `SHOP`, of `MAIL` and of clients without an application; the
         // tenant that asks; the most that it gets under a limit of 1,600; and why it gets no more.
         for (lens, tenant, len_max, lack) in [

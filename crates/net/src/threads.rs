@@ -164,12 +164,12 @@ mod tests {
     const TOO_LONG: usize = 1 << 50;
 
     #[test]
-    fn work_that_gets_no_thread_comes_back_and_is_done_by_one_set_aside() {
+    fn work_that_gets_no_thread_is_returned_and_runs_on_a_reserved_thread() {
         static POOL: ReservedThreads = ReservedThreads::new();
-        let (told, hears) = channel();
+        let (reports, hears) = channel();
         let work = |number: u32| -> Work {
-            let told = told.clone();
-            Box::new(move |kind| told.send((number, kind)).unwrap())
+            let reports = reports.clone();
+            Box::new(move |kind| reports.send((number, kind)).unwrap())
         };
         start("test", STACK_LEN, work(1)).map_err(|(error, _)| error).unwrap();
         assert_eq!(hears.recv().unwrap(), (1, ThreadKind::Own));
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_thread_set_aside_does_one_work_at_a_time_and_waits_again() {
+    fn a_reserved_thread_runs_one_job_at_a_time_and_then_waits_again() {
         static POOL: ReservedThreads = ReservedThreads::new();
         POOL.refill(1);
         for _ in 0..3 {

@@ -41,7 +41,7 @@ fn start(slow: &Arc<Slow>) -> (Server, Arc<Counters>) {
 
 /// Waits for `count` more iterations of the accept loop. Returns whether they came within
 /// `receive_timeout`.
-fn goes_round(counters: &Counters, count: u64, receive_timeout: Duration) -> bool {
+fn keeps_iterating(counters: &Counters, count: u64, receive_timeout: Duration) -> bool {
     let (begun_at, from) = (Instant::now(), counters.accept_turns().unwrap());
     while counters.accept_turns().unwrap() < from + count {
         if begun_at.elapsed() > receive_timeout {
@@ -53,17 +53,17 @@ fn goes_round(counters: &Counters, count: u64, receive_timeout: Duration) -> boo
 }
 
 #[test]
-fn the_loop_goes_round_when_nobody_connects_and_while_it_refuses_but_not_when_it_hangs() {
+fn the_accept_loop_counts_iterations_when_idle_or_refusing_but_not_when_it_hangs() {
     let slow = Arc::new(Slow::default());
     let (server, counters) = start(&slow);
-    assert!(goes_round(&counters, 3, PATIENCE), "nobody connects");
+    assert!(keeps_iterating(&counters, 3, PATIENCE), "nobody connects");
 
     let first = TcpStream::connect(server.address()).unwrap();
     while counters.read().open < 1 {
         std::thread::yield_now();
     }
     let refused: Vec<_> = (0..3).map(|_| TcpStream::connect(server.address()).unwrap()).collect();
-    assert!(goes_round(&counters, 3, PATIENCE), "it refuses");
+    assert!(keeps_iterating(&counters, 3, PATIENCE), "it refuses");
     while counters.read().refused < 3 {
         std::thread::yield_now();
     }
@@ -73,9 +73,9 @@ fn the_loop_goes_round_when_nobody_connects_and_while_it_refuses_but_not_when_it
     while counters.read().accepted < 5 {
         std::thread::yield_now();
     }
-    assert!(!goes_round(&counters, 1, Duration::from_secs(1)), "it hangs");
+    assert!(!keeps_iterating(&counters, 1, Duration::from_secs(1)), "it hangs");
     drop(held);
-    assert!(goes_round(&counters, 3, PATIENCE), "it goes on");
+    assert!(keeps_iterating(&counters, 3, PATIENCE), "it goes on");
     drop((first, refused, late));
     assert_eq!(server.stop(PATIENCE), 0);
     assert_eq!(counters.accept_turns(), None, "there are no more turns");

@@ -47,7 +47,7 @@ fn ask(server: &HttpServer, request: &str) -> String {
 }
 
 #[test]
-fn each_request_gets_the_reply_that_it_deserves() {
+fn each_request_gets_the_expected_status_and_body() {
     let server = start();
     let long = format!("GET /{} HTTP/1.1\r\n\r\n", "x".repeat(9_000));
     let many = format!("GET / HTTP/1.1\r\n{}\r\n", "A: b\r\n".repeat(65));
@@ -78,7 +78,7 @@ fn each_request_gets_the_reply_that_it_deserves() {
 }
 
 #[test]
-fn another_site_that_took_this_address_learns_nothing() {
+fn a_request_with_a_foreign_host_name_is_forbidden() {
     let server = start();
     for host in ["example.com", "example.com:80", "127.0.0.1.example.com", "localhost\r\nHost: a"] {
         let reply = ask(&server, &format!("GET / HTTP/1.1\r\nHost: {host}\r\n\r\n"));
@@ -101,7 +101,7 @@ fn a_request_may_come_in_pieces_but_has_to_come_in_time() {
 }
 
 #[test]
-fn beyond_the_limit_of_connections_others_are_told_to_come_later() {
+fn a_connection_beyond_the_limit_gets_a_503() {
     let server = start();
     let taken: Vec<_> = (0..64).map(|_| connect(&server)).collect();
     let reply = rest(connect(&server));

@@ -22,7 +22,7 @@ const WAYS: [&str; 3] = ["big LEN\n", "soon LEN\n", "soon LEN\nlarge 1\n"];
 
 /// Returns settings that do not disconnect a client that stops reading. Up to a mebibyte of each
 /// client's requests may be read ahead.
-fn patient() -> Config {
+fn pauses_allowed() -> Config {
     Config {
         write_timeout: WRITE_TIMEOUT,
         keeps_paused_clients: true,
@@ -78,7 +78,7 @@ fn a_pipeline_that_is_written_before_anything_is_read_is_answered_in_order() {
 
 #[test]
 fn a_paused_client_is_kept_with_a_pipeline_at_the_limit_and_closed_with_one_byte_more() {
-    let fixture = start(Config { input_budget_len: 6 * MIB, ..patient() });
+    let fixture = start(Config { input_budget_len: 6 * MIB, ..pauses_allowed() });
     let mut kept = stuck(&fixture, WAYS[0]);
     kept.send(&echoes(3 * 1024));
     kept.reader.get_ref().shutdown(Shutdown::Write).unwrap();
@@ -99,7 +99,7 @@ fn a_paused_client_is_kept_with_a_pipeline_at_the_limit_and_closed_with_one_byte
 #[test]
 fn a_client_that_reads_is_slowed_down_at_the_limit_and_not_closed() {
     const COUNT: usize = 8 * 1024;
-    let fixture = start(Config { write_timeout: crate::PATIENCE, ..patient() });
+    let fixture = start(Config { write_timeout: crate::PATIENCE, ..pauses_allowed() });
     let mut client = stuck(&fixture, WAYS[0]);
     let mut writer = client.reader.get_ref().try_clone().unwrap();
     std::thread::scope(|scope| {
@@ -115,7 +115,8 @@ fn a_client_that_reads_is_slowed_down_at_the_limit_and_not_closed() {
 fn pipelines_that_do_not_fit_together_take_turns() {
     const COUNT: usize = 40 * 1024;
     let input_budget_len = 96 * MIB;
-    let fixture = start(Config { input_budget_len, write_timeout: crate::PATIENCE, ..patient() });
+    let fixture =
+        start(Config { input_budget_len, write_timeout: crate::PATIENCE, ..pauses_allowed() });
     let clients = [(); 3].map(|()| stuck(&fixture, WAYS[0]));
     let requests = echoes(COUNT);
     std::thread::scope(|scope| {
@@ -133,7 +134,7 @@ fn pipelines_that_do_not_fit_together_take_turns() {
 
 #[test]
 fn a_paused_client_that_has_sent_all_waits_for_no_memory_and_holds_up_no_other_pipeline() {
-    let fixture = start(Config { write_timeout: crate::PATIENCE * 10, ..patient() });
+    let fixture = start(Config { write_timeout: crate::PATIENCE * 10, ..pauses_allowed() });
     let mut clients = [(); 3].map(|()| stuck(&fixture, WAYS[0]));
     // The first client fills half of the input budget. The second and the third need the other
     // half, and the third fills it to the last byte.
@@ -149,7 +150,7 @@ fn a_paused_client_that_has_sent_all_waits_for_no_memory_and_holds_up_no_other_p
 
 #[test]
 fn a_pause_outlasts_the_time_outs_for_writing_and_for_a_begun_request() {
-    let fixture = start(Config { request_timeout: WRITE_TIMEOUT * 4, ..patient() });
+    let fixture = start(Config { request_timeout: WRITE_TIMEOUT * 4, ..pauses_allowed() });
     let mut clients = WAYS.map(|way| stuck(&fixture, &format!("{way}echo be")));
     clients.iter_mut().for_each(|client| client.send("gun\n"));
     let_time_outs_pass(&fixture);
@@ -163,7 +164,7 @@ fn a_pause_outlasts_the_time_outs_for_writing_and_for_a_begun_request() {
 fn a_paused_client_is_closed_if_pauses_are_limited_or_it_has_not_logged_in() {
     for (keeps_paused_clients, first) in [(false, "client"), (true, "client\nstranger"), (true, "")]
     {
-        let fixture = start(Config { keeps_paused_clients, ..patient() });
+        let fixture = start(Config { keeps_paused_clients, ..pauses_allowed() });
         for (count, verb) in [(1, "big"), (2, "soon")] {
             let mut client = fixture.connect();
             client.send(&format!("{first}\n{verb} {STUCK_LEN}\n"));
@@ -174,7 +175,7 @@ fn a_paused_client_is_closed_if_pauses_are_limited_or_it_has_not_logged_in() {
 
 #[test]
 fn a_paused_client_is_closed_when_others_wait_for_the_memory_of_its_requests() {
-    let fixture = start(patient());
+    let fixture = start(pauses_allowed());
     let mut paused = stuck(&fixture, WAYS[0]);
     paused.send(&echoes(600));
     fixture.wait_until("it is read", |counters| counters.read().input_held_len > 1 << 19);
@@ -192,7 +193,7 @@ fn a_paused_client_is_closed_when_others_wait_for_the_memory_of_its_requests() {
 #[test]
 fn a_paused_client_is_closed_when_its_unsent_replies_hold_up_others() {
     for way in &WAYS[..2] {
-        let fixture = start(Config { reply_budget_len: MIB, ..patient() });
+        let fixture = start(Config { reply_budget_len: MIB, ..pauses_allowed() });
         let _first = stuck(&fixture, way);
         let_time_outs_pass(&fixture);
         assert_eq!(fixture.counters.read().too_slow, 0, "it is alone");

@@ -22,7 +22,7 @@ enum Told {
 
 /// A service that reports every line to the test. The line `peer` raises its connection's limits,
 /// and `close` ends the connection.
-struct Teller {
+struct Reporter {
     told: Mutex<SyncSender<Told>>,
     greeting: &'static str,
 }
@@ -32,12 +32,12 @@ struct Conversation {
     sender: Option<Sender>,
 }
 
-fn teller(greeting: &'static str) -> (Arc<Teller>, Receiver<Told>) {
-    let (told, hears) = sync_channel(1000);
-    (Arc::new(Teller { told: Mutex::new(told), greeting }), hears)
+fn reporter(greeting: &'static str) -> (Arc<Reporter>, Receiver<Told>) {
+    let (told, events) = sync_channel(1000);
+    (Arc::new(Reporter { told: Mutex::new(told), greeting }), events)
 }
 
-impl Service for Teller {
+impl Service for Reporter {
     type Session = Conversation;
 
     fn open(&self, _: &Peer, replies: &mut Replies) -> Conversation {
@@ -90,22 +90,22 @@ impl Drop for Conversation {
 }
 
 fn start(config: Config) -> (Server, Receiver<Told>) {
-    let (service, hears) = teller("");
-    (Listener::bind("127.0.0.1", 0, config).unwrap().start(service).unwrap(), hears)
+    let (service, events) = reporter("");
+    (Listener::bind("127.0.0.1", 0, config).unwrap().start(service).unwrap(), events)
 }
 
-fn hear(hears: &Receiver<Told>) -> Told {
-    hears.recv_timeout(PATIENCE).unwrap()
+fn next_event(events: &Receiver<Told>) -> Told {
+    events.recv_timeout(PATIENCE).unwrap()
 }
 
-fn hear_line(hears: &Receiver<Told>) -> String {
-    match hear(hears) {
+fn next_line(events: &Receiver<Told>) -> String {
+    match next_event(events) {
         Told::Line(line) => line,
         other => unreachable!("{other:?}"),
     }
 }
 
-fn dial_to(address: &str, service: &Arc<Teller>) {
+fn dial_to(address: &str, service: &Arc<Reporter>) {
     let told = service.told.lock().unwrap().clone();
     let failed = move |error: std::io::Error| told.send(Told::Failed(error.kind())).unwrap();
     dial(address, None, &Config::default(), PATIENCE, Arc::clone(service), failed).unwrap();
@@ -114,78 +114,78 @@ fn dial_to(address: &str, service: &Arc<Teller>) {
 #[test]
 fn a_dialled_connection_carries_lines_both_ways_until_it_is_closed() {
     let (server, accepted) = start(Config::default());
-    let (service, dialled) = teller("peer\n");
+    let (service, dialled) = reporter("peer\n");
     dial_to(&server.address().to_string(), &service);
-    let Told::Opened(sender) = hear(&dialled) else { unreachable!() };
-    assert_eq!(hear_line(&accepted), "peer");
-    assert_eq!(hear_line(&dialled), "welcome");
+    let Told::Opened(sender) = next_event(&dialled) else { unreachable!() };
+    assert_eq!(next_line(&accepted), "peer");
+    assert_eq!(next_line(&dialled), "welcome");
     assert!(sender.queue(|buffer| buffer.extend_from_slice(b"one\ntwo\n")));
     sender.flush();
-    assert_eq!([hear_line(&accepted), hear_line(&accepted)], ["one", "two"]);
+    assert_eq!([next_line(&accepted), next_line(&accepted)], ["one", "two"]);
     sender.close();
-    assert!(matches!(hear(&dialled), Told::Ended));
-    assert!(matches!(hear(&accepted), Told::Ended));
+    assert!(matches!(next_event(&dialled), Told::Ended));
+    assert!(matches!(next_event(&accepted), Told::Ended));
     assert!(!sender.queue(|_| ()));
 }
 
 #[test]
-fn an_end_at_the_far_side_is_told_by_the_drop_of_the_session() {
+fn the_session_is_dropped_when_the_far_side_closes() {
     let (server, accepted) = start(Config::default());
-    let (service, dialled) = teller("peer\n");
+    let (service, dialled) = reporter("peer\n");
     dial_to(&server.address().to_string(), &service);
-    let Told::Opened(sender) = hear(&dialled) else { unreachable!() };
-    assert_eq!(hear_line(&accepted), "peer");
-    assert_eq!(hear_line(&dialled), "welcome");
+    let Told::Opened(sender) = next_event(&dialled) else { unreachable!() };
+    assert_eq!(next_line(&accepted), "peer");
+    assert_eq!(next_line(&dialled), "welcome");
     assert_eq!(server.stop(PATIENCE), 0);
-    assert!(matches!(hear(&dialled), Told::Ended));
+    assert!(matches!(next_event(&dialled), Told::Ended));
     assert!(!sender.is_open());
 }
 
 #[test]
-fn who_cannot_be_reached_is_told_and_no_session_opens() {
-    let (service, dialled) = teller("peer\n");
+fn an_unreachable_address_is_reported_and_no_session_opens() {
+    let (service, dialled) = reporter("peer\n");
     // The port was free a moment ago, and nobody listens on it.
     let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     dial_to(&address.to_string(), &service);
-    assert!(matches!(hear(&dialled), Told::Failed(std::io::ErrorKind::ConnectionRefused)));
+    assert!(matches!(next_event(&dialled), Told::Failed(std::io::ErrorKind::ConnectionRefused)));
     dial_to("no port", &service);
-    assert!(matches!(hear(&dialled), Told::Failed(_)));
+    assert!(matches!(next_event(&dialled), Told::Failed(_)));
 }
 
 #[test]
 fn a_session_that_ends_its_connection_has_its_queued_lines_sent_first() {
-    let (server, hears) = start(Config::default());
+    let (server, events) = start(Config::default());
     let mut client = Client::connect(&server);
     client.send("peer\nclose\n");
     assert_eq!(client.rest(), "welcome\n");
-    assert_eq!([hear_line(&hears), hear_line(&hears)], ["peer", "close"]);
-    assert!(matches!(hear(&hears), Told::Ended));
+    assert_eq!([next_line(&events), next_line(&events)], ["peer", "close"]);
+    assert!(matches!(next_event(&events), Told::Ended));
 }
 
 #[test]
 fn a_session_may_change_the_limits_of_its_connection() {
     let idle_timeout = Some(Duration::from_secs(2));
-    let (server, hears) = start(Config { line_len_max: 10, idle_timeout, ..Config::default() });
+    let (server, events) = start(Config { line_len_max: 10, idle_timeout, ..Config::default() });
     let (mut client, mut peer) = (Client::connect(&server), Client::connect(&server));
     peer.send("peer\n");
     assert_eq!(peer.line(), "welcome");
-    assert_eq!(hear_line(&hears), "peer");
+    assert_eq!(next_line(&events), "peer");
     client.send("01234567890\n");
     assert_eq!(client.rest(), "error line too long (limit 10 bytes)\r\n");
-    assert!(matches!(hear(&hears), Told::Ended));
+    assert!(matches!(next_event(&events), Told::Ended));
     let mut quiet = Client::connect(&server);
     assert_eq!(quiet.rest(), "", "an ordinary connection is closed when idle");
-    assert!(matches!(hear(&hears), Told::Ended));
+    assert!(matches!(next_event(&events), Told::Ended));
     peer.send(&format!("{}\n", "y".repeat(1000)));
-    assert_eq!(hear_line(&hears).len(), 1000, "the peer is not, and its lines may be longer");
+    assert_eq!(next_line(&events).len(), 1000, "the peer is not, and its lines may be longer");
     peer.send(&format!("{}\n", "z".repeat(1001)));
     assert_eq!(peer.rest(), "error line too long (limit 1000 bytes)\r\n");
 }
 
 #[test]
-fn a_crowd_of_clients_does_not_lock_out_a_peer() {
+fn clients_at_the_connection_limit_do_not_lock_out_a_peer() {
     let config = Config { connection_count_max: 2, reserved_count: 2, ..Config::default() };
-    let (server, hears) = start(config);
+    let (server, events) = start(config);
     let mut crowd = [Client::connect(&server), Client::connect(&server)];
     for client in &mut crowd {
         client.send("hello\n");
@@ -210,11 +210,11 @@ fn a_crowd_of_clients_does_not_lock_out_a_peer() {
     third.send("peer\n");
     assert_eq!(third.rest(), "error too many connections (limit 2)\r\n");
     drop(crowd);
-    drop(hears);
+    drop(events);
 }
 
 #[test]
-fn who_holds_a_reserved_place_in_silence_is_refused_after_a_second() {
+fn a_silent_connection_on_a_reserved_place_is_refused_after_a_second() {
     let config = Config { connection_count_max: 0, reserved_count: 1, ..Config::default() };
     let (server, _hears) = start(config);
     let begun_at = Instant::now();
@@ -228,7 +228,7 @@ fn who_holds_a_reserved_place_in_silence_is_refused_after_a_second() {
 }
 
 #[test]
-fn a_peer_is_served_when_the_system_has_no_thread_and_clients_are_told_so() {
+fn without_free_threads_a_peer_is_served_and_clients_are_refused() {
     // No address space can hold such a stack, which simulates that all threads are used up.
     let config = Config { stack_len: 1 << 50, reserved_count: 2, ..Config::default() };
     let (server, _hears) = start(config);
@@ -250,7 +250,7 @@ fn a_peer_is_served_when_the_system_has_no_thread_and_clients_are_told_so() {
     }
     drop(silent);
 
-    let (service, dialled) = teller("peer\n");
+    let (service, dialled) = reporter("peer\n");
     let told = service.told.lock().unwrap().clone();
     let failed = move |error: std::io::Error| told.send(Told::Failed(error.kind())).unwrap();
     let address = server.address().to_string();
@@ -261,5 +261,8 @@ fn a_peer_is_served_when_the_system_has_no_thread_and_clients_are_told_so() {
         assert!(Instant::now() < until, "{error}");
         std::thread::yield_now();
     }
-    assert!(matches!(hear(&dialled), Told::Opened(_)), "a connection to a peer is made as well");
+    assert!(
+        matches!(next_event(&dialled), Told::Opened(_)),
+        "a connection to a peer is made as well"
+    );
 }

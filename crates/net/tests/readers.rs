@@ -72,16 +72,16 @@ fn read_all(mut stream: TcpStream) {
     }
 }
 
-fn wait_until(what: &str, counters: &Counters, is_so: impl Fn(net::Counts) -> bool) {
+fn wait_until(what: &str, counters: &Counters, condition: impl Fn(net::Counts) -> bool) {
     let until = Instant::now() + PATIENCE;
-    while !is_so(counters.read()) {
+    while !condition(counters.read()) {
         assert!(Instant::now() < until, "{what}: {:?}", counters.read());
         std::thread::sleep(Duration::from_millis(1));
     }
 }
 
 #[test]
-fn readers_of_more_than_there_is_room_for_are_all_served_with_slow_and_gone_ones_among_them() {
+fn readers_beyond_the_memory_limit_are_all_served_despite_slow_and_disconnected_ones() {
     let (server, counters) = start(4, PATIENCE);
     // The slow readers read when all others are done, and hold half of the memory until then.
     let slow = [ask(&server), ask(&server)];
@@ -114,7 +114,7 @@ fn readers_that_take_nothing_hold_others_up_for_the_write_time_out_at_most() {
 }
 
 #[test]
-fn a_connection_that_failed_leaves_the_line_before_its_turn() {
+fn a_connection_that_failed_leaves_the_queue_before_its_turn() {
     let (server, counters) = start(1, PATIENCE);
     let slow = ask(&server);
     wait_until("it is under way", &counters, |counts| counts.reply_len > 0);

@@ -130,9 +130,9 @@ impl Fixture {
         Client::connect(&self.server)
     }
 
-    fn wait_until(&self, what: &str, is_so: impl Fn(&Counters) -> bool) {
+    fn wait_until(&self, what: &str, condition: impl Fn(&Counters) -> bool) {
         let until = Instant::now() + PATIENCE;
-        while !is_so(&self.counters) {
+        while !condition(&self.counters) {
             assert!(Instant::now() < until, "{what}: {:?}", self.counters.read());
             std::thread::sleep(Duration::from_millis(1));
         }
@@ -196,7 +196,7 @@ fn ten_thousand_pipelined_requests_are_answered_in_order() {
 }
 
 #[test]
-fn a_reply_to_come_holds_back_those_behind_it_and_no_other_connection() {
+fn an_open_ticket_delays_later_replies_but_no_other_connection() {
     let fixture = start(Config::default());
     let (mut first, mut second) = (fixture.connect(), fixture.connect());
     first.send("echo before\nlater\necho after\n");
@@ -208,7 +208,7 @@ fn a_reply_to_come_holds_back_those_behind_it_and_no_other_connection() {
 }
 
 #[test]
-fn replies_to_come_are_sent_after_the_peer_has_shut_its_side() {
+fn outstanding_replies_are_sent_after_the_peer_has_shut_its_side() {
     let fixture = start(Config::default());
     let mut client = fixture.connect();
     client.send("later\necho after\n");
@@ -270,7 +270,7 @@ fn the_refusal_of_an_endless_line_reaches_a_peer_that_goes_on_sending() {
 }
 
 #[test]
-fn a_request_that_drips_is_refused_when_its_time_is_over() {
+fn a_request_sent_byte_by_byte_is_refused_when_it_times_out() {
     let request_timeout = Duration::from_millis(200);
     let line_len_max = 1024 * 1024 * 1024;
     let fixture = start(Config { request_timeout, line_len_max, ..Config::default() });
@@ -375,7 +375,7 @@ fn large_replies_that_do_not_fit_together_wait_for_each_other_and_small_ones_for
 }
 
 #[test]
-fn a_large_reply_behind_one_to_come_takes_no_room_from_others() {
+fn a_large_reply_behind_an_open_ticket_takes_no_memory_from_others() {
     let fixture = start(Config { reply_budget_len: 40_000_000, ..Config::default() });
     let (mut first, mut second) = (fixture.connect(), fixture.connect());
     first.send("later\nlarge 30000000\n");
@@ -497,7 +497,7 @@ fn stopping_answers_what_has_come_and_refuses_new_connections() {
 }
 
 #[test]
-fn stopping_cuts_off_who_does_not_end_in_time() {
+fn stopping_closes_the_connections_that_do_not_end_in_time() {
     let fixture = start(Config::default());
     let mut client = fixture.connect();
     client.send("later\n");
@@ -519,7 +519,7 @@ fn a_busy_port_and_a_foreign_address_are_clear_errors() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn a_session_that_reads_nothing_is_told_when_its_peer_closes_the_sending_half() {
+fn a_session_that_reads_nothing_is_notified_when_its_peer_stops_sending() {
     let fixture = start(Config::default());
     let mut client = fixture.connect();
     client.send("await-end\n");

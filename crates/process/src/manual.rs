@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn any_other_command_line_is_the_programs_own() {
+    fn any_other_command_line_is_left_to_the_program() {
         for words in
             [&["store"][..], &["store", "put", FLAG], &["store", FLAG], &["store", "-a", "b"]]
         {

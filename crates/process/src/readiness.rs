@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn systemd_hears_that_the_program_is_ready() {
+    fn systemd_receives_the_ready_message() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("notify");
         let name = path.to_str().unwrap();

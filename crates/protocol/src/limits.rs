@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_has_room_for_the_longest_spelling() {
+    fn the_line_limit_fits_the_longest_fully_escaped_request() {
         let limits = Limits { key_len_max: 1024, value_len_max: 1 << 20 };
         let longest = "put ".len() + 4 * 1024 + " ".len() + (4 << 20);
         assert!(limits.line_len_max() >= longest);

@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_list_of_ranges_is_refused_by_index() {
+    fn an_invalid_range_is_refused_with_its_index() {
         let good =
             write_ranges(&[Range { arc: Arc::WHOLE, server: "127.0.0.1:5000".parse().unwrap() }]);
         for (text, index) in [

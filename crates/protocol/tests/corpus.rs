@@ -7,7 +7,7 @@ use std::path::Path;
 mod line;
 
 #[test]
-fn the_corpus_of_the_line_parser_breaks_nothing() {
+fn the_line_parsers_corpus_passes_the_fuzzers_check() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fuzz/corpus/line");
     let paths: Vec<_> = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     assert!(paths.len() >= 20, "only {} inputs: is the corpus there?", paths.len());

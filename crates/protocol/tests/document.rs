@@ -57,7 +57,7 @@ fn refusal(error: &Error<'_>, dialect: Dialect) -> String {
 }
 
 #[test]
-fn the_sessions_of_the_document_hold_what_is_read_and_written() {
+fn the_manuals_sample_sessions_match_the_parser_and_the_encoder() {
     let mut checked_count = 0;
     for (dialect, lines) in sessions() {
         for (index, line) in lines.iter().enumerate() {

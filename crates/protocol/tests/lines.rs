@@ -87,7 +87,7 @@ fn a_line_is_taken_at_the_limit_and_refused_one_past_it_before_it_ends() {
 }
 
 #[test]
-fn nothing_comes_after_a_line_that_is_too_long() {
+fn the_framer_returns_no_line_after_one_that_is_too_long() {
     let (outcomes, rest) = frame([&b"a\n123456789\nb\n"[..], b"c\n"], 8);
     assert_eq!(outcomes, [Some(b"a".to_vec()), None]);
     assert_eq!(rest, b"", "and nothing is kept");

@@ -16,7 +16,7 @@ fn error(line: &str) -> Option<MultiKeyError> {
 }
 
 #[test]
-fn any_bytes_make_one_line_that_is_read_back_and_is_no_request_for_an_older_server() {
+fn a_multi_key_request_round_trips_as_one_line_that_an_older_server_rejects() {
     for value in [&b""[..], b" ", b"put", b"\nput k v\n", b"\\s\r\0\xff"] {
         let mut sent = Transaction::default();
         sent.id = Some((u64::MAX, 0));

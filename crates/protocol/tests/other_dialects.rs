@@ -20,7 +20,7 @@ fn value() -> impl Strategy<Value = Vec<u8>> {
 }
 
 /// Returns the request that a server of `dialect` parses from the bytes that a client sent.
-fn heard(dialect: Dialect, sent: &[u8]) -> Result<Request<'_>, protocol::Error<'_>> {
+fn parsed_by_server(dialect: Dialect, sent: &[u8]) -> Result<Request<'_>, protocol::Error<'_>> {
     let line = sent.strip_suffix(b"\n").unwrap_or(sent);
     let line = line.strip_suffix(b"\r").unwrap_or(line);
     Request::parse(line, dialect, &Limits::default())
@@ -28,7 +28,7 @@ fn heard(dialect: Dialect, sent: &[u8]) -> Result<Request<'_>, protocol::Error<'
 
 proptest! {
     #[test]
-    fn a_request_is_understood_as_it_is_meant_or_not_said(key in bytes(1, 8), value in value()) {
+    fn a_request_is_either_parsed_as_intended_or_not_sent(key in bytes(1, 8), value in value()) {
         let requests = [
             Request::Put { key: (&key).into(), value: (&value).into() },
             Request::Get { key: (&key).into() },
@@ -40,8 +40,8 @@ proptest! {
             match request.check_in(dialect) {
                 Ok(()) => {
                     request.encode_in(dialect, &mut sent);
-                    let heard = heard(dialect, &sent);
-                    prop_assert_eq!(heard.as_ref(), Ok(request), "{}", dialect);
+                    let parsed_by_server = parsed_by_server(dialect, &sent);
+                    prop_assert_eq!(parsed_by_server.as_ref(), Ok(request), "{}", dialect);
                 }
                 Err(Unsayable { .. }) => {
                     prop_assert!(dialect != Dialect::Native);
@@ -95,7 +95,7 @@ proptest! {
 }
 
 #[test]
-fn what_a_dialect_would_take_for_something_else_is_not_said() {
+fn a_request_that_a_dialect_would_misread_is_not_sent() {
     let put = |key: &'static [u8], value: &'static [u8]| Request::Put {
         key: key.into(),
         value: value.into(),

@@ -214,7 +214,7 @@ fn a_reason_stays_on_its_line() {
 }
 
 #[test]
-fn what_is_no_reply_is_refused_with_a_column() {
+fn an_invalid_reply_is_refused_with_its_column() {
     for (line, fault, column) in [
         ("", Fault::Empty, 1),
         ("GET_SUCCESS k v", Fault::UnknownVerb, 1),

@@ -148,7 +148,7 @@ fn the_dialects_without_escapes_take_the_rest_of_the_line() {
 }
 
 #[test]
-fn a_line_without_sense_is_refused_with_what_and_where() {
+fn a_malformed_line_is_refused_with_its_fault_and_column() {
     for (line, what) in [
         ("", "empty line at column 1"),
         (" put k v", "unknown request at column 1"),
@@ -217,7 +217,7 @@ fn a_line_without_sense_is_refused_with_what_and_where() {
 }
 
 #[test]
-fn what_could_never_be_shown_is_refused_in_the_dialects_without_escapes() {
+fn the_dialects_without_escapes_refuse_carriage_returns_and_native_only_commands() {
     for (line, what) in [
         (&b"put a\rb v"[..], "carriage return not allowed at column 6"),
         (b"get \r", "carriage return not allowed at column 5"),
@@ -276,7 +276,7 @@ fn lengths_are_taken_at_the_limit_and_refused_one_past_it() {
 }
 
 #[test]
-fn lengths_are_those_of_what_is_meant_and_not_of_how_it_is_spelled() {
+fn length_limits_apply_after_unescaping() {
     let key = r"\x6b".repeat(8);
     let value = r"\n".repeat(16);
     let line = format!("put {key} {value}");
@@ -303,7 +303,7 @@ fn lengths_are_those_of_what_is_meant_and_not_of_how_it_is_spelled() {
 }
 
 #[test]
-fn a_scan_is_given_no_more_than_the_most() {
+fn the_count_of_a_scan_is_capped_at_the_maximum() {
     for (asked, count) in [
         (SCAN_COUNT_MAX, SCAN_COUNT_MAX),
         (SCAN_COUNT_MAX + 1, SCAN_COUNT_MAX),
@@ -316,7 +316,7 @@ fn a_scan_is_given_no_more_than_the_most() {
 }
 
 #[test]
-fn an_error_names_its_verb_and_says_whether_the_connection_goes_on() {
+fn an_error_names_its_command_and_says_whether_it_is_fatal() {
     let long = parse(b"PUT kkkkkkkkk v", Dialect::Native);
     assert!(matches!(long, Err(Error::TooLong { verb: Verb::Put, .. })), "{long:?}");
     let malformed = Error::Malformed { fault: Fault::Empty, column: 1 };

@@ -50,7 +50,7 @@ fn options() -> impl Strategy<Value = With<'static>> {
 
 proptest! {
     #[test]
-    fn a_request_with_any_bytes_is_one_line_and_comes_back(
+    fn a_request_with_any_bytes_round_trips_as_one_line(
         key in bytes(1, 80),
         value in bytes(0, 300),
         options in options(),
@@ -82,7 +82,7 @@ proptest! {
     }
 
     #[test]
-    fn a_reply_with_any_bytes_is_one_line_and_comes_back(
+    fn a_reply_with_any_bytes_round_trips_as_one_line(
         key in bytes(1, 80),
         value in bytes(0, 300),
         reason in "[ -~]{0,40}",
@@ -123,7 +123,7 @@ proptest! {
     }
 
     #[test]
-    fn what_a_dialect_without_escapes_takes_it_gives_back(
+    fn a_dialect_without_escapes_can_return_every_entry_that_it_accepts(
         key in bytes(1, 20),
         value in bytes(0, 80),
     ) {

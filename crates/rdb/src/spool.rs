@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_beyond_the_limit_go_to_a_file_and_come_back_in_order() {
+    fn bytes_beyond_the_limit_spill_to_a_file_and_are_read_back_in_order() {
         for storage in [Storage::Disk, Storage::Memory] {
             let mut spool = Spool::new(storage);
             spool.write_all(&vec![b'a'; MEMORY_LEN_MAX]).unwrap();

@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_short_form_has_14_digits_at_most_and_no_long_cursor_is_taken_for_one_r152() {
+    fn the_short_form_has_at_most_14_digits_and_no_long_cursor_is_mistaken_for_it_r152() {
         let last = at_scan_hash((1 << CURSOR_BITS) - 1, ScanHash(u32::MAX));
         let names = (0..10_000).map(|number| format!("key{number}").into_bytes());
         let hashed = names.map(|name| ScanOrder::FULL_RING.cursor_of(&name));
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_without_a_scan_hash_begins_its_slot_again_r108() {
+    fn a_cursor_without_a_scan_hash_restarts_at_the_start_of_its_slot_r108() {
         for order in [4, 12].map(|slot_bits| ScanOrder { slot_bits }) {
             for number in 0..1000_u32 {
                 let cursor = order.cursor_of(&number.to_le_bytes());

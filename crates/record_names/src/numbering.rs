@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_translated_both_ways_and_none_leads_outside_r121() {
+    fn numbers_are_translated_both_ways_and_reach_no_foreign_database_r121() {
         let own = Numbering::of_application(&[63, 0, 17]).unwrap();
         assert_eq!([0, 1, 2, 3].map(|it| own.stored(it)), [Some(63), Some(0), Some(17), None]);
         assert_eq!([63, 0, 17, 1].map(|it| own.number_of(it)), [Some(0), Some(1), Some(2), None]);

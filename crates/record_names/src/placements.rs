@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_in_a_buffer_is_the_same_whatever_the_buffer_has_had() {
+    fn a_name_built_in_a_buffer_does_not_depend_on_its_earlier_contents() {
         let buffer = &mut NameBuffer::new();
         for pinned in [Pinned::NONE, Pinned(u64::MAX)] {
             for database in [0, 1, 63, SYSTEM_DATABASE] {
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_shows_its_form_and_can_be_converted_to_the_other() {
+    fn a_name_shows_its_placement_and_can_be_converted_to_the_other_placement() {
         for database in 0..STORED_DATABASE_COUNT {
             let set = Pinned::from_iter([database]);
             let (spread, pinned) = (Pinned::NONE.name(database, b"k"), set.name(database, b"k"));

@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_off_or_too_long_is_refused() {
+    fn truncated_or_overlong_input_is_refused() {
         let eleven_bytes = b"\x80\x80\x80\x80\x80\x80\x80\x80\x80\x80\0";
         for mut bytes in [&b""[..], b"\x80", b"\x80\x80", eleven_bytes] {
             assert_eq!(take_number(&mut bytes), None);

@@ -233,7 +233,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn events_past_their_limit_become_a_gap() {
+    fn events_beyond_the_size_limit_become_a_gap() {
         // The event's overhead is 9 bytes: one for the class, four for `new` with its length, and
         // four for the length of the name.
         let longest = vec![b'k'; Events::LEN_MAX - 9];

@@ -144,11 +144,11 @@ pub struct Command {
 }
 
 /// Returns whether a name has a subcommand.
-const fn has_bar(name: &[u8]) -> bool {
+const fn has_subcommand(name: &[u8]) -> bool {
     match name {
         [] => false,
         [b'|', ..] => true,
-        [_, rest @ ..] => has_bar(rest),
+        [_, rest @ ..] => has_subcommand(rest),
     }
 }
 
@@ -187,7 +187,7 @@ pub(crate) const fn command(
     };
 
     // Some flags follow from the name and the group.
-    if has_bar(name.as_bytes()) {
+    if has_subcommand(name.as_bytes()) {
         row = row.with(Flag::Sub);
     }
     if matches!(origin.group, Group::Generic) {

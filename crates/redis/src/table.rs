@@ -24,19 +24,19 @@ pub(crate) struct Table {
     /// Maps the address of a row to its position. Addresses are faster to look up than names.
     row_positions: HashMap<usize, usize>,
     /// The reply to `COMMAND`. Some libraries ask for it with each new connection.
-    pub(crate) info_reply: KeptReply,
+    pub(crate) info_reply: CachedReply,
     /// The reply to `COMMAND DOCS`, which `redis-cli` asks for.
-    pub(crate) docs_reply: KeptReply,
+    pub(crate) docs_reply: CachedReply,
 }
 
 /// A long reply that never changes, and so is built only once for each protocol.
 #[derive(Default)]
-pub(crate) struct KeptReply {
+pub(crate) struct CachedReply {
     resp2: OnceLock<Vec<u8>>,
     resp3: OnceLock<Vec<u8>>,
 }
 
-impl KeptReply {
+impl CachedReply {
     /// Writes the reply. The first call builds it with `make`.
     pub(crate) fn write(&self, out: &mut Writer<'_>, make: impl FnOnce(&mut Writer<'_>)) {
         let protocol = out.protocol();
@@ -61,8 +61,8 @@ impl Table {
         rows.sort_by_key(|command| command.name);
         let positions = rows.iter().map(|command| command.name.as_bytes()).zip(0..).collect();
         let row_positions = rows.iter().map(|row| ptr::from_ref(*row).addr()).zip(0..).collect();
-        let info_reply = KeptReply::default();
-        let docs_reply = KeptReply::default();
+        let info_reply = CachedReply::default();
+        let docs_reply = CachedReply::default();
         Self { rows, positions, row_positions, info_reply, docs_reply }
     }
 
@@ -115,8 +115,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_kept_reply_is_made_once_for_each_protocol() {
-        let kept = KeptReply::default();
+    fn a_cached_reply_is_built_once_for_each_protocol() {
+        let kept = CachedReply::default();
         let mut made_count = 0;
         let mut replies = Vec::new();
         for protocol in [Protocol::Resp2, Protocol::Resp3, Protocol::Resp2, Protocol::Resp3] {

@@ -20,7 +20,7 @@ use crate::transport::Listed;
 pub const PLAIN_ENDING: &str = ".backup";
 
 /// The pattern of a name that is a time in UTC. `0` stands for any digit.
-const TIME_FORM: &str = "00000000T000000Z";
+const TIME_PATTERN: &str = "00000000T000000Z";
 
 /// Returns the name of a backup without its extensions, or `None` if the file is not named like a
 /// backup.
@@ -44,9 +44,9 @@ impl Series<'_> {
     pub fn has(self, name: &str) -> bool {
         let stem = stem_of(name).unwrap_or(name);
         match self {
-            Self::Timed(prefix) => stem
-                .strip_prefix(prefix)
-                .is_some_and(|time| time.replace(|it: char| it.is_ascii_digit(), "0") == TIME_FORM),
+            Self::Timed(prefix) => stem.strip_prefix(prefix).is_some_and(|time| {
+                time.replace(|it: char| it.is_ascii_digit(), "0") == TIME_PATTERN
+            }),
             Self::Prefixed(prefix) => stem
                 .strip_prefix(prefix)
                 .is_some_and(|rest| rest.starts_with(|it: char| it.is_ascii_digit())),
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn the_new_backup_stays_with_the_newest_others_and_one_that_is_much_larger_r168() {
+    fn retention_keeps_the_new_backup_the_newest_others_and_a_much_larger_one_r168() {
         for (before, new, obsolete, warning_count) in [
             ("j-0:20 j-1:20 j-2", "j-3", "j-0 j-1", 0),
             ("j-0:21 j-1:21 j-2 j-3", "j-4", "j-0 j-2", 1),
@@ -250,13 +250,13 @@ mod tests {
     }
 
     #[test]
-    fn the_series_of_an_application_has_no_backup_of_one_with_a_longer_name_r168() {
+    fn an_applications_series_excludes_backups_of_an_application_with_a_longer_name_r168() {
         assert!(Series::Timed("shop-").has("shop-20270104T030000Z.backup"));
         assert!(!Series::Timed("shop-").has("shop-2-20270104T030000Z.backup"));
     }
 
     #[test]
-    fn only_a_time_names_a_backup_of_the_usual_series() {
+    fn the_default_series_includes_only_backups_named_by_a_time() {
         assert!(Series::Timed("").has("20270104T030000Z.backup.zst.age"));
         for other in ["2027.backup", "20270104T030000Z.backup.zst.age.part", "monday.backup"] {
             assert!(!Series::Timed("").has(other), "{other}");

@@ -11,7 +11,7 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, bounded};
 use rustix::process::{Pid, Signal, kill_process};
 
 /// How often the watcher checks for an interrupt.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The time in which `rclone` may cancel an upload after SIGTERM, before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -72,7 +72,7 @@ impl Drop for Call {
 /// message when the process closes its log.
 fn watch(mut child: Child, cause: &Receiver<String>, interrupts: &[Interrupt]) -> io::Result<()> {
     let cause = loop {
-        match cause.recv_timeout(LOOK_EVERY) {
+        match cause.recv_timeout(CHECK_INTERVAL) {
             Err(RecvTimeoutError::Timeout) if interrupts.iter().any(Interrupt::is_raised) => {
                 if kill_process(Pid::from_child(&child), Signal::TERM).is_ok() {
                     drop(cause.recv_timeout(STOP_TIMEOUT));

@@ -122,7 +122,7 @@ mod tests {
 
     #[test]
     #[expect(deprecated, reason = "age-keygen makes such keys by default")]
-    fn a_file_opens_only_whole_and_with_its_key() {
+    fn a_file_decrypts_only_if_it_is_complete_and_the_key_matches() {
         let [key, other] = [(); 2].map(|()| x25519::Identity::generate());
         let recipient: Recipient = key.to_public().to_string().parse().unwrap();
         let mut file = Vec::new();

@@ -152,10 +152,10 @@ impl<'a> Writer<'a> {
     /// Returns whether this store owns the backup with this name.
     #[must_use]
     pub fn owns(self, shelf: &Shelf, name: &str) -> bool {
-        shelf.owners_of(name).is_none_or(|all| all.into_iter().any(|it| self.is_one_with(it)))
+        shelf.owners_of(name).is_none_or(|all| all.into_iter().any(|it| self.is_same_store_as(it)))
     }
 
-    fn is_one_with(self, store: u128) -> bool {
+    fn is_same_store_as(self, store: u128) -> bool {
         store == self.store || self.lineage.contains(&store)
     }
 
@@ -200,7 +200,9 @@ impl<'a> Writer<'a> {
     /// Another store has labelled the name too.
     pub fn check_claim(self, shelf: &Shelf, name: &str) -> io::Result<()> {
         let mut stores = shelf.stores.get(name).into_iter().flatten().copied();
-        let Some(rival) = stores.find(|store| !self.is_one_with(*store)) else { return Ok(()) };
+        let Some(rival) = stores.find(|store| !self.is_same_store_as(*store)) else {
+            return Ok(());
+        };
         let why = format!(
             "another store writes a backup of this name, or has left the file .{name}{LABEL_INFIX}{rival:032x}"
         );
@@ -214,7 +216,10 @@ impl<'a> Writer<'a> {
     /// empty one.
     pub fn check_len(self, shelf: &Shelf, name: &str, len: u64) -> io::Result<()> {
         let is_much_larger = shelf.find(name).is_some_and(|old| old.len > len.saturating_mul(2));
-        if is_much_larger && !shelf.stores.contains_key(name) && !self.is_one_with(UNKNOWN_STORE) {
+        if is_much_larger
+            && !shelf.stores.contains_key(name)
+            && !self.is_same_store_as(UNKNOWN_STORE)
+        {
             return Err(self.refusal(
                 "it would replace a backup that is over twice as large, and may be another store's",
                 UNKNOWN_STORE,
@@ -235,7 +240,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_store_replaces_only_its_own_backup_unless_it_is_named_r194() {
+    fn a_store_replaces_another_stores_backup_only_if_both_are_named_r194() {
         let old = Listed { name: "b.backup".to_owned(), len: 100 };
         for (labels, named, len, is_allowed) in [
             (&[("b.backup", 1)][..], &[][..], 1, true),
@@ -270,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_replaces_only_one_of_the_same_application_or_of_the_whole_store_r194() {
+    fn a_backup_replaces_only_a_backup_that_covers_the_same_part_of_the_store_r194() {
         let writers = [None, Some("shop"), Some("shop-2")].map(|it| Writer::new(1, it, &[]));
         for (old_index, old) in writers.iter().enumerate() {
             let names = ["b.backup".to_owned(), old.label_of("b.backup")];

@@ -35,7 +35,7 @@ pub struct RemoteFolder {
     files: BTreeMap<FileName, u64>,
     cache: OnceLock<TempDir>,
     has_opened: AtomicBool,
-    has_met_other_key: AtomicBool,
+    has_seen_other_key: AtomicBool,
 }
 
 impl RemoteFolder {
@@ -48,7 +48,7 @@ impl RemoteFolder {
             files: listed.iter().filter_map(|it| Some((file_of(&it.name)?, it.len))).collect(),
             cache: OnceLock::new(),
             has_opened: false.into(),
-            has_met_other_key: false.into(),
+            has_seen_other_key: false.into(),
         }
     }
 
@@ -118,7 +118,7 @@ impl Folder for RemoteFolder {
         match &opened {
             Ok(_) => self.has_opened.store(true, Ordering::Relaxed),
             Err(error) if error.kind() == WRONG_KEY => {
-                self.has_met_other_key.store(true, Ordering::Relaxed);
+                self.has_seen_other_key.store(true, Ordering::Relaxed);
             }
             Err(_) => {}
         }
@@ -130,7 +130,7 @@ impl Folder for RemoteFolder {
     fn prefetch(&self, names: &[FileName]) {
         // Stop prefetching if the key seems wrong. Otherwise the search for a readable restore
         // point, which tries each base, would fetch the whole history.
-        if self.has_met_other_key.load(Ordering::Relaxed)
+        if self.has_seen_other_key.load(Ordering::Relaxed)
             && !self.has_opened.load(Ordering::Relaxed)
         {
             return;

@@ -215,7 +215,7 @@ impl Shipper {
         let mut actions = Vec::new();
         // Do not decide admission on a `Store` event: the new store's files come after it, and the
         // old store's files must not vouch for the new store.
-        let is_news = !matches!(event, Event::Tick | Event::Store(_));
+        let may_decide_admission = !matches!(event, Event::Tick | Event::Store(_));
         match event {
             Event::Folder(files) => self.take_folder(files),
             Event::Written(name) => {
@@ -246,7 +246,7 @@ impl Shipper {
             Event::Failed(job, why) => self.note_failure(now, &job, why, &mut actions),
             Event::Tick => {}
         }
-        if is_news && !self.is_admitted {
+        if may_decide_admission && !self.is_admitted {
             self.admit(&mut actions);
         }
         for lane in [Lane::Increments, Lane::Bases, Lane::News, Lane::Upkeep] {
@@ -608,7 +608,7 @@ mod tests {
     }
 
     #[test]
-    fn a_moment_counts_when_its_base_and_all_increments_have_arrived_in_order_r167() {
+    fn a_restore_point_is_reported_once_its_base_and_increments_arrive_in_order_r167() {
         let mut shipper = shipper("1-0-b0 1-0-m 1-1-m", None);
         let mut step = |seconds, event| shipper.step(Duration::from_secs(seconds), event);
         let restorable = |word| Action::Tell(Report::Restorable(names(word)[0]));
@@ -638,7 +638,7 @@ mod tests {
     }
 
     #[test]
-    fn a_moment_whose_news_fail_counts_only_when_followers_have_begun_to_list_r206() {
+    fn if_the_news_upload_fails_a_restore_point_is_reported_only_after_a_timeout_r206() {
         let mut shipper = shipper("1-0-b0 1-0-m", None);
         let listed = shipper.step(Duration::ZERO, listing("1-0-b0 1-0-m", Some(STORE)));
         assert_eq!(listed, [Action::Start(announce("1-0-b0 1-0-m"))], "a start trusts no news");
@@ -658,7 +658,7 @@ mod tests {
     }
 
     #[test]
-    fn one_job_takes_a_backlog_and_only_a_long_one_goes_out_of_order() {
+    fn one_job_sends_a_backlog_and_only_a_long_backlog_is_sent_out_of_order() {
         for (count, first_count, order) in [
             (16, 16, Order::ByName),
             (17, 17, Order::Any),
@@ -673,7 +673,7 @@ mod tests {
     }
 
     #[test]
-    fn a_remote_with_a_history_takes_only_its_own_store_or_an_allowed_one_r167() {
+    fn a_remote_with_a_history_accepts_only_its_own_store_or_an_allowed_one_r167() {
         for (remote, marked, allowed, expected) in [
             ("1-0-m", Some(8), None, vec![]),
             ("1-0-m", None, None, vec![]),
@@ -689,7 +689,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_that_is_emptied_and_gets_another_store_is_judged_anew_r167() {
+    fn admission_is_decided_again_when_the_folder_gets_another_store_r167() {
         for (local, is_sent) in [("2-1-m", false), ("1-0-m 2-1-m", true)] {
             let mut shipper = shipper("1-0-m", None);
             run(&mut shipper, listing("", None));
@@ -700,7 +700,7 @@ mod tests {
     }
 
     #[test]
-    fn no_moment_counts_while_a_restore_would_take_that_of_a_later_chain_r167() {
+    fn no_restore_point_is_reported_while_the_remote_has_a_later_chain_r167() {
         let mut shipper = shipper("1-0-b0 1-0-m", None);
         let listed = listing("1-0-b0 1-0-m 5-0-b0 5-0-m", Some(STORE));
         assert_eq!(reports(shipper.step(Duration::ZERO, listed)), [Report::LaterChain(5)]);
@@ -713,7 +713,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_copy_of_the_folder_sends_nothing_more_of_a_chain_that_has_gone_on_r167() {
+    fn an_older_copy_of_the_folder_sends_no_files_of_a_forked_chain_r167() {
         let remote = "1-0-b0 1-0-m 1-1-m 1-2-m";
         let mut shipper = shipper("1-0-b0 1-0-m", None);
         let listed = shipper.step(Duration::ZERO, listing(remote, Some(STORE)));
@@ -733,7 +733,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_that_finds_anothers_marker_after_its_own_sends_nothing_r167() {
+    fn a_store_sends_nothing_if_another_store_claims_the_remote_at_the_same_time_r167() {
         let mut shipper = shipper("1-0-b0 1-0-m", None);
         let mut step = |event| shipper.step(Duration::ZERO, event);
         assert_eq!(step(listing("", None)), [Action::Start(mark(1))]);
@@ -760,7 +760,7 @@ mod tests {
     }
 
     #[test]
-    fn files_go_only_before_a_base_with_an_old_moment_and_if_the_folder_lacks_them_r168() {
+    fn remote_files_are_deleted_only_if_they_are_obsolete_and_the_folder_lacks_them_r168() {
         const OLD: &str = "1-1-b1 1-1-m";
         let deletion = Job::Delete(names(OLD).into_iter().map(remote_name).collect());
         for (local, is_deleted) in [

@@ -151,7 +151,7 @@ impl Host {
                 for action in self.shipper.step(started_at.elapsed(), event) {
                     match action {
                         Action::Start(job) => self.start(scope, job),
-                        Action::Tell(told) => report(told),
+                        Action::Tell(shipper_report) => report(shipper_report),
                     }
                 }
             }

@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_are_split_as_people_quote_them() {
+    fn words_are_split_with_quotes_and_escapes() {
         for (line, words) in [
             (&b""[..], &[][..]),
             (b"  get  k\t", &[&b"get"[..], b"k"]),

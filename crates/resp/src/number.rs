@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_read_as_they_are_written() {
+    fn numbers_survive_formatting_and_parsing() {
         for number in [0, 7, 10, 102_400, i64::MAX] {
             let mut text = Vec::new();
             push_decimal(&mut text, number.unsigned_abs());
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn what_redis_takes_for_no_number_is_none() {
+    fn text_that_redis_rejects_as_an_integer_is_rejected() {
         for text in ["", "-", "+1", " 1", "1 ", "01", "-0", "-01", "1.0", "1e3", "0x1"] {
             assert_eq!(parse_integer(text.as_bytes()), None, "{text:?}");
         }

@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replies_are_read_when_they_are_whole() {
+    fn a_reply_is_returned_only_once_it_is_complete() {
         use Reply::*;
         for (input, reply) in [
             (&b"+OK\r\n"[..], Simple(b"OK")),
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_reply_is_noticed() {
+    fn an_invalid_reply_is_rejected() {
         let deep = b"*1\r\n".repeat(DEPTH_MAX + 2);
         let endless = [b"$".as_slice(), &[b'1'; HEAD_LEN_MAX]].concat();
         for input in [&b"END\r\n"[..], b"$x\r\n", b"$1\r\nab\r\n", b":1.5\r\n", &deep, &endless] {

@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_are_the_same_in_whatever_pieces_they_arrive() {
+    fn requests_are_parsed_the_same_however_the_stream_is_split() {
         let mut rng = fastrand::Rng::with_seed(1);
         for _ in 0..200 {
             let (mut stream, mut sent) = (Vec::new(), Vec::new());
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_request_is_refused_as_soon_as_it_shows() {
+    fn an_invalid_request_is_refused_without_waiting_for_its_end() {
         use ProtocolError::*;
         let long = vec![b'1'; LINE_LEN_MAX + 1];
         for (input, error) in [

@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn each_version_has_its_own_forms() {
+    fn each_protocol_version_has_its_own_encodings() {
         let all = |writer: &mut Writer<'_>| {
             writer.simple("OK");
             writer.error("ERR a\r\nb");

@@ -10,7 +10,7 @@ use crate::schema::{Field, KeyType, Kind, Schema};
 use crate::tally::{TALLY, TalliedFields};
 
 /// The number of hits in a page without `LIMIT`, as in Redis.
-const USUAL_HIT_COUNT: usize = 10;
+const DEFAULT_HIT_COUNT: usize = 10;
 
 /// What hits are ordered by. Ties are ordered by key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -190,7 +190,7 @@ impl Request {
             None => (Order::Score, true),
         };
         let returned = options.returned.map(|names| parse_returned(names, &query, order, schema));
-        let (offset, count) = options.page.unwrap_or((0, USUAL_HIT_COUNT));
+        let (offset, count) = options.page.unwrap_or((0, DEFAULT_HIT_COUNT));
         let has_only_start = |it: &Field| matches!(it.kind, Kind::Text { .. }) && !it.is_sortable;
         let is_sorted_by_start =
             matches!(order, Order::Field(at) if schema.fields.get(at).is_some_and(has_only_start));

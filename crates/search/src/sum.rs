@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_finite_decides_a_sum() {
+    fn an_infinite_term_or_an_overflow_determines_the_sum() {
         let total = |numbers: [f64; 3]| ExactSum::from_iter(numbers).total();
         assert_eq!(total([1.0, f64::INFINITY, 2.0]), f64::INFINITY);
         assert_eq!(total([f64::MIN, f64::MIN, 2.0]), f64::NEG_INFINITY);

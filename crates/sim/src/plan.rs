@@ -210,7 +210,7 @@ pub struct Plan {
     /// Whether the full trace is kept.
     pub is_traced: bool,
     /// The number of steps between two checks of a slot on all servers. 0 means never.
-    pub look_every: u64,
+    pub check_every_steps: u64,
 }
 
 /// The earliest time of a fault. By then the cluster has formed.
@@ -301,7 +301,7 @@ impl Plan {
             synced_database: None,
             strain: Strain::draw(&mut stream(seed, 11)),
             is_traced: false,
-            look_every: 64,
+            check_every_steps: 64,
         }
     }
 

@@ -14,7 +14,7 @@ use crate::workloads::queues;
 use crate::world::{READER_COUNT, World};
 
 /// The maximum number of events in a run. A run with more is in an endless loop.
-const HAPPENINGS_MAX: u64 = 50_000_000;
+const EVENT_COUNT_MAX: u64 = 50_000_000;
 
 /// How long after the faults a slot without a primary may still get one. After that, the slot may
 /// be *excused*: exempted from the checks, because its data was lost as the plan allows.
@@ -35,7 +35,7 @@ pub fn run(plan: &Plan) -> Report {
 }
 
 /// Runs a plan. If the run fails, repeats it to get the last lines of its trace.
-pub fn run_told(plan: &Plan) -> Report {
+pub fn run_and_trace_failure(plan: &Plan) -> Report {
     let report = run(plan);
     if report.violation.is_none() || plan.is_traced {
         return report;
@@ -59,7 +59,7 @@ pub(crate) fn describe_panic(cause: &dyn Any) -> String {
 
 impl World {
     /// Executes events up to the first one at or after `until`.
-    pub fn live_until(&mut self, until: Nanos) {
+    pub fn run_events_until(&mut self, until: Nanos) {
         while let Some((at, what)) = self.queue.pop() {
             self.now = at;
             self.happen(what);
@@ -74,7 +74,7 @@ impl World {
     pub fn live(&mut self) {
         let lived = catch_unwind(AssertUnwindSafe(|| {
             self.begin();
-            self.go_on();
+            self.run_events();
             self.conclude();
         }));
         if let Err(cause) = lived {
@@ -82,23 +82,23 @@ impl World {
         }
     }
 
-    fn go_on(&mut self) {
+    fn run_events(&mut self) {
         let mut count = 0;
-        let mut looked = 0;
+        let mut checked_at_step = 0;
         while !self.is_done && self.violation.is_none() {
             let Some((at, what)) = self.queue.pop() else { break };
             self.now = at;
             self.happen(what);
             self.watch_damaged_ledger();
             count += 1;
-            assert!(count < HAPPENINGS_MAX, "the world goes round in circles");
-            let every = self.plan.look_every;
+            assert!(count < EVENT_COUNT_MAX, "the world goes round in circles");
+            let every = self.plan.check_every_steps;
             if every > 0
                 && let Some(slot) = self.partitioned_slot()
             {
                 self.look_at(slot);
-            } else if every > 0 && self.steps >= looked + every {
-                looked = self.steps;
+            } else if every > 0 && self.steps >= checked_at_step + every {
+                checked_at_step = self.steps;
                 let index = (self.steps / every) % u64::from(self.plan.slots);
                 self.look_at(SlotId::new(index as u16).unwrap());
             }

@@ -169,7 +169,7 @@ impl World {
         let mut client_rng = plan.rng(4);
         let ids = (0..count).map(server_id).collect();
         let mix = Mix::draw(&mut client_rng, ids, plan.clients as u32);
-        let mix = if plan.storage == Under::Engine { mix.without_ends() } else { mix };
+        let mix = if plan.storage == Under::Engine { mix.without_expiry() } else { mix };
         let client = |id| Client::new(id as u32, plan.seed, &mix, plan.slots);
         let pair_count = if plan.has_pairs { plan.slots } else { 0 };
         let transactions = Transactions::new(plan);
@@ -364,7 +364,7 @@ impl World {
                 self.tick(node, boot);
                 self.step_search(node, cluster::leader_search::Event::Tick);
             }
-            What::Group(happening) => self.happen_in_group(happening),
+            What::Group(happening) => self.run_group_event(happening),
             What::Beat { node, boot } => self.beat(node, boot),
             What::Hear { node, boot } => self.hear(node, boot),
             What::Turn { node, boot } if self.is_alive(node, boot) => {
@@ -416,9 +416,9 @@ impl World {
             What::Applications { node } => self.run_applications(node),
             What::Visit => self.visit_database(),
             What::Busy { node } => self.keep_busy(node),
-            What::Transactions(_, happening) => self.happen_to_transactions(happening),
-            What::Feed(node, happening) => self.happen_to_feed(node, happening),
-            What::Recorder(happening) => self.happen_to_recorder(happening),
+            What::Transactions(_, happening) => self.run_transactions_event(happening),
+            What::Feed(node, happening) => self.run_feed_event(node, happening),
+            What::Recorder(happening) => self.handle_recorder_event(happening),
             What::History { node, index } => self.do_history_task(node, index),
             What::Restart => self.next_restart(),
             What::Terminate { node } => self.terminate(node),

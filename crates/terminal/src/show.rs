@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_can_be_typed_is_shown_as_it_stands() {
+    fn a_value_that_can_be_typed_is_shown_unchanged() {
         for text in
             ["a", "two words ", "it's", "'tis", r"C:\dir", "héllo", "日本", "say \"hi\"", " x"]
         {
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn one_thing_is_singular() {
+    fn a_count_of_one_uses_the_singular() {
         assert_eq!(
             [0, 1, 12_345].map(|many| count(many, "file")),
             ["0 files", "1 file", "12,345 files"]
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_typed_is_quoted() {
+    fn a_value_that_cannot_be_typed_is_quoted() {
         for (bytes, shown) in [
             (&b""[..], r#""""#),
             (b"a\nb\r\0\\\xff", r#""a\nb\r\0\\\xff""#),
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_shown_can_be_typed_and_is_the_same_again() {
+    fn a_shown_key_or_value_parses_back_to_the_same_bytes() {
         for _ in 0..5_000 {
             let len = fastrand::usize(..8);
             let byte = || match fastrand::bool() {

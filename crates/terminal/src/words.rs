@@ -58,7 +58,7 @@ pub struct Split<'t> {
 
 /// Splits the first word off `text`, which must begin with that word.
 pub fn split_word(text: &[u8]) -> Result<Split<'_>, WordError> {
-    match held_together(text) {
+    match split_single_quoted(text) {
         Some((word, [])) => return Ok(Split { word: word.into(), rest: None }),
         Some((word, [b' ', rest @ ..])) => {
             return Ok(Split { word: word.into(), rest: Some(rest) });
@@ -81,7 +81,7 @@ pub fn split_word(text: &[u8]) -> Result<Split<'_>, WordError> {
 
 /// Returns the rest of a line as a value: unchanged, or unquoted.
 pub fn value(rest: &[u8]) -> Result<Cow<'_, [u8]>, WordError> {
-    if let Some((word, behind)) = held_together(rest)
+    if let Some((word, behind)) = split_single_quoted(rest)
         && behind.trim_ascii().is_empty()
     {
         return Ok(Cow::Borrowed(word));
@@ -98,7 +98,7 @@ pub fn value(rest: &[u8]) -> Result<Cow<'_, [u8]>, WordError> {
 
 /// Splits a single-quoted word off the start of `text`. Returns the text between the two `'`, and
 /// the text after the closing one.
-fn held_together(text: &[u8]) -> Option<(&[u8], &[u8])> {
+fn split_single_quoted(text: &[u8]) -> Option<(&[u8], &[u8])> {
     let inner = text.strip_prefix(b"'")?;
     let (word, rest) = inner.split_at_checked(inner.iter().position(|&byte| byte == b'\'')?)?;
     Some((word, rest.strip_prefix(b"'")?))
@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_word_ends_at_a_space_and_a_backslash_is_itself() {
+    fn a_word_ends_at_a_space_and_an_unquoted_backslash_is_literal() {
         for (text, word, rest) in [
             ("k v w", "k", Some("v w")),
             ("k", "k", None),
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_is_the_rest_as_it_stands_or_one_quoted_word() {
+    fn a_value_is_the_unchanged_rest_of_the_line_or_one_quoted_word() {
         for (rest, expected) in [
             ("a  b ", "a  b "),
             ("", ""),

@@ -141,7 +141,7 @@ fn restore(path: &Path, plan: &Plan, pass_len: u64) -> Vec<(Vec<u8>, Vec<u8>, u6
 }
 
 #[test]
-fn passes_of_any_size_give_each_key_once_and_in_the_same_part_r136() {
+fn passes_of_any_size_yield_each_key_once_with_the_same_part_number_r136() {
     let home = tempfile::tempdir().unwrap();
     let path = home.path();
     let live = record(path);

@@ -164,7 +164,7 @@ impl Release {
 }
 
 #[test]
-fn the_hooks_apply_all_settings_and_only_an_upgrade_ends_what_a_file_of_passwords_lacks() {
+fn the_hooks_apply_all_settings_and_only_an_upgrade_revokes_passwords_missing_from_the_file() {
     let mut release = Release::install("all settings", Cluster::with_past(3));
     release.succeeds("upgrade");
     let listed = json(release.kvclient("app list --json"));
@@ -211,7 +211,7 @@ fn a_secret_gets_a_new_password_only_when_all_servers_know_it() {
 }
 
 #[test]
-fn a_rollback_ends_no_password_and_brings_back_none_that_has_ended() {
+fn a_rollback_neither_revokes_a_password_nor_restores_a_revoked_one() {
     let mut release = Release::install("rollback", Cluster::with_past(3));
     for step in ["version 2", "back to version 1", "upgrade at version 1", "version 2 again"] {
         release.succeeds(step);
@@ -228,7 +228,7 @@ fn a_rollback_ends_no_password_and_brings_back_none_that_has_ended() {
 }
 
 #[test]
-fn the_hooks_keep_what_an_operator_has_given_to_running_clients() {
+fn the_hooks_keep_the_settings_that_an_operator_made_for_running_clients() {
     let mut release = Release::install("limit", Cluster::with_past(3));
     release.stop_pod("shop1");
     release.kvclient("app set shop --maxmemory 1MiB --databases 2 --cluster-clients").succeeded();
@@ -251,7 +251,7 @@ fn the_hooks_keep_what_an_operator_has_given_to_running_clients() {
 }
 
 #[test]
-fn a_hook_does_not_end_the_evictions_of_an_application_that_is_nearly_full() {
+fn a_hook_does_not_turn_off_eviction_for_an_application_that_is_nearly_full() {
     let mut release = Release::install("policy", Cluster::with_past(3));
     release.succeeds("evict");
     release.fill_shop(54 << 10);

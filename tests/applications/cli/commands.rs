@@ -189,7 +189,7 @@ fn the_address_is_where_redis_clients_reach_the_server() {
 }
 
 #[test]
-fn a_cluster_prints_its_one_address_or_says_that_the_address_depends_on_one_server() {
+fn a_cluster_prints_its_load_balancers_address_or_warns_that_the_address_is_one_servers() {
     let told = Setup::steady(3).with_servers(&["--one-address=ring.test:6379"]).start();
     let untold = Setup::steady(3).start();
     for words in ["app add shop --queue", "app password shop", "app password shop --read-only"] {
@@ -232,9 +232,9 @@ fn each_server_prints_the_primary_for_a_pinned_application_and_itself_for_a_spre
 }
 
 #[test]
-fn the_printed_host_is_one_that_the_certificate_has() {
+fn the_printed_host_is_a_name_in_the_certificate() {
     let (named, complete) = (Secrets::new(&[]), Secrets::new(&[]));
-    named.sign_itself_as("ring.test", (-1, 100), false);
+    named.self_sign_as("ring.test", (-1, 100), false);
     for (secrets, server_flags, flags, host, note) in [
         (&named, "TLS", " --tls-name ring.test", "ring.test", "that name must lead to 127.0.0.1"),
         (&complete, "TLS", " --tls-name ring.test", "127.0.0.1", ""),
@@ -255,7 +255,7 @@ fn the_printed_host_is_one_that_the_certificate_has() {
 }
 
 #[test]
-fn the_form_and_the_number_of_databases_change_in_place_only_where_no_keys_are_r126() {
+fn the_placement_and_the_number_of_databases_change_in_place_only_without_keys_r126() {
     let cluster = Cluster::with_past(3);
     let server = &cluster.servers[0];
     let shop = &mut log_in(server.address(), &add(server, "shop --queue --databases 2"));
@@ -277,7 +277,7 @@ fn the_form_and_the_number_of_databases_change_in_place_only_where_no_keys_are_r
 }
 
 #[test]
-fn adopted_databases_keep_their_keys_forms_policy_and_old_clients_r127() {
+fn adopted_databases_keep_their_keys_placements_policy_and_old_clients_r127() {
     let cluster = Cluster::with_past(3);
     let server = &cluster.servers[0];
     eventually("it is pinned", || run(server, "cluster pin 3").code() == 0);
@@ -303,7 +303,7 @@ fn adopted_databases_keep_their_keys_forms_policy_and_old_clients_r127() {
 }
 
 #[test]
-fn logins_and_changes_without_a_form_work_while_the_ecs_is_down_r116() {
+fn logins_and_changes_that_need_no_placement_work_while_the_ecs_is_down_r116() {
     let mut cluster = Cluster::with_past(3);
     let old = add(&cluster.servers[0], "shop --queue");
     cluster.ecs.kill();
@@ -374,7 +374,7 @@ fn bad_input_is_refused_with_its_reason_and_changes_nothing() {
 }
 
 #[test]
-fn show_has_slow_commands_and_large_collections_without_control_characters_r124() {
+fn show_lists_slow_commands_and_large_collections_without_control_characters_r124() {
     let server = Server::start(&["--sync", "never"]);
     let shop = &mut log_in(server.address(), &add(&server, "shop --store"));
     let element = "x".repeat(1000);

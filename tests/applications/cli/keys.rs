@@ -16,7 +16,7 @@ fn run_with(variables: &[(&str, &str)], line: &str, input: &str) -> Ended {
 }
 
 #[test]
-fn an_administrator_a_password_and_an_address_reach_only_the_application_s_keys() {
+fn access_by_administrator_or_password_or_url_reaches_only_the_applications_keys() {
     let cluster = Cluster::with_past(3);
     let server = &cluster.servers[0];
     let password = add(server, "shop --queue --databases 2");
@@ -76,7 +76,7 @@ fn a_transaction_inside_an_application_makes_all_its_changes_or_none() {
 }
 
 #[test]
-fn a_commit_is_refused_if_a_value_that_was_read_has_changed_and_a_restart_costs_no_line() {
+fn a_commit_fails_if_a_read_value_changed_and_a_server_restart_loses_no_input_line() {
     use std::io::{BufRead as _, BufReader, Write as _};
     let mut server = harness::Launch::new(&[]).at(harness::cluster::free_address()).start();
     let password = add(&server, "shop --store");
@@ -106,7 +106,7 @@ fn a_commit_is_refused_if_a_value_that_was_read_has_changed_and_a_restart_costs_
 }
 
 #[test]
-fn what_cannot_stay_inside_an_application_is_refused_and_never_uses_database_0() {
+fn commands_that_cannot_stay_inside_an_application_are_refused_and_never_use_database_0() {
     let server = Server::start(&[]);
     let at = server.address();
     let address = format!("redis://shop:{}@{at}", add(&server, "shop --store"));

@@ -50,7 +50,7 @@ fn a_password_changes_without_a_failed_request_r117() {
 }
 
 #[test]
-fn a_second_password_that_was_lost_is_taken_back() {
+fn a_lost_second_password_can_be_withdrawn() {
     let server = Server::start(&[]);
     let old = add(&server, "shop --store");
     let lost = password_in(&run(&server, "app password shop").succeeded());
@@ -64,7 +64,7 @@ fn a_second_password_that_was_lost_is_taken_back() {
 }
 
 #[test]
-fn a_file_of_passwords_is_read_as_editors_save_it_and_never_shown() {
+fn a_password_file_is_read_as_editors_save_it_and_is_never_printed() {
     let server = Server::start(&[]);
     let folder = folder();
     let file = folder.path().join("passwords");
@@ -124,7 +124,7 @@ fn an_unconfirmed_change_exits_with_1_names_the_server_and_prints_its_password_r
 }
 
 #[test]
-fn before_fences_a_removal_waits_for_a_silent_server_and_is_finished_later_r126() {
+fn at_level_9_a_removal_waits_for_a_silent_server_and_is_finished_later_r126() {
     let cluster = Setup::of(3).with_ecs(&["--max-format-level=9"]).start();
     let server = &cluster.servers[0];
     let pages = add(server, "pages --cache");

@@ -17,7 +17,7 @@ const REFUSAL: &str = "this site is closed";
 
 /// Asserts that new connections, in both protocols, can neither access a key nor change a setting.
 #[track_caller]
-fn assert_keeps_out(address: SocketAddr) {
+fn assert_refuses_clients(address: SocketAddr) {
     for request in
         ["GET k", "SET k 2", "FLUSHALL", "MULTI", "PUBLISH c m", "CONFIG SET maxmemory 1"]
     {
@@ -34,7 +34,7 @@ fn assert_keeps_out(address: SocketAddr) {
 }
 
 #[test]
-fn a_closed_site_ends_all_clients_and_still_serves_its_operator_r213() {
+fn a_closed_site_disconnects_all_clients_and_still_serves_its_operator_r213() {
     for site in [Site::standalone(), Site::cluster()] {
         let shop = site.add("shop --queue");
         let [writer, transaction, subscriber] = &mut [(); 3].map(|()| site.plain());
@@ -55,7 +55,7 @@ fn a_closed_site_ends_all_clients_and_still_serves_its_operator_r213() {
             replies_until_end(connection);
         }
         line.expect_end();
-        (0..3).for_each(|index| assert_keeps_out(site.address(index)));
+        (0..3).for_each(|index| assert_refuses_clients(site.address(index)));
         assert!(site.log_in(&shop).words("RPUSH jobs late").contains(REFUSAL));
         for command in ["put k 2", "app add other --store", "app remove shop --yes"] {
             site.refuses(command, REFUSAL);
@@ -122,13 +122,13 @@ fn a_server_that_restarts_keeps_clients_out_before_it_can_read_the_settings_r214
     let cluster = site.cluster.as_mut().unwrap();
     cluster.servers.iter_mut().for_each(harness::Server::kill);
     cluster.servers[0].start_again();
-    assert_keeps_out(cluster.servers[0].address());
+    assert_refuses_clients(cluster.servers[0].address());
 
     cluster.servers[1..].iter_mut().for_each(harness::Server::start_again);
     cluster.wait_until_settled();
     let fourth = cluster.start_server(cluster.launch());
     cluster.wait_for(fourth, "info", |info| info.contains("site_closed yes"));
-    assert_keeps_out(site.address(fourth));
+    assert_refuses_clients(site.address(fourth));
 
     site.run("cluster open");
     assert_eq!(site.plain().last_of("GET k"), "1");
@@ -159,7 +159,7 @@ fn a_server_that_has_missed_the_closing_gets_no_write_acknowledged_r213() {
 }
 
 #[test]
-fn a_primary_that_has_missed_the_closing_hands_out_the_jobs_that_it_has_popped_r213() {
+fn a_primary_that_missed_the_closing_still_delivers_the_jobs_that_it_has_popped_r213() {
     let mut site = four_servers();
     let queues: Vec<_> = (0..24).map(|number| format!("jobs{number}")).collect();
     let mut workers: Vec<_> = queues.iter().map(|_| Resp::connect(site.address(3))).collect();

@@ -9,7 +9,7 @@ use crate::applications::assert_closed;
 use crate::applications::cli::crashes::is_killed_after;
 
 #[test]
-fn a_closed_application_has_no_client_and_a_new_login_waits_for_its_opening_r157() {
+fn a_closed_application_has_no_clients_and_a_new_login_waits_until_it_is_opened_r157() {
     for site in [Site::cluster(), Site::standalone()] {
         let password = site.add("shop --queue --databases 2");
         let neighbour = &mut site.log_in(&site.add("mail --store"));
@@ -35,7 +35,7 @@ fn a_closed_application_has_no_client_and_a_new_login_waits_for_its_opening_r157
 }
 
 #[test]
-fn a_worker_takes_no_job_after_the_closing_and_gets_each_that_it_has_taken_r157() {
+fn a_worker_pops_no_job_after_the_closing_and_receives_every_job_that_it_popped_r157() {
     const JOB_COUNT: i64 = 20_000;
     let site = Site::cluster();
     let worker = &mut site.log_in(&site.add("shop --queue"));
@@ -149,7 +149,7 @@ fn a_dead_server_prevents_no_rewind_of_a_pinned_application_r157() {
 }
 
 #[test]
-fn an_application_is_opened_while_the_memory_is_too_full_for_any_other_write_r160() {
+fn an_application_can_be_opened_even_if_the_memory_is_too_full_for_other_writes_r160() {
     let server = Server::start(&["--sync=never", "--max-memory=64MiB"]);
     let site = Site { standalone: Some(server), cluster: None, folder: harness::folder() };
     let password = site.add("shop --store");

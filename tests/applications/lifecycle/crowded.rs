@@ -21,7 +21,7 @@ fn databases_of(site: &Site, name: &str) -> Vec<u8> {
 }
 
 #[test]
-fn unused_databases_need_no_twins_in_a_rewind_or_in_the_swap_back_r185() {
+fn unused_databases_need_no_spare_counterparts_in_a_rewind_or_in_the_swap_back_r185() {
     let site = Site::standalone();
     let password = site.add("shop --store --databases 16");
     add_neighbours(&site, &[16, 1]);
@@ -49,7 +49,7 @@ fn unused_databases_need_no_twins_in_a_rewind_or_in_the_swap_back_r185() {
 }
 
 #[test]
-fn unused_databases_change_their_form_in_place_r185() {
+fn unused_databases_change_their_placement_in_place_r185() {
     let site = Site::cluster();
     let password = site.add("shop --store --databases 3");
     add_neighbours(&site, &[16, 16, 12]);

@@ -119,7 +119,7 @@ impl OldConnections {
 }
 
 #[test]
-fn old_connections_of_a_server_that_has_left_reach_nothing_after_a_swap_r177() {
+fn old_connections_of_a_departed_server_access_nothing_after_a_swap_r177() {
     let site = four_servers();
     let [shop, next] = ["shop", "next"].map(|name| site.add(&format!("{name} --store")));
     for (password, value) in [(&shop, "first"), (&next, "second")] {
@@ -159,7 +159,7 @@ fn old_connections_of_a_server_that_has_left_reach_nothing_after_a_swap_r177() {
 }
 
 #[test]
-fn a_silent_server_without_slots_holds_up_no_task_and_serves_again_afterwards_r177_r178() {
+fn a_silent_server_without_slots_blocks_no_operation_and_serves_again_afterwards_r177_r178() {
     let site = four_servers();
     let [shop, mail] = ["shop", "mail"].map(|name| site.add(&format!("{name} --store")));
     write(&mut site.log_in(&shop), &set_all("saved"));
@@ -187,7 +187,7 @@ fn a_silent_server_without_slots_holds_up_no_task_and_serves_again_afterwards_r1
 }
 
 #[test]
-fn old_connections_reach_nothing_after_a_removal_or_with_a_dropped_password_r177() {
+fn old_connections_access_nothing_after_a_removal_or_with_a_revoked_password_r177() {
     let site = four_servers();
     let [shop, mail] = ["shop", "mail"].map(|name| site.add(&format!("{name} --store")));
     write(&mut site.log_in(&mail), &set_all("kept"));
@@ -215,7 +215,7 @@ fn old_connections_reach_nothing_after_a_removal_or_with_a_dropped_password_r177
 }
 
 #[test]
-fn before_fences_a_rewind_waits_for_a_silent_server_and_is_refused_before_it_begins_r157() {
+fn at_level_9_a_rewind_is_refused_before_it_begins_if_a_server_is_silent_r157() {
     let setup = Setup::of(4).with_ecs(&["--max-format-level=9"]);
     let site = Site::of(setup.with_servers(&["--sync=never"]).start());
     write(&mut site.log_in(&site.add("shop --store")), &set_all("saved"));

@@ -39,7 +39,7 @@ fn a_change_of_placement_whose_copy_cannot_fit_is_refused_before_the_closing_r18
 }
 
 #[test]
-fn a_rewind_that_cannot_fit_costs_a_neighbour_no_write_r186() {
+fn a_rewind_that_does_not_fit_fails_no_write_of_another_application_r186() {
     let site = Site::standalone_with(&[MEMORY]);
     let server = site.standalone.as_ref().unwrap();
     let jobs = &mut site.log_in(&site.add("jobs --queue"));

@@ -21,7 +21,7 @@ fn state(mut client: Resp) -> [String; 2] {
 }
 
 #[test]
-fn indexes_pass_through_backups_rewinds_and_changes_of_placement_and_end_with_their_owner_r174() {
+fn indexes_survive_backups_rewinds_and_placement_changes_and_are_removed_with_their_owner_r174() {
     let site = Site::cluster();
     let password = site.add("shop --store --databases 2");
     let neighbours = site.add("mail --store --databases 2");
@@ -55,7 +55,7 @@ fn indexes_pass_through_backups_rewinds_and_changes_of_placement_and_end_with_th
 }
 
 #[test]
-fn a_restore_of_some_databases_brings_their_indexes_and_one_of_a_prefix_names_them_r174() {
+fn a_restore_of_databases_includes_their_indexes_and_a_restore_of_a_prefix_lists_them_r174() {
     let site = Site::standalone();
     let password = site.add("shop --store --databases 2");
     for mut client in [site.log_in(&password), site.plain()] {
@@ -90,7 +90,7 @@ fn a_restore_of_some_databases_brings_their_indexes_and_one_of_a_prefix_names_th
 }
 
 #[test]
-fn a_history_has_the_indexes_of_its_moments_r174() {
+fn a_history_contains_the_indexes_of_its_restore_points_r174() {
     let site = Site::standalone();
     let password = site.add("shop --store --databases 2");
     write(&mut site.log_in(&password), SEED);
@@ -104,7 +104,7 @@ fn a_history_has_the_indexes_of_its_moments_r174() {
 }
 
 #[test]
-fn an_import_from_a_running_ringcask_brings_its_indexes_and_compare_misses_them_until_then() {
+fn an_import_from_ringcask_copies_its_indexes_and_compare_reports_missing_ones() {
     let source = Server::start(&[]);
     write(&mut Resp::connect(source.address()), SEED);
     let site = Site::standalone();
@@ -145,7 +145,7 @@ fn a_restore_takes_an_alias_from_another_index_only_if_it_may_replace_r174() {
 }
 
 #[test]
-fn a_move_fails_if_it_cannot_list_an_index_or_has_no_database_for_one() {
+fn a_migration_fails_if_it_cannot_list_an_index_or_has_no_database_for_one() {
     let source = Site::standalone();
     write(&mut source.plain(), "SELECT 1, FT.CREATE books SCHEMA a TAG");
     let site = Site::standalone();
@@ -290,7 +290,7 @@ fn mem0_haystack_and_redis_om_for_node_work_unchanged_standalone_and_spread() {
 
 #[test]
 #[ignore = "installs LangGraph, LangChain and redis-om"]
-fn an_agents_conversation_goes_on_after_a_kill_and_is_where_it_was_after_a_rewind() {
+fn an_agents_conversation_survives_a_kill_and_is_restored_by_a_rewind() {
     let mut site = Site::standalone();
     let password = site.add("shop --store");
     let Some(first) = agents(&site, &password, &["say", "one"]) else { return };

@@ -5,7 +5,7 @@ use super::{Site, write};
 use crate::applications::assert_closed;
 
 #[test]
-fn a_password_that_only_reads_is_ended_by_itself_r161() {
+fn a_read_only_password_is_revoked_separately_from_the_others_r161() {
     for site in [Site::cluster(), Site::standalone()] {
         let shop = &mut site.log_in(&site.add("shop --store"));
         write(shop, "SET k v");

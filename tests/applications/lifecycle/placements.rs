@@ -20,7 +20,7 @@ fn are_pinned(site: &Site, name: &str) -> Vec<bool> {
 }
 
 #[test]
-fn an_application_with_keys_changes_its_form_under_load_and_keeps_all_of_them_r159() {
+fn an_application_changes_its_placement_under_load_and_keeps_all_keys_r159() {
     let site = Site::cluster();
     let password = site.add("shop --store --databases 2");
     let shop = &mut site.log_in(&password);
@@ -66,7 +66,7 @@ fn pinning_beside_a_server_that_has_just_hung_gets_an_answer_from_the_ecs() {
 }
 
 #[test]
-fn a_new_cache_of_up_to_2_gib_is_pinned_and_any_other_keeps_its_form() {
+fn a_new_cache_of_up_to_2_gib_is_pinned_by_default_and_other_placements_are_kept() {
     let site = Site::cluster();
     write(&mut site.plain(), "SELECT 3, SET page old");
     for (words, is_pinned) in [
@@ -129,7 +129,7 @@ fn crowded_cache(options: &str) -> (Site, Vec<String>) {
 }
 
 #[test]
-fn the_status_advises_to_spread_a_pinned_cache_that_lacks_the_room_of_other_servers() {
+fn the_status_advises_spreading_a_pinned_cache_while_other_servers_have_free_space() {
     let (site, commands) = crowded_cache("--policy allkeys-lru");
     assert_eq!(commands, ["app set pages --spread --empty"]);
     site.refuses("app set pages --spread --yes", "would fill its servers; add --empty");
@@ -138,7 +138,7 @@ fn the_status_advises_to_spread_a_pinned_cache_that_lacks_the_room_of_other_serv
 }
 
 #[test]
-fn a_crowded_cache_that_keeps_some_keys_is_not_advised_to_begin_empty() {
+fn a_full_cache_that_must_keep_some_keys_is_not_advised_to_start_empty() {
     let (site, commands) = crowded_cache("--policy volatile-lru");
     assert_eq!(commands, ["app set pages --spread"]);
     assert!(site.run("cluster status").stdout.contains("give its servers space for a copy"));
@@ -209,7 +209,7 @@ fn a_change_of_placement_that_is_killed_at_any_step_and_repeated_loses_no_write_
 
 #[test]
 #[ignore = "it needs Sidekiq, and takes minutes"]
-fn sidekiq_works_off_a_backlog_while_its_application_changes_form_and_kvclient_is_killed_r159() {
+fn sidekiq_drains_a_backlog_while_the_placement_changes_and_kvclient_is_killed_r159() {
     const JOB_COUNT: usize = 100_000;
     if !has_command("sidekiq") {
         return skip("sidekiq is not installed");

@@ -11,7 +11,7 @@ use super::{Site, fill, write};
 use crate::applications::assert_closed;
 
 #[test]
-fn a_client_that_keeps_trying_finds_all_keys_or_waits_and_keeps_its_write_r162() {
+fn a_client_that_retries_during_a_restore_sees_all_keys_and_keeps_its_write_r162() {
     let source = Site::standalone();
     let password = source.add("shop --queue");
     let shop = &mut source.log_in(&password);
@@ -100,7 +100,7 @@ fn a_restore_closes_no_application_for_which_it_has_no_keys_r162() {
 }
 
 #[test]
-fn an_application_that_was_over_its_limit_comes_back_whole_with_its_neighbours_r162() {
+fn an_application_that_was_over_its_limit_is_restored_completely_with_its_neighbours_r162() {
     let source = Site::standalone();
     let passwords = ["full", "other"].map(|name| source.add(&format!("{name} --store")));
     passwords.iter().for_each(|password| fill(&mut source.log_in(password), 3000, 1000));
@@ -124,7 +124,7 @@ fn an_application_that_was_over_its_limit_comes_back_whole_with_its_neighbours_r
 }
 
 #[test]
-fn a_backup_has_siblings_closings_forms_and_permissions_r160() {
+fn a_backup_keeps_siblings_closings_placements_and_permissions_r160() {
     let source = Site::standalone();
     let password = source.add("shop --store --pinned --deny keys");
     let reader = source.password_of("password shop --read-only");

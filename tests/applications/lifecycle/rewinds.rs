@@ -88,7 +88,7 @@ fn a_rewind_that_is_killed_at_any_step_and_repeated_leaves_one_sibling_r160() {
 }
 
 #[test]
-fn an_opening_gives_a_rewind_up_and_no_backup_has_its_sibling_r160() {
+fn app_open_abandons_a_rewind_and_no_backup_contains_its_unfinished_sibling_r160() {
     let site = Site::standalone();
     let password = site.add("shop --store");
     write(&mut site.log_in(&password), "SET k v");
@@ -111,7 +111,7 @@ fn an_opening_gives_a_rewind_up_and_no_backup_has_its_sibling_r160() {
 }
 
 #[test]
-fn a_moment_of_a_history_is_rewound_unless_it_lacks_the_keys_r159() {
+fn a_rewind_to_a_restore_point_is_refused_if_the_history_lacks_the_keys_r159() {
     let site = Site::standalone();
     let password = site.add("shop --store");
     let kept = site.add("kept --cache --policy noeviction");
@@ -144,7 +144,7 @@ fn a_moment_of_a_history_is_rewound_unless_it_lacks_the_keys_r159() {
 }
 
 #[test]
-fn a_rewind_or_a_swap_gives_no_keys_to_a_rule_that_would_lose_them_r159() {
+fn a_rewind_or_swap_is_refused_if_the_new_limit_or_policy_would_lose_keys_r159() {
     let site = Site::standalone();
     let password = site.add("shop --store");
     fill(&mut site.log_in(&password), 1000, 1000);

@@ -71,7 +71,7 @@ fn a_restore_into_an_empty_cluster_sets_the_settings_of_shared_databases_r156() 
 }
 
 #[test]
-fn a_restore_keeps_a_plain_setting_that_an_operator_has_chosen_r156() {
+fn a_restore_keeps_a_shared_database_setting_that_an_operator_has_chosen_r156() {
     let source = Site::standalone();
     write(&mut source.plain(), "CACHE SET 4 1mb noeviction, CACHE SET 5 1mb noeviction, SET k v");
     source.run("backup --to file");

@@ -4,7 +4,7 @@
 use super::{Site, write};
 
 #[test]
-fn a_database_with_an_index_is_not_given_up_r126() {
+fn a_database_with_an_index_cannot_be_removed_from_its_application_r126() {
     let site = Site::standalone();
     let password = site.add("shop --store --databases 2");
     let shop = &mut site.log_in(&password);
@@ -16,7 +16,7 @@ fn a_database_with_an_index_is_not_given_up_r126() {
 }
 
 #[test]
-fn a_restore_adopts_no_shared_database_that_has_an_index_r127() {
+fn a_restore_adopts_no_shared_database_that_contains_an_index_r127() {
     let source = Site::standalone();
     let password = source.add("shop --adopt 3");
     write(&mut source.log_in(&password), "SET k v");
@@ -56,7 +56,7 @@ fn commands_that_move_data_select_no_database_that_an_application_lacks_r165() {
 }
 
 #[test]
-fn a_password_that_only_reads_is_refused_with_the_step_that_opens_a_sibling_r161() {
+fn a_read_only_password_for_a_closed_sibling_is_refused_with_advice_to_open_it_r161() {
     let site = Site::standalone();
     let password = site.add("shop --store");
     site.run("backup --to file");

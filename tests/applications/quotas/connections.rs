@@ -42,7 +42,7 @@ fn a_leak_stops_at_three_quarters_and_the_last_16_connections_are_the_operators_
 }
 
 #[test]
-fn the_share_is_of_the_limit_that_the_memory_sets_r123() {
+fn the_connection_quota_is_based_on_the_limit_that_the_memory_sets_r123() {
     let server = Server::start(&["--max-memory=64MiB"]);
     let [leaky, other] = ["leaky", "other"].map(|name| add(&server, name, "store"));
     let _leaked = take_all(298 * 3 / 4, || try_log_in(&server, &leaky));
@@ -50,7 +50,7 @@ fn the_share_is_of_the_limit_that_the_memory_sets_r123() {
 }
 
 #[test]
-fn a_leak_at_one_server_keeps_neither_others_nor_its_own_application_from_the_cluster_r123() {
+fn a_connection_leak_at_one_server_blocks_no_other_application_and_no_other_server_r123() {
     let cluster =
         Setup::steady(2).with_servers(&["--max-connections=200", "--sync=never"]).start_with_past();
     let [first, second] = &cluster.servers[..] else { unreachable!() };

@@ -25,7 +25,7 @@ fn long_keys(number: usize) -> String {
 }
 
 #[test]
-fn an_application_is_refused_at_its_share_of_the_fullest_servers_memory_r123() {
+fn an_application_is_refused_at_its_quota_of_the_fullest_servers_memory_r123() {
     let setup = Setup::steady(3).with_launch(2, Launch::new(&SMALL_MEMORY[..1]));
     let cluster = setup.with_servers(&SMALL_MEMORY[1..]).start_with_past();
     let [large, _, small] = &cluster.servers[..] else { unreachable!() };
@@ -54,7 +54,7 @@ fn the_only_application_may_fill_a_server_r123() {
 }
 
 #[test]
-fn an_application_is_refused_at_its_share_of_a_disk_r123() {
+fn an_application_is_refused_at_its_quota_of_a_disk_r123() {
     if !is_root() {
         return skip("mounting a small file system needs root");
     }

@@ -26,8 +26,7 @@ fn ask(client: &mut Resp, args: &[&str]) -> String {
 }
 
 #[test]
-fn each_application_holds_its_share_and_not_one_byte_more_and_clients_without_an_application_the_rest_r123()
- {
+fn each_application_holds_exactly_its_memory_quota_and_other_clients_get_the_rest_r123() {
     let (server, [greedy, other]) = start();
     let mut clients = [
         (log_in(&server, &greedy), 6 * MIB, REFUSAL),

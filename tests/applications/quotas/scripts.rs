@@ -102,7 +102,7 @@ fn source(number: usize, len: usize) -> String {
 }
 
 #[test]
-fn an_application_loads_its_share_of_scripts_and_not_one_byte_more_r123() {
+fn an_application_can_load_scripts_up_to_exactly_its_quota_r123() {
     let server = Server::start(&["--max-memory=256MiB"]);
     let [greedy, other] = ["greedy", "other"].map(|name| add(&server, name, "store"));
     let [greedy, other] = &mut [&greedy, &other].map(|password| log_in(&server, password));

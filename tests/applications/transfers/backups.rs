@@ -80,7 +80,7 @@ fn a_whole_backup_of_a_cluster_brings_back_each_application_under_its_name_r127(
 }
 
 #[test]
-fn the_backup_of_one_application_has_nothing_else_and_is_not_noted() {
+fn a_backup_of_one_application_contains_nothing_else_and_is_not_recorded_as_the_last_backup() {
     let server = &Server::start(&FLAGS);
     let operator = Operator::new();
     let plain = &mut Resp::connect(server.address());
@@ -105,7 +105,7 @@ fn the_backup_of_one_application_has_nothing_else_and_is_not_noted() {
 }
 
 #[test]
-fn entries_and_libraries_are_those_of_the_moment_of_the_cut_r127() {
+fn a_backup_has_the_settings_and_libraries_as_of_its_snapshot_r127() {
     let server = &Server::start(&FLAGS);
     let operator = Operator::new();
     let shop = &mut log_in(server, &operator.add(server, "shop --store"));

@@ -13,7 +13,7 @@ fn has_digest(text: &str) -> bool {
 }
 
 #[test]
-fn an_export_has_one_application_and_an_import_fills_another_in_each_format_r127() {
+fn an_export_contains_one_application_and_can_be_imported_into_another_in_each_format_r127() {
     let server = &Server::start(&FLAGS);
     let operator = Operator::new();
     let plain = &mut Resp::connect(server.address());
@@ -51,7 +51,7 @@ fn an_export_has_one_application_and_an_import_fills_another_in_each_format_r127
 }
 
 #[test]
-fn a_plain_export_leaves_applications_out_only_on_request_r127() {
+fn an_export_of_shared_databases_omits_applications_only_on_request_r127() {
     let server = &Server::start(&FLAGS);
     let operator = Operator::new();
     write(&mut Resp::connect(server.address()), "SET text of-plain, SELECT 3, SET text adopted");

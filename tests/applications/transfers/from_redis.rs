@@ -23,7 +23,7 @@ fn assert_untouched(neighbours: &mut [Resp]) {
 }
 
 #[test]
-fn a_redis_moves_in_with_two_commands_and_its_functions_r127() {
+fn a_redis_is_migrated_with_its_functions_in_two_commands_r127() {
     let Some(mut redis) = Redis::start("") else { return };
     redis.write("SET text mine, SET code 1 EX 9000, RPUSH jobs a b, SELECT 1, SET text second");
     load_library(&mut Resp::connect(redis.address), "redis");
@@ -54,7 +54,7 @@ fn a_redis_moves_in_with_two_commands_and_its_functions_r127() {
 }
 
 #[test]
-fn a_source_with_more_databases_gets_the_command_that_adds_them() {
+fn an_import_from_more_databases_prints_the_command_that_adds_them() {
     let Some(mut redis) = Redis::start("") else { return };
     redis.write("SET text mine, SELECT 2, SET text third, SAVE");
     let server = &Server::start(&FLAGS);
@@ -83,7 +83,7 @@ fn a_source_with_more_databases_gets_the_command_that_adds_them() {
 
 #[test]
 #[ignore = "heavy: follows twice through a restart of the server"]
-fn a_move_stays_in_its_application_when_the_server_restarts_r127() {
+fn a_migration_stays_in_its_application_when_the_server_restarts_r127() {
     for way in ["", " --by-events"] {
         let Some(mut redis) = Redis::start("--notify-keyspace-events EA") else { return };
         redis.write("SET text mine EX 9000");
@@ -112,7 +112,7 @@ fn a_move_stays_in_its_application_when_the_server_restarts_r127() {
 }
 
 #[test]
-fn a_write_to_a_database_that_the_application_lacks_stops_the_move() {
+fn a_write_to_a_database_that_the_application_lacks_stops_the_migration() {
     for way in ["", " --by-events"] {
         let Some(mut redis) = Redis::start("--notify-keyspace-events EA") else { return };
         let server = &Server::start(&FLAGS);
@@ -130,7 +130,7 @@ fn a_write_to_a_database_that_the_application_lacks_stops_the_move() {
 }
 
 #[test]
-fn the_checks_of_a_move_go_by_the_policy_and_the_limit_of_the_application_r113() {
+fn the_checks_of_a_migration_use_the_policy_and_limit_of_the_application_r113() {
     let Some(mut redis) = Redis::start("") else { return };
     redis.fill(300, 10_000);
     let server = &Server::start(&FLAGS);
@@ -151,7 +151,7 @@ fn the_checks_of_a_move_go_by_the_policy_and_the_limit_of_the_application_r113()
 }
 
 #[test]
-fn a_database_follows_into_an_application_of_the_same_store_but_not_into_itself() {
+fn a_database_can_be_migrated_into_an_application_of_the_same_store_but_not_into_itself() {
     let server = &Server::start(&FLAGS);
     let operator = Operator::new();
     let plain = &mut Resp::connect(server.address());

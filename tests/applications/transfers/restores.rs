@@ -25,7 +25,7 @@ fn saved_shop(operator: &Operator) -> (Server, String) {
 }
 
 #[test]
-fn an_application_that_is_there_keeps_its_password_and_its_settings_r127() {
+fn a_restore_keeps_the_password_and_settings_of_an_existing_application_r127() {
     let operator = Operator::new();
     let (server, old_password) = &saved_shop(&operator);
     let new_password = format!("rca_{}", "n".repeat(26));
@@ -54,7 +54,7 @@ fn an_application_that_is_there_keeps_its_password_and_its_settings_r127() {
 }
 
 #[test]
-fn only_a_whole_restore_or_app_adds_an_application_r127() {
+fn only_a_full_restore_or_the_app_flag_adds_an_application_r127() {
     let operator = Operator::new();
     let (_, password) = saved_shop(&operator);
     let target = &Server::start(&FLAGS);
@@ -80,7 +80,7 @@ fn only_a_whole_restore_or_app_adds_an_application_r127() {
 }
 
 #[test]
-fn a_prefix_that_an_application_has_keys_of_is_refused_until_their_owner_is_named_r127() {
+fn a_prefix_restore_that_matches_an_applications_keys_is_refused_until_it_is_named_r127() {
     let operator = Operator::new();
     let server = &Server::start(&FLAGS);
     let plain = &mut Resp::connect(server.address());
@@ -100,7 +100,7 @@ fn a_prefix_that_an_application_has_keys_of_is_refused_until_their_owner_is_name
 }
 
 #[test]
-fn under_another_name_an_application_gets_a_new_password_r127() {
+fn an_application_restored_under_another_name_gets_a_new_password_r127() {
     let operator = Operator::new();
     let (server, password) = &saved_shop(&operator);
     let shop = &mut log_in(server, password);
@@ -117,7 +117,7 @@ fn under_another_name_an_application_gets_a_new_password_r127() {
 }
 
 #[test]
-fn a_password_that_another_application_has_now_stays_there_r127() {
+fn a_restore_leaves_a_password_with_the_application_that_uses_it_now_r127() {
     let operator = Operator::new();
     let (_, password) = saved_shop(&operator);
     let target = &Server::start(&FLAGS);
@@ -201,7 +201,7 @@ fn a_whole_restore_adopts_the_same_databases_only_if_they_are_free_r127() {
 }
 
 #[test]
-fn a_shared_database_goes_into_the_application_that_has_adopted_it_only_by_its_name_r127() {
+fn a_shared_database_is_restored_into_its_adopter_only_if_that_is_named_r127() {
     let operator = Operator::new();
     saved_adopter(&operator);
     let target = &Server::start(&FLAGS);

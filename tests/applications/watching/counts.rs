@@ -77,7 +77,7 @@ fn every_command_counts_once_for_its_application_wherever_it_is_sent_or_forwarde
 }
 
 #[test]
-fn a_standalone_server_counts_evictions_and_refusals_for_the_application_that_has_them() {
+fn a_standalone_server_counts_evictions_and_refusals_per_application() {
     let server = Server::start(&[&METRICS[..], &["--sync=never"]].concat());
     let mut admin = Resp::connect(server.address());
     let pages = add(&mut admin, "pages", r#"{"kind":"cache","database_count":2,"len_max":100000}"#);

@@ -23,7 +23,7 @@ const PROBES: [&str; 6] = [
 ];
 
 #[test]
-fn an_application_whose_requests_fail_is_named_with_its_error_and_is_not_well_r165() {
+fn an_application_whose_requests_fail_is_reported_as_unhealthy_with_its_error_r165() {
     let cluster =
         Setup::steady(3).with_ecs(&PAGE).with_servers(&["--sync=never"]).start_with_past();
     let server = &cluster.servers[0];

@@ -22,7 +22,7 @@ fn errors_of(client: &mut Resp) -> String {
 }
 
 #[test]
-fn no_neighbour_page_metric_or_log_has_the_error_of_an_applications_script_r189() {
+fn a_scripts_error_text_leaks_to_no_neighbour_page_metric_or_log_r189() {
     let setup = Setup::steady(1).with_ecs(&[&METRICS[..], &PAGE, &["--replicas=1"]].concat());
     let cluster = setup.with_servers(&METRICS).start();
     let server = &cluster.servers[0];
@@ -61,7 +61,7 @@ fn no_neighbour_page_metric_or_log_has_the_error_of_an_applications_script_r189(
 }
 
 #[test]
-fn a_user_sees_a_scripts_own_word_only_if_it_may_read_that_database_r189() {
+fn a_user_sees_a_scripts_error_word_only_if_it_may_read_that_database_r189() {
     let secrets = Secrets::new(&["all read", "some read=cart:", "none", "other read db=2"]);
     let server = secrets.server("USERS");
     let connect = |user: &str| {

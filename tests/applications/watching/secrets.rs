@@ -11,7 +11,7 @@ use harness::{Setup, eventually, kvclient};
 use super::{METRICS, PAGE, metrics, send_slow};
 
 #[test]
-fn no_log_status_page_metric_monitor_or_slow_log_has_a_password_or_a_digest() {
+fn no_log_status_page_metric_monitor_or_slow_log_contains_a_password_or_digest() {
     let shim = Shim::new();
     let setup = Setup::steady(2).with_ecs(&[&METRICS[..], &PAGE, &["--replicas=2"]].concat());
     let setup = setup.with_servers(&METRICS).with_all(vec!["--log-level=ALL".to_owned()]);

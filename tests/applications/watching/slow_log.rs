@@ -20,7 +20,7 @@ fn markers(client: &mut Resp) -> Vec<String> {
 }
 
 #[test]
-fn each_sees_counts_and_resets_only_its_own_entries() {
+fn each_client_sees_counts_and_resets_only_its_own_slow_log_entries() {
     let secrets = Secrets::new(&["four read write admin db=4"]);
     let server = secrets.server("USERS");
     let user = |name: &str, database: u8| {

@@ -77,7 +77,7 @@ fn the_page_begins_with_the_applications_and_names_the_one_that_needs_care() {
 }
 
 #[test]
-fn an_application_that_leaks_connections_is_named_with_its_share_and_its_refusals() {
+fn an_application_that_leaks_connections_is_reported_with_its_quota_and_refusals() {
     let flags = [&METRICS[..], &["--max-connections=100"]].concat();
     let cluster =
         Setup::steady(1).with_ecs(&["--replicas=1"]).with_servers(&flags).start_with_past();

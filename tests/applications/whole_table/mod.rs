@@ -221,7 +221,7 @@ fn no_command_of_a_pinned_application_reaches_another_r122() {
 /// Here the only neighbour is the application itself with its normal password, so the reader sees
 /// the same keys.
 #[test]
-fn no_command_changes_anything_with_a_password_that_only_reads_r161() {
+fn no_command_changes_anything_with_a_read_only_password_r161() {
     let cluster = forwarding_cluster();
     let addresses: Vec<_> = cluster.servers.iter().map(harness::Server::address).collect();
     let mut admin = Resp::connect(addresses[0]);

@@ -81,7 +81,7 @@ fn a_backup_of_a_database_that_nearly_fills_the_memory_leaves_room_for_the_other
 }
 
 #[test]
-fn a_slot_that_is_read_in_shares_gives_each_key_once_and_no_flushed_one_r75() {
+fn a_slot_that_is_read_in_several_passes_yields_each_key_once_and_no_flushed_key_r75() {
     let cluster = pinned(3, "0,1");
     let server = &cluster.servers[0];
     // These flushed records stay in the files, which makes the slots too large to read in one pass.
@@ -131,7 +131,7 @@ fn a_standalone_server_on_a_copy_reads_and_exports_all_keys_whatever_the_ring_r1
 }
 
 #[test]
-fn a_new_cluster_begins_with_a_folder_that_has_a_pinned_database_r210() {
+fn a_new_cluster_can_be_founded_on_a_folder_with_a_pinned_database_r210() {
     let setup = || Setup::steady(1).with_whole_ring().with_servers(&FLAGS);
     let old = setup().with_ecs(&["--replicas=1", "--pin=3"]).start();
     assert_eq!(client_of(&old.servers[0], 3).last_of("SET k v"), "+OK");

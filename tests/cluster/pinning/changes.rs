@@ -12,7 +12,7 @@ use harness::{Cluster, Launch, Setup, eventually, kvclient};
 use super::{change, client_of, pinned, pinned_databases};
 
 #[test]
-fn an_empty_database_changes_its_form_and_one_with_keys_is_refused_r106() {
+fn an_empty_database_changes_its_placement_and_one_with_keys_is_refused_r106() {
     let cluster = pinned(3, "0,3");
     assert_eq!(pinned_databases(&cluster), [0, 3]);
     for _ in 0..2 {
@@ -41,7 +41,7 @@ fn an_empty_database_changes_its_form_and_one_with_keys_is_refused_r106() {
 }
 
 #[test]
-fn the_forms_outlast_a_restart_of_all_processes_and_the_flag_changes_no_old_cluster_r106() {
+fn placements_survive_a_full_restart_and_the_pin_flag_changes_no_existing_cluster_r106() {
     let mut cluster = Setup::of(3).start();
     change(&cluster, "pin", 2);
     assert_eq!(client_of(&cluster.servers[0], 2).last_of("MSET a 1 b 2"), "+OK");
@@ -62,7 +62,7 @@ fn the_forms_outlast_a_restart_of_all_processes_and_the_flag_changes_no_old_clus
 }
 
 #[test]
-fn a_rebuilt_ecs_has_the_forms_of_the_servers_maps_r106() {
+fn a_rebuilt_ecs_takes_the_placements_from_the_servers_maps_r106() {
     let mut cluster = pinned(3, "0,1");
     change(&cluster, "unpin", 1);
     change(&cluster, "pin", 2);
@@ -140,7 +140,7 @@ fn change_often(cluster: &Cluster, count: usize) {
 }
 
 #[test]
-fn clients_get_no_error_and_lose_no_write_while_the_form_changes_again_and_again_r106() {
+fn clients_get_no_error_and_lose_no_write_while_the_placement_changes_repeatedly_r106() {
     let cluster = pinned(5, "9");
     let is_over = AtomicBool::new(false);
     thread::scope(|scope| {

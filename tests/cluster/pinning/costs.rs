@@ -73,7 +73,7 @@ fn a_pipeline_of_different_writes_shares_its_commits_and_needs_no_vote_r105() {
 }
 
 #[test]
-fn the_primary_checks_the_rights_that_a_forwarded_script_brings_r107() {
+fn the_primary_checks_the_permissions_that_come_with_a_forwarded_script_r107() {
     let secrets = Secrets::new(&["shop read=shop: write=shop: read=price: db=1 deny=del"]);
     let setup = Setup::steady(5).with_all(secrets.flags("TLS USERS SECRET"));
     let cluster = setup.with_clients(secrets.config()).with_ecs(&["--pin=1,2"]).start();

@@ -50,7 +50,7 @@ fn flush_all(cluster: &Cluster) {
 }
 
 #[test]
-fn a_backup_of_either_kind_is_restored_into_either_form_r105() {
+fn a_backup_of_either_kind_is_restored_into_either_placement_r105() {
     let (cluster, place) = (pinned(5, "0"), folder());
     let server = &cluster.servers[0];
     fill(server);
@@ -87,7 +87,7 @@ fn a_cluster_client_is_not_redirected_by_any_server_r105() {
 }
 
 #[test]
-fn keys_of_all_kinds_are_copied_and_moved_between_the_forms_r105() {
+fn keys_of_all_types_are_copied_and_moved_between_placements_r105() {
     let cluster = pinned(5, "0,3");
     fill(&cluster.servers[0]);
     for (from, to) in [(0, 2), (1, 3)] {
@@ -107,7 +107,7 @@ fn keys_of_all_kinds_are_copied_and_moved_between_the_forms_r105() {
 }
 
 #[test]
-fn a_pinned_database_is_whole_after_a_failover_a_join_and_a_return_r105() {
+fn a_pinned_database_is_complete_after_a_failover_a_join_and_a_rejoin_r105() {
     let mut cluster = Setup::of(3).with_ecs(&["--pin=0,1"]).start();
     fill(&cluster.servers[0]);
     let primary = cluster.primary("any");
@@ -128,7 +128,7 @@ fn a_pinned_database_is_whole_after_a_failover_a_join_and_a_return_r105() {
 }
 
 #[test]
-fn a_flush_of_a_large_pinned_database_is_missed_by_no_copy_and_spares_the_others_r105() {
+fn a_flush_of_a_large_pinned_database_reaches_every_copy_and_spares_other_databases_r105() {
     let mut cluster = Setup::of(3).with_ecs(&["--pin=0,1,2"]).start();
     for database in [0, 1, 2] {
         let client = &mut client_of(&cluster.servers[0], database);

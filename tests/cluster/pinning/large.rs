@@ -72,7 +72,7 @@ fn a_scan_returns_count_keys_and_each_once_through_writes_and_a_failover_r108() 
 }
 
 #[test]
-fn a_large_slot_is_copied_compared_and_flushed_and_counts_right_at_once_r108() {
+fn a_large_slot_is_copied_compared_and_flushed_and_its_key_count_is_right_at_once_r108() {
     let mut cluster = Setup::of(2).with_servers(&["--sync=never"]).with_ecs(&["--pin=0"]).start();
     let client = &mut client_of(&cluster.servers[0], 0);
     fill(client);

@@ -41,7 +41,7 @@ fn one_arc_names_the_primary_and_every_server_answers_reads_r105() {
 }
 
 #[test]
-fn the_library_finds_a_pinned_database_0_also_with_one_copy_r105() {
+fn the_client_library_finds_a_pinned_database_0_even_with_one_copy_r105() {
     for replica_count in ["1", "3"] {
         let setup = harness::Setup::steady(5).with_servers(&["--sync=never"]);
         let cluster = setup.with_ecs(&["--pin=0", "--replicas", replica_count]).start();

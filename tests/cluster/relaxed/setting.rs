@@ -15,7 +15,7 @@ fn appendfsync(cluster: &Cluster, database: u8) -> Vec<String> {
 }
 
 #[test]
-fn all_servers_go_by_a_change_when_it_is_confirmed_r137() {
+fn all_servers_apply_a_durability_change_once_it_is_confirmed_r137() {
     let cluster = Cluster::steady(3);
     let server = &cluster.servers[0];
     let relax = ["cache", "--database", "3", "--durability", "relaxed"];

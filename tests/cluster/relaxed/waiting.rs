@@ -78,7 +78,7 @@ fn a_count_and_waitaof_wait_for_the_syncs_of_answered_writes_r141_r145() {
 }
 
 #[test]
-fn what_touches_another_database_or_several_slots_waits_for_its_syncs_r138() {
+fn a_request_that_touches_another_database_or_several_slots_waits_for_its_syncs_r138() {
     let site = Site::start();
     let script = "EVAL redis.call('select',1);return(redis.call('set',KEYS[1],'v')) 1 key";
     let [one, other, _] = &site.cluster.keys()[..] else { panic!("three servers") };

@@ -10,8 +10,8 @@ use harness::binaries::binary;
 use harness::resp::Resp;
 use harness::{Launch, Server, Setup, eventually, figure, folder, kvclient, run};
 
-use super::{assert_is_empty, has_noted, path_in};
-use crate::cluster::cut_files::{NO_MERGES, accepting, kill_when_noted, refused_loss};
+use super::{assert_is_empty, has_recorded_backup, path_in};
+use crate::cluster::cut_files::{NO_MERGES, accepting, kill_when_sync_is_recorded, refused_loss};
 
 const KEY_COUNT: usize = 200;
 
@@ -62,7 +62,7 @@ pub(crate) fn zero_within(dir: &Path, text: &str) {
 /// record. After a kill, the newest file has no footer either.
 fn end(server: &mut Server, is_killed: bool) {
     if is_killed {
-        kill_when_noted(server);
+        kill_when_sync_is_recorded(server);
     } else {
         server.terminate();
     }
@@ -77,7 +77,7 @@ fn start_written() -> Server {
 }
 
 #[test]
-fn zeroed_records_refuse_every_start_until_that_very_loss_is_accepted_r99() {
+fn zeroed_records_block_every_start_until_that_exact_loss_is_accepted_r99() {
     for is_killed in [true, false] {
         let mut server = start_written();
         end(&mut server, is_killed);
@@ -106,7 +106,7 @@ fn zeroed_records_refuse_every_start_until_that_very_loss_is_accepted_r99() {
 }
 
 #[test]
-fn damage_that_comes_between_a_refusal_and_its_acceptance_is_not_accepted_r99() {
+fn damage_between_a_refusal_and_its_acceptance_needs_a_new_acceptance_r99() {
     for is_killed in [true, false] {
         let mut server = start_written();
         end(&mut server, is_killed);
@@ -119,7 +119,7 @@ fn damage_that_comes_between_a_refusal_and_its_acceptance_is_not_accepted_r99() 
 }
 
 #[test]
-fn a_folder_that_has_lost_records_founds_no_cluster_unasked_r99() {
+fn a_folder_that_has_lost_records_founds_no_cluster_without_acceptance_r99() {
     let mut server = start_written();
     end(&mut server, true);
     zero(server.dir(), "new", 100);
@@ -141,7 +141,7 @@ fn a_torn_last_write_needs_no_acceptance_r4() {
 }
 
 #[test]
-fn damage_that_is_found_while_a_server_runs_gives_no_old_value_after_its_restart_r99() {
+fn damage_found_at_run_time_exposes_no_old_value_after_a_restart_r99() {
     let mut server = start_written();
     zero(server.dir(), "new", 100);
     assert_eq!(kvclient(&server, &["cluster", "verify"]).code(), 1);
@@ -152,7 +152,7 @@ fn damage_that_is_found_while_a_server_runs_gives_no_old_value_after_its_restart
 }
 
 #[test]
-fn damage_behind_a_hint_file_gives_no_old_value_and_fails_every_kind_of_backup_r154() {
+fn damage_in_a_file_with_hints_exposes_no_old_value_and_fails_every_kind_of_backup_r154() {
     for how in [&["backup"][..], &["backup", "--cluster"], &["backup", "--to"]] {
         let mut server = Server::start(&FLAGS);
         write(&server, "new");
@@ -167,7 +167,7 @@ fn damage_behind_a_hint_file_gives_no_old_value_and_fails_every_kind_of_backup_r
         let home = folder();
         let failed = kvclient(&server, &[how, &[&path_in(home.path(), "monday")]].concat());
         assert!(failed.code() == 1 && failed.stderr.contains("damaged"), "{failed:?}");
-        assert!(!has_noted(&server));
+        assert!(!has_recorded_backup(&server));
         if how.contains(&"--cluster") {
             assert_is_empty(&home.path().join("monday"));
         } else {
@@ -179,7 +179,7 @@ fn damage_behind_a_hint_file_gives_no_old_value_and_fails_every_kind_of_backup_r
 }
 
 #[test]
-fn a_copy_with_a_lost_key_is_no_backup_until_that_key_is_written_r154() {
+fn a_backup_fails_while_a_key_is_lost_and_succeeds_once_it_is_rewritten_r154() {
     let mut server = start_written();
     end(&mut server, true);
     zero(server.dir(), "new", 100);
@@ -188,9 +188,9 @@ fn a_copy_with_a_lost_key_is_no_backup_until_that_key_is_written_r154() {
     let backup = path_in(home.path(), "monday");
     assert_eq!(kvclient(&server, &["backup", &backup]).code(), 1);
     assert_is_empty(home.path());
-    assert!(!has_noted(&server));
+    assert!(!has_recorded_backup(&server));
 
     write(&server, "later");
     kvclient(&server, &["backup", &backup]).succeeded();
-    assert!(has_noted(&server));
+    assert!(has_recorded_backup(&server));
 }

@@ -11,7 +11,7 @@ use harness::Server;
 
 /// Returns whether a server has recorded the time of a backup, which silences the alert about
 /// missing backups.
-fn has_noted(server: &Server) -> bool {
+fn has_recorded_backup(server: &Server) -> bool {
     !server.ask("info").contains("last_backup_at_s none")
 }
 

@@ -10,7 +10,7 @@ use harness::tool::kvclient_succeeds;
 use harness::{Cluster, Launch, Server, Setup, folder, kvclient};
 
 use super::damage::zero_within;
-use super::{assert_is_empty, has_noted, path_in};
+use super::{assert_is_empty, has_recorded_backup, path_in};
 use crate::operations::backups_of_transactions::{Bank, addresses, balances};
 
 const FLAGS: [&str; 1] = ["--sync=never"];
@@ -31,12 +31,12 @@ fn restored_count(backup: &str) -> i64 {
     key_count(&server)
 }
 
-fn is_noted(cluster: &Cluster) -> bool {
-    cluster.running().any(has_noted)
+fn is_recorded(cluster: &Cluster) -> bool {
+    cluster.running().any(has_recorded_backup)
 }
 
 #[test]
-fn the_copy_of_one_of_five_servers_is_refused_and_one_made_by_request_says_what_it_lacks_r154() {
+fn a_backup_of_one_of_five_servers_is_refused_and_a_forced_one_reports_what_it_lacks_r154() {
     let cluster = Setup::steady(5).with_servers(&FLAGS).start();
     let server = &cluster.servers[0];
     fill(server);
@@ -47,14 +47,14 @@ fn the_copy_of_one_of_five_servers_is_refused_and_one_made_by_request_says_what_
     // Create a partial folder like those that `kvclient` 0.1.16 left.
     let kept = path_in(home.path(), "monday.partial-1");
     assert!(server.ask(&format!("backup {kept}")).starts_with("backup_success"));
-    assert!(!is_noted(&cluster));
+    assert!(!is_recorded(&cluster));
     assert!(kvclient(server, &["verify", &kept]).succeeded().stdout.contains("lacks about"));
     let made = kvclient(server, &["restore", &kept, &path_in(home.path(), "made")]);
     assert!(made.code() == 1 && made.stderr.contains("lacks about"), "{made:?}");
 
     let backup = path_in(home.path(), "tuesday");
     kvclient_succeeds(server, &["backup", "--cluster", &backup]);
-    assert!(cluster.running().all(has_noted));
+    assert!(cluster.running().all(has_recorded_backup));
     assert_eq!(restored_count(&backup), 100);
 
     // Mix in one server's copy from another day, as a careless operator might.
@@ -96,7 +96,7 @@ fn the_copy_of_a_server_with_all_slots_is_a_backup_at_each_level_r154() {
         let home = folder();
         let [backup, made] = ["monday", "made"].map(|name| path_in(home.path(), name));
         kvclient_succeeds(server, &["backup", &backup]);
-        assert!(has_noted(server));
+        assert!(has_recorded_backup(server));
         kvclient_succeeds(server, &["restore", &backup, &made]);
         assert_eq!(key_count(&Launch::new(&FLAGS).on(Path::new(&made)).start()), 100);
     }
@@ -132,7 +132,7 @@ fn copies_of_a_busy_bank_keep_its_total_without_any_one_of_them_r154() {
 }
 
 #[test]
-fn a_damaged_copy_is_left_out_of_a_backup_that_the_others_make_whole_r154() {
+fn a_damaged_copy_is_left_out_of_a_backup_if_the_other_copies_cover_it_r154() {
     let cluster = Setup::steady(3).with_servers(&FLAGS).start();
     let server = &cluster.servers[0];
     fill(server);

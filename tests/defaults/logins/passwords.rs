@@ -7,7 +7,7 @@ use harness::run_fed;
 use harness::secrets::Secrets;
 
 #[test]
-fn after_a_mangled_password_nothing_is_written_in_either_protocol_r119() {
+fn after_a_mangled_password_nothing_can_be_written_in_either_protocol_r119() {
     let secrets = Secrets::new(&[]);
     secrets.edit_users(|text| text + "default nopass read write admin\n");
     for flags in ["", "USERS"] {
@@ -54,7 +54,7 @@ fn after_a_mangled_password_nothing_is_written_in_either_protocol_r119() {
 }
 
 #[test]
-fn a_user_gets_no_new_password_that_looks_like_an_applications_r119() {
+fn a_user_password_that_looks_like_an_application_password_is_refused_r119() {
     let secrets = Secrets::new(&[]);
     let ended = run_fed(&mut secrets.command("kvclient passwd users ann read"), b"an-oRCA_whale\n");
     assert!(ended.stderr.contains("only an application's password may contain"), "{ended:?}");

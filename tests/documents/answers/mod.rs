@@ -69,7 +69,7 @@ fn replay(lines: &str, servers: &[Server]) {
 }
 
 #[test]
-fn a_standalone_server_gives_the_recorded_answers_of_redis() {
+fn a_standalone_server_gives_the_replies_recorded_from_redis() {
     replay(RECORDED, &[Server::start(&NO_SYNC)]);
 }
 

@@ -72,7 +72,7 @@ fn a_cursor_outlasts_an_added_field_and_a_transaction_finds_its_own_value_in_one
 }
 
 #[test]
-fn fields_that_do_not_fit_into_memory_are_taken_back_r175() {
+fn added_fields_that_do_not_fit_into_memory_are_rolled_back_r175() {
     let server = Server::start(&["--sync=never", "--max-memory=64MiB"]);
     let client = &mut Resp::connect(server.address());
     client.last_of("FT.CREATE all SCHEMA none TAG,FT.ALIASADD alias all");

@@ -165,7 +165,7 @@ fn a_user_finds_and_counts_only_the_keys_that_it_may_read_r176() {
 }
 
 #[test]
-fn dropping_an_index_deletes_also_the_documents_that_its_user_may_only_write() {
+fn dropping_an_index_also_deletes_documents_that_its_user_may_only_write() {
     let secrets = Secrets::new(&["shop write"]);
     let server = secrets.server("USERS");
     let client = &mut Resp::connect(server.address());

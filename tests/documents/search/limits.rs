@@ -31,7 +31,7 @@ fn evicted_documents_leave_their_index_r175() {
 }
 
 #[test]
-fn an_index_that_outgrows_the_memory_is_freed_and_writes_go_on_r175() {
+fn an_index_that_outgrows_the_memory_is_unloaded_and_writes_continue_r175() {
     let cluster = Setup::steady(1).with_servers(&["--sync=never", "--max-memory=128MiB"]).start();
     let server = &cluster.servers[0];
     let client = &mut Resp::connect(server.address());
@@ -162,7 +162,7 @@ fn the_answers_of_all_primaries_together_stay_within_the_asking_servers_memory_r
 }
 
 #[test]
-fn a_cache_evicts_for_an_index_beside_it_r175() {
+fn a_cache_evicts_keys_to_make_room_for_an_index_r175() {
     let server = Server::start(&["--sync=never", "--max-memory=96MiB"]);
     let client = &mut Resp::connect(server.address());
     client.last_of("FT.CREATE all SCHEMA text TEXT NOSTEM");

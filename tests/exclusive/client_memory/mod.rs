@@ -74,14 +74,14 @@ fn pipeline_large_reads(server: &Server, first: &str) {
 }
 
 #[test]
-fn thirty_pipelines_of_large_reads_behind_a_write_end_no_server_r78() {
+fn thirty_pipelines_of_large_reads_after_a_write_crash_no_server_r78() {
     let server = under_rlimit().start();
     pipeline_large_reads(&server, "SET k v");
     assert_unharmed(&server);
 }
 
 #[test]
-fn thirty_pipelines_of_large_reads_that_are_forwarded_end_no_server_r78() {
+fn thirty_forwarded_pipelines_of_large_reads_crash_no_server_r78() {
     let setup = Setup::steady(3).with_ecs(&["--replicas=2"]);
     let cluster = (0..3).fold(setup, |it, index| it.with_launch(index, under_rlimit())).start();
     cluster.wait_until_settled();
@@ -90,7 +90,7 @@ fn thirty_pipelines_of_large_reads_that_are_forwarded_end_no_server_r78() {
 }
 
 #[test]
-fn a_script_that_returns_one_text_400_times_is_refused_whole_r78() {
+fn a_script_that_returns_one_text_400_times_is_refused_without_effect_r78() {
     let server = under_rlimit().start();
     let script = "redis.call('set', 'k', 'v') local text, all = string.rep('x', 1000000), {} \
                   for i = 1, 400 do all[i] = text end return all";
@@ -192,7 +192,7 @@ fn subscribers_that_do_not_read_are_disconnected_and_one_that_reads_stays_r78() 
 }
 
 #[test]
-fn forty_monitors_that_do_not_read_end_no_server_r78() {
+fn forty_monitors_that_do_not_read_crash_no_server_r78() {
     let server = Server::start(&LIMITED);
     let mut clients = clients_of(&server, 41);
     clients[1..].iter_mut().for_each(|client| assert_eq!(client.words("MONITOR"), "+OK\r\n"));

@@ -57,12 +57,12 @@ fn check_messages<'a>(lines: impl Iterator<Item = &'a [u8]>) {
                 check_spelling(&written, &spelled);
             }
             Ok(None) => {
-                assert!(!reader.is_between());
+                assert!(!reader.is_between_messages());
                 continue;
             }
             Err(error) => check_error(&error, line),
         }
-        assert!(reader.is_between());
+        assert!(reader.is_between_messages());
         spelled.clear();
     }
 }

@@ -198,7 +198,7 @@ impl Cluster {
     }
 
     /// Makes servers that are started from now on leave the ring on SIGTERM.
-    pub fn leave_when_told_to_end(&mut self) {
+    pub fn leave_on_sigterm(&mut self) {
         self.flags.retain(|flag| flag != "--stay");
     }
 

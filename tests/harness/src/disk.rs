@@ -126,7 +126,7 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn a_power_cut_keeps_what_was_synced_and_loses_the_rest() {
+    fn a_power_cut_keeps_synced_data_and_loses_the_rest() {
         if !is_root() || !has_command("mkfs.xfs") || !has_command("xfs_io") {
             return skip("cutting a file system off needs root, mkfs.xfs and xfs_io");
         }

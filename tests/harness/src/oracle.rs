@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_acknowledged_must_be_there() {
+    fn acknowledged_writes_must_be_present() {
         assert!(judge(&[(1, Some(1), DONE), (2, Some(2), DONE)], &[(1, 1), (2, 2)]));
         assert!(!judge(&[(1, Some(1), DONE), (2, Some(2), DONE)], &[(1, 1)]));
         assert!(!judge(&[(1, Some(1), DONE), (1, Some(2), DONE)], &[(1, 1)]));
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_acknowledged_may_be_lost_from_the_end_only() {
+    fn unacknowledged_writes_may_be_lost_only_from_the_end() {
         let history = [(1, Some(1), DONE), (2, Some(2), OPEN), (1, Some(3), OPEN)];
         assert!(judge(&history, &[(1, 1)]));
         assert!(judge(&history, &[(1, 1), (2, 2)]));
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_refused_or_never_sent_must_not_be_there() {
+    fn refused_or_unsent_writes_must_be_absent() {
         assert!(!judge(&[(1, Some(1), Fate::Refused)], &[(1, 1)]));
         assert!(judge(&[(1, Some(1), Fate::Refused), (1, Some(2), DONE)], &[(1, 2)]));
         assert!(!judge(&[(1, Some(1), DONE)], &[(1, 2)]));

@@ -79,12 +79,12 @@ impl Secrets {
 
     /// Replaces the server's certificate and the CA with a self-signed certificate. `days` gives
     /// the start and the end of its validity, in days from now.
-    pub fn sign_itself(&self, days: (i32, i32), is_authority: bool) {
-        self.sign_itself_as("127.0.0.1", days, is_authority);
+    pub fn self_sign(&self, days: (i32, i32), is_authority: bool) {
+        self.self_sign_as("127.0.0.1", days, is_authority);
     }
 
-    /// Like `sign_itself`, for another host name.
-    pub fn sign_itself_as(&self, host: &str, (from_day, to_day): (i32, i32), is_authority: bool) {
+    /// Like `self_sign`, for another host name.
+    pub fn self_sign_as(&self, host: &str, (from_day, to_day): (i32, i32), is_authority: bool) {
         let mut params = rcgen::CertificateParams::new([host.to_owned()]).expect("it is a name");
         let now = rcgen::date_time_ymd(1970, 1, 1) + UNIX_EPOCH.elapsed().expect("it is later");
         let at = |day: i32| {

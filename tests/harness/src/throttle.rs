@@ -49,7 +49,7 @@ impl Throttle {
     }
 
     /// Sets the server to which the relay forwards.
-    pub fn lead_to(&self, server: SocketAddr) {
+    pub fn forward_to(&self, server: SocketAddr) {
         self.target.set(server).expect("it leads to one server");
     }
 }

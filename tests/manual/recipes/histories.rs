@@ -56,7 +56,7 @@ fn wait_for_restore_point(shell: &Shell<'_>, folder: &str) -> u64 {
     })
 }
 
-pub(super) fn take_back_a_flush_and_survive_the_site(site: &mut Site) {
+pub(super) fn undo_a_flush_and_restore_a_lost_site(site: &mut Site) {
     let page = Page::of_guide("back-up");
     let mut shell = site.production.shell();
     let mut commands = page.section("Keep a history").commands();
@@ -70,7 +70,7 @@ pub(super) fn take_back_a_flush_and_survive_the_site(site: &mut Site) {
     let recorder = shell.start(&format!("{} --every 1s", commands.pop_front().unwrap()));
     let recorder = recorder.says("the remote has");
     let page = Page::of_guide("restore");
-    take_back_a_flush(site, &mut shell, &page);
+    undo_a_flush(site, &mut shell, &page);
 
     // Restore on another machine, which has only the encryption key and the remote. The old
     // recorder keeps uploading meanwhile.
@@ -92,7 +92,7 @@ pub(super) fn take_back_a_flush_and_survive_the_site(site: &mut Site) {
     assert!(restored_jobs.contains(last_jobs.last().unwrap()), "{restored_jobs:?} {last_jobs:?}");
 }
 
-fn take_back_a_flush(site: &Site, shell: &mut Shell<'_>, page: &Page) {
+fn undo_a_flush(site: &Site, shell: &mut Shell<'_>, page: &Page) {
     let live = Address::printed_in(&shell.run("kvclient app add mail --queue"));
     let producer = sidekiq(shell, &live, "ruby");
     let worker = sidekiq(shell, &live, "JOB_LOG=done JOB_SECONDS=0.5 sidekiq -c 2 -r");

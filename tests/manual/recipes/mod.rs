@@ -54,7 +54,7 @@ const RECIPES: [(&str, Recipe); 8] = [
     ("shared databases", pinning::give_and_pin_databases),
     ("rewind", rewinding::rewind_reshape_and_swap),
     ("back up and restore", backups::back_up_and_restore),
-    ("a flush and a lost site", histories::take_back_a_flush_and_survive_the_site),
+    ("a flush and a lost site", histories::undo_a_flush_and_restore_a_lost_site),
 ];
 
 #[test]

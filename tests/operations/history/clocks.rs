@@ -27,7 +27,7 @@ fn right_after(file: &str) -> String {
 }
 
 #[test]
-fn a_clock_that_is_wrong_for_two_seconds_deletes_and_hides_no_moment_r134() {
+fn a_clock_that_is_wrong_for_two_seconds_neither_deletes_nor_hides_a_restore_point_r134() {
     let shim = Shim::new();
     let server = &shim.launch().with_flags(FLAGS.map(String::from)).start();
     let site = Site::new();
@@ -72,7 +72,7 @@ fn a_clock_that_is_wrong_for_two_seconds_deletes_and_hides_no_moment_r134() {
 }
 
 #[test]
-fn an_age_is_counted_by_the_clock_of_the_target_r136() {
+fn a_restore_age_is_measured_by_the_targets_clock_r136() {
     let server = &Server::start(&FLAGS);
     let site = Site::new();
     let recorder = site.record(server, FOLLOW);

@@ -127,7 +127,7 @@ fn check_restore_point(server: &Server) -> (i64, i64) {
 
 #[test]
 #[ignore = "heavy: records for half a minute"]
-fn twenty_moments_have_all_money_and_jobs_and_no_gap_through_crashes_and_a_join_r129() {
+fn restore_points_keep_all_money_and_jobs_without_gaps_through_crashes_and_a_join_r129() {
     let addresses = [(); 3].map(|()| free_address());
     let mut setup = Setup::of(3).with_servers(&FLAGS);
     for (index, address) in addresses.iter().enumerate() {

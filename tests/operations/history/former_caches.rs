@@ -8,7 +8,7 @@ use harness::Server;
 use super::site::{FLAGS, FOLLOW, Site, execute, stop, time_of};
 
 #[test]
-fn no_moment_restores_a_cache_that_has_become_a_queue_without_its_jobs_r131() {
+fn a_cache_that_has_become_a_queue_is_never_restored_without_its_jobs_r131() {
     let server = &Server::start(&FLAGS);
     let site = Site::new();
     let login = format!("AUTH {}", site.add(server, "mail --cache --maxmemory 9MiB"));

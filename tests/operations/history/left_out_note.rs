@@ -6,7 +6,7 @@ use harness::Server;
 use super::site::{FLAGS, FOLLOW, Site, stop};
 
 #[test]
-fn each_command_that_makes_a_database_a_relaxed_cache_says_that_the_history_lacks_it() {
+fn each_command_that_makes_a_relaxed_cache_notes_that_the_history_excludes_it() {
     let site = Site::new();
     let server = Server::start(&FLAGS);
     let check = |words: &str, subjects: &[&str]| {

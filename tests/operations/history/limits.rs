@@ -22,7 +22,7 @@ fn chain_count(site: &Site, server: &Server) -> usize {
 
 #[test]
 #[ignore = "heavy: waits for tombstones to age"]
-fn an_absent_recorder_holds_no_tombstones_beyond_the_limit_and_begins_a_new_chain_r132() {
+fn an_absent_recorder_pins_tombstones_only_up_to_the_limit_then_begins_a_new_chain_r132() {
     // The tombstones of these keys take 4 MB. The limit is a sixteenth of 20 MB.
     const KEY_COUNT: u64 = 4_000;
     let server = &Server::start(&["--sync=never", "--max-memory=64MiB", "--file-bytes=1MiB"]);
@@ -92,7 +92,7 @@ fn a_base_is_read_no_faster_than_the_move_rate_r134() {
 }
 
 #[test]
-fn a_full_disk_costs_no_older_moment_also_with_a_restart_and_the_chain_goes_on_r134() {
+fn a_full_disk_loses_no_older_restore_point_even_after_a_restart_and_the_chain_continues_r134() {
     if !is_root() {
         return skip("mounting a small file system needs root");
     }

@@ -80,7 +80,7 @@ fn the_pages_of_a_cache_are_left_out_until_their_key_is_moved_to_another_databas
 
 #[test]
 #[ignore = "heavy: a cache evicts through several ages of its tombstones"]
-fn a_cache_that_evicts_for_lack_of_memory_ends_no_chain_r132() {
+fn evictions_from_a_cache_for_lack_of_memory_do_not_end_the_chain_r132() {
     let server = &Server::start(&["--sync", "never", "--max-memory", "64MiB"]);
     let site = Site::new();
     site.run(server, "cache --database 4 --policy allkeys-lru --durability relaxed");
@@ -105,12 +105,12 @@ fn a_cache_that_evicts_for_lack_of_memory_ends_no_chain_r132() {
 }
 
 #[test]
-fn servers_that_are_60_ms_of_a_round_trip_apart_get_moments_r128() {
+fn servers_with_a_60_ms_round_trip_still_get_restore_points_r128() {
     let mut cluster = Setup::steady(0).start_only();
     for _ in 0..2 {
         let relay = Throttle::with_round_trip(Duration::from_millis(60));
         let index = cluster.start_server(Launch::new(&FLAGS).with_flags(relay.flags()));
-        relay.lead_to(cluster.servers[index].address());
+        relay.forward_to(cluster.servers[index].address());
     }
     eventually("both servers lead slots", || {
         let status = cluster.status();

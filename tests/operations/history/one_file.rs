@@ -189,23 +189,23 @@ fn assert_all_are_read_at_one_moment(server_count: usize) {
 }
 
 #[test]
-fn a_backup_of_three_servers_is_in_order_and_read_from_all_although_one_is_late_r128() {
+fn a_backup_of_three_servers_is_consistent_and_reads_from_all_although_one_is_late_r128() {
     assert_all_are_read_at_one_moment(3);
 }
 
 #[test]
-fn a_backup_of_six_servers_is_in_order_and_read_from_all_although_one_is_late_r128() {
+fn a_backup_of_six_servers_is_consistent_and_reads_from_all_although_one_is_late_r128() {
     assert_all_are_read_at_one_moment(6);
 }
 
 #[test]
-fn the_folders_of_five_servers_are_in_order_although_one_is_late_r154() {
+fn a_folder_backup_of_five_servers_is_consistent_although_one_is_late_r154() {
     let relays = back_up_with_late_server(Setup::steady(0), 5, "--cluster");
     assert!(relays.iter().all(|it| it.count("cut link") == 1));
 }
 
 #[test]
-fn a_backup_of_five_servers_is_in_order_although_one_takes_no_part_r154() {
+fn a_backup_of_five_servers_is_consistent_although_one_does_not_take_part_r154() {
     let relays = back_up_while_writing(Setup::steady(0), 5, "--to", |cluster| {
         let mut other_backup = cluster.servers[1].connect();
         assert_eq!(other_backup.ask(&stated("cut pull")), "cut_success null");
@@ -216,7 +216,7 @@ fn a_backup_of_five_servers_is_in_order_although_one_takes_no_part_r154() {
 
 #[test]
 #[ignore = "heavy: waits for all tries"]
-fn without_a_moment_backups_and_exports_fail_are_not_noted_and_leave_no_file_r154() {
+fn without_a_snapshot_backups_and_exports_fail_are_not_recorded_and_leave_no_file_r154() {
     let relays: Vec<_> = (0..3).map(|_| Relay::start(&Arc::default())).collect();
     let cluster = start_relayed(Setup::steady(0), &relays);
     relays.iter().for_each(|relay| relay.spoils_restore_points.store(true, Ordering::Relaxed));

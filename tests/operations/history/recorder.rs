@@ -18,7 +18,7 @@ use super::site::{
 const LIBRARY: &str = "#!lua name=lib\nredis.register_function('seven', function() return 7 end)";
 
 #[test]
-fn each_moment_comes_back_with_all_types_deletes_flushes_and_functions_r131() {
+fn each_restore_point_is_restored_with_all_types_deletes_flushes_and_functions_r131() {
     const READS: &str = "DBSIZE, GET text, GET gone, PEXPIRETIME lasting, LRANGE list 0 -1, HMGET hash a b, \
         HPEXPIRETIME hash FIELDS 1 a, SMISMEMBER set a b, ZRANGE sorted 0 -1 WITHSCORES, XRANGE stream - +, \
         GETRANGE large 39990 40010, FUNCTION LIST, SELECT 2, DBSIZE, GET other";
@@ -65,7 +65,7 @@ fn each_moment_comes_back_with_all_types_deletes_flushes_and_functions_r131() {
 }
 
 #[test]
-fn a_history_has_applications_but_not_the_keys_of_caches_unless_they_are_wanted_r131() {
+fn a_history_includes_applications_but_the_keys_of_caches_only_on_request_r131() {
     let cluster = Setup::steady(1).with_servers(&FLAGS).start_with_past();
     let server = &cluster.servers[0];
     let site = Site::new();
@@ -111,7 +111,7 @@ fn a_history_has_applications_but_not_the_keys_of_caches_unless_they_are_wanted_
 }
 
 #[test]
-fn one_chain_outlasts_a_killed_recorder_and_the_loss_of_the_server_that_it_asks_r132() {
+fn a_chain_survives_a_killed_recorder_and_the_loss_of_the_server_that_it_uses_r132() {
     let mut cluster = Setup::of(3).with_servers(&FLAGS).start_with_past();
     let site = Site::new();
     let fill = |server: &Server, round: usize| {
@@ -144,7 +144,7 @@ fn one_chain_outlasts_a_killed_recorder_and_the_loss_of_the_server_that_it_asks_
 }
 
 #[test]
-fn old_files_go_and_a_restart_of_a_standalone_server_leaves_a_gap_r134() {
+fn old_files_are_deleted_and_a_restart_of_a_standalone_server_leaves_a_gap_r134() {
     let mut server = Launch::new(&FLAGS).at(free_address()).start();
     let site = Site::new();
     execute(&server, "SET text one");
@@ -178,7 +178,7 @@ fn old_files_go_and_a_restart_of_a_standalone_server_leaves_a_gap_r134() {
 }
 
 #[test]
-fn a_time_is_typed_in_many_ways_and_a_database_comes_back_beside_the_live_one_r136() {
+fn restore_accepts_many_time_formats_and_can_restore_beside_the_live_database_r136() {
     let server = &Server::start(&FLAGS);
     let site = Site::new();
     execute(server, "SET text zero, SELECT 3, SET text then, RPUSH list a b");
@@ -227,7 +227,7 @@ fn a_time_is_typed_in_many_ways_and_a_database_comes_back_beside_the_live_one_r1
 }
 
 #[test]
-fn a_damaged_missing_or_foreign_file_is_named_with_the_last_moment_r135() {
+fn a_damaged_missing_or_foreign_file_is_reported_with_the_last_good_restore_point_r135() {
     let server = &Server::start(&FLAGS);
     let site = Site::new();
     let recorder = site.record(server, FOLLOW);
@@ -337,7 +337,7 @@ fn a_second_recorder_and_a_wrong_folder_or_option_are_refused() {
 }
 
 #[test]
-fn a_recorder_and_a_backup_of_one_moment_use_tls_and_need_permissions() {
+fn recorders_and_snapshot_backups_use_tls_and_need_permissions() {
     let secrets = Secrets::new(&["saver admin read", "app read write", "plain admin read db=0-15"]);
     let setup = Setup::steady(2).with_ecs(&["--replicas", "1"]).with_clients(secrets.config());
     let cluster = setup.with_all(secrets.flags("TLS USERS SECRET")).start_with_past();

@@ -11,7 +11,7 @@ use harness::wait::eventually;
 use super::site::{FLAGS, FOLLOW, Site, stop};
 
 #[test]
-fn a_recorder_takes_new_certificates_and_a_new_password_and_ignores_unusable_files() {
+fn a_recorder_reloads_its_certificates_and_password_and_ignores_unusable_files() {
     let site = Site::new();
     let secrets = Secrets::new(&[]);
     let launch = Launch::new(&FLAGS).at(([127, 0, 0, 1], free_port()).into());

@@ -172,14 +172,14 @@ fn follow_bank(addresses: &[SocketAddr], needs_votes: bool) -> Vec<u64> {
 }
 
 #[test]
-fn each_moment_of_a_busy_bank_has_the_same_total_r128_r129_r130() {
+fn each_restore_point_of_a_busy_bank_has_the_same_total_r128_r129_r130() {
     let cluster = Setup::steady(3).with_ecs(&["--replicas", "2"]).start_with_past();
     cluster.wait_until_level();
     println!("pauses in microseconds: {:?}", follow_bank(&addresses(&cluster), true));
 }
 
 #[test]
-fn a_server_that_commits_alone_has_moments_too_r128() {
+fn a_server_without_replicas_has_restore_points_too_r128() {
     let cluster =
         Setup::steady(2).with_ecs(&["--replicas", "1"]).with_servers(&["--sync", "never"]);
     let cluster = cluster.start();
@@ -253,7 +253,7 @@ fn a_chain_survives_a_failover_but_not_a_restart_of_all_servers_r133() {
 }
 
 #[test]
-fn a_pulled_copy_has_the_keys_of_its_moment_and_no_later_write_r128() {
+fn a_pulled_copy_has_the_keys_of_its_restore_point_and_no_later_write_r128() {
     let cluster = Setup::steady(1).with_ecs(&["--replicas", "1"]).start_with_past();
     cluster.wait_until_level();
     let standalone = Server::start(&[]);

@@ -104,7 +104,7 @@ fn a_folder_is_built_once_for_any_time_and_a_server_starts_on_it_r209() {
 }
 
 #[test]
-fn a_promoted_moment_has_its_settled_votes_and_later_writes_replace_them_r209() {
+fn a_promoted_restore_point_has_its_settled_votes_and_later_writes_replace_them_r209() {
     let cluster = Setup::steady(3).start();
     let server = &cluster.servers[0];
     let site = Site::new();
@@ -130,7 +130,7 @@ fn a_promoted_moment_has_its_settled_votes_and_later_writes_replace_them_r209() 
 }
 
 #[test]
-fn keys_that_do_not_fit_into_one_server_are_refused_with_the_way_out_r212() {
+fn keys_that_do_not_fit_into_one_server_are_refused_with_an_alternative_r212() {
     let server = &Server::start(&FLAGS);
     let site = Site::new();
     let pairs: String = (0..20_000).map(|number| format!(" key{number} v")).collect();
@@ -175,7 +175,7 @@ fn a_delayed_folder_is_promoted_before_a_mistake_without_its_history_r208() {
 }
 
 #[test]
-fn a_standby_folder_merges_away_what_the_source_has_replaced_r205() {
+fn a_standby_folder_merges_away_values_that_the_source_has_overwritten_r205() {
     const VALUE_LEN: usize = 15 << 20;
     let server = &Server::start(&FLAGS);
     let site = Site::new();
@@ -200,7 +200,7 @@ fn a_standby_folder_merges_away_what_the_source_has_replaced_r205() {
 }
 
 #[test]
-fn a_promotion_is_refused_if_the_history_is_a_wrong_one_or_lacks_a_file_r209() {
+fn a_promotion_is_refused_if_the_history_is_the_wrong_one_or_lacks_a_file_r209() {
     let server = &Server::start(&FLAGS);
     let site = Site::new();
     // The increments never grow larger than this value, so the recorder reads no later base that
@@ -233,7 +233,7 @@ fn a_promotion_is_refused_if_the_history_is_a_wrong_one_or_lacks_a_file_r209() {
 }
 
 #[test]
-fn a_damaged_standby_store_is_built_anew_r205() {
+fn a_damaged_standby_store_is_rebuilt_r205() {
     let server = &Server::start(&FLAGS);
     let site = Site::new();
     execute(server, "SET word kept");
@@ -253,7 +253,7 @@ fn a_damaged_standby_store_is_built_anew_r205() {
 }
 
 #[test]
-fn a_follower_finds_a_rotten_value_and_builds_its_store_anew_r205() {
+fn a_follower_finds_a_corrupt_value_and_rebuilds_its_store_r205() {
     const VALUE: &str = "a-value-that-no-opening-reads";
     let server = &Server::start(&FLAGS);
     let site = Site::new();
@@ -366,7 +366,7 @@ impl Drop for RaiseAtEnd<'_> {
 }
 
 #[test]
-fn a_follower_that_is_killed_at_random_is_promoted_to_what_a_restore_of_its_moment_has_r205() {
+fn a_randomly_killed_follower_is_promoted_to_the_same_data_as_a_restore_r205() {
     let cluster = Setup::steady(2).with_whole_ring().with_servers(&FLAGS).start();
     let server = &cluster.servers[0];
     let site = Site::new();

@@ -23,7 +23,7 @@ fn other_store(site: &Site, count: usize) -> String {
 }
 
 #[test]
-fn a_store_that_is_deployed_anew_is_recorded_only_when_an_operator_says_so_r133() {
+fn a_redeployed_store_is_recorded_only_after_an_operator_confirms_it_r133() {
     let address = free_address();
     let mut old = Launch::new(&FLAGS).at(address).start();
     let site = Site::new();
@@ -135,7 +135,7 @@ fn a_standalone_folder_whose_identity_is_unreadable_stays_the_same_store_r133() 
 }
 
 #[test]
-fn another_store_at_the_address_of_a_lost_server_costs_no_chain_and_gets_no_report_r133() {
+fn another_store_at_a_lost_servers_address_ends_no_chain_and_gets_no_report_r133() {
     let mut cluster = Setup::of(3).with_servers(&FLAGS).start_with_past();
     let site = Site::new();
     let recorder = site.record(&cluster.servers[0], FOLLOW);

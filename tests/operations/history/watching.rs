@@ -42,7 +42,7 @@ fn says(server: &Server, verb: &str) -> String {
 }
 
 #[test]
-fn a_recorder_that_is_gone_is_noticed_over_restarts_of_all_servers_until_the_history_is_ended() {
+fn a_missing_recorder_is_reported_across_restarts_until_the_history_is_ended() {
     let mut cluster = Setup::of(3).with_servers(&["--sync", "never"]).start_with_past();
     assert!(!cluster.servers[0].ask("info").contains("history"));
     assert_eq!(cluster.status().history, None);
@@ -84,7 +84,7 @@ fn a_recorder_that_is_gone_is_noticed_over_restarts_of_all_servers_until_the_his
 }
 
 #[test]
-fn a_standalone_server_shows_its_history_from_the_first_request_and_the_end_of_a_chain() {
+fn a_standalone_server_reports_its_history_from_the_first_request_and_when_a_chain_ends() {
     let mut server = Launch::new(&["--sync", "never"]).at(free_address()).start();
     let pause_max_ms = PAUSE_USUAL.as_millis().try_into().unwrap();
     let take = Take { id: RestorePointId(1), recorder: Some(RecorderId(7)), pause_max_ms };

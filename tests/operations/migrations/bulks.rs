@@ -16,7 +16,7 @@ use super::relay::Relay;
 const KEY_COUNT: usize = 8000;
 
 #[test]
-fn an_import_outlasts_a_lost_connection_and_its_late_try_undoes_no_later_write() {
+fn an_import_survives_a_lost_connection_and_its_late_attempt_undoes_no_later_write() {
     let home = folder();
     let path = home.path().join("lists.jsonl");
     let line = |key| format!(r#"{{"key":"k{key}","type":"list","value":["a"]}}"#) + "\n";

@@ -39,7 +39,7 @@ fn wait_for_data(address: SocketAddr, database: u8, len_min: u64) {
 }
 
 #[test]
-fn a_queue_is_not_moved_into_a_database_that_would_evict_it_r113() {
+fn a_queue_is_not_migrated_into_a_database_that_would_evict_it_r113() {
     let cluster =
         Setup::steady(3).with_servers(&["--sync", "never"]).with_ecs(&["--pin=2"]).start();
     let address = cluster.servers[0].address();
@@ -97,7 +97,7 @@ fn a_copy_that_would_exceed_a_shared_limit_is_refused_unless_the_risk_is_accepte
 }
 
 #[test]
-fn a_move_by_replica_is_checked_too_also_by_a_user_without_admin_r113() {
+fn a_migration_by_replication_is_checked_too_even_for_a_user_without_admin_r113() {
     let Some(mut redis) = Redis::start("") else { return };
     redis.fill(2000, 1000);
     let secrets = Secrets::new(&["mover read write"]);
@@ -126,7 +126,7 @@ fn a_move_by_replica_is_checked_too_also_by_a_user_without_admin_r113() {
 }
 
 #[test]
-fn a_copy_that_the_memory_for_keys_cannot_hold_is_refused_r113() {
+fn a_copy_that_exceeds_the_memory_for_keys_is_refused_r113() {
     let Some(mut redis) = Redis::start("") else { return };
     let script = "for n = 1, 25000 do redis.call('SET', n .. ('k'):rep(1000), 1) end";
     redis.connection.ask(&["EVAL", script, "0"]);
@@ -139,7 +139,7 @@ fn a_copy_that_the_memory_for_keys_cannot_hold_is_refused_r113() {
 }
 
 #[test]
-fn a_backlog_that_the_redis_has_no_room_for_is_refused_r113() {
+fn a_backlog_that_does_not_fit_into_the_memory_of_the_redis_is_refused_r113() {
     let Some(mut redis) = Redis::start("--maxmemory 20mb --repl-backlog-size 256mb") else {
         return;
     };
@@ -163,7 +163,7 @@ fn sizes_that_a_source_hides_only_cause_a_warning_r113() {
 }
 
 #[test]
-fn an_import_from_a_redis_is_refused_as_a_move_is_unless_that_is_a_cache_r113() {
+fn an_import_from_a_redis_has_the_checks_of_a_migration_unless_the_redis_is_a_cache_r113() {
     let Some(mut redis) = Redis::start("") else { return };
     redis.fill(2000, 1000);
     let import = format!("import redis://{}", redis.address);
@@ -184,7 +184,7 @@ fn an_import_from_a_redis_is_refused_as_a_move_is_unless_that_is_a_cache_r113() 
 }
 
 #[test]
-fn the_forecast_of_a_move_counts_the_elements_of_packed_collections_r113() {
+fn the_size_forecast_of_a_migration_counts_the_elements_of_packed_collections_r113() {
     for (key_count, element_count, write) in [
         (300, 100, "'ZADD', key, n, n"),
         (150, 500, "'SADD', key, n"),

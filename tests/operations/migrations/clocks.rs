@@ -37,7 +37,7 @@ fn assert_time_left(target: SocketAddr, requests: &[&str], way: &str) {
 }
 
 #[test]
-fn every_way_from_a_redis_translates_deadlines_to_the_clock_of_the_target_r113() {
+fn every_kind_of_import_from_a_redis_translates_expiry_times_to_the_targets_clock_r113() {
     let Some(program) = peer("redis74") else { return };
     let writes = |suffix: &str| {
         format!(
@@ -88,7 +88,7 @@ fn a_source_whose_clock_is_behind_keeps_its_expiring_keys_r113() {
 }
 
 #[test]
-fn a_backup_and_a_dump_bring_back_each_deadline_exactly_also_the_latest() {
+fn a_backup_and_a_dump_restore_each_expiry_time_exactly_even_the_largest() {
     let source = standalone();
     let mut probes = Vec::new();
     for database in [0, 1] {

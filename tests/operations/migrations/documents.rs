@@ -11,7 +11,7 @@ const RENAMED: &str = "--rename-command RPUSH JSON.SET --rename-command LPUSH JS
     --rename-command RPUSHX JSON.NUMINCRBY";
 
 #[test]
-fn a_document_outlives_its_last_member_unless_the_source_is_redis_8() {
+fn a_document_survives_deleting_its_last_member_unless_the_source_is_redis_8() {
     for (name, is_kept) in [("redis74", true), ("valkey9", true), ("redis8", false)] {
         let Some(program) = peer(name) else { continue };
         let mut redis = Redis::of(&program, RENAMED, folder());
@@ -36,7 +36,7 @@ fn a_document_outlives_its_last_member_unless_the_source_is_redis_8() {
 }
 
 #[test]
-fn an_index_before_the_start_of_an_array_stops_the_move() {
+fn an_index_before_the_start_of_an_array_stops_the_migration() {
     for write in ["JSON.DEL doc $.a[-5]", "JSON.NUMINCRBY doc $..[-3] 1", "JSON.SET doc a[-3] 0"] {
         let Some(mut redis) = Redis::start(RENAMED) else { return };
         let server = standalone();

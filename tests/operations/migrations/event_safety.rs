@@ -98,7 +98,7 @@ pub(super) fn a_source_that_comes_back_empty_neither_empties_nor_overwrites_the_
 }
 
 #[test]
-fn a_restarted_source_needs_the_flag_only_if_it_differs_r86() {
+fn a_restarted_source_needs_trust_source_only_if_its_data_differs_r86() {
     let library = "#!lua name=late\nredis.register_function('f', function() return 1 end)";
     for (unsaved, said) in [
         (&["PING"][..], None),
@@ -141,7 +141,7 @@ fn a_source_whose_data_a_synchronization_has_replaced_does_not_empty_the_target_
 }
 
 #[test]
-fn a_first_copy_that_a_restart_has_cut_short_stays_incomplete_r86() {
+fn a_first_copy_that_a_restart_has_interrupted_stays_incomplete_r86() {
     let Some(mut redis) = hosted() else { return };
     let server = standalone();
     let way = Migration { nodes: &[redis.address], target: server.address(), options: "" };
@@ -154,7 +154,7 @@ fn a_first_copy_that_a_restart_has_cut_short_stays_incomplete_r86() {
 }
 
 #[test]
-fn a_move_keeps_the_keys_of_a_database_that_its_source_has_not_used_r86() {
+fn a_migration_keeps_the_keys_of_a_database_that_its_source_has_not_used_r86() {
     for is_used_later in [false, true] {
         let Some(mut redis) = hosted() else { return };
         let server = standalone();
@@ -193,7 +193,7 @@ fn finishing_fails_if_databases_or_functions_change_meanwhile_r111() {
 }
 
 #[test]
-fn finishing_sees_a_writer_also_if_only_expiry_is_announced_r111() {
+fn finishing_detects_a_writer_even_if_only_expiry_events_are_enabled_r111() {
     for options in ["", " --map-db 0:0"] {
         let flags = format!("{HOSTED} --notify-keyspace-events Ex");
         let Some(mut redis) = Redis::start(&flags) else { return };
@@ -222,7 +222,7 @@ fn finishing_sees_a_writer_also_if_only_expiry_is_announced_r111() {
 }
 
 #[test]
-fn finishing_mends_all_changes_without_events_r111() {
+fn finishing_repairs_all_changes_that_caused_no_events_r111() {
     let Some(mut redis) = hosted() else { return };
     let server = standalone();
     let way = Migration { nodes: &[redis.address], target: server.address(), options: "" };
@@ -272,7 +272,7 @@ fn finishing_fails_while_a_client_writes_with_or_without_events_r111() {
 }
 
 #[test]
-fn a_move_pauses_eviction_only_in_its_target_r93() {
+fn a_migration_pauses_eviction_only_in_its_target_database_r93() {
     let server = Server::start(&["--sync", "never"]);
     let address = server.address();
     let value = "v".repeat(1000);

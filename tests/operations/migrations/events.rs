@@ -216,7 +216,7 @@ fn a_redis_cluster_of_three_is_followed_by_events_also_while_a_hash_slot_moves_r
 }
 
 #[test]
-fn a_database_moves_into_a_pinned_one_of_the_same_cluster_r111() {
+fn a_database_migrates_into_a_pinned_one_of_the_same_cluster_r111() {
     let cluster =
         Setup::steady(3).with_servers(&["--sync", "never"]).with_ecs(&["--pin=2"]).start();
     let [source, target] = [0, 1].map(|index| cluster.servers[index].address());
@@ -231,7 +231,7 @@ fn a_database_moves_into_a_pinned_one_of_the_same_cluster_r111() {
 }
 
 #[test]
-fn ringcask_moves_to_another_cluster_with_its_functions_and_without_a_checkpoint_r111() {
+fn ringcask_migrates_to_another_cluster_with_its_functions_and_without_a_checkpoint_r111() {
     let source = standalone();
     let library = |name: &str| {
         let code = format!(
@@ -259,7 +259,7 @@ fn ringcask_moves_to_another_cluster_with_its_functions_and_without_a_checkpoint
 }
 
 #[test]
-fn events_that_are_off_are_named_and_never_switched_on_r111() {
+fn disabled_events_are_reported_and_never_switched_on_r111() {
     let Some(mut redis) = Redis::start("--notify-keyspace-events Egx") else { return };
     let server = standalone();
     let way = Migration { nodes: &[redis.address], target: server.address(), options: "" };
@@ -281,7 +281,7 @@ fn events_that_are_off_are_named_and_never_switched_on_r111() {
 }
 
 #[test]
-fn a_user_who_may_only_read_and_subscribe_is_enough_also_with_tls_on_both_sides_r111() {
+fn a_user_who_may_only_read_and_subscribe_is_enough_even_with_tls_on_both_sides_r111() {
     let secrets = Secrets::new(&[]);
     let port = free_address().port();
     let [cert, key] = ["certs/server.pem", "certs/server.key"].map(|name| secrets.path(name));

@@ -78,7 +78,7 @@ fn three_servers_follow_all_types_and_deadlines_of_redis_7() {
 }
 
 #[test]
-fn the_newer_commands_follow_from_redis_8_and_valkey_9_with_and_without_a_disk() {
+fn newer_commands_of_redis_8_and_valkey_9_are_followed_with_and_without_diskless_sync() {
     for (name, own_writes) in [("redis8", REDIS_8_WRITES), ("valkey9", VALKEY_9_WRITES)] {
         let Some(program) = peer(name) else { continue };
         for flags in ["--repl-diskless-sync yes", "--repl-diskless-sync no"] {
@@ -90,7 +90,7 @@ fn the_newer_commands_follow_from_redis_8_and_valkey_9_with_and_without_a_disk()
 }
 
 #[test]
-fn a_key_that_is_over_stays_until_the_move_is_finished_also_without_its_redis() {
+fn an_expired_key_stays_until_the_migration_is_finished_even_without_its_redis() {
     let Some(mut redis) = Redis::start("--enable-debug-command yes") else { return };
     let server = standalone();
     redis.write("DEBUG SET-ACTIVE-EXPIRE 0, SET copied 1 PXAT 5, SET stays 1");
@@ -137,7 +137,7 @@ fn a_command_that_fails_stops_the_follower_right_before_its_transaction_r74() {
 }
 
 #[test]
-fn a_long_list_is_copied_in_short_commands_and_a_command_that_is_too_long_is_named() {
+fn a_long_list_is_copied_in_short_commands_and_an_oversized_command_is_reported() {
     let Some(mut redis) = Redis::start("") else { return };
     let server = Server::start(&["--sync", "never", "--max-value-bytes", "1024"]);
     let elements: String = (0..200).map(|number| format!(" {number:01000}")).collect();
@@ -179,7 +179,7 @@ fn a_follower_says_why_it_cannot_begin_or_continue() {
 }
 
 #[test]
-fn chosen_databases_are_followed_with_tls_and_users_on_both_sides_and_others_stay() {
+fn selected_databases_are_followed_with_tls_and_users_on_both_sides_and_others_are_kept() {
     let secrets = Secrets::new(&[]);
     let port = free_address().port();
     let [cert, key] = ["certs/server.pem", "certs/server.key"].map(|name| secrets.path(name));

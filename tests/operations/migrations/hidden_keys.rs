@@ -15,7 +15,7 @@ fn source_with(secrets: &Secrets) -> Server {
 }
 
 #[test]
-fn a_user_who_may_not_see_all_is_refused_until_the_rest_is_named_r113() {
+fn a_user_who_cannot_see_everything_is_refused_until_an_option_omits_the_rest_r113() {
     let users = ["carts read=cart: admin", "first read db=0", "reader read"];
     let secrets = Secrets::new(&users);
     let source = source_with(&secrets);

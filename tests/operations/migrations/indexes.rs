@@ -35,7 +35,7 @@ fn a_followed_ringcask_brings_its_documents_and_indexes() {
 }
 
 #[test]
-fn the_indexes_of_a_redis_are_named_once_and_refused_until_ringcask_has_them() {
+fn the_indexes_of_a_redis_are_reported_once_and_block_an_import_until_ringcask_has_them() {
     let [source, server] = [(); 2].map(|()| standalone());
     // Redis lists the indexes of database 0 in every database.
     let client = &mut Resp::connect(source.address());
@@ -74,7 +74,7 @@ fn load_seven(client: &mut Resp, library: &str) {
 }
 
 #[test]
-fn a_move_within_one_store_brings_its_indexes_and_an_application_gets_the_functions() {
+fn a_migration_within_one_store_copies_indexes_and_gives_an_application_the_functions() {
     for (options, entry) in [(" --map-db 0:1", "SELECT 1"), (" --app shop", "APP USE shop")] {
         let server = standalone();
         let address = server.address();
@@ -92,7 +92,7 @@ fn a_move_within_one_store_brings_its_indexes_and_an_application_gets_the_functi
 }
 
 #[test]
-fn what_the_source_drops_goes_also_after_starting_over_and_a_library_may_be_renamed() {
+fn what_the_source_drops_is_dropped_even_after_starting_over_and_libraries_can_be_renamed() {
     let [source, server] = [(); 2].map(|()| standalone());
     let client = &mut Resp::connect(source.address());
     load_seven(client, "old");
@@ -111,7 +111,7 @@ fn what_the_source_drops_goes_also_after_starting_over_and_a_library_may_be_rena
 }
 
 #[test]
-fn a_library_that_the_target_had_before_the_move_is_not_deleted_with_the_sources() {
+fn a_library_that_the_target_already_had_is_not_deleted_when_the_source_deletes_it() {
     let [source, server] = [(); 2].map(|()| standalone());
     for address in [source.address(), server.address()] {
         load_seven(&mut Resp::connect(address), "shared");
@@ -125,7 +125,7 @@ fn a_library_that_the_target_had_before_the_move_is_not_deleted_with_the_sources
 }
 
 #[test]
-fn a_command_fails_if_the_source_refuses_to_name_its_indexes_unless_it_has_none() {
+fn a_command_fails_if_the_source_refuses_to_list_its_indexes_unless_it_has_none() {
     let Some(lacking) = Redis::start("") else { return };
     let Some(mut denying) = Redis::start("--rename-command LASTSAVE FT._LIST") else { return };
     denying.write("ACL SETUSER default -@admin");
@@ -152,7 +152,7 @@ fn a_command_fails_if_the_source_refuses_to_name_its_indexes_unless_it_has_none(
 }
 
 #[test]
-fn a_ringcask_that_is_still_the_target_of_a_move_is_no_source_r86() {
+fn a_ringcask_that_is_still_the_target_of_a_migration_cannot_be_a_source_r86() {
     let Some(mut redis) = Redis::start("") else { return };
     redis.write("SET session 1 EX 9000");
     let [middle, last] = [(); 2].map(|()| standalone());

@@ -6,7 +6,7 @@ use harness::{Setup, eventually};
 use std::net::TcpListener;
 
 #[test]
-fn a_change_is_applied_once_whatever_becomes_of_its_batch_r74() {
+fn a_change_is_applied_once_whatever_happens_to_its_batch_r74() {
     let Some(mut redis) = Redis::start("") else { return };
     let server = standalone();
     let relay = Relay::to(server.address());
@@ -102,7 +102,7 @@ fn a_follower_that_is_killed_after_its_first_change_under_a_new_replication_id_c
 }
 
 #[test]
-fn the_redis_holds_no_changes_for_a_first_copy_that_stalls() {
+fn the_redis_buffers_no_changes_for_a_stalled_first_copy() {
     let Some(mut redis) = Redis::start("--repl-backlog-size 16kb") else { return };
     let server = standalone();
     let relay = Relay::to(server.address());
@@ -143,7 +143,7 @@ fn finishing_reports_a_client_that_still_writes() {
 }
 
 #[test]
-fn a_follower_goes_on_at_another_server_when_its_own_is_killed() {
+fn a_follower_continues_at_another_server_when_its_own_is_killed() {
     let Some(mut redis) = Redis::start("") else { return };
     let mut cluster = Setup::of(3).with_servers(&["--sync", "never"]).start();
     let mut follower = redis.follow(cluster.servers[0].address());

@@ -48,7 +48,7 @@ fn a_library_of_the_same_name_is_replaced_only_in_an_application_r86() {
 }
 
 #[test]
-fn a_restore_replaces_a_plain_library_only_when_it_is_told_to_r86() {
+fn a_restore_replaces_a_shared_library_only_on_request_r86() {
     let [old, new] = [1, 2].map(|result| {
         let server = standalone();
         load(&mut Resp::connect(server.address()), "jobs", result);
@@ -70,7 +70,7 @@ fn a_restore_replaces_a_plain_library_only_when_it_is_told_to_r86() {
 }
 
 #[test]
-fn a_replica_changes_only_the_libraries_that_it_has_brought_r86() {
+fn a_follower_changes_only_the_libraries_that_it_has_copied_r86() {
     let Some(mut redis) = Redis::start("") else { return };
     load(&mut redis.connection, "early", 1);
     let dump = redis.connection.ask(&["FUNCTION", "DUMP"]);
@@ -106,7 +106,7 @@ fn a_replica_changes_only_the_libraries_that_it_has_brought_r86() {
 }
 
 #[test]
-fn a_move_by_events_that_version_0_1_16_has_begun_still_owns_its_libraries_r86() {
+fn a_migration_by_events_begun_by_version_0_1_16_still_owns_its_libraries_r86() {
     let Some(mut redis) = Redis::start("--notify-keyspace-events EA") else { return };
     load(&mut redis.connection, "jobs", 1);
     let server = standalone();

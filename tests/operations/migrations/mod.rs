@@ -209,7 +209,7 @@ fn ask(address: SocketAddr, requests: &str) -> String {
 }
 
 #[test]
-fn every_command_of_the_page_about_moving_works_as_it_is_typed() {
+fn every_command_of_the_migration_guide_works_as_written() {
     let Some(mut redis) = Redis::start("") else { return };
     redis.write("SET city Bern EX 86400, RPUSH jobs a b");
     let server = standalone();

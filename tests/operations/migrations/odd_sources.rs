@@ -18,7 +18,7 @@ fn without_run_id(redis: &Redis) -> Relay {
 }
 
 #[test]
-fn a_source_without_an_id_is_followed_over_lost_connections_and_deletes_only_on_request_r86() {
+fn a_source_without_a_run_id_is_followed_across_reconnects_and_deletes_only_on_request_r86() {
     let (Some(mut redis), Some(empty)) = (hosted(""), hosted("")) else { return };
     redis.write("SET changed 1, SET deleted 1");
     let server = standalone();
@@ -44,7 +44,7 @@ fn a_source_without_an_id_is_followed_over_lost_connections_and_deletes_only_on_
 }
 
 #[test]
-fn a_source_without_an_id_needs_no_flag_unless_it_has_lost_keys_r86() {
+fn a_source_without_a_run_id_needs_trust_source_only_if_it_has_lost_keys_r86() {
     let Some(mut redis) = hosted("") else { return };
     redis.fill(200, 1);
     let server = standalone();
@@ -83,7 +83,7 @@ fn keys_that_expire_during_the_comparison_do_not_fail_the_finishing_step_r111() 
 }
 
 #[test]
-fn a_finishing_step_without_its_subscription_sees_a_write_and_the_follower_goes_on_r111() {
+fn finishing_detects_a_write_after_losing_its_subscription_and_the_follower_continues_r111() {
     let Some(mut redis) = hosted("") else { return };
     redis.write("SET changed 1");
     let server = standalone();
@@ -103,7 +103,7 @@ fn a_finishing_step_without_its_subscription_sees_a_write_and_the_follower_goes_
 }
 
 #[test]
-fn a_key_that_cannot_be_copied_is_counted_in_the_lag_and_holds_up_no_other_r111() {
+fn a_key_that_cannot_be_copied_counts_in_the_lag_and_blocks_no_other_key_r111() {
     let long = "x".repeat(70_000);
     for (flags, write, mend) in [
         ("", "SETRANGE bad 2000 v", "SET bad short"),
@@ -128,7 +128,7 @@ fn a_key_that_cannot_be_copied_is_counted_in_the_lag_and_holds_up_no_other_r111(
 }
 
 #[test]
-fn a_key_that_the_target_refuses_holds_up_no_other_r111() {
+fn a_key_that_the_target_refuses_blocks_no_other_key_r111() {
     let Some(mut redis) = hosted("") else { return };
     let secrets = Secrets::new(&["mover read write deny=rpush"]);
     let server = secrets.server("USERS");
@@ -147,7 +147,7 @@ fn a_key_that_the_target_refuses_holds_up_no_other_r111() {
 }
 
 #[test]
-fn a_replica_that_one_key_has_stopped_continues_by_events_r111() {
+fn a_migration_by_replication_that_one_key_has_stopped_can_continue_by_events_r111() {
     for is_in_snapshot in [false, true] {
         let Some(mut redis) = Redis::start("--notify-keyspace-events EA") else { return };
         let server = standalone();
@@ -170,7 +170,7 @@ fn a_replica_that_one_key_has_stopped_continues_by_events_r111() {
 }
 
 #[test]
-fn events_that_stop_or_begin_during_a_move_never_leave_a_lag_of_0_r111() {
+fn switching_events_off_or_on_during_a_migration_never_shows_a_false_lag_of_0_r111() {
     let Some(mut redis) = Redis::start("--notify-keyspace-events EA") else { return };
     let server = standalone();
     let way = Migration { nodes: &[redis.address], target: server.address(), options: "" };
@@ -224,7 +224,7 @@ fn a_first_replica_of_the_source_changes_nothing_and_a_failover_shows_in_the_lag
 }
 
 #[test]
-fn another_login_at_the_same_ringcask_neither_continues_nor_finishes_a_move_r86() {
+fn another_login_at_the_same_ringcask_neither_continues_nor_finishes_a_migration_r86() {
     let [source, server] = [(); 2].map(|()| standalone());
     let password = add(&mut Resp::connect(source.address()), "shop", r#"{"kind":"store"}"#);
     let events = "CONFIG SET notify-keyspace-events EA";

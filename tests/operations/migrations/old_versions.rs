@@ -33,7 +33,7 @@ fn assert_no_longer(redis: &Redis, target: SocketAddr, keys: &[&str]) {
 }
 
 #[test]
-fn times_to_live_from_redis_6_count_from_their_arrival() {
+fn ttls_from_redis_6_count_from_their_arrival() {
     let Some(program) = peer("redis6") else { return };
     let mut redis = Redis::of(&program, "", folder());
     let server = standalone();
@@ -49,7 +49,7 @@ fn times_to_live_from_redis_6_count_from_their_arrival() {
 }
 
 #[test]
-fn finishing_asks_redis_6_for_times_to_live_that_waited_in_its_backlog() {
+fn finishing_asks_redis_6_for_the_ttls_that_waited_in_its_backlog() {
     let Some(program) = peer("redis6") else { return };
     let mut redis = Redis::of(&program, "", folder());
     let server = standalone();
@@ -65,7 +65,7 @@ fn finishing_asks_redis_6_for_times_to_live_that_waited_in_its_backlog() {
 }
 
 #[test]
-fn a_flush_of_redis_6_while_finishing_is_not_taken_for_expiry() {
+fn a_flush_of_redis_6_while_finishing_is_not_mistaken_for_expiry() {
     let Some(program) = peer("redis6") else { return };
     let mut redis = Redis::of(&program, "", folder());
     let server = standalone();

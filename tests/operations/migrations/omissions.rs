@@ -7,7 +7,7 @@ use std::fs;
 use std::process::Command;
 
 #[test]
-fn a_replica_whose_link_is_down_passes_for_no_complete_source() {
+fn a_replica_whose_link_is_down_is_not_accepted_as_a_complete_source() {
     for program in versions() {
         let mut primary = Redis::of(&program, "", folder());
         primary.write("SET a 1");
@@ -28,7 +28,7 @@ fn a_replica_whose_link_is_down_passes_for_no_complete_source() {
 }
 
 #[test]
-fn each_step_of_a_move_names_the_databases_that_stay_behind() {
+fn each_step_of_a_migration_reports_the_databases_that_it_omits() {
     let Some(mut redis) = Redis::start("") else { return };
     redis.write("SET a 1, SELECT 3, MSET b 1 c 1, SAVE");
     let server = standalone();
@@ -46,7 +46,7 @@ fn each_step_of_a_move_names_the_databases_that_stay_behind() {
 }
 
 #[test]
-fn function_libraries_are_copied_or_named_if_the_user_may_not_read_them() {
+fn function_libraries_are_copied_or_reported_if_the_user_may_not_read_them() {
     const LIBRARY: &str = "#!lua name=jobs\nredis.register_function('f', function() end)";
     for program in versions() {
         let mut redis = Redis::of(&program, "", folder());
@@ -62,7 +62,7 @@ fn function_libraries_are_copied_or_named_if_the_user_may_not_read_them() {
 }
 
 #[test]
-fn no_part_of_an_appendonlydir_passes_for_all_data() {
+fn no_file_of_an_appendonlydir_is_accepted_as_the_complete_data() {
     for program in versions() {
         let mut redis = Redis::of(&program, "--appendonly yes --appendfsync always", folder());
         redis.write("SET a 1");
@@ -93,7 +93,7 @@ fn the_output_of_redis_cli_is_imported_with_and_without_its_mark() {
 }
 
 #[test]
-fn a_wrapping_around_a_dump_is_named() {
+fn a_dump_inside_an_archive_or_another_encoding_is_reported_as_such() {
     let Some(mut redis) = Redis::start("") else { return };
     redis.write("SET a 1, SAVE");
     let server = standalone();
@@ -118,7 +118,7 @@ fn a_wrapping_around_a_dump_is_named() {
 }
 
 #[test]
-fn any_node_of_a_redis_cluster_stands_for_all_primaries_r113() {
+fn naming_any_node_of_a_redis_cluster_covers_all_its_primaries_r113() {
     // In Redis 6, the port of the cluster bus cannot be configured.
     for program in versions().into_iter().filter(|it| !it.to_string_lossy().contains("redis6")) {
         let buses = [free_address(), free_address()];
@@ -160,7 +160,7 @@ fn any_node_of_a_redis_cluster_stands_for_all_primaries_r113() {
 }
 
 #[test]
-fn a_restore_names_the_keys_that_it_leaves_out_and_the_largest_of_each_type_first() {
+fn a_restore_reports_the_keys_that_it_skips_with_the_largest_of_each_type_first() {
     let server = standalone();
     let target = server.address();
     let jobs: String = (0..2500).map(|number| format!(" {number}")).collect();

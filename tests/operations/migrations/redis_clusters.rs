@@ -47,7 +47,7 @@ fn wait_for_all(target: SocketAddr, value: &str) {
 }
 
 #[test]
-fn a_planned_failover_is_followed_and_after_another_the_lag_is_not_known_r86() {
+fn a_planned_failover_is_followed_and_an_unplanned_one_makes_the_lag_unknown_r86() {
     if !has_command("redis-server") {
         return skip("the source is Debian's package redis-server");
     }
@@ -104,7 +104,7 @@ fn slots_that_valkey_moves_without_any_event_are_followed_r111() {
 #[test]
 fn nodes_that_are_announced_by_address_may_have_the_certificate_of_the_named_host() {
     let secrets = Secrets::new(&[]);
-    secrets.sign_itself_as("localhost", (-1, 1), false);
+    secrets.self_sign_as("localhost", (-1, 1), false);
     let [port, bus] = [(); 2].map(|()| free_address().port());
     let [ca, cert, key] =
         ["certs/ca.pem", "certs/server.pem", "certs/server.key"].map(|name| secrets.path(name));

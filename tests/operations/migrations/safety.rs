@@ -36,7 +36,7 @@ pub(super) fn a_failover_never_picks_the_follower_and_wait_counts_it_r86() {
 }
 
 #[test]
-fn a_move_goes_on_after_a_failover_to_a_real_replica_r86() {
+fn a_migration_continues_after_a_failover_to_a_real_replica_r86() {
     let Some(mut old) = Redis::start("") else { return };
     let server = standalone();
     let mut follower = old.follow(server.address());
@@ -102,7 +102,7 @@ pub(super) fn the_advice_for_a_redis_that_has_lost_its_data_keeps_the_copy_r86()
 }
 
 #[test]
-fn a_redis_that_drops_the_follower_at_its_buffer_limit_is_named() {
+fn a_follower_that_redis_drops_at_its_buffer_limit_reports_that_limit() {
     for program in versions() {
         // The snapshot takes ten seconds, and the Redis buffers changes meanwhile.
         let flags = "--repl-backlog-size 16384 --rdb-key-save-delay 100000";
@@ -125,7 +125,7 @@ fn a_redis_that_drops_the_follower_at_its_buffer_limit_is_named() {
 }
 
 #[test]
-fn exports_and_restores_of_an_unfinished_move_have_the_real_times() {
+fn exports_and_restores_of_an_unfinished_migration_have_the_real_expiry_times() {
     let Some(program) = harness::peer("redis74") else { return };
     let mut redis = Redis::of(&program, "", folder());
     redis.write("SET a 1 PXAT 4000000000000, HSET h f 1, HPEXPIREAT h 4000000000000 FIELDS 1 f");
@@ -159,7 +159,7 @@ fn exports_and_restores_of_an_unfinished_move_have_the_real_times() {
 }
 
 #[test]
-fn a_backup_of_a_move_into_an_application_gets_the_real_times_from_a_pipe_too() {
+fn a_piped_backup_of_a_migration_into_an_application_restores_the_real_expiry_times() {
     let Some(program) = harness::peer("redis74") else { return };
     let mut redis = Redis::of(&program, "", folder());
     (0..50).for_each(|number| redis.write(&format!("SET s{number} 1 PXAT 4000000000000")));

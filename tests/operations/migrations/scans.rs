@@ -38,7 +38,7 @@ fn compare_names_each_key_that_differs_and_no_other() {
 }
 
 #[test]
-fn an_import_says_that_its_redis_has_changed_and_that_keys_are_left_over() {
+fn an_import_reports_that_its_redis_has_changed_and_that_keys_are_left_over() {
     let Some(mut redis) = Redis::start("") else { return };
     let server = standalone();
     let relay = Relay::to(server.address());

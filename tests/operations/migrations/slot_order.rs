@@ -61,7 +61,7 @@ fn strings_of_one_slot_share_their_syncs_in_an_import_and_in_both_kinds_of_resto
 }
 
 #[test]
-fn the_last_line_of_a_key_counts_whichever_way_its_lines_travel() {
+fn the_last_line_of_a_key_wins_regardless_of_how_its_lines_are_sent() {
     let home = folder();
     let path = home.path().join("in.jsonl");
     let keys = write_one_slot(&path);
@@ -79,7 +79,7 @@ fn the_last_line_of_a_key_counts_whichever_way_its_lines_travel() {
 }
 
 #[test]
-fn an_import_of_strings_of_one_slot_outlasts_a_lost_connection() {
+fn an_import_of_strings_of_one_slot_survives_a_lost_connection() {
     let home = folder();
     let path = home.path().join("in.jsonl");
     let keys = write_one_slot(&path);
@@ -98,7 +98,7 @@ fn an_import_of_strings_of_one_slot_outlasts_a_lost_connection() {
 }
 
 #[test]
-fn a_restore_that_keeps_keys_outlasts_a_lost_connection_and_its_late_try_brings_no_key_back() {
+fn keep_existing_survives_a_lost_connection_and_its_late_attempt_revives_no_key() {
     let home = folder();
     let [lines, backup] = ["in.jsonl", "backup"].map(|name| home.path().join(name));
     let keys = write_one_slot(&lines);

@@ -56,7 +56,7 @@ fn a_key_that_is_large_for_the_free_memory_of_the_source_is_read_in_pieces_r112(
 }
 
 #[test]
-fn a_source_that_evicts_gets_a_warning_and_its_move_goes_on_r112() {
+fn a_source_that_evicts_causes_a_warning_and_the_migration_continues_r112() {
     let Some(mut redis) = hosted("--maxmemory 3mb --maxmemory-policy allkeys-lru") else { return };
     let server = standalone();
     let way = Migration { nodes: &[redis.address], target: server.address(), options: "" };

@@ -24,7 +24,7 @@ fn whole_backups(machine: &Machine) -> Vec<String> {
 
 #[test]
 #[ignore = "heavy: needs rclone, age and zstd"]
-fn a_bucket_that_refuses_deletes_takes_backups_and_the_newest_comes_back() {
+fn a_bucket_that_refuses_deletes_takes_backups_and_the_newest_is_restored() {
     let Some(machine) = Machine::new() else { return };
     let [server, empty] = [(); 2].map(|()| start_server());
     machine.shell("echo old | rclone rcat s3:bucket/all/20010101T000000Z.backup.zst.age");
@@ -50,7 +50,7 @@ fn a_bucket_that_refuses_deletes_takes_backups_and_the_newest_comes_back() {
 
 #[test]
 #[ignore = "heavy: needs rclone, age and zstd"]
-fn a_backup_that_is_killed_half_way_gets_no_name_and_is_not_noted_r166() {
+fn a_backup_that_is_killed_half_way_gets_no_name_and_is_not_recorded_r166() {
     let Some(machine) = Machine::new() else { return };
     let server = start_server();
     let client = &mut Resp::connect(server.address());
@@ -128,7 +128,7 @@ fn a_folder_keeps_the_newest_backups_of_a_series_and_unsafe_options_are_refused_
 
 #[test]
 #[ignore = "heavy: needs rclone, age and zstd"]
-fn a_restore_does_not_take_the_backup_of_an_emptied_store_for_the_newest() {
+fn a_restore_does_not_pick_the_backup_of_an_emptied_store_as_the_newest() {
     let Some(machine) = Machine::new() else { return };
     let [server, empty] = [(); 2].map(|()| start_server());
     Resp::connect(server.address()).last_of("SETRANGE large 500000 x");

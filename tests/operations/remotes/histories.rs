@@ -99,7 +99,7 @@ fn restored_word(machine: &Machine, words: &str) -> String {
 
 #[test]
 #[ignore = "heavy: needs rclone, age and zstd"]
-fn the_history_ages_while_uploads_fail_and_the_recorder_goes_on_r167() {
+fn the_history_ages_while_uploads_fail_and_the_recorder_continues_r167() {
     let Some(machine) = Machine::new() else { return };
     let server = start_server();
     machine.refuse(|_| true);
@@ -130,7 +130,7 @@ fn the_history_ages_while_uploads_fail_and_the_recorder_goes_on_r167() {
 
 #[test]
 #[ignore = "heavy: needs rclone, age and zstd"]
-fn a_restore_fetches_only_its_moment_and_an_archived_old_file_stops_nothing_r169() {
+fn a_restore_fetches_only_its_restore_point_and_ignores_an_archived_old_file_r169() {
     let Some(machine) = Machine::new() else { return };
     let mut server = Launch::new(&["--sync", "never"]).at(free_address()).start();
     let recorder = machine.record(&server, RECORD);
@@ -200,7 +200,7 @@ fn verify_finds_a_destroyed_older_base_at_a_remote_and_lists_only_times_that_res
 
 #[test]
 #[ignore = "heavy: needs rclone, age and zstd"]
-fn a_clone_of_a_standalone_folder_sends_nothing_to_the_remote_of_its_original_r167() {
+fn a_clone_of_a_standalone_folder_sends_nothing_to_the_originals_remote_r167() {
     let Some(machine) = Machine::new() else { return };
     let start_on = |name| Launch::new(&["--sync", "never"]).on(&machine.path(name)).start();
     start_on("data").terminate();
@@ -250,7 +250,7 @@ fn a_bucket_that_refuses_deletes_and_its_creation_gets_each_file_once_r166() {
 
 #[test]
 #[ignore = "heavy: needs rclone, age and zstd"]
-fn a_file_takes_two_requests_a_backlog_goes_side_by_side_and_sent_files_cost_none() {
+fn a_file_takes_two_requests_a_backlog_is_sent_in_parallel_and_sent_files_take_none() {
     static WAITING_COUNT: AtomicUsize = AtomicUsize::new(0);
     let Some(machine) = Machine::new() else { return };
     let server = start_server();
@@ -286,7 +286,7 @@ fn a_file_takes_two_requests_a_backlog_goes_side_by_side_and_sent_files_cost_non
 
 #[test]
 #[ignore = "heavy: needs rclone, age and zstd"]
-fn a_follower_lists_a_bucket_only_at_its_start_or_if_that_refuses_the_news_r206() {
+fn a_follower_lists_a_bucket_only_at_its_start_or_if_the_newest_file_is_refused_r206() {
     let Some(machine) = Machine::new() else { return };
     let server = start_server();
     let standby = "restore s3:bucket/history next --identity backup.key";
@@ -340,7 +340,7 @@ fn a_long_backlog_reaches_a_remote_that_renames_files_r166() {
 
 #[test]
 #[ignore = "heavy: needs rclone, age and zstd"]
-fn a_new_folder_sends_its_own_store_unasked_and_another_only_by_its_id_r167() {
+fn a_new_folder_ships_the_same_store_without_asking_and_another_store_only_by_its_id_r167() {
     let Some(machine) = Machine::new() else { return };
     let server = start_server();
     for _ in 0..2 {

@@ -20,7 +20,7 @@ fn named_step(ended: &Ended) -> String {
 }
 
 #[test]
-fn the_daily_backup_of_a_new_store_replaces_the_old_one_s_only_when_it_is_named_r194() {
+fn a_new_stores_backup_replaces_the_old_stores_only_with_the_store_option_r194() {
     let old = Cluster::steady(2);
     let new = start_server();
     let home = folder();
@@ -60,7 +60,7 @@ fn a_backup_without_an_id_is_replaced_only_by_one_of_at_least_half_its_size_r194
 }
 
 #[test]
-fn a_series_with_any_ending_loses_only_its_own_store_s_backups_r168_r194() {
+fn a_series_with_any_file_ending_deletes_only_its_own_stores_backups_r168_r194() {
     let [own, other, third] = ["own", "other", "third"].map(server_with);
     let home = folder();
     fs::write(home.path().join("job-0.txt"), "notes").unwrap();
@@ -89,7 +89,7 @@ fn a_series_with_any_ending_loses_only_its_own_store_s_backups_r168_r194() {
 }
 
 #[test]
-fn a_file_that_may_be_more_than_the_new_one_is_not_replaced_r194() {
+fn a_file_that_may_contain_more_than_the_new_one_is_not_replaced_r194() {
     let server = server_with("own");
     kvclient(&server, &["app", "add", "shop", "--store"]).succeeded();
     let home = folder();

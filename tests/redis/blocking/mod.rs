@@ -75,7 +75,7 @@ fn each_element_is_popped_once_in_a_cluster() {
 }
 
 #[test]
-fn the_oldest_client_is_served_first_and_one_that_has_gone_takes_nothing_r57() {
+fn the_oldest_client_is_served_first_and_a_disconnected_one_takes_nothing_r57() {
     let server = Server::start(&NO_SYNC);
     let [gone, first, second] = [1, 2, 3].map(|count| blocked(&server, "BLPOP q 0", count).0);
     drop(gone);
@@ -87,7 +87,7 @@ fn the_oldest_client_is_served_first_and_one_that_has_gone_takes_nothing_r57() {
 }
 
 #[test]
-fn a_blocked_client_that_closes_its_sending_half_is_let_go_before_its_first_poll() {
+fn a_blocked_client_that_half_closes_its_socket_is_released_before_its_first_poll() {
     let server = Server::start(&NO_SYNC);
     // A busy machine can delay any attempt, so one fast attempt is enough.
     eventually("it is let go at once", || {
@@ -125,7 +125,7 @@ fn a_write_at_any_server_wakes_a_client_before_its_first_poll() {
 }
 
 #[test]
-fn a_client_waits_in_its_database_and_through_the_death_of_the_primary() {
+fn a_client_waits_only_in_its_own_database_and_survives_the_death_of_the_primary() {
     let mut cluster = Setup::of(3).with_servers(&NO_SYNC).start();
     let primary = cluster.primary("q");
     let [own, other] = [1, 2].map(|step| (primary + step) % 3);
@@ -142,7 +142,7 @@ fn a_client_waits_in_its_database_and_through_the_death_of_the_primary() {
 }
 
 #[test]
-fn workers_lose_no_job_while_the_other_servers_hang_for_longer_than_a_write_waits_r57() {
+fn workers_lose_no_job_while_the_other_servers_hang_for_longer_than_the_write_timeout_r57() {
     const JOB_COUNT: usize = 3000;
     let cluster = Cluster::steady(3);
     let address = cluster.servers[0].address();
@@ -181,7 +181,7 @@ fn workers_lose_no_job_while_the_other_servers_hang_for_longer_than_a_write_wait
 }
 
 #[test]
-fn a_wait_is_neither_idle_nor_slow_and_ends_on_request_or_with_the_server() {
+fn a_blocked_client_counts_as_neither_idle_nor_slow_and_is_released_on_request_or_at_exit() {
     let mut server = Server::start(&["--sync", "never", "--idle-timeout-s", "1"]);
     let [timed_out, failed, killed, last] =
         [1, 2, 3, 4].map(|it| blocked(&server, "BLPOP q 0", it));

@@ -71,7 +71,7 @@ fn crowd_behind_sync(server: &Server, shim: &Shim, jobs: &BTreeSet<String>) -> O
 }
 
 #[test]
-fn workers_that_wait_18_seconds_for_a_sync_are_not_taken_for_slow_readers_r78() {
+fn workers_that_wait_18_seconds_for_a_sync_are_not_mistaken_for_slow_readers_r78() {
     let shim = Shim::new();
     let server = shim.launch().with_flags(["--max-memory=960MiB".to_owned()]).start();
     let jobs: BTreeSet<_> = (0..24).map(|number| format!("job{number}")).collect();

@@ -70,7 +70,7 @@ fn a_nearly_full_database_takes_overwrites_while_a_server_fails_and_returns_r93(
 }
 
 #[test]
-fn the_pages_of_a_replaced_collection_cost_no_other_key_r93() {
+fn the_pages_of_a_replaced_collection_cause_no_other_key_to_be_evicted_r93() {
     everywhere(|servers| {
         let client = &mut client_of(&servers[0], 0);
         limit(client, "12mb", "allkeys-lru");
@@ -85,7 +85,7 @@ fn the_pages_of_a_replaced_collection_cost_no_other_key_r93() {
 }
 
 #[test]
-fn the_pages_of_trimmed_and_overwritten_collections_refuse_no_write_r93() {
+fn the_pages_of_trimmed_and_overwritten_collections_cause_no_write_to_be_refused_r93() {
     let server = Server::start(&["--sync", "never"]);
     let client = &mut client_of(&server, 0);
     limit(client, "7mb", "noeviction");
@@ -105,7 +105,7 @@ fn the_pages_of_trimmed_and_overwritten_collections_refuse_no_write_r93() {
 }
 
 #[test]
-fn a_large_idle_collection_goes_before_fresh_keys_r94() {
+fn a_large_idle_collection_is_evicted_before_fresh_keys_r94() {
     everywhere(|servers| {
         let client = &mut client_of(&servers[0], 0);
         store(client, "HSET hash f# <value>", 0..20_000);
@@ -120,7 +120,7 @@ fn a_large_idle_collection_goes_before_fresh_keys_r94() {
 }
 
 #[test]
-fn small_locks_stay_beside_a_queue_that_has_most_of_the_memory_for_keys_r93() {
+fn small_locks_are_not_evicted_beside_a_queue_that_uses_most_of_the_key_memory_r93() {
     let server = Server::start(&["--sync", "never", "--max-memory", "64MiB"]);
     let client = &mut client_of(&server, 0);
     let figure = |name| harness::figure(&server.ask("info"), name);
@@ -202,7 +202,7 @@ fn hot_values_stay_in_a_cluster_with_room_for_ten_r94() {
 }
 
 #[test]
-fn a_look_at_a_record_that_is_not_cached_is_no_use_r94() {
+fn probing_an_uncached_record_does_not_reset_its_idle_time_r94() {
     let mut server = Server::start(&["--sync", "never"]);
     store(&mut client_of(&server, 0), "SET k# <value> EX 1000", 0..21);
     // The read cache is empty after a restart, and each probe uses a different key.
@@ -242,7 +242,7 @@ fn a_repeated_change_that_protects_keys_waits_like_the_first_r93() {
 
 /// The TTLs determine the order of eviction here, so the test need not wait for idle times to grow.
 #[test]
-fn a_primary_that_has_only_values_worth_keeping_gives_up_none_r94() {
+fn a_primary_that_has_only_values_worth_keeping_evicts_none_r94() {
     let cluster = cluster_of(4);
     let client = &mut client_of(&cluster.servers[0], 0);
     let value = "<value>".repeat(200);

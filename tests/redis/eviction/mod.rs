@@ -94,7 +94,7 @@ fn a_cache_keeps_its_limit_and_a_protected_database_keeps_its_keys_r93() {
 }
 
 #[test]
-fn keys_that_are_read_at_any_server_stay_r94() {
+fn keys_that_are_read_at_any_server_are_not_evicted_r94() {
     everywhere(|servers| {
         for policy in ["allkeys-lru", "allkeys-lfu"] {
             let client = &mut client_of(&servers[0], 0);
@@ -121,7 +121,7 @@ fn keys_that_are_read_at_any_server_stay_r94() {
 }
 
 #[test]
-fn a_volatile_policy_takes_whole_expiring_keys_and_then_refuses_what_adds_data_r93() {
+fn a_volatile_policy_evicts_whole_expiring_keys_and_then_refuses_to_add_data_r93() {
     everywhere(|servers| {
         let client = &mut client_of(&servers[0], 2);
         store(client, "RPUSH list <value>", 0..600);
@@ -152,7 +152,7 @@ fn a_volatile_policy_takes_whole_expiring_keys_and_then_refuses_what_adds_data_r
 }
 
 #[test]
-fn limits_outlast_restarts_and_the_loss_of_a_server_r93() {
+fn limits_survive_restarts_and_the_loss_of_a_server_r93() {
     let mut cluster = cluster_of(4);
     let rule = ["cache", "--database", "3", "--maxmemory", "1MiB", "--policy", "allkeys-lru"];
     kvclient_succeeds(&cluster.servers[0], &rule);
@@ -169,7 +169,7 @@ fn limits_outlast_restarts_and_the_loss_of_a_server_r93() {
 }
 
 #[test]
-fn nothing_is_evicted_during_an_import_or_an_unfinished_move_r93() {
+fn nothing_is_evicted_during_an_import_or_an_unfinished_migration_r93() {
     let source = Server::start(&NO_SYNC);
     store(&mut client_of(&source, 0), "SET k# <value>", 0..3000);
     let home = folder();

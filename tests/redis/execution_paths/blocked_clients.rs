@@ -48,7 +48,7 @@ fn a_blocked_client_gets_an_element_that_the_next_write_would_take_away_r90() {
 }
 
 #[test]
-fn a_blocked_client_whose_server_hangs_holds_no_key_for_good_r90() {
+fn a_blocked_client_whose_server_hangs_does_not_reserve_a_key_forever_r90() {
     let cluster = Setup::steady(4).start();
     let members = cluster.members("k");
     let outsider = (0..4).find(|index| !members.contains(index)).unwrap();

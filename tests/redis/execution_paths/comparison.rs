@@ -110,7 +110,7 @@ fn assert_forced(budget: &str, servers: &[Server]) {
 }
 
 #[test]
-fn every_way_of_a_standalone_server_has_the_results_of_redis_r87() {
+fn every_execution_path_of_a_standalone_server_matches_redis_r87() {
     compare(|flags, check| check(&[Server::start(flags)]));
 }
 
@@ -121,27 +121,27 @@ fn compare_cluster(setup: &Setup) {
 }
 
 #[test]
-fn every_way_of_three_servers_has_the_results_of_redis_r87() {
+fn every_execution_path_of_three_servers_matches_redis_r87() {
     compare_cluster(&Setup::steady(3));
 }
 
 #[test]
-fn every_way_of_six_servers_has_the_results_of_redis_r87() {
+fn every_execution_path_of_six_servers_matches_redis_r87() {
     compare_cluster(&Setup::steady(6));
 }
 
 #[test]
-fn every_way_of_three_servers_with_one_pinned_database_has_the_results_of_redis_r105() {
+fn every_execution_path_of_three_servers_with_one_pinned_database_matches_redis_r105() {
     compare_cluster(&Setup::steady(3).with_ecs(&["--pin=0"]));
 }
 
 #[test]
-fn every_way_of_six_servers_with_pinned_databases_has_the_results_of_redis_r105() {
+fn every_execution_path_of_six_servers_with_pinned_databases_matches_redis_r105() {
     compare_cluster(&Setup::steady(6).with_ecs(&["--pin=0,1"]));
 }
 
 #[test]
-fn every_way_of_three_servers_with_relaxed_databases_has_the_results_of_redis_r141() {
+fn every_execution_path_of_three_servers_with_relaxed_databases_matches_redis_r141() {
     // One of the two databases is pinned. Syncs stay on, because otherwise no write would be
     // answered before its sync.
     let setup = Setup::steady(3).with_ecs(&["--pin=1"]);

@@ -90,7 +90,7 @@ fn reads_of_a_quiet_slot_need_no_state_machine_and_stay_at_a_member_r87() {
 }
 
 #[test]
-fn a_question_about_all_keys_asks_each_server_once_at_most_r98() {
+fn a_command_over_all_keys_asks_each_server_at_most_once_r98() {
     in_each_layout(&[], |servers| {
         let client = &mut client_at(servers, 0);
         let mut assert_asks = |command: &str, reply_start: &str, question_count_max: usize| {

@@ -58,7 +58,7 @@ fn a_script_may_spell_a_command_in_any_way_r88() {
 }
 
 #[test]
-fn a_listing_sees_the_writes_before_it_in_its_pipeline_and_none_behind_it_r88() {
+fn a_listing_sees_the_earlier_writes_of_its_pipeline_and_no_later_ones_r88() {
     let count = "EVAL ARGV[3]=redis.call([[dbsize]]);redis.call(unpack(ARGV)) 1 count SET count";
     in_each_layout(&[], |servers| {
         let pipeline = format!("SET a 1,SADD b 1,INCR c,{count},LPUSH d 1,SET e 1,GET count");
@@ -67,7 +67,7 @@ fn a_listing_sees_the_writes_before_it_in_its_pipeline_and_none_behind_it_r88() 
 }
 
 #[test]
-fn scripts_that_list_keys_and_want_the_locks_of_each_other_all_end_r88() {
+fn scripts_that_list_keys_and_need_each_others_locks_do_not_deadlock_r88() {
     let script = "redis.call('incr', KEYS[1]) redis.call('keys', '*')
         return redis.call('incr', KEYS[1] == 'a' and 'b' or 'a')";
     in_each_layout(&["--sync", "never"], |servers| {

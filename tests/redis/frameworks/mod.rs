@@ -77,7 +77,7 @@ const SLOW_JOB_COUNT: usize = 400;
 const PATIENCE: Duration = Duration::from_secs(180);
 /// How long all phases of a backlog may take on a busy machine.
 const BACKLOG_TIMEOUT: Duration = Duration::from_secs(900);
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// How many of the last lines of a program's output are shown when a test fails.
 const SHOWN_COUNT: usize = 60;
 
@@ -126,7 +126,7 @@ fn wait_at_most(limit: Duration, what: &str, mut is_done: impl FnMut() -> bool) 
     let begun_at = Instant::now();
     while !is_done() {
         assert!(begun_at.elapsed() < limit, "waited {limit:?} in vain: {what}");
-        thread::sleep(LOOK_EVERY);
+        thread::sleep(CHECK_INTERVAL);
     }
 }
 
@@ -440,7 +440,7 @@ impl Workload {
 
 #[test]
 #[ignore = "heavy: installs applications from their registries"]
-fn queues_move_from_redis_to_three_servers_and_back_and_run_every_job_once() {
+fn queues_migrate_from_redis_to_three_servers_and_back_and_run_every_job_once() {
     for name in draw(&["bullmq", "sidekiq"], 1) {
         let Some(mut redis) = Redis::start("") else { return };
         redis.fill(MOVED_KEY_COUNT, 100);

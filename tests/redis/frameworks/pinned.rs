@@ -101,7 +101,7 @@ fn server_without_queues(cluster: &Cluster) -> SocketAddr {
 
 #[test]
 #[ignore = "heavy: installs applications from their registries"]
-fn queues_work_off_a_backlog_through_a_kill_a_join_and_a_rolling_restart_beside_a_cache() {
+fn queues_drain_a_backlog_beside_a_cache_through_a_kill_a_join_and_a_rolling_restart() {
     for name in draw(&["bullmq", "sidekiq"], 2) {
         let fixed = |setup: Setup, index| setup.with_launch(index, launch().at(free_address()));
         let setup = (0..4).fold(with_binaries(Setup::of(4)), fixed);
@@ -146,7 +146,7 @@ fn queues_work_off_a_backlog_through_a_kill_a_join_and_a_rolling_restart_beside_
 
 #[test]
 #[ignore = "heavy: installs applications from their registries"]
-fn a_backlog_moves_from_a_spread_database_into_a_pinned_one_while_it_is_worked_off() {
+fn a_backlog_migrates_from_a_spread_database_into_a_pinned_one_while_it_is_drained() {
     // This may build the programs, which must not happen while the backlog shrinks.
     let kvclient =
         given_binaries().map_or_else(|| binary("kvclient").to_path_buf(), |it| it.join("kvclient"));
@@ -181,7 +181,7 @@ fn a_backlog_moves_from_a_spread_database_into_a_pinned_one_while_it_is_worked_o
 
 #[test]
 #[ignore = "heavy: installs applications from their registries"]
-fn applications_that_are_no_queues_work_in_a_pinned_database() {
+fn applications_that_are_not_queues_work_in_a_pinned_database() {
     for name in draw(&super::OTHERS, 1) {
         let cluster = with_binaries(Setup::steady(5)).with_ecs(&["--pin=0"]).start();
         let addresses = [0, 1].map(|index| cluster.servers[index].address());

@@ -81,7 +81,7 @@ fn server_without_workers(cluster: &Cluster, addresses: &[Address]) -> usize {
 
 #[test]
 #[ignore = "heavy: installs applications from their registries"]
-fn five_programs_lose_and_overhear_nothing_through_a_culprit_a_kill_and_a_new_password() {
+fn five_programs_stay_complete_and_isolated_through_a_culprit_a_kill_and_a_new_password() {
     if !has_programs() {
         return;
     }

@@ -63,7 +63,7 @@ fn set_thousands(connection: &mut Resp, count: usize) {
 }
 
 #[test]
-fn flushall_of_many_keys_writes_one_record_a_slot_and_a_restart_brings_none_back_r50() {
+fn flushall_writes_one_record_per_slot_and_a_restart_brings_no_key_back_r50() {
     let (mut alone, mut cluster) = ([Server::start(&[])], Cluster::steady(3));
     for servers in [&mut alone[..], &mut cluster.servers] {
         let mut connection = Resp::connect(servers[0].address());
@@ -89,7 +89,7 @@ fn flushall_of_many_keys_writes_one_record_a_slot_and_a_restart_brings_none_back
 }
 
 #[test]
-fn flushall_of_50_000_keys_deletes_all_and_a_clearing_is_no_command() {
+fn flushall_deletes_50_000_keys_and_clients_cannot_send_the_internal_clear_command() {
     let server = Server::start(&[]);
     let mut connection = Resp::connect(server.address());
     set_thousands(&mut connection, 50);
@@ -170,7 +170,7 @@ fn commands_are_counted_slow_ones_are_logged_and_a_client_can_be_killed() {
 }
 
 #[test]
-fn a_key_of_another_database_is_as_long_as_the_limit_and_a_record_allow() {
+fn a_key_outside_database_0_may_be_as_long_as_the_limit_and_the_record_format_allow() {
     for (limit, len_max) in [("10", 10), ("65535", 65_521)] {
         let server = Server::start(&["--max-key-bytes", limit]);
         let (mut connection, key) = (Resp::connect(server.address()), "k".repeat(len_max));

@@ -60,7 +60,7 @@ fn pipeline(seed: u64) -> (Vec<String>, usize) {
 }
 
 #[test]
-fn mixed_commands_get_the_replies_of_redis_on_a_server_alone_and_in_a_cluster() {
+fn mixed_commands_get_the_replies_of_redis_on_a_standalone_server_and_in_a_cluster() {
     if !has_command("redis-server") {
         return skip("the reference is Debian's package redis-server");
     }

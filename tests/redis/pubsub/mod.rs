@@ -79,7 +79,7 @@ fn each_publishers_messages_reach_all_servers_in_order_and_are_counted() {
 }
 
 #[test]
-fn a_message_leaves_after_the_sync_and_not_if_its_script_is_undone_r56() {
+fn a_message_is_sent_only_after_the_sync_and_not_if_its_script_is_undone_r56() {
     let shim = Shim::new();
     let server = shim.launch().with_flags(["--max-script-ms=200".into()]).start();
     let (mut listener, mut client) =
@@ -98,7 +98,7 @@ fn a_message_leaves_after_the_sync_and_not_if_its_script_is_undone_r56() {
 }
 
 #[test]
-fn a_message_leaves_once_although_the_primary_of_its_transaction_dies() {
+fn a_message_is_sent_once_although_the_primary_of_its_transaction_dies() {
     const COUNT: usize = 400;
     let mut cluster = cluster();
     let primary = cluster.primary("k");
@@ -118,7 +118,7 @@ fn a_message_leaves_once_although_the_primary_of_its_transaction_dies() {
 }
 
 #[test]
-fn a_subscriber_that_does_not_read_is_disconnected_and_holds_up_nobody() {
+fn a_subscriber_that_does_not_read_is_disconnected_and_blocks_nobody() {
     let server = Server::start(&NO_SYNC);
     let [_slow, mut fast] = [(); 2].map(|()| subscriber(&server, "SUBSCRIBE c"));
     let (mut client, payload) = (Resp::connect(server.address()), "m".repeat(1 << 20));
@@ -134,7 +134,7 @@ fn a_subscriber_that_does_not_read_is_disconnected_and_holds_up_nobody() {
 }
 
 #[test]
-fn a_server_that_hangs_loses_no_message_below_the_limit_and_then_its_subscribers_r56() {
+fn a_hung_server_loses_no_message_below_the_limit_and_drops_its_subscribers_above_it_r56() {
     // The long rejoin timeout keeps the hung server from being replaced.
     let cluster =
         Setup::of(3).with_servers(&NO_SYNC).with_ecs(&["--rejoin-grace-ms", "600000"]).start();
@@ -159,7 +159,7 @@ fn a_server_that_hangs_loses_no_message_below_the_limit_and_then_its_subscribers
 }
 
 #[test]
-fn subscribers_stay_when_another_server_dies_and_hear_of_it_when_it_is_back() {
+fn subscribers_stay_when_another_server_dies_and_get_its_messages_when_it_is_back() {
     let mut cluster = cluster();
     let mut listener = subscriber(&cluster.servers[0], "SUBSCRIBE c");
     let publish = |server: &Server| Resp::connect(server.address()).last_of("PUBLISH c m");
@@ -172,7 +172,7 @@ fn subscribers_stay_when_another_server_dies_and_hear_of_it_when_it_is_back() {
 }
 
 #[test]
-fn a_user_has_the_permissions_for_a_channel_that_it_has_for_the_key() {
+fn a_user_has_the_same_permissions_for_a_channel_as_for_the_key_of_that_name() {
     const REFUSED: &str = "-NOPERM this user has no permissions to access one of the";
     let secrets = Secrets::new(&["shop read=cart: write=cart:", "reader read"]);
     let server = secrets.server("USERS");
@@ -239,7 +239,7 @@ fn messages_and_permissions_cross_a_cluster_with_tls_and_users() {
 }
 
 #[test]
-fn a_subscriber_is_never_idle_and_names_have_a_limit() {
+fn a_subscriber_never_counts_as_idle_and_channel_names_have_a_length_limit() {
     let server =
         Server::start(&["--sync", "never", "--idle-timeout-s", "1", "--max-key-bytes", "8"]);
     let mut listener = subscriber(&server, "SUBSCRIBE 12345678");

@@ -72,7 +72,7 @@ fn messages_of_a_database_with_its_own_channels_reach_only_its_subscribers_r104(
 }
 
 #[test]
-fn questions_and_scripts_go_by_the_selected_database_and_events_reach_all_r104() {
+fn pubsub_queries_and_scripts_use_the_selected_database_and_events_reach_all_r104() {
     let server = Server::start(&["--sync=never"]);
     let _subscribers = [
         subscriber(&server, 1, "SUBSCRIBE one"),

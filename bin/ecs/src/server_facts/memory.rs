@@ -75,21 +75,21 @@ mod tests {
     }
 
     #[test]
-    fn a_server_has_room_for_what_fits_both_its_disk_and_its_memory_r79() {
+    fn a_servers_free_space_is_limited_by_both_its_disk_and_its_memory_r79() {
         let servers = [with_keys(100), with_keys(70), with_keys(0), facts("disk_free_bytes=950")];
         let found = room(&(1..).map(ServerId).zip(servers).collect());
         assert_eq!(found.into_values().collect::<Vec<_>>(), [0, 300, 900, 950]);
     }
 
     #[test]
-    fn a_server_with_nothing_but_tombstones_has_room() {
+    fn a_server_with_only_tombstones_has_free_space() {
         let emptied =
             facts("disk_free_bytes=900 live_bytes=0 key_memory_bytes=10 key_memory_max_bytes=100");
         assert_eq!(room(&[(ServerId(1), emptied)].into())[&ServerId(1)], 90);
     }
 
     #[test]
-    fn the_status_warns_from_four_fifths_of_the_memory_on() {
+    fn the_status_warns_when_the_memory_is_at_least_80_percent_full() {
         assert_eq!(with_keys(79).warnings, [""; 0]);
         assert!(with_keys(80).warnings[0].starts_with("the memory of a:1 is 80 % full"));
     }

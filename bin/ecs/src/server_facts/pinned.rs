@@ -33,14 +33,14 @@ pub(crate) fn advice_to_spread(status: &Status, room: &BTreeMap<ServerId, u64>) 
         format!(
             "application {} is pinned, and evicts keys for lack of space that other servers have: {}",
             application.name,
-            way_to_spread(application)
+            how_to_spread(application)
         )
     };
     status.applications.iter().filter(needs_spreading).map(advice).collect()
 }
 
 /// Returns advice on how to spread a cache whose servers have no space for a copy of it.
-fn way_to_spread(application: &ApplicationStatus) -> String {
+fn how_to_spread(application: &ApplicationStatus) -> String {
     let set = format!("kvclient app set {}", application.name);
     if Policy::parse(application.policy.as_bytes()).is_ok_and(Policy::evicts_any_key) {
         return format!("`{set} --spread --empty` uses all servers");
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pinned_database_is_named_from_half_of_the_disk_or_of_the_memory_for_keys_on() {
+    fn a_pinned_database_that_uses_half_of_the_disk_or_key_memory_gets_a_warning() {
         let warning = |len, keys_len: u64| {
             let figures = [
                 ("disk_free_bytes", 1000),

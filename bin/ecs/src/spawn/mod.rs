@@ -43,7 +43,7 @@ use crate::verbs::decide;
 use processes::Processes;
 
 /// How often the processes are checked.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A handle to the thread that starts and watches servers.
 #[derive(Debug)]
@@ -95,11 +95,12 @@ fn run(host: &Host, mut processes: Processes, mut spawner: Spawner, ending: &Rec
         let view = host.peek_leader(Coordinator::spawn_view);
         if let Some(view) = &view {
             for order in spawner.step(clock::now(), std::mem::take(&mut events), view) {
-                events.extend(carry_out(host, &mut processes, order));
+                events.extend(execute_order(host, &mut processes, order));
             }
         }
         host.set_spawned(spawner.status(clock::now()), spawner.servers());
-        let wait = if events.is_empty() || view.is_none() { LOOK_EVERY } else { Duration::ZERO };
+        let wait =
+            if events.is_empty() || view.is_none() { CHECK_INTERVAL } else { Duration::ZERO };
         if !ending.recv_timeout(wait).is_err_and(|error| error.is_timeout()) {
             return;
         }
@@ -107,7 +108,7 @@ fn run(host: &Host, mut processes: Processes, mut spawner: Spawner, ending: &Rec
 }
 
 /// Executes one of the spawner's orders, and returns the resulting event, if any.
-fn carry_out(host: &Host, processes: &mut Processes, order: Order) -> Option<ProcessEvent> {
+fn execute_order(host: &Host, processes: &mut Processes, order: Order) -> Option<ProcessEvent> {
     match order {
         Order::Start(number) => Some(match processes.start(number) {
             Ok(pid) => ProcessEvent::Started { number, pid },

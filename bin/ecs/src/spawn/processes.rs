@@ -33,7 +33,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use super::template::Template;
 
 /// How many bytes of a process's output are read. The line `listening` comes first.
-const SAID_LEN_MAX: u64 = 4096;
+const OUTPUT_LEN_MAX: u64 = 4096;
 
 /// The processes by number.
 #[derive(Debug)]
@@ -165,9 +165,9 @@ impl Processes {
         // Signal only a child that is not reaped yet, or a process whose start time still matches,
         // so that the pid cannot belong to another process.
         let pid = i32::try_from(process.pid).ok().and_then(Pid::from_raw);
-        let is_it =
+        let is_same_process =
             process.child.is_some() || birth_of(process.pid).as_ref() == Some(&process.birth);
-        let Some(pid) = pid.filter(|_| is_it) else { return };
+        let Some(pid) = pid.filter(|_| is_same_process) else { return };
         match kill_process_group(pid, signal) {
             Ok(()) => log::info!("process {number}, pid {}, {how}", process.pid),
             Err(error) => log::warn!("process {number}, pid {}, not {how}: {error}", process.pid),
@@ -199,7 +199,7 @@ impl Running {
 /// Returns the address that a process printed.
 fn printed_address(out: &std::path::Path) -> Option<String> {
     let mut text = String::new();
-    File::open(out).ok()?.take(SAID_LEN_MAX).read_to_string(&mut text).ok()?;
+    File::open(out).ok()?.take(OUTPUT_LEN_MAX).read_to_string(&mut text).ok()?;
     let whole = text.split_inclusive('\n').filter_map(|line| line.strip_suffix('\n'));
     whole.filter_map(|line| line.strip_prefix("listening ")).next().map(|a| a.trim().to_owned())
 }

@@ -129,7 +129,7 @@ fn filled(word: &str, ecs: &str, number: &str, dir: &str) -> String {
 mod tests {
     use super::*;
 
-    fn shown(text: &str) -> Result<Vec<String>, String> {
+    fn command_words(text: &str) -> Result<Vec<String>, String> {
         let template = Template::parse(text)?;
         let command = template.command(3, "127.0.0.1:5152".parse().unwrap(), "/a b/{number}/'3");
         let words = [command.get_program()].into_iter().chain(command.get_args());
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_template_is_cut_into_words_before_anything_is_put_in() {
+    fn a_template_is_split_into_words_before_placeholders_are_replaced() {
         for (text, expected) in [
             ("kvserver -b {ecs}", &["kvserver", "-b", "127.0.0.1:5152"][..]),
             (" x\t--dir  {dir}/data ", &["x", "--dir", "/a b/{number}/'3/data"]),
@@ -149,12 +149,12 @@ mod tests {
             ("x-{number} ${HOME} {} {A} } { {n", &["x-3", "${HOME}", "{}", "{A}", "}", "{", "{n"]),
             ("x {number}{number}{{number}", &["x", "33{3"]),
         ] {
-            assert_eq!(shown(text).unwrap(), expected, "{text}");
+            assert_eq!(command_words(text).unwrap(), expected, "{text}");
         }
     }
 
     #[test]
-    fn what_makes_no_command_is_refused_with_a_reason() {
+    fn an_invalid_template_is_refused_with_a_reason() {
         for (text, why) in [
             ("", "expected a command"),
             ("  ", "expected a command"),
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_is_not_there_is_told_before_it_is_wanted() {
+    fn a_missing_program_is_reported_before_it_is_needed() {
         let check = |text| Template::parse(text).unwrap().check();
         assert_eq!(check("sh -c x"), Ok(()));
         assert_eq!(check("/bin/sh"), Ok(()));

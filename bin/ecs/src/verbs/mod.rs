@@ -181,9 +181,9 @@ pub(crate) fn answer(
     let (reply, next) = match check_access(login, &verb, line, replies) {
         Some(refusal) => refusal,
         None if verb == "quit" && words.is_empty() => return Next::Close,
-        None => match execute(host, at, &verb, &words).or_else(excuse) {
+        None => match execute(host, at, &verb, &words).or_else(unanswered_reply) {
             Ok(reply) => {
-                log_order(login, &verb, &words, &reply);
+                log_change(login, &verb, &words, &reply);
                 (reply, Next::Continue)
             }
             Err(()) => return Next::Close,
@@ -196,14 +196,17 @@ pub(crate) fn answer(
 }
 
 /// The read-only commands, which every user may send.
-const LOOKING: [&str; 8] =
+const READ_ONLY_COMMANDS: [&str; 8] =
     ["status", "ring", "plan", "map", "keyrange", "keyrange_read", "ecs", "nodes"];
 
 /// Logs which user changed the cluster, or may have changed it (R190).
-fn log_order(login: &Login, verb: &str, words: &[&str], reply: &str) {
+fn log_change(login: &Login, verb: &str, words: &[&str], reply: &str) {
     let is_preview = verb == "recover" && !words.contains(&"lose_data");
     let is_done = reply.strip_prefix(verb).is_some_and(|rest| rest.starts_with("_success"));
-    if LOOKING.contains(&verb) || is_preview || !(is_done || reply.starts_with(UNKNOWN_OUTCOME)) {
+    if READ_ONLY_COMMANDS.contains(&verb)
+        || is_preview
+        || !(is_done || reply.starts_with(UNKNOWN_OUTCOME))
+    {
         return;
     }
     // `verb` is safe to log: only a known command gets a reply of success or of unknown outcome, so
@@ -219,11 +222,13 @@ fn log_order(login: &Login, verb: &str, words: &[&str], reply: &str) {
 const UNKNOWN_OUTCOME: &str = "error unknown outcome";
 
 /// The commands that are refused while the cluster's format level is outdated (R155).
-const NEED_SERVING: [&str; 7] =
+const REFUSED_WHILE_OUTDATED: [&str; 7] =
     ["rebalance", "spread", "pin", "unpin", "recover", "force_complete", "discard"];
 
 fn execute(host: &Host, at: SocketAddr, verb: &str, words: &[&str]) -> Reply {
-    if NEED_SERVING.contains(&verb) && host.look(WAIT_MAX, |_, it, _| it.map().is_outdated())? {
+    if REFUSED_WHILE_OUTDATED.contains(&verb)
+        && host.look(WAIT_MAX, |_, it, _| it.map().is_outdated())?
+    {
         return Ok(format!(
             "{verb}_error the cluster waits until its format level is raised; `kvclient cluster status` says for whom"
         ));
@@ -239,7 +244,7 @@ fn execute(host: &Host, at: SocketAddr, verb: &str, words: &[&str]) -> Reply {
         }
         ("nodes", []) => json_reply(verb, &host.peek(consensus::Node::status)),
         ("plan", ["spread"]) => spread::plan(host)?,
-        ("plan", wish) => plan(host, wish)?,
+        ("plan", planned) => plan(host, planned)?,
         ("keyrange" | "keyrange_read", []) => ranges(host, verb)?,
         ("join", [server]) => command(host, verb, server, Command::Join)?,
         ("leave", [server]) => leave::answer(host, server)?,
@@ -268,7 +273,7 @@ fn execute(host: &Host, at: SocketAddr, verb: &str, words: &[&str]) -> Reply {
 
 /// Returns the error reply for a command that got no answer, or `Err` if the connection must be
 /// closed without a reply.
-fn excuse(why: Unanswered) -> Result<String, ()> {
+fn unanswered_reply(why: Unanswered) -> Result<String, ()> {
     Ok(match why {
         Unanswered::NotLeader(whom) => format!("error {whom}"),
         Unanswered::Refused(why) => format!("error {why}"),
@@ -300,7 +305,7 @@ fn check_access(
     }
     let need = match verb {
         "ping" | "quit" => return None,
-        _ if LOOKING.contains(&verb) => Need::Login,
+        _ if READ_ONLY_COMMANDS.contains(&verb) => Need::Login,
         _ => Need::Admin,
     };
     login.check(need).err().map(|denial| (format!("error {denial}"), Next::Continue))
@@ -385,7 +390,7 @@ fn remove_node(host: &Host, name: &str) -> Reply {
 }
 
 fn plan(host: &Host, words: &[&str]) -> Reply {
-    let wish = |coordinator: &Coordinator, now: Time| {
+    let planned = |coordinator: &Coordinator, now: Time| {
         let find = |name| find_server(coordinator, now, name, Preference::Running);
         match words {
             [] => Some(Ok(PlannedCommand::Nothing)),
@@ -395,14 +400,15 @@ fn plan(host: &Host, words: &[&str]) -> Reply {
             _ => None,
         }
     };
-    let (wish, servers) = host.look(WAIT_MAX, |_, it, now| (wish(it, now), it.witnesses(now)))?;
-    let wish = match wish {
-        Some(Ok(wish)) => wish,
+    let (planned, servers) =
+        host.look(WAIT_MAX, |_, it, now| (planned(it, now), it.witnesses(now)))?;
+    let planned = match planned {
+        Some(Ok(planned)) => planned,
         Some(Err(why)) => return Ok(format!("plan_error {why}")),
         None => return Ok(usage_error("plan")),
     };
     let spaces = spaces_of(host, servers);
-    let plan = host.look(WAIT_MAX, |_, it, now| it.plan_with_spaces(now, wish, &spaces))?;
+    let plan = host.look(WAIT_MAX, |_, it, now| it.plan_with_spaces(now, planned, &spaces))?;
     Ok(json_reply("plan", &Plan { spawned: host.spawned(), ..plan }))
 }
 

@@ -13,7 +13,7 @@ use crate::reply::{Reply, WAIT_MAX, printable};
 
 /// Interval for polling a database that is closed to clients during its change of placement. The
 /// coordinator reopens the database within seconds.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
 /// How long the rough key count waits for one server. The count is only a shortcut, and a server
 /// that hangs must not use up the timeout of the operator's client.
@@ -67,7 +67,7 @@ fn change(host: &Host, database: u8, placement: Placement) -> Result<Option<Stri
                 refusal.unwrap_or(PlacementRefusal::Uncounted),
             )));
         }
-        thread::sleep(LOOK_EVERY);
+        thread::sleep(CHECK_INTERVAL);
     }
 }
 

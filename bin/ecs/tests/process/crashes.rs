@@ -7,13 +7,13 @@ use std::process::Stdio;
 use cluster::{Map, Version};
 
 use crate::common::{Ecs, command, run};
-use crate::played::{PATIENT, Played, settle, start, start_for_one, whole_map};
+use crate::played::{ArbiterServer, LONG_TIMEOUTS, settle, start, start_for_one, whole_map};
 
 #[test]
 fn after_kill_9_and_a_restart_the_map_is_the_same() {
     let folder = tempfile::tempdir().unwrap();
     let mut ecs = start(folder.path());
-    let mut servers: Vec<_> = (1..=3).map(|name| Played::start(&ecs, name)).collect();
+    let mut servers: Vec<_> = (1..=3).map(|name| ArbiterServer::start(&ecs, name)).collect();
     settle(&ecs, &mut servers);
     let before = whole_map(&ecs);
     for _ in 0..3 {
@@ -29,12 +29,13 @@ fn after_kill_9_and_a_restart_the_map_is_the_same() {
 }
 
 #[test]
-fn whatever_was_told_before_a_kill_9_at_any_moment_is_still_decided_after_it() {
+fn every_decision_that_was_sent_survives_a_kill_9_at_any_time() {
     let folder = tempfile::tempdir().unwrap();
     let mut life = 0;
     for told_count in 0..24 {
         let ecs = start(folder.path());
-        let (mut asker, mut other) = (Played::welcomed(&ecs, 1), Played::welcomed(&ecs, 2));
+        let (mut asker, mut other) =
+            (ArbiterServer::welcomed(&ecs, 1), ArbiterServer::welcomed(&ecs, 2));
         other.life = 1;
         other.register();
         // Send registrations of successive incarnations without waiting for answers, so that the
@@ -65,11 +66,11 @@ fn whatever_was_told_before_a_kill_9_at_any_moment_is_still_decided_after_it() {
 }
 
 #[test]
-fn a_long_log_is_cut_behind_a_snapshot_and_nothing_is_lost() {
+fn a_long_log_is_truncated_after_a_snapshot_and_nothing_is_lost() {
     let folder = tempfile::tempdir().unwrap();
     let log_len = || std::fs::metadata(folder.path().join("log")).unwrap().len();
-    let mut ecs = Ecs::start(folder.path(), &[&PATIENT[..], &["-ll", "WARN"]].concat());
-    let mut server = Played::start(&ecs, 1);
+    let mut ecs = Ecs::start(folder.path(), &[&LONG_TIMEOUTS[..], &["-ll", "WARN"]].concat());
+    let mut server = ArbiterServer::start(&ecs, 1);
     let mut is_cut = false;
     let mut longest = log_len();
     while !is_cut {
@@ -87,15 +88,15 @@ fn a_long_log_is_cut_behind_a_snapshot_and_nothing_is_lost() {
     let before = whole_map(&ecs);
     assert!(std::fs::metadata(folder.path().join("snapshot")).unwrap().len() > 100_000);
     ecs.kill();
-    ecs = Ecs::start(folder.path(), &PATIENT);
+    ecs = Ecs::start(folder.path(), &LONG_TIMEOUTS);
     assert_eq!(whole_map(&ecs), before);
 }
 
 #[test]
-fn a_torn_tail_is_cut_off_with_a_warning_and_damage_ends_the_start() {
+fn a_torn_write_is_truncated_with_a_warning_but_other_damage_prevents_the_start() {
     let folder = tempfile::tempdir().unwrap();
     let ecs = start(folder.path());
-    Played::start(&ecs, 1);
+    ArbiterServer::start(&ecs, 1);
     let before = whole_map(&ecs);
     ecs.kill();
     let path = folder.path().join("log");
@@ -125,7 +126,7 @@ fn a_torn_tail_is_cut_off_with_a_warning_and_damage_ends_the_start() {
 
 /// A file size limit simulates a disk that fails a write: the system returns `EFBIG`.
 #[test]
-fn a_disk_that_fails_ends_it_with_an_error_and_nobody_is_told_what_is_not_durable() {
+fn a_failed_write_ends_the_ecs_with_an_error_and_its_decision_is_never_sent() {
     let folder = tempfile::tempdir().unwrap();
     start_for_one(folder.path()).kill();
     // The log is limited to 1,024 or 2,048 bytes, and the first registration needs more.
@@ -137,7 +138,7 @@ fn a_disk_that_fails_ends_it_with_an_error_and_nobody_is_told_what_is_not_durabl
     let mut shell = std::process::Command::new("sh");
     shell.args(["-c", &limited]).stdout(Stdio::piped()).stderr(Stdio::piped());
     let ecs = Ecs::of(shell.spawn().unwrap());
-    let mut server = Played::welcomed(&ecs, 1);
+    let mut server = ArbiterServer::welcomed(&ecs, 1);
     let registration = server.registration();
     server.say(&registration);
     assert_eq!(server.rest(), "", "it is not told that it is registered");
@@ -148,7 +149,7 @@ fn a_disk_that_fails_ends_it_with_an_error_and_nobody_is_told_what_is_not_durabl
     // The partly written decision was never sent to anyone, and is truncated.
     let ecs = start(folder.path());
     assert_eq!(whole_map(&ecs).delta.to, Version(0));
-    let mut server = Played::start(&ecs, 1);
+    let mut server = ArbiterServer::start(&ecs, 1);
     server.ask(Vec::new(), Vec::new());
     assert!(!matches!(server.map.version(), Version(0)));
 }

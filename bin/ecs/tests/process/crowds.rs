@@ -4,7 +4,7 @@
 use rustix::process::{Resource, getrlimit, setrlimit};
 
 use crate::common::{Ecs, Line};
-use crate::played::{PATIENT, Played, start};
+use crate::played::{ArbiterServer, LONG_TIMEOUTS, start};
 
 /// Raises this process's limit of open files to the maximum.
 fn raise_limit() {
@@ -14,10 +14,10 @@ fn raise_limit() {
 }
 
 #[test]
-fn a_crowd_that_takes_all_places_does_not_keep_servers_out() {
+fn servers_can_connect_even_if_clients_use_all_connections() {
     raise_limit();
     let folder = tempfile::tempdir().unwrap();
-    let arguments = [&["--slots", "16", "--max-connections", "50"], &PATIENT[..]].concat();
+    let arguments = [&["--slots", "16", "--max-connections", "50"], &LONG_TIMEOUTS[..]].concat();
     let ecs = Ecs::start(folder.path(), &arguments);
     let mut crowd: Vec<Line> = (0..50).map(|_| ecs.connect()).collect();
     for line in &mut crowd {
@@ -26,7 +26,7 @@ fn a_crowd_that_takes_all_places_does_not_keep_servers_out() {
     }
     assert_eq!(ecs.ask("ping"), "error too many connections (limit 50)");
     let silent: Vec<Line> = (0..200).map(|_| ecs.connect()).collect();
-    let mut servers: Vec<_> = (1..=3).map(|name| Played::start(&ecs, name)).collect();
+    let mut servers: Vec<_> = (1..=3).map(|name| ArbiterServer::start(&ecs, name)).collect();
     servers[0].ask(Vec::new(), Vec::new());
     crowd[0].send("status");
     let status: cluster::coordinator::Status =
@@ -36,12 +36,12 @@ fn a_crowd_that_takes_all_places_does_not_keep_servers_out() {
 }
 
 #[test]
-fn half_lines_and_replies_that_nobody_reads_hold_up_nobody_else() {
+fn partial_lines_and_unread_replies_do_not_delay_other_connections() {
     let folder = tempfile::tempdir().unwrap();
     // With one copy of each slot, the whole map arrives with the registration, so nothing is sent
     // while this server does not read.
-    let ecs = Ecs::start(folder.path(), &[&["--replicas", "1"], &PATIENT[..]].concat());
-    let mut server = Played::start(&ecs, 1);
+    let ecs = Ecs::start(folder.path(), &[&["--replicas", "1"], &LONG_TIMEOUTS[..]].concat());
+    let mut server = ArbiterServer::start(&ecs, 1);
     let mut half: Vec<Line> = (0..50).map(|_| ecs.connect()).collect();
     for line in &mut half {
         line.write(b"sta");
@@ -61,10 +61,10 @@ fn half_lines_and_replies_that_nobody_reads_hold_up_nobody_else() {
 }
 
 #[test]
-fn nonsense_of_any_bytes_ends_at_most_its_own_connection() {
+fn random_input_closes_at_most_its_own_connection() {
     let folder = tempfile::tempdir().unwrap();
     let ecs = start(folder.path());
-    let mut server = Played::start(&ecs, 1);
+    let mut server = ArbiterServer::start(&ecs, 1);
     let mut state = 0x9e37_79b9_7f4a_7c15_u64;
     let mut draw = move || {
         // Marsaglia's xorshift: the same bytes in each run.

@@ -4,13 +4,13 @@
 use cluster::Standing;
 use cluster::coordinator::Plan;
 
-use crate::played::{Played, json, settle, start, start_for_one, status, whole_map};
+use crate::played::{ArbiterServer, json, settle, start, start_for_one, status, whole_map};
 
 #[test]
-fn each_verb_is_answered_in_any_case_and_with_any_line_end() {
+fn commands_are_accepted_in_any_letter_case_and_with_any_line_ending() {
     let folder = tempfile::tempdir().unwrap();
     let ecs = start(folder.path());
-    let mut servers: Vec<_> = (1..=2).map(|name| Played::start(&ecs, name)).collect();
+    let mut servers: Vec<_> = (1..=2).map(|name| ArbiterServer::start(&ecs, name)).collect();
     settle(&ecs, &mut servers);
     let mut line = ecs.connect();
     let asked = ["ping", "PING", "Status", "ring", "plan", "map", "keyrange", "keyrange_read"];
@@ -32,11 +32,11 @@ fn each_verb_is_answered_in_any_case_and_with_any_line_end() {
 }
 
 #[test]
-fn key_ranges_name_the_primary_of_each_arc_and_all_who_may_be_read() {
+fn key_ranges_list_each_arcs_primary_and_all_servers_that_serve_reads() {
     let folder = tempfile::tempdir().unwrap();
     let ecs = start(folder.path());
     assert_eq!(ecs.ask("keyrange"), "keyrange_success", "nobody serves anything yet");
-    let mut servers: Vec<_> = (1..=2).map(|name| Played::start(&ecs, name)).collect();
+    let mut servers: Vec<_> = (1..=2).map(|name| ArbiterServer::start(&ecs, name)).collect();
     settle(&ecs, &mut servers);
     let text = ecs.ask("keyrange");
     let ranges = protocol::parse_ranges(text.strip_prefix("keyrange_success ").unwrap()).unwrap();
@@ -51,13 +51,13 @@ fn key_ranges_name_the_primary_of_each_arc_and_all_who_may_be_read() {
 }
 
 #[test]
-fn a_server_is_named_by_its_id_a_beginning_of_it_or_its_address() {
+fn a_server_is_named_by_its_id_an_id_prefix_or_its_address() {
     let folder = tempfile::tempdir().unwrap();
     let ecs = start(folder.path());
     let (first, second) = (0xab << 120, 0xac << 120);
     let mut servers = Vec::new();
     for name in [first, second] {
-        let mut played = Played::welcomed(&ecs, name + 1);
+        let mut played = ArbiterServer::welcomed(&ecs, name + 1);
         played.is_standby = true;
         played.register();
         servers.push(played);
@@ -78,10 +78,10 @@ fn a_server_is_named_by_its_id_a_beginning_of_it_or_its_address() {
 }
 
 #[test]
-fn commands_may_be_said_twice_and_are_refused_with_a_reason() {
+fn commands_may_be_repeated_and_a_refusal_gives_its_reason() {
     let folder = tempfile::tempdir().unwrap();
     let ecs = start(folder.path());
-    let mut servers: Vec<_> = (1..=2).map(|name| Played::start(&ecs, name)).collect();
+    let mut servers: Vec<_> = (1..=2).map(|name| ArbiterServer::start(&ecs, name)).collect();
     settle(&ecs, &mut servers);
     let [one, two] = [1, 2].map(|name| format!("{name:032x}"));
     for _ in 0..2 {
@@ -98,10 +98,10 @@ fn commands_may_be_said_twice_and_are_refused_with_a_reason() {
 }
 
 #[test]
-fn a_slot_without_a_complete_copy_is_told_of_and_served_only_by_force() {
+fn a_slot_without_a_complete_copy_is_reported_and_served_only_by_force() {
     let folder = tempfile::tempdir().unwrap();
     let ecs = start_for_one(folder.path());
-    let mut server = Played::start(&ecs, 1);
+    let mut server = ArbiterServer::start(&ecs, 1);
     server.reconnect(&ecs);
     server.life = 2;
     let mut lost = server.registration();
@@ -122,7 +122,7 @@ fn a_slot_without_a_complete_copy_is_told_of_and_served_only_by_force() {
 }
 
 #[test]
-fn nonsense_gets_an_error_and_the_connection_goes_on() {
+fn an_invalid_request_gets_an_error_and_the_connection_stays_open() {
     let folder = tempfile::tempdir().unwrap();
     let ecs = start(folder.path());
     let mut line = ecs.connect();

@@ -11,21 +11,21 @@ use cluster::{Change, Delta, FromEcs, Incarnation, Map, Number, ServerId, ToEcs}
 use crate::common::{Ecs, Line};
 
 /// ECS flags with timeouts so long that none expires during a test.
-pub(crate) const PATIENT: [&str; 4] = ["--grace-ms", "600000", "--rejoin-grace-ms", "600000"];
+pub(crate) const LONG_TIMEOUTS: [&str; 4] = ["--grace-ms", "600000", "--rejoin-grace-ms", "600000"];
 
 /// Starts an ECS with few slots, whose timeouts never expire during a test.
 pub(crate) fn start(dir: &std::path::Path) -> Ecs {
-    Ecs::start(dir, &[&["--slots", "16"], &PATIENT[..]].concat())
+    Ecs::start(dir, &[&["--slots", "16"], &LONG_TIMEOUTS[..]].concat())
 }
 
 /// Starts an ECS with one copy of each slot, so that its first server gets all slots at once,
 /// without waiting for other servers.
 pub(crate) fn start_for_one(dir: &std::path::Path) -> Ecs {
-    Ecs::start(dir, &[&["--slots", "16", "--replicas", "1"], &PATIENT[..]].concat())
+    Ecs::start(dir, &[&["--slots", "16", "--replicas", "1"], &LONG_TIMEOUTS[..]].concat())
 }
 
 #[derive(Debug)]
-pub(crate) struct Played {
+pub(crate) struct ArbiterServer {
     pub(crate) id: ServerId,
     pub(crate) life: u64,
     pub(crate) is_standby: bool,
@@ -36,7 +36,7 @@ pub(crate) struct Played {
     line: Line,
 }
 
-impl Played {
+impl ArbiterServer {
     /// Connects to the ECS, and reads its welcome.
     pub(crate) fn welcomed(ecs: &Ecs, name: u128) -> Self {
         let (line, welcome) = open(ecs, name, None);
@@ -211,7 +211,7 @@ pub(crate) fn open(ecs: &Ecs, name: u128, secret: Option<&str>) -> (Line, Welcom
 
 /// Lets the servers request their changes until every slot is where it belongs. A leaving server
 /// requests nothing.
-pub(crate) fn settle(ecs: &Ecs, servers: &mut [Played]) {
+pub(crate) fn settle(ecs: &Ecs, servers: &mut [ArbiterServer]) {
     let until = std::time::Instant::now() + crate::common::PATIENCE;
     loop {
         for server in servers.iter_mut() {

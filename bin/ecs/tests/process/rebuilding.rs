@@ -9,7 +9,7 @@ use cluster::coordinator::WholeMap;
 use cluster::{Map, Version};
 
 use crate::common::{Ecs, run};
-use crate::played::{Played, settle, start, whole_map};
+use crate::played::{ArbiterServer, settle, start, whole_map};
 
 /// Opens a listener for a fake server on a free port. Returns it with its address.
 fn listen() -> (TcpListener, String) {
@@ -43,7 +43,7 @@ fn answer_each(listener: TcpListener, text: impl Fn(usize) -> String + Send + 's
     });
 }
 
-fn told(whole: &WholeMap) -> String {
+fn map_reply(whole: &WholeMap) -> String {
     format!("map_success {}", serde_json::to_string(whole).unwrap())
 }
 
@@ -60,7 +60,7 @@ fn rebuild(from: &[&str], dir: &Path, more: &[&str]) -> (Option<i32>, String) {
 /// addresses and listeners.
 struct Lost {
     newest: WholeMap,
-    servers: Vec<Played>,
+    servers: Vec<ArbiterServer>,
     addresses: Vec<String>,
     listeners: Vec<TcpListener>,
 }
@@ -71,13 +71,13 @@ fn lose() -> Lost {
 }
 
 /// Like `lose`, but first calls `act` on the settled cluster.
-fn lose_after(act: impl FnOnce(&Ecs, &mut [Played])) -> Lost {
+fn lose_after(act: impl FnOnce(&Ecs, &mut [ArbiterServer])) -> Lost {
     let folder = tempfile::tempdir().unwrap();
     let ecs = start(folder.path());
     let (listeners, addresses): (Vec<_>, Vec<_>) = (0..3).map(|_| listen()).unzip();
     let mut servers = Vec::new();
     for (name, address) in (1..).zip(&addresses) {
-        let mut played = Played::welcomed(&ecs, name);
+        let mut played = ArbiterServer::welcomed(&ecs, name);
         played.address.clone_from(address);
         played.register();
         servers.push(played);
@@ -110,17 +110,17 @@ impl Lost {
 }
 
 #[test]
-fn the_newest_map_of_all_servers_makes_a_folder_that_the_cluster_goes_on_with() {
+fn a_rebuild_uses_the_newest_map_of_all_servers_and_the_cluster_continues() {
     let mut lost = lose();
-    let texts = [told(&lost.older()), told(&lost.newest), told(&lost.older())];
+    let texts = [map_reply(&lost.older()), map_reply(&lost.newest), map_reply(&lost.older())];
     for (listener, text) in std::mem::take(&mut lost.listeners).into_iter().zip(texts) {
         answer(listener, text);
     }
     let folder = tempfile::tempdir().unwrap();
     let from: Vec<_> = lost.addresses.iter().map(String::as_str).collect();
-    let (code, said) = rebuild(&from, folder.path(), &[]);
-    assert_eq!(code, Some(0), "{said}");
-    assert!(said.contains(&lost.newest.cluster) && said.contains("3 servers"), "{said}");
+    let (code, printed) = rebuild(&from, folder.path(), &[]);
+    assert_eq!(code, Some(0), "{printed}");
+    assert!(printed.contains(&lost.newest.cluster) && printed.contains("3 servers"), "{printed}");
     let ecs = start(folder.path());
     assert_eq!(whole_map(&ecs), lost.newest);
     for server in &mut lost.servers {
@@ -128,19 +128,19 @@ fn the_newest_map_of_all_servers_makes_a_folder_that_the_cluster_goes_on_with() 
         server.register();
         assert_eq!(server.map.since(Version(0)), lost.newest.delta);
     }
-    let mut fourth = Played::start(&ecs, 4);
+    let mut fourth = ArbiterServer::start(&ecs, 4);
     fourth.ask(Vec::new(), Vec::new());
     assert!(fourth.map.version() > lost.newest.delta.to, "and it decides");
     ecs.kill();
-    let (code, said) = rebuild(&from, folder.path(), &[]);
+    let (code, printed) = rebuild(&from, folder.path(), &[]);
     assert_eq!(code, Some(1));
-    assert!(said.contains("has a cluster in it already"), "{said}");
+    assert!(printed.contains("has a cluster in it already"), "{printed}");
 }
 
 #[test]
-fn servers_that_cannot_or_were_not_asked_are_left_out_only_by_order() {
+fn unreachable_or_unlisted_servers_are_skipped_only_with_accept_loss() {
     let mut lost = lose();
-    let text = told(&lost.newest);
+    let text = map_reply(&lost.newest);
     let gone = lost.listeners.pop();
     for listener in std::mem::take(&mut lost.listeners) {
         answer(listener, text.clone());
@@ -150,24 +150,24 @@ fn servers_that_cannot_or_were_not_asked_are_left_out_only_by_order() {
     let all: Vec<_> = lost.addresses.iter().map(String::as_str).collect();
     for (from, reason) in [(&all[..], "start that server"), (&all[..2], "were not asked")] {
         let dir = parent.path().join("refused");
-        let (code, said) = rebuild(from, &dir, &[]);
-        assert_eq!(code, Some(1), "{said}");
-        assert!(said.contains(reason) && said.contains(all[2]), "{said}");
-        assert!(said.contains("--accept-loss"), "{said}");
+        let (code, printed) = rebuild(from, &dir, &[]);
+        assert_eq!(code, Some(1), "{printed}");
+        assert!(printed.contains(reason) && printed.contains(all[2]), "{printed}");
+        assert!(printed.contains("--accept-loss"), "{printed}");
         assert!(!dir.exists(), "no new cluster begins there by mistake");
     }
     for (index, from) in [&all[..], &all[..2]].into_iter().enumerate() {
         let dir = parent.path().join(index.to_string());
-        let (code, said) = rebuild(from, &dir, &["--accept-loss"]);
-        assert_eq!(code, Some(0), "{said}");
+        let (code, printed) = rebuild(from, &dir, &["--accept-loss"]);
+        assert_eq!(code, Some(0), "{printed}");
         assert_eq!(whole_map(&start(&dir)), lost.newest);
     }
 }
 
 #[test]
-fn a_server_that_refuses_or_is_misspelled_is_never_taken_for_lost() {
+fn a_server_that_refuses_or_is_misspelled_never_counts_as_lost() {
     let mut lost = lose();
-    answer(lost.listeners.remove(0), told(&lost.newest));
+    answer(lost.listeners.remove(0), map_reply(&lost.newest));
     let refusing = |reason| {
         let (listener, address) = listen();
         answer(listener, format!("error {reason}"));
@@ -182,16 +182,16 @@ fn a_server_that_refuses_or_is_misspelled_is_never_taken_for_lost() {
         ("127.0.0.1".to_owned(), "HOST:PORT"),
     ] {
         for flags in [&[][..], &["--accept-loss"]] {
-            let (code, said) = rebuild(&[&lost.addresses[0], &address], &dir, flags);
-            assert_eq!(code, Some(1), "{said}");
-            assert!(said.contains(advice) && !said.contains("--accept-loss"), "{said}");
+            let (code, printed) = rebuild(&[&lost.addresses[0], &address], &dir, flags);
+            assert_eq!(code, Some(1), "{printed}");
+            assert!(printed.contains(advice) && !printed.contains("--accept-loss"), "{printed}");
             assert!(!dir.exists());
         }
     }
 }
 
 #[test]
-fn maps_of_two_clusters_and_answers_that_are_none_are_refused() {
+fn maps_of_two_clusters_and_invalid_answers_are_refused() {
     let lost = lose();
     let other = WholeMap { cluster: format!("{:032x}", 5), ..lost.newest.clone() };
     let parent = tempfile::tempdir().unwrap();
@@ -202,46 +202,46 @@ fn maps_of_two_clusters_and_answers_that_are_none_are_refused() {
             answer(listener, text.clone());
         }
         let from: Vec<_> = addresses.iter().map(String::as_str).collect();
-        let (code, said) = rebuild(&from, &dir, &["--accept-loss"]);
-        assert_eq!(code, Some(1), "{said}");
-        said
+        let (code, printed) = rebuild(&from, &dir, &["--accept-loss"]);
+        assert_eq!(code, Some(1), "{printed}");
+        printed
     };
-    let said = ask(&[told(&lost.newest), told(&other)]);
-    assert!(said.contains("different clusters"), "{said}");
+    let printed = ask(&[map_reply(&lost.newest), map_reply(&other)]);
+    assert!(printed.contains("different clusters"), "{printed}");
     for text in ["error unknown verb", "map_success {}", "map_success ", ""] {
-        let said = ask(&[text.to_owned()]);
-        assert!(said.contains("no server answered"), "{text}: {said}");
+        let printed = ask(&[text.to_owned()]);
+        assert!(printed.contains("no server answered"), "{text}: {printed}");
     }
     let empty = WholeMap::new(5, &Map::new(16, 3));
-    let said = ask(&[told(&empty)]);
-    assert!(said.contains("start a new cluster"), "{said}");
+    let printed = ask(&[map_reply(&empty)]);
+    assert!(printed.contains("start a new cluster"), "{printed}");
     let mut partial = lost.newest.clone();
     partial.delta.from = Version(1);
-    assert!(ask(&[told(&partial)]).contains("incomplete map"));
+    assert!(ask(&[map_reply(&partial)]).contains("incomplete map"));
     let none = WholeMap { replica_count: 0, ..lost.newest };
-    assert!(ask(&[told(&none)]).contains("incomplete map"));
+    assert!(ask(&[map_reply(&none)]).contains("incomplete map"));
 }
 
 #[test]
-fn a_server_that_left_in_good_order_need_not_be_asked() {
+fn a_server_that_left_cleanly_need_not_be_queried() {
     let mut lost = lose_after(|ecs, servers| {
         let name = format!("{:032x}", 3);
         assert_eq!(ecs.ask(&format!("leave {name}")), format!("leave_success {name}"));
         settle(ecs, servers);
     });
     lost.listeners.pop();
-    let text = told(&lost.newest);
+    let text = map_reply(&lost.newest);
     for listener in std::mem::take(&mut lost.listeners) {
         answer(listener, text.clone());
     }
     let folder = tempfile::tempdir().unwrap();
     let from: Vec<_> = lost.addresses[..2].iter().map(String::as_str).collect();
-    let (code, said) = rebuild(&from, folder.path(), &[]);
-    assert_eq!(code, Some(0), "{said}");
+    let (code, printed) = rebuild(&from, folder.path(), &[]);
+    assert_eq!(code, Some(0), "{printed}");
 }
 
 #[test]
-fn a_server_that_still_hears_an_ecs_is_waited_for() {
+fn a_rebuild_waits_for_a_server_that_is_still_connected_to_an_ecs() {
     let mut lost = lose();
     let hearing = WholeMap { has_ecs: true, ..lost.older() };
     let parent = tempfile::tempdir().unwrap();
@@ -250,15 +250,15 @@ fn a_server_that_still_hears_an_ecs_is_waited_for() {
     let mut listeners = std::mem::take(&mut lost.listeners).into_iter();
     // The first server keeps reading until it notices that the ECS is gone, and by then has a newer
     // map.
-    let (first, later) = (listeners.next().unwrap(), told(&lost.newest));
-    let early = told(&hearing);
+    let (first, later) = (listeners.next().unwrap(), map_reply(&lost.newest));
+    let early = map_reply(&hearing);
     answer_each(first, move |count| if count < 3 { early.clone() } else { later.clone() });
     for listener in listeners {
-        answer(listener, told(&lost.older()));
+        answer(listener, map_reply(&lost.older()));
     }
     let dir = parent.path().join("made");
-    let (code, said) = rebuild(&from, &dir, &[]);
-    assert_eq!(code, Some(0), "{said}");
-    assert_eq!(said.matches("waiting for that ECS to end").count(), 1, "told once: {said}");
+    let (code, printed) = rebuild(&from, &dir, &[]);
+    assert_eq!(code, Some(0), "{printed}");
+    assert_eq!(printed.matches("waiting for that ECS to end").count(), 1, "told once: {printed}");
     assert_eq!(whole_map(&start(&dir)), lost.newest);
 }

@@ -5,13 +5,13 @@ use cluster::lines::write_to_ecs;
 use cluster::{Incarnation, Version};
 
 use crate::common::Ecs;
-use crate::played::{Played, open, settle, start, status, whole_map};
+use crate::played::{ArbiterServer, open, settle, start, status, whole_map};
 
 #[test]
-fn servers_register_and_everybody_is_told_the_same_map() {
+fn all_servers_that_register_receive_the_same_map() {
     let folder = tempfile::tempdir().unwrap();
     let ecs = start(folder.path());
-    let mut servers: Vec<_> = (1..=3).map(|name| Played::start(&ecs, name)).collect();
+    let mut servers: Vec<_> = (1..=3).map(|name| ArbiterServer::start(&ecs, name)).collect();
     settle(&ecs, &mut servers);
     let whole = whole_map(&ecs);
     for server in &mut servers {
@@ -29,10 +29,10 @@ fn servers_register_and_everybody_is_told_the_same_map() {
 }
 
 #[test]
-fn an_ecs_on_an_old_folder_refuses_servers_that_know_more_and_says_so() {
+fn an_ecs_on_an_old_folder_refuses_servers_with_a_newer_map_and_reports_them() {
     let folder = tempfile::tempdir().unwrap();
     let ecs = start(folder.path());
-    let mut ahead = Played::start(&ecs, 1);
+    let mut ahead = ArbiterServer::start(&ecs, 1);
     let mut newer = ahead.map.since(Version(0));
     newer.to = Version(1000);
     newer.servers[0].1.changed = newer.to;
@@ -59,7 +59,7 @@ fn an_ecs_decides_nothing_before_its_first_server_and_says_that_it_has_none() {
 }
 
 #[test]
-fn a_secret_is_demanded_of_servers_and_of_nobody_else() {
+fn the_secret_is_required_of_servers_but_not_of_operators() {
     let folder = tempfile::tempdir().unwrap();
     let secret = folder.path().join("secret");
     std::fs::write(&secret, "open sesame\r\n").unwrap();
@@ -81,7 +81,7 @@ fn a_secret_is_demanded_of_servers_and_of_nobody_else() {
 }
 
 #[test]
-fn what_no_server_says_is_refused_and_the_connection_closes() {
+fn an_invalid_server_message_is_refused_and_the_connection_closes() {
     let folder = tempfile::tempdir().unwrap();
     let ecs = start(folder.path());
     for (first, answer) in [
@@ -103,7 +103,7 @@ fn what_no_server_says_is_refused_and_the_connection_closes() {
     assert!(line.message().starts_with("error server not 32"));
     assert_eq!(line.message(), "");
     // A connection that sends a message as another server is refused.
-    let other = Played::welcomed(&ecs, 2).registration();
+    let other = ArbiterServer::welcomed(&ecs, 2).registration();
     let mut said = Vec::new();
     write_to_ecs(&mut said, &other);
     let (mut line, _) = open(&ecs, 1, None);

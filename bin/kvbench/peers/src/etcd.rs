@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_put_is_its_key_and_its_value_behind_their_tags_and_lengths() {
+    fn a_put_encodes_its_key_and_value_each_after_a_tag_and_length() {
         let request = PutRequest { key: b"k".to_vec(), value: b"vv".to_vec() };
         assert_eq!(request.encode_to_vec(), b"\x0a\x01k\x12\x02vv");
     }

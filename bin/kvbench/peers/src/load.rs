@@ -70,7 +70,7 @@ pub(crate) async fn run(load: &Load, members: &[SocketAddr]) -> Result<Found> {
 
     let measured_at = Instant::now() + load.warmup;
     let tasks: Vec<_> = (connections.into_iter())
-        .map(|connection| tokio::spawn(put_on(connection, *load, measured_at)))
+        .map(|connection| tokio::spawn(put_until_done(connection, *load, measured_at)))
         .collect();
     let mut all = Found::new()?;
     for task in tasks {
@@ -79,7 +79,11 @@ pub(crate) async fn run(load: &Load, members: &[SocketAddr]) -> Result<Found> {
     Ok(all)
 }
 
-async fn put_on(mut connection: Connection, load: Load, measured_at: Instant) -> Result<Found> {
+async fn put_until_done(
+    mut connection: Connection,
+    load: Load,
+    measured_at: Instant,
+) -> Result<Found> {
     let mut rng = fastrand::Rng::new();
     let mut found = Found::new()?;
     let mut begun_at = Instant::now();
@@ -117,12 +121,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_that_of_kvbench() {
+    fn keys_have_the_same_format_as_in_kvbench() {
         assert_eq!(key(0xA3F1), b"ringcask0000a3f1");
     }
 
     #[test]
-    fn what_connections_found_adds_up_and_the_slowest_says_how_long_it_took() {
+    fn measurements_add_up_and_the_slowest_connection_sets_the_elapsed_time() {
         let mut all = Found::new().unwrap();
         for (seconds, warmed) in [(3, 1), (2, 10)] {
             let mut one = Found::new().unwrap();

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn what_another_server_would_answer_is_nonsense() {
+    fn replies_of_other_protocols_are_rejected() {
         check_nonsense(
             Memcached,
             &[

@@ -61,23 +61,25 @@ impl Wire for Ringcask {
             return Step::Nonsense;
         }
         if kind == Kind::Scan {
-            return scanned(input);
+            return parse_scan_reply(input);
         }
         let Some((line, len)) = line(input, searched) else { return Step::More };
         let space = memchr::memchr(b' ', line).unwrap_or(line.len());
         let (verb, rest) = line.split_at(space);
         let outcome = match (kind, verb) {
-            (Kind::Get, b"get_success") => match about(key, rest) {
+            (Kind::Get, b"get_success") => match after_key(key, rest) {
                 Some([b' ', value @ ..]) => Outcome::Value(value),
                 _ => Outcome::OtherKey(line),
             },
-            (Kind::Get, b"get_error") | (Kind::Delete, b"delete_error") => match about(key, rest) {
-                Some(b" not found") => Outcome::NotFound,
-                Some(_) => Outcome::Refused(line),
-                None => Outcome::OtherKey(line),
-            },
+            (Kind::Get, b"get_error") | (Kind::Delete, b"delete_error") => {
+                match after_key(key, rest) {
+                    Some(b" not found") => Outcome::NotFound,
+                    Some(_) => Outcome::Refused(line),
+                    None => Outcome::OtherKey(line),
+                }
+            }
             (Kind::Set, b"put_success" | b"put_update") | (Kind::Delete, b"delete_success") => {
-                match about(key, rest) {
+                match after_key(key, rest) {
                     Some([]) => Outcome::Stored,
                     _ => Outcome::OtherKey(line),
                 }
@@ -97,7 +99,7 @@ impl Wire for Ringcask {
 }
 
 /// Parses the answer to a scan, which has several lines.
-fn scanned(input: &[u8]) -> Step<'_> {
+fn parse_scan_reply(input: &[u8]) -> Step<'_> {
     let mut at = 0;
     loop {
         let (items, rest) = input.split_at(at);
@@ -126,7 +128,7 @@ pub(crate) fn items(lines: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
 }
 
 /// Strips a leading space and `key` from `rest`. Returns `None` if `rest` does not begin with them.
-fn about<'a>(key: &[u8], rest: &'a [u8]) -> Option<&'a [u8]> {
+fn after_key<'a>(key: &[u8], rest: &'a [u8]) -> Option<&'a [u8]> {
     rest.strip_prefix(b" ")?.strip_prefix(key)
 }
 
@@ -169,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn the_protocols_own_code_reads_these_requests_and_writes_these_replies() {
+    fn requests_and_replies_match_those_of_the_protocol_crate() {
         let key = || Cow::Borrowed(b"key".as_slice());
         let value = || Cow::Borrowed(b"some value".as_slice());
         let mut line = Vec::new();
@@ -234,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn what_another_server_would_answer_is_nonsense() {
+    fn replies_of_other_protocols_are_rejected() {
         check_nonsense(
             Ringcask,
             &[

@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_job_that_two_connections_get_is_wrong() {
+    fn a_job_delivered_to_two_connections_counts_as_wrong() {
         let parts = [7, 8, 7].map(|id| {
             let mut tally = Tally::new();
             assert!(tally.check(&Expected::Job, &Reply::Bulk(padded(id, JOB_LEN).as_bytes())));

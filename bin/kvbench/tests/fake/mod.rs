@@ -13,7 +13,7 @@ use std::time::Duration;
 
 /// How the server behaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Manner {
+pub enum ServerBehavior {
     Honest,
     /// Changes the last byte of each value that it returns.
     Lies,
@@ -40,7 +40,7 @@ struct Request {
 
 struct Server {
     protocol: &'static str,
-    manner: Manner,
+    manner: ServerBehavior,
     /// The reply to a request for the cluster's map.
     map: Arc<Mutex<String>>,
     /// The number of replicas that the server reports to `WAIT`.
@@ -50,13 +50,13 @@ struct Server {
 }
 
 /// Starts a server that lives as long as the test process, and returns its address.
-pub fn start(protocol: &'static str, manner: Manner) -> SocketAddr {
+pub fn start(protocol: &'static str, manner: ServerBehavior) -> SocketAddr {
     serve(protocol, manner, 0, &Arc::default()).0
 }
 
 /// Starts a fake Redis which reports that `copies` replicas have each set.
 pub fn replicated(copies: u32) -> SocketAddr {
-    serve("redis", Manner::Honest, copies, &Arc::default()).0
+    serve("redis", ServerBehavior::Honest, copies, &Arc::default()).0
 }
 
 /// A cluster of two servers, one for each half of the slots.
@@ -67,7 +67,7 @@ pub struct Cluster {
 
 impl Cluster {
     /// Starts a cluster.
-    pub fn start(protocol: &'static str, manner: Manner) -> Self {
+    pub fn start(protocol: &'static str, manner: ServerBehavior) -> Self {
         let map = Arc::default();
         let [(low, first), (high, second)] = [0, 1].map(|_| serve(protocol, manner, 0, &map));
         *map.lock().unwrap() = if protocol == "ringcask" {
@@ -91,7 +91,7 @@ impl Cluster {
 
 fn serve(
     protocol: &'static str,
-    manner: Manner,
+    manner: ServerBehavior,
     copies: u32,
     map: &Arc<Mutex<String>>,
 ) -> (SocketAddr, Arc<Server>) {
@@ -128,15 +128,15 @@ impl Server {
     fn serve(&self, mut stream: TcpStream) -> Option<()> {
         stream.set_nodelay(true).ok()?;
         let mut lines = BufReader::new(stream.try_clone().ok()?).lines().map_while(Result::ok);
-        if self.manner == Manner::Greets {
+        if self.manner == ServerBehavior::Greets {
             stream.write_all(b"Connection to KVServer established\r\n").ok()?;
         }
         loop {
             let Request { verb, key, value } = self.request(&mut lines)?;
             let number = self.requests.fetch_add(1, Ordering::Relaxed);
             match self.manner {
-                Manner::HangsUp(at) if number == at => return None,
-                Manner::Stalls(at, time) if number == at => stall(&stream, time)?,
+                ServerBehavior::HangsUp(at) if number == at => return None,
+                ServerBehavior::Stalls(at, time) if number == at => stall(&stream, time)?,
                 _ => {}
             }
             let reply = match value {
@@ -183,10 +183,10 @@ impl Server {
     fn get(&self, key: &str) -> String {
         let entries = self.entries.lock().unwrap();
         let value = match self.manner {
-            Manner::Mixes => {
+            ServerBehavior::Mixes => {
                 entries.iter().find(|entry| entry.0 != key).map(|entry| entry.1.clone())
             }
-            Manner::Lies => entries.get(key).map(|value| format!("{}~", &value[1..])),
+            ServerBehavior::Lies => entries.get(key).map(|value| format!("{}~", &value[1..])),
             _ => entries.get(key).cloned(),
         };
         match (self.protocol, value) {
@@ -211,10 +211,10 @@ impl Server {
     }
 
     fn set(&self, key: String, value: String) -> String {
-        if self.manner == Manner::Doubts {
+        if self.manner == ServerBehavior::Doubts {
             return format!("put_unknown {key} lost its backup\r\n");
         }
-        if self.manner == Manner::Refuses {
+        if self.manner == ServerBehavior::Refuses {
             return match self.protocol {
                 "ringcask" => format!("put_error {key} disk full\r\n"),
                 "memcached" => "SERVER_ERROR disk full\r\n".into(),

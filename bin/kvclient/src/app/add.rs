@@ -67,7 +67,7 @@ fn apply(
     };
 
     let notes = if keeping.keep_serving {
-        serving::leave_out_harm(admin, &present, &mut options)?
+        serving::drop_harmful_changes(admin, &present, &mut options)?
     } else {
         Vec::new()
     };

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn json_has_no_control_character_and_means_the_same() {
+    fn escaped_json_has_no_control_characters_and_parses_to_the_same_value() {
         let value = json!("\u{1b}\u{7f}\u{9b}é");
         assert_eq!(escaped(&value), r#""\u001b\u007f\u009bé""#);
         assert_eq!(serde_json::from_str::<Value>(&escaped(&value)).unwrap(), value);

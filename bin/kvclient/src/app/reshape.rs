@@ -66,7 +66,7 @@ pub(super) fn run_if_needed(
     // are known only once the sibling has its databases. Clients notice nothing yet.
     let worker = Worker::begin(admin, name, &task)?;
     if !was_swapped && !copying.empty {
-        free_space::check_copy(admin, &worker, other_way(present))
+        free_space::check_copy(admin, &worker, empty_flag_advice(present))
             .map_err(|answer| worker.give_up(admin, answer))?;
     }
     let fill = |client: &mut Client, worker: &Worker| copy(client, worker, copying);
@@ -90,7 +90,7 @@ fn may_begin_empty(present: &Description) -> bool {
 
 /// Returns the start of the advice for an application whose copy does not fit. It suggests
 /// `--empty` if the application may use that flag.
-fn other_way(present: &Description) -> &'static str {
+fn empty_flag_advice(present: &Description) -> &'static str {
     if may_begin_empty(present) { "add --empty, or " } else { "" }
 }
 
@@ -110,9 +110,9 @@ fn ask(
     let mut lines = Vec::from_iter(check_exchangeable(admin.client, present, task)?);
     let counted = admin.stats()?.items.into_iter().find(|it| it.name == *name);
     if !copying.empty && counted.as_ref().is_some_and(ApplicationStatus::evicts_for_room) {
-        let other_way = other_way(present);
+        let empty_flag_advice = empty_flag_advice(present);
         return Err(refused(format!(
-            "{name} evicts keys for lack of space, so a copy of it would fill its servers; {other_way}first give them more memory or disk"
+            "{name} evicts keys for lack of space, so a copy of it would fill its servers; {empty_flag_advice}first give them more memory or disk"
         )));
     }
     if !copying.empty && counted.as_ref().is_some_and(is_shrinking) {

@@ -22,7 +22,7 @@ const NEARLY_FULL_PERCENT: u128 = 80;
 ///
 /// # Errors
 /// Fails if the new policy would soon refuse writes, or if the data cannot be counted.
-pub(super) fn leave_out_harm(
+pub(super) fn drop_harmful_changes(
     admin: &mut Admin<'_>,
     present: &Description,
     options: &mut Options,
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn data_nearly_fills_a_limit_from_four_fifths_on() {
+    fn data_nearly_fills_a_limit_at_80_percent() {
         assert!(!nearly_fills(799, 1000));
         assert!(nearly_fills(800, 1000));
         assert!(nearly_fills(u64::MAX, u64::MAX));

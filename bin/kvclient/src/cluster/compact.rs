@@ -19,7 +19,7 @@ use super::{ClusterArgs, printable, servers};
 use crate::session::Session;
 
 /// How often the progress is polled.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The problem that is reported if a server has received copies of slots since its compaction
 /// began.
@@ -46,7 +46,7 @@ pub(super) fn run(args: &ClusterArgs, session: &mut Session) -> Result<Answer, A
             return Err(Answer::failed(Status::Refused, message));
         }
         bar.set_message(activity(&all));
-        sleep(LOOK_EVERY);
+        sleep(CHECK_INTERVAL);
         at_once(&mut all, Compaction::look);
     }
     drop(bar);

@@ -23,7 +23,7 @@ use super::{ClusterArgs, find, printable, request_json, status};
 use crate::session::Session;
 
 /// The time between two checks.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How long servers may take to connect to an ECS that has just started.
 const START_MAX: Duration = Duration::from_secs(5);
@@ -51,29 +51,29 @@ pub(super) fn answer(
         // since the command began.
         let is_confirmed =
             waited >= NOTICE_MAX || found.iter().all(|status| were_heard_within(status, waited));
-        let (answer, patience) = match found {
+        let (answer, wait_max) = match found {
             Ok(status) if status.is_starting => {
-                (judged(&status, must_be_settled), wait.max(START_MAX))
+                (health_answer(&status, must_be_settled), wait.max(START_MAX))
             }
-            Ok(status) => (judged(&status, must_be_settled), wait),
+            Ok(status) => (health_answer(&status, must_be_settled), wait),
             Err(answer) => {
-                let standalone = args.ecs.is_none().then(|| of_standalone(session)).flatten();
+                let standalone = args.ecs.is_none().then(|| standalone_health(session)).flatten();
                 (standalone.unwrap_or(Answer { status: Status::Unserved, ..answer }), wait)
             }
         };
         let is_interrupted = interrupt.as_ref().is_some_and(Interrupt::is_raised);
         let is_final = match answer.status {
             Status::Done => is_confirmed,
-            _ => start.elapsed() >= patience,
+            _ => start.elapsed() >= wait_max,
         };
         if is_final || is_interrupted {
             return answer;
         }
-        sleep(LOOK_EVERY);
+        sleep(CHECK_INTERVAL);
     }
 }
 
-fn judged(found: &coordinator::Status, must_be_settled: bool) -> Answer {
+fn health_answer(found: &coordinator::Status, must_be_settled: bool) -> Answer {
     let unsettled =
         if must_be_settled && !is_settled(found) { Status::Refused } else { Status::Done };
     Answer { status: of(found).max(unsettled), ..Answer::done(verdict(found)) }
@@ -148,7 +148,7 @@ fn is_settled(found: &coordinator::Status) -> bool {
 }
 
 /// Returns the health of the session's server, if that server is standalone.
-fn of_standalone(session: &mut Session) -> Option<Answer> {
+fn standalone_health(session: &mut Session) -> Option<Answer> {
     let client = session.connected()?;
     if !matches!(client.ecs(), Err(Error::Rejected { .. } | Error::Complaint { .. })) {
         return None;

@@ -18,7 +18,7 @@ use terminal::answer::Answer;
 use terminal::confirmation::confirm;
 use terminal::exit_status::Status;
 
-use super::recover::{are, holders, slots_of, sum};
+use super::recover::{are, holders, slot_ranges_text, sum};
 use super::{ask, order, request_json};
 
 /// Takes the server called `name` off the ring. If that loses data, the operator must agree first.
@@ -31,7 +31,7 @@ pub(super) fn run(ecs: &mut Coordinator, name: &str, is_agreed: bool) -> Result<
     let plan: Plan = request_json(ecs, &format!("plan leave {name}"))?;
     let Some(loss) = plan.loss else { return Err(refusal) };
 
-    let mut lines = shown(&loss);
+    let mut lines = loss_lines(&loss);
     if !is_agreed {
         confirm(&lines, "Lost data cannot be restored.")?;
     }
@@ -47,13 +47,16 @@ fn is_about_loss(refusal: &Answer) -> bool {
     refusal.status == Status::Refused && refusal.lines.iter().any(|line| line.contains(Loss::CAUSE))
 }
 
-fn shown(loss: &Loss) -> Vec<String> {
+fn loss_lines(loss: &Loss) -> Vec<String> {
     let slots = are(sum(&loss.partial));
     let mut lines = vec![format!("{slots} not served, and would lose the last whole copy")];
     let lost = std::slice::from_ref(&loss.lost);
     lines.extend(holders("lost for good, according to you:", lost, false));
     lines.extend(holders("have copies of them, which lack writes:", &loss.found, false));
-    lines.push(format!("{slots} served from what is left of them: {}", slots_of(&loss.partial)));
+    lines.push(format!(
+        "{slots} served from what is left of them: {}",
+        slot_ranges_text(&loss.partial)
+    ));
     lines.push(String::new());
     lines
 }

@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_not_told_yet_is_a_dash() {
+    fn a_value_that_was_not_reported_yet_is_shown_as_a_dash() {
         let text = r#"[{"server":"f00b08d532e82e118b7f9b8eaa3b18f5","address":"127.0.0.1:7001","seen":"alive","incarnation":2,
             "version":13,"keys":1200,"bytes":2048,"operations_a_second":7,"told_ms_ago":1500},
             {"server":"0123456789","address":"127.0.0.1:7002","seen":"dead","incarnation":1,"version":0,"keys":null,

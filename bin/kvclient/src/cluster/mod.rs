@@ -213,11 +213,11 @@ pub(crate) fn parse(words: &[String]) -> Option<ClusterArgs> {
 
 /// Executes one command.
 pub(crate) fn answer(args: &ClusterArgs, session: &mut Session) -> Answer {
-    carry_out(args, session).unwrap_or_else(|answer| answer)
+    execute(args, session).unwrap_or_else(|answer| answer)
 }
 
 /// Executes a command. Returns its result, or the failure's message as `Err`.
-fn carry_out(args: &ClusterArgs, session: &mut Session) -> Result<Answer, Answer> {
+fn execute(args: &ClusterArgs, session: &mut Session) -> Result<Answer, Answer> {
     match &args.verb {
         Verb::Members { json } => members(*json, session),
         Verb::Health { wait, settled } => Ok(health::answer(args, *wait, *settled, session)),
@@ -230,7 +230,9 @@ fn carry_out(args: &ClusterArgs, session: &mut Session) -> Result<Answer, Answer
                 // moves and each server's part of the ring, but any server knows which others are
                 // alive.
                 Err(error @ Error::Interrupted { .. }) => Err(error.into()),
-                Err(error) if args.ecs.is_none() => Ok(instead(&error, members(false, session))),
+                Err(error) if args.ecs.is_none() => {
+                    Ok(fallback_answer(&error, members(false, session)))
+                }
                 _ => status_or_nodes(&mut ecs, session.config()),
             }
         }
@@ -326,7 +328,7 @@ fn members(json: bool, session: &mut Session) -> Result<Answer, Answer> {
 fn status_or_nodes(ecs: &mut Coordinator, config: &client::Config) -> Result<Answer, Answer> {
     match ecs.ask("status") {
         Err(error) if error.no_leader().is_some() => {
-            Ok(instead(&error, show(ecs, "nodes", nodes::lines)))
+            Ok(fallback_answer(&error, show(ecs, "nodes", nodes::lines)))
         }
         reply => table_of(ecs, &read_reply(ecs, "status", reply)?, |status| {
             status::lines(status, cache::hot_key_lines(status, config))
@@ -336,7 +338,7 @@ fn status_or_nodes(ecs: &mut Coordinator, config: &client::Config) -> Result<Ans
 
 /// Reports that the ECS is unreachable, and shows the fallback information in `known`, if there is
 /// any.
-fn instead(error: &Error, known: Result<Answer, Answer>) -> Answer {
+fn fallback_answer(error: &Error, known: Result<Answer, Answer>) -> Answer {
     let away = unreachable_ecs(error);
     match known {
         Ok(known) => {

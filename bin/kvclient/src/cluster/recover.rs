@@ -40,7 +40,7 @@ pub(super) fn run(
 ) -> Result<Answer, Answer> {
     let names: String = lost.iter().map(|name| format!(" {name}")).collect();
     let recovery: Recovery = request_json(coordinator, &format!("recover{names}"))?;
-    let mut lines = shown(&recovery);
+    let mut lines = preview_lines(&recovery);
     if let Some(why) = &recovery.refusal {
         if recovery.slots == 0 {
             return Ok(Answer::done(printable(why)));
@@ -75,7 +75,7 @@ fn settings_warning(recovery: &Recovery) -> Vec<String> {
     }
 }
 
-fn shown(recovery: &Recovery) -> Vec<String> {
+fn preview_lines(recovery: &Recovery) -> Vec<String> {
     let mut lines = vec![format!("{} not served by any server", are(recovery.slots))];
     lines.extend(holders("away, and may come back with a complete copy:", &recovery.away, false));
     lines.extend(holders("lost for good, according to you:", &recovery.lost, false));
@@ -83,11 +83,11 @@ fn shown(recovery: &Recovery) -> Vec<String> {
     if recovery.refusal.is_none() {
         let (empty, partial) = (&recovery.empty, &recovery.partial);
         if !partial.is_empty() {
-            let slots = slots_of(partial);
+            let slots = slot_ranges_text(partial);
             lines.push(format!("{} served from what is left of them: {slots}", are(sum(partial))));
         }
         if !empty.is_empty() {
-            let (slots, len) = (slots_of(empty), bytes(recovery.empty_bytes));
+            let (slots, len) = (slot_ranges_text(empty), bytes(recovery.empty_bytes));
             let hint = if recovery.empty_bytes > 0 {
                 format!(" ({len} when last reported)")
             } else {
@@ -129,7 +129,7 @@ pub(super) fn sum(runs: &[(u16, u16)]) -> usize {
     runs.iter().map(|(first, last)| usize::from(last.saturating_sub(*first)) + 1).sum()
 }
 
-pub(super) fn slots_of(runs: &[(u16, u16)]) -> String {
+pub(super) fn slot_ranges_text(runs: &[(u16, u16)]) -> String {
     let run = |(first, last): &(u16, u16)| match first == last {
         true => first.to_string(),
         false => format!("{first}-{last}"),
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_settings_are_named_only_if_their_slot_is_empty_or_partial_r165() {
+    fn the_settings_warning_appears_only_if_their_slot_is_empty_or_partial_r165() {
         let warning = |slot| {
             let (empty, partial) = (vec![(2, 3)], vec![(5, 5)]);
             settings_warning(&Recovery {

@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_arc_ends_at_its_token_and_the_first_owner_has_what_is_behind_the_last() {
+    fn an_arc_ends_at_its_token_and_the_ring_wraps_around_after_the_last_token() {
         let token = |slot, address: &str| {
             let (token, server, address) = (String::new(), String::new(), address.to_owned());
             Token { slot, token, server, address, slots: 64 }

@@ -15,7 +15,7 @@ use terminal::show::count;
 use super::{ask, request_json};
 
 /// How often the hand-over is polled.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The servers that stay: those whose addresses begin with `prefix` and a number below `count`.
 pub(super) struct Kept<'p> {
@@ -52,7 +52,7 @@ pub(super) fn run(
             // Once servers are leaving, retry after an error: an election at the ECS must not abort
             // the wait for a long hand-over.
             Err(_) if has_any && start.elapsed() < wait && !interrupt.is_raised() => {
-                sleep(LOOK_EVERY);
+                sleep(CHECK_INTERVAL);
                 continue;
             }
             status => status?,
@@ -79,7 +79,7 @@ pub(super) fn run(
             let why = format!("still leaving: {servers}; stop none before this command succeeds");
             return Err(Answer::failed(Status::Refused, why));
         }
-        sleep(LOOK_EVERY);
+        sleep(CHECK_INTERVAL);
     }
 }
 

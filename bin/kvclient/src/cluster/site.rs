@@ -25,7 +25,7 @@ use terminal::answer::Answer;
 use transfer::admin::connection::Admin;
 
 /// Interval for polling the servers.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long a server may take to answer. It is short, because a server that is down must not
 /// prolong the outage.
@@ -100,7 +100,7 @@ impl Watch {
             if begun_at.elapsed() >= limit || self.interrupt.is_raised() {
                 return false;
             }
-            sleep(LOOK_EVERY);
+            sleep(CHECK_INTERVAL);
         }
         true
     }

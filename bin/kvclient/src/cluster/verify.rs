@@ -35,7 +35,7 @@ use super::{ClusterArgs, find, printable, request_json};
 use crate::session::Session;
 
 /// How often the progress is polled.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How long the command waits for repairs and comparisons that make no progress, after a server's
 /// scrub has ended.
@@ -85,7 +85,7 @@ pub(super) fn run(args: &ClusterArgs, session: &mut Session) -> Result<Answer, A
         bar.set_message(format!("{} to compare; scrubbing", show::count(left_count, "replica")));
         bar.set_length(reports().map(|report| report.total_bytes).sum());
         bar.set_position(reports().map(|report| report.read_bytes).sum());
-        sleep(LOOK_EVERY);
+        sleep(CHECK_INTERVAL);
     }
     let marked = if is_standalone { Ok(Vec::new()) } else { marked(args, session, &checks) };
     Ok(conclude(&checks, marked))
@@ -128,7 +128,7 @@ fn marked(
         if marked.is_empty() || began_at.elapsed() >= UNMARK_MAX {
             return Ok(marked);
         }
-        sleep(LOOK_EVERY);
+        sleep(CHECK_INTERVAL);
     }
 }
 

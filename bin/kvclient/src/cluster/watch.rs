@@ -48,7 +48,7 @@ pub(crate) fn run(args: &ClusterArgs, session: &mut Session) -> io::Result<Statu
             Some(screen) => screen.draw(&lines)?,
             None => write(&format!("{}\n\n", lines.join("\n")))?,
         }
-        if is_enough(screen.is_some())? {
+        if wait_for_quit(screen.is_some())? {
             return Ok(Status::Done);
         }
     }
@@ -75,7 +75,7 @@ fn status_lines(
 }
 
 /// Waits until the next status is due. Returns whether the user wants to quit.
-fn is_enough(has_keys: bool) -> io::Result<bool> {
+fn wait_for_quit(has_keys: bool) -> io::Result<bool> {
     if !has_keys {
         std::thread::sleep(PERIOD);
         return Ok(false);
@@ -124,7 +124,7 @@ impl Screen {
     fn draw(&self, lines: &[String]) -> io::Result<()> {
         let size = tcgetwinsize(io::stdout())?;
         let (width, height) = (usize::from(size.ws_col), usize::from(size.ws_row));
-        write(&picture(lines, width, height))
+        write(&render_screen(lines, width, height))
     }
 }
 
@@ -145,7 +145,7 @@ fn write(text: &str) -> io::Result<()> {
 
 /// Returns the output that shows `lines` on a screen of this size. An unknown size counts as 80 by 24. The last line is the
 /// summary, and is always shown.
-fn picture(lines: &[String], width: usize, height: usize) -> String {
+fn render_screen(lines: &[String], width: usize, height: usize) -> String {
     let (width, height) = if width == 0 || height == 0 { (80, 24) } else { (width, height.max(3)) };
     let foot = ["", "q leaves"].map(str::to_owned);
     let room = height.saturating_sub(foot.len());
@@ -167,14 +167,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_picture_fits_its_screen_and_keeps_the_line_that_sums_up() {
+    fn the_output_fits_the_screen_and_keeps_the_summary_line() {
         let lines: Vec<String> = (0..50).map(|number| format!("line number {number}")).collect();
-        let text = picture(&lines, 8, 10);
+        let text = render_screen(&lines, 8, 10);
         let shown: Vec<&str> = text.trim_start_matches(TOP).split("\r\n").collect();
         assert_eq!(shown.len(), 10);
         assert!(shown.iter().all(|line| line.split('\x1b').next().unwrap().chars().count() <= 8));
-        let whole = picture(&lines, 80, 10);
+        let whole = render_screen(&lines, 80, 10);
         assert!(whole.contains("line number 49") && !whole.contains("line number 40"));
-        assert!(picture(&lines[..3], 0, 0).contains("line number 2\x1b[K\r\n\x1b[K\r\nq leaves"));
+        assert!(
+            render_screen(&lines[..3], 0, 0).contains("line number 2\x1b[K\r\n\x1b[K\r\nq leaves")
+        );
     }
 }

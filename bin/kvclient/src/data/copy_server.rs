@@ -24,7 +24,7 @@ pub(crate) fn run(client: &mut Client, folder: &str) -> Result<Answer, Answer> {
     sign.enable_steady_tick(Duration::from_millis(100));
     match client.ecs() {
         Ok(_) => copy_member(client, folder),
-        Err(Error::Rejected { .. }) => copy_alone(client, folder).map(Answer::done),
+        Err(Error::Rejected { .. }) => copy_from_standalone(client, folder).map(Answer::done),
         Err(error) => Err(error.into()),
     }
 }
@@ -55,7 +55,7 @@ pub(super) fn backup(client: &mut Client, folder: &str) -> Result<client::Backup
 }
 
 /// Makes a standalone server copy its data, and returns a summary.
-fn copy_alone(client: &mut Client, folder: &str) -> Result<String, Answer> {
+fn copy_from_standalone(client: &mut Client, folder: &str) -> Result<String, Answer> {
     let backup = backup(client, folder)?;
     let files = show::count(backup.file_count, "file");
     Ok(format!("copied to {folder} on the server's machine: {files}, {}", HumanBytes(backup.len)))

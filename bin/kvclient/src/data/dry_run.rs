@@ -52,7 +52,7 @@ pub(crate) fn run(
             Ok(Found::Bad(why)) => why,
             Ok(found) => match check(&found, limits, scope) {
                 Ok(()) => {
-                    let line = shown(&found);
+                    let line = entry_line(&found);
                     count += u64::from(line.is_some());
                     if let Some(line) = line.filter(|_| count <= SHOWN_COUNT) {
                         writeln!(out, "{line}")?;
@@ -108,7 +108,7 @@ fn check(found: &Found, limits: Limits, scope: &Scope) -> Result<(), String> {
     match found {
         Found::Entry(entry) => piece::check_lengths(&entry.key, entry.value.len(), limits),
         Found::Piece(piece) if piece.is_last && piece.database >= scope.database_count() => {
-            Err(scope.lack_of(piece.database.into()))
+            Err(scope.missing_database_message(piece.database.into()))
         }
         Found::Piece(piece) => piece.check(limits),
         _ => Ok(()),
@@ -116,7 +116,7 @@ fn check(found: &Found, limits: Limits, scope: &Scope) -> Result<(), String> {
 }
 
 /// Returns one line for an entry, or for the last piece of a key.
-fn shown(found: &Found) -> Option<String> {
+fn entry_line(found: &Found) -> Option<String> {
     let (text, end) = match found {
         Found::Entry(Entry { key, value, end, .. }) => {
             let begin = value.get(..VALUE_LEN_MAX).unwrap_or(value);

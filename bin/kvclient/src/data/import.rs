@@ -17,7 +17,7 @@ use transfer::formats::reading::{Form, Reading};
 use transfer::inventory::Inventory;
 use transfer::inventory::dump::DumpInventory;
 use transfer::inventory::gaps::Without;
-use transfer::inventory::present::{Brought, Present};
+use transfer::inventory::present::{OwnedByMigration, Present};
 use transfer::migrations::unfinished::Unfinished;
 use transfer::preflight::admission::{Admission, Intake};
 use transfer::sources::open::Origin;
@@ -186,7 +186,7 @@ fn admit_inventory(
 
 fn refuse_gaps(inventory: &Inventory, present: &Present, args: &ImportArgs) -> Result<(), String> {
     inventory.print_notes("imported");
-    let mut gaps = inventory.gaps(present, &Brought::default());
+    let mut gaps = inventory.gaps(present, &OwnedByMigration::default());
     gaps.extend(inventory.event_gap(present));
     args.without.refuse(&gaps)
 }

@@ -226,7 +226,7 @@ impl Log {
                 self.increments_len += len;
             }
             Notice::Store(store) => self.write(&format!("the store is {store:032x}")),
-            Notice::Restorable(time_ms) => self.tell_restore_point(time_ms),
+            Notice::Restorable(time_ms) => self.log_restore_point(time_ms),
             Notice::BaseBegun => self.write("reading a base: all records, beside the increments"),
             Notice::Deleted(count) => {
                 self.write(&format!(
@@ -238,7 +238,7 @@ impl Log {
         }
     }
 
-    fn tell_restore_point(&mut self, time_ms: u64) {
+    fn log_restore_point(&mut self, time_ms: u64) {
         let time = self.lines.show(time_ms);
         if self.newest_ms.replace(time_ms).is_none() || self.has_trouble {
             self.has_trouble = false;

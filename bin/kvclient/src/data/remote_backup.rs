@@ -99,8 +99,8 @@ pub(crate) fn run(
     let extent = application.map_or(Extent::Everything, Extent::Application);
     Signals::take_all(interrupt)?.finish(|| {
         let stored = remote.check_program().and_then(|()| {
-            let is_passing = |error: &io::Error| error.kind() != REFUSED;
-            pull::with_retries(client, is_passing, |client| target.store(client, extent))
+            let is_transient = |error: &io::Error| error.kind() != REFUSED;
+            pull::with_retries(client, is_transient, |client| target.store(client, extent))
         });
         let Stored { pulled, contents, shelf, new } = match stored {
             Ok(stored) => stored,

@@ -55,7 +55,7 @@ pub(crate) fn run(
     if is_whole {
         list_applications(&[(folder, &slots.unwrap_or_else(backup_manifest::all_slots))], out)?;
     }
-    if let Some(missing) = offline::missing_share(folder) {
+    if let Some(missing) = offline::missing_keys_message(folder) {
         writeln!(out, "{missing}")?;
     }
     writeln!(out, "{text}")?;

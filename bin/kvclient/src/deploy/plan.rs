@@ -365,7 +365,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_nodes_lie_in_different_zones_as_far_as_there_are_any() {
+    fn ecs_nodes_are_placed_in_different_zones_as_far_as_possible() {
         for (machines, nodes) in
             [("a b c d", "a b c"), ("a=x b=x c=y d=y e=z", "a c e"), ("a=x b=x c=x d=y", "a d b")]
         {
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_gets_its_usual_spelling_and_is_never_a_path_or_an_option() {
+    fn a_host_is_normalized_and_paths_and_options_are_refused() {
         for (text, host) in [("DB-1.Example", "db-1.example"), ("[FD00:0::5]", "fd00::5")] {
             assert_eq!(text.parse::<Host>().unwrap().to_string(), host);
         }

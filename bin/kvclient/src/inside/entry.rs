@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_gives_the_server_and_the_way_in() {
+    fn an_address_determines_the_server_and_how_the_application_is_entered() {
         let shop = || Some("shop".to_owned());
         for (app, address, entry, server) in [
             (None, "a:1", None, "a:1"),

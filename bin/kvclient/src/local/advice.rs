@@ -69,7 +69,7 @@ pub(super) fn ignored_requests(local: &Local, wish: &Wish) -> Vec<String> {
     let mut running = folder.servers();
     let (all_count, standby_count) = (running.len(), folder.standby_count());
     running.retain(|name| find(folder, name).is_some());
-    let those = |is_other: &dyn Fn(&Name) -> bool| {
+    let names_where = |is_other: &dyn Fn(&Name) -> bool| {
         let names = running.iter().filter(|name| is_other(name)).map(ToString::to_string);
         names.collect::<Vec<_>>().join(", ")
     };
@@ -88,7 +88,7 @@ pub(super) fn ignored_requests(local: &Local, wish: &Wish) -> Vec<String> {
     }
     if let Some(first) = local.port.filter(|port| *port > 0) {
         let port = |name: &Name| folder.address(name).as_deref().and_then(port_of);
-        let names = those(&|name| port(name) != port_at(first, name));
+        let names = names_where(&|name| port(name) != port_at(first, name));
         let (down, up) = (command("down"), command(&format!("up --port {first}")));
         notes.extend((!names.is_empty()).then(|| {
             format!("the ports of {names} are not changed; {down}, then {up} changes them")
@@ -105,7 +105,8 @@ pub(super) fn ignored_requests(local: &Local, wish: &Wish) -> Vec<String> {
         }));
     }
     if let Some(flags) = &local.flags {
-        let (names, restart) = (those(&|name| folder.flags(name) != *flags), command("restart I"));
+        let (names, restart) =
+            (names_where(&|name| folder.flags(name) != *flags), command("restart I"));
         notes.extend((!names.is_empty()).then(|| {
             format!(
                 "the flags of {names} are not changed; {restart} -- FLAGS changes those of server I"

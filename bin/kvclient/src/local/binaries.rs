@@ -36,7 +36,7 @@ pub(super) fn find(local: &Local, is_new: bool) -> Result<PathBuf> {
         || first_line(&saved).map(PathBuf::from).filter(|path| missing(path).is_empty());
     let path = match (given()?, &local.caller.checkout) {
         (Some(given), _) => given,
-        (None, Some(top)) if is_new => return Err(hand_over(&build(top)?)),
+        (None, Some(top)) if is_new => return Err(exec_new_client(&build(top)?)),
         (None, _) => match used_before().filter(|_| !is_new) {
             Some(path) => path,
             None => installed()?,
@@ -119,7 +119,7 @@ fn build(top: &Path) -> Result<PathBuf> {
 }
 
 /// Replaces this process with the `kvclient` in `folder`, for the same command. Returns only if that fails.
-fn hand_over(folder: &Path) -> Failure {
+fn exec_new_client(folder: &Path) -> Failure {
     let client = folder.join("kvclient");
     let error = Command::new(&client).args(env::args_os().skip(1)).env(GIVEN, folder).exec();
     Failure::Refused(format!("cannot start {}: {error}", client.display()))

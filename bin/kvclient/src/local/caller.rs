@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_shell_reads_a_quoted_word_as_it_was() {
+    fn a_word_is_quoted_so_that_a_shell_reads_it_unchanged() {
         for (word, expected) in [
             ("a/b-1", "a/b-1"),
             ("", "''"),
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_below_this_folder_is_shown_without_it() {
+    fn a_path_below_the_current_folder_is_shown_as_relative() {
         let here = env::current_dir().unwrap();
         assert_eq!(shown(&here.join("x/y")), "x/y");
         assert_eq!(shown(&here), here.display().to_string());

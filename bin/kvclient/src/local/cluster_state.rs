@@ -16,7 +16,7 @@ use terminal::show;
 pub(super) const COPIES_MAX: Duration = Duration::from_secs(300);
 
 /// The time between two progress messages.
-const SAY_EVERY: Duration = Duration::from_secs(5);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Sends a request to this folder's ECS, if it runs, and parses the JSON reply.
 pub(super) fn ask<T: DeserializeOwned>(local: &Local, line: &str) -> Option<T> {
@@ -75,7 +75,7 @@ pub(super) fn until<T>(
 /// # Errors
 /// Fails if one of the processes in `started` exits, or if copying the slots takes too long.
 pub(super) fn wait(local: &Local, started: &[Name]) -> Result<Status> {
-    let mut said_at = Instant::now();
+    let mut reported_at = Instant::now();
     let mut progress = "the ECS has not answered".to_owned();
     let outcome = local.wait.until(COPIES_MAX, || {
         let status = ask::<Status>(local, "status");
@@ -96,8 +96,8 @@ pub(super) fn wait(local: &Local, started: &[Name]) -> Result<Status> {
                 progress += "; nodes of the ECS are joining";
             }
         }
-        if said_at.elapsed() >= SAY_EVERY {
-            said_at = Instant::now();
+        if reported_at.elapsed() >= PROGRESS_INTERVAL {
+            reported_at = Instant::now();
             say(&format!("  {progress} ..."));
         }
         None

@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn options_stand_before_or_behind_a_command_and_flags_behind_two_hyphens() {
+    fn options_may_precede_or_follow_the_command_and_server_flags_follow_two_hyphens() {
         for line in ["up 5 --port 7000 --dir x -- -p 1", "--dir x --port 7000 up 5 -- -p 1"] {
             let options = read(line).unwrap();
             assert_eq!(options.verb, Some(Verb::Up(Wish { count: Some(5), ..Wish::default() })));
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn only_servers_and_processes_that_there_can_be_are_accepted() {
+    fn impossible_server_counts_and_process_names_are_refused() {
         for line in ["up 33", "kill 0", "kill 01", "kill +1", "kill one", "remove ecs"] {
             assert!(read(line).is_err(), "{line}");
         }

@@ -288,7 +288,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn flags_are_read_as_they_were_written_whatever_is_in_them() {
+    fn saved_flags_are_read_back_unchanged_whatever_they_contain() {
         let home = tempfile::tempdir().unwrap();
         let (folder, name) = (Folder::new(home.path()), Name::Server(1));
         make(&folder.home(&name)).unwrap();

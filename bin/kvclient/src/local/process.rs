@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::caller::shown;
 use super::folder::{Folder, Name, cannot, first_line, remove};
-use super::wait::LOOK_EVERY;
+use super::wait::CHECK_INTERVAL;
 use super::{Local, Result, refused, say};
 
 /// How long a process may take to stop.
@@ -125,18 +125,18 @@ pub(super) fn lock(local: &Local) -> Result<File> {
     let path = local.folder.root.join("turn");
     let file = File::options().create(true).append(true).open(&path);
     let file = file.map_err(|error| cannot("open", &path, &error))?;
-    let mut has_said = false;
+    let mut has_reported = false;
     while let Err(error) = file.try_lock() {
         if let TryLockError::Error(error) = error {
             return Err(cannot("lock", &path, &error));
         }
-        if !std::mem::replace(&mut has_said, true) {
+        if !std::mem::replace(&mut has_reported, true) {
             let dir = shown(&local.folder.root);
             say(&format!(
                 "another command is starting or stopping processes in {dir}; waiting for it ..."
             ));
         }
-        local.wait.nap(LOOK_EVERY)?;
+        local.wait.nap(CHECK_INTERVAL)?;
     }
     Ok(file)
 }
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_ringcask_process_on_this_very_folder_is_believed() {
+    fn only_the_right_program_with_exactly_this_folder_matches() {
         let dir = Path::new("/my data/1/data");
         let is_it = |line: &str| serves(line.as_bytes(), "kvserver", dir);
         assert!(is_it("/bin/kvserver --port 0 --dir /my data/1/data --stay "));

@@ -26,14 +26,14 @@ use std::time::{Duration, Instant};
 use super::caller::shown;
 use super::folder::{Name, cannot, first_line, make, remove, write, write_flags};
 use super::process::end;
-use super::wait::LOOK_EVERY;
+use super::wait::CHECK_INTERVAL;
 use super::{Failure, Local, Result, certs, complain, refused, say};
 
 /// The first port to try for server 1.
 const PORT_USUAL: u16 = 5153;
 
 /// The time between two messages about a slow start.
-const SAY_EVERY: Duration = Duration::from_secs(5);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How many lines of the log are shown if a process did not start.
 const LOG_LINE_COUNT: usize = 5;
@@ -71,7 +71,9 @@ fn start_ecs(local: &Local, binaries: &Path, name: &Name) -> Result<String> {
     let address = launch(local, binaries, name, flags)?;
     write(&home.join("more"), format!("{more}\n"))?;
     match before {
-        Some(before) if before != address => follow(local, binaries, &before, &address)?,
+        Some(before) if before != address => {
+            restart_servers_for_new_ecs(local, binaries, &before, &address)?
+        }
         _ => {}
     }
     Ok(address)
@@ -121,7 +123,12 @@ pub(super) fn spawn_word(text: &OsStr) -> Vec<u8> {
 
 /// Restarts the running servers after the ECS's address has changed, because they still use the old
 /// address.
-fn follow(local: &Local, binaries: &Path, before: &str, address: &str) -> Result<()> {
+fn restart_servers_for_new_ecs(
+    local: &Local,
+    binaries: &Path,
+    before: &str,
+    address: &str,
+) -> Result<()> {
     say(&format!(
         "{before} is taken, so the ECS is at {address} now, and running servers are restarted"
     ));
@@ -233,7 +240,7 @@ fn spawn(local: &Local, name: &Name, command: &mut Command) -> Result<Child> {
 /// Waits until a started process listens. Opening a large store takes a while, so there is no
 /// timeout as long as the process is alive.
 fn wait_listening(local: &Local, name: &Name, child: &mut Child) -> Result<String> {
-    let mut said_at = Instant::now();
+    let mut reported_at = Instant::now();
     loop {
         if let Some(address) = local.folder.address(name) {
             return Ok(address);
@@ -241,11 +248,11 @@ fn wait_listening(local: &Local, name: &Name, child: &mut Child) -> Result<Strin
         if !matches!(child.try_wait(), Ok(None)) {
             return Err(not_running(local, name, "did not start"));
         }
-        if said_at.elapsed() >= SAY_EVERY {
-            said_at = Instant::now();
+        if reported_at.elapsed() >= PROGRESS_INTERVAL {
+            reported_at = Instant::now();
             say(&format!("still opening {} ...", shown(&local.folder.data(name))));
         }
-        local.wait.nap(LOOK_EVERY)?;
+        local.wait.nap(CHECK_INTERVAL)?;
     }
 }
 
@@ -280,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_is_as_told_or_as_before_or_as_up_was_told_and_otherwise_any() {
+    fn a_port_comes_from_the_option_or_the_last_start_or_the_last_up_or_the_system() {
         let (second, third) = (Name::Server(2), Name::Server(3));
         for (name, asked, of_up, before, expected) in [
             (&third, Some(7000), None, Some(9), Some(7002)),

@@ -15,7 +15,7 @@ use super::command_line::Wish;
 use super::folder::{Name, SERVER_COUNT_MAX, make, write, write_flags};
 use super::process::{end, find, lock};
 use super::start::{spawn_word, start};
-use super::verbs::take_in;
+use super::verbs::prepare_next_server;
 use super::{
     Failure, Local, Result, advice, binaries, cluster_state, complain, ecs_nodes, picture, say,
 };
@@ -53,7 +53,7 @@ pub(super) fn run(local: &Local, wish: &Wish) -> Result<Status> {
     let mut started = Vec::new();
     let outcome = start_all(local, &binaries, wish, &mut started);
     let outcome = outcome.and_then(|()| cluster_state::wait(local, &started));
-    let outcome = outcome.inspect_err(|failure| take_back(local, failure, &started))?;
+    let outcome = outcome.inspect_err(|failure| stop_started(local, failure, &started))?;
 
     let server_count = folder.servers().len();
     let address = folder.list(&folder.ecs_nodes());
@@ -185,7 +185,7 @@ fn make_servers(local: &Local, wish: &Wish) -> Result<()> {
     let standby = usize::from(wish.standby).saturating_sub(standby_count);
     let missing = count_all(wish, all_count, standby_count)?.saturating_sub(all_count);
     for left in (1..=missing).rev() {
-        let name = take_in(folder)?;
+        let name = prepare_next_server(folder)?;
         if left <= standby {
             write(&folder.home(&name).join("standby"), "")?;
         }
@@ -194,7 +194,7 @@ fn make_servers(local: &Local, wish: &Wish) -> Result<()> {
 }
 
 /// Stops the processes that this command started, unless the only failure was slow copying.
-fn take_back(local: &Local, failure: &Failure, started: &[Name]) {
+fn stop_started(local: &Local, failure: &Failure, started: &[Name]) {
     if matches!(failure, Failure::Late(_)) || started.is_empty() {
         return;
     }
@@ -218,7 +218,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_comes_up_as_it_was_unless_a_number_is_given() {
+    fn a_cluster_keeps_its_server_count_unless_a_number_is_given() {
         let count = |count, standby, all_count, standby_count| {
             count_all(&Wish { count, standby, ..Wish::default() }, all_count, standby_count)
         };
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn the_command_for_the_ecs_has_each_flag_as_one_word() {
+    fn the_spawn_command_quotes_each_flag_as_one_word() {
         let flags = ["--log-file", "it's mine"].map(OsString::from);
         let command = String::from_utf8(spawn_command(Path::new("/my bin"), &flags)).unwrap();
         assert!(command.starts_with("'/my bin/kvserver' --bootstrap {ecs} --standby "));

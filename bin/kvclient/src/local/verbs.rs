@@ -95,7 +95,7 @@ pub(super) fn add(local: &Local) -> Result<()> {
     }
     let binaries = binaries::find(local, false)?;
     let lock = lock(local)?;
-    let name = take_in(folder)?;
+    let name = prepare_next_server(folder)?;
     let address = start(local, &binaries, &name).inspect_err(|_| {
         // Mark the server as left, so that `up` does not count it, and the next `add` tries it
         // again.
@@ -110,7 +110,7 @@ pub(super) fn add(local: &Local) -> Result<()> {
 
 /// Prepares a folder for the next server. A new server gets the flags of the last `up`, or else
 /// those of server 1.
-pub(super) fn take_in(folder: &Folder) -> Result<Name> {
+pub(super) fn prepare_next_server(folder: &Folder) -> Result<Name> {
     let full = || Failure::Refused(format!("there are {SERVER_COUNT_MAX} servers already"));
     let name = folder.next_server().ok_or_else(full)?;
     let home = folder.home(&name);

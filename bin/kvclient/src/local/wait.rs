@@ -16,7 +16,7 @@ use super::{Failure, Result};
 use terminal::signals::Signals;
 
 /// The time between two checks of a process, a file or the cluster.
-pub(super) const LOOK_EVERY: Duration = Duration::from_millis(100);
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Sleeps and polls, and stops early when a signal arrives.
 #[derive(Clone, Debug, Default)]
@@ -49,7 +49,7 @@ impl Wait {
             if left.is_zero() {
                 return Ok(());
             }
-            thread::sleep(left.min(LOOK_EVERY));
+            thread::sleep(left.min(CHECK_INTERVAL));
         }
     }
 
@@ -65,7 +65,7 @@ impl Wait {
             if result.is_some() || Instant::now() >= end {
                 return Ok(result);
             }
-            self.nap(LOOK_EVERY)?;
+            self.nap(CHECK_INTERVAL)?;
         }
     }
 }

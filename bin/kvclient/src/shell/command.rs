@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_to_live_stands_at_either_end_of_a_value_and_never_deletes() {
+    fn a_ttl_may_precede_or_follow_the_value_but_needs_a_value() {
         let ttl = Some(std::time::Duration::from_secs(60));
         for line in [
             "put k a b --ttl 60",

@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_habit_hides_a_command_and_each_has_one_meaning() {
+    fn no_foreign_command_hides_one_of_ours_and_each_has_one_meaning() {
         let elsewhere = ELSEWHERE.iter().flat_map(|(names, _)| *names);
         let names: Vec<&str> = QUIT.iter().chain(HELP).chain(elsewhere).copied().collect();
         for (index, name) in names.iter().enumerate() {
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn what_ends_a_statement_elsewhere_does_no_harm() {
+    fn a_semicolon_or_parentheses_after_quit_or_help_are_ignored() {
         for verb in ["exit;", "quit;", "quit()", "exit();", "QUIT", "\\Q"] {
             assert_eq!(understood(verb.as_bytes()).unwrap().name, "quit", "{verb}");
         }

@@ -47,8 +47,8 @@ pub(super) fn finish(request: &Request<'_>, interrupt: Interrupt) -> io::Result<
         }
         let following = Following::new(standby, origin, given_up);
         let goal = Goal::Finish { at_ms, accepts_loss: request.args.accept_loss };
-        let outcome = following.run(goal, &interrupt, tell)?;
-        let outcome = outcome.map_err(|refusal| refused_with_way_out(refusal, request.dir))?;
+        let outcome = following.run(goal, &interrupt, print_observation)?;
+        let outcome = outcome.map_err(|refusal| refused_with_advice(refusal, request.dir))?;
         promote(outcome.ok_or_else(|| io::Error::other("interrupted"))?)
     })?;
     announce(request.dir, promotion)
@@ -95,7 +95,7 @@ fn check_time(request: &Request<'_>, at_ms: Option<u64>) -> io::Result<()> {
 
 /// Returns the error for a refusal. If applying a file has failed, the message suggests the restore
 /// point that is already applied, because promoting that one needs no further file.
-fn refused_with_way_out(refusal: Refusal, dir: &Path) -> io::Error {
+fn refused_with_advice(refusal: Refusal, dir: &Path) -> io::Error {
     let applied = State::read(dir).ok().flatten().and_then(|state| state.applied);
     match (refusal, applied) {
         (Refusal::Step(error), Some(Applied { progress, begun: None })) => {
@@ -106,7 +106,7 @@ fn refused_with_way_out(refusal: Refusal, dir: &Path) -> io::Error {
     }
 }
 
-fn tell(observation: Observation) {
+fn print_observation(observation: Observation) {
     match observation {
         Observation::Report(Report::Base(base)) => complain(&format!("fetching the base {base}")),
         Observation::Report(Report::Trouble(text)) => complain(&format!("warning: {text}")),

@@ -71,7 +71,7 @@ fn wrong_usage_exits_with_2() {
 }
 
 #[test]
-fn an_unreachable_server_is_named_with_what_to_do() {
+fn an_unreachable_server_is_reported_with_advice() {
     let nobody = nobody();
     let address = &nobody.address;
     for args in [&["get", "k"][..], &["put", "k", "v"], &["info"], &["export", "-"]] {
@@ -86,7 +86,7 @@ fn an_unreachable_server_is_named_with_what_to_do() {
 }
 
 #[test]
-fn of_several_servers_the_first_that_answers_is_used() {
+fn the_first_listed_server_that_answers_is_used() {
     let server = FakeServer::start();
     let nobody = nobody();
     let servers = format!("{},{}", nobody.address, server.address);
@@ -95,7 +95,7 @@ fn of_several_servers_the_first_that_answers_is_used() {
 }
 
 #[test]
-fn an_option_behind_a_value_is_an_option_and_other_words_are_stored() {
+fn an_option_after_a_value_is_recognized_and_other_words_are_stored() {
     // The server is always named first, so that the test writes to no other server even if the
     // later options are not recognised.
     let server = FakeServer::start();
@@ -151,7 +151,7 @@ fn a_value_comes_out_byte_for_byte() {
 }
 
 #[test]
-fn ranges_and_figures_are_shown() {
+fn key_ranges_and_metrics_are_shown() {
     let server = FakeServer::start();
     let line = format!("{}-{} {}\n", "0".repeat(32), "f".repeat(32), server.address);
     assert_eq!(on(&server, &["keyrange"]).stdout, line);
@@ -192,7 +192,7 @@ fn a_pipe_exits_with_the_worst_outcome() {
 }
 
 #[test]
-fn what_is_no_command_is_answered_with_the_usage_or_the_place_of_the_mistake() {
+fn an_invalid_line_is_answered_with_the_usage_or_the_column_of_the_mistake() {
     let server = FakeServer::start();
     let wrong_words = "put\nput \nget\nget a b\ndelete\nconnect\nconnect a b c\nconnect a x\nconnect a 70000\nconnect a\n\
                        info now\nlogLevel\nlogLevel loud\ncluster\ncluster grow\ncluster join\nquit now\n";
@@ -280,7 +280,7 @@ fn export_and_import_carry_every_record_over() {
 }
 
 #[test]
-fn import_names_bad_lines_and_stops_or_goes_on() {
+fn import_reports_bad_lines_and_continues_only_with_keep_going() {
     let real = Standalone::start();
     let text = "put a 1\n\nput b \\q\nget a\nput full x\nput c 3\r\n";
     let folder = tempfile::tempdir().unwrap();
@@ -321,7 +321,7 @@ fn import_ends_with_3_when_the_connection_breaks() {
 }
 
 #[test]
-fn data_is_moved_neither_to_nor_from_a_server_before_the_last_release() {
+fn data_commands_refuse_a_server_older_than_the_last_release() {
     let real = Standalone::start();
     let folder = tempfile::tempdir().unwrap();
     let [records, backup, text, dump, copies] =
@@ -399,7 +399,7 @@ fn a_closed_pipe_ends_an_export_quietly() {
 }
 
 #[test]
-fn the_exit_code_survives_when_nobody_reads() {
+fn the_exit_code_is_right_even_if_the_output_pipe_is_closed() {
     let real = Standalone::start();
     let server = FakeServer::in_front_of(&real, VERSION);
     for (args, input, code) in [

@@ -109,7 +109,7 @@ fn the_status_advises_no_rebalance_of_bytes_that_copies_nothing() {
 }
 
 #[test]
-fn health_is_the_worst_that_the_status_tells() {
+fn health_reports_the_worst_problem_in_the_status() {
     let ecs = FakeEcs::start(&[]);
     for (changes, code, said) in [
         (&[][..], 0, "all 4,096 slots have their 2 copies\n"),
@@ -147,7 +147,7 @@ fn health_is_the_worst_that_the_status_tells() {
 }
 
 #[test]
-fn health_is_not_0_while_slots_depend_on_a_zone_that_may_go() {
+fn health_fails_while_losing_a_zone_would_stop_writes() {
     let ecs = FakeEcs::start(&[]);
     let copying = format!(
         r#""moves":[{{"to":"{ID}","done":1,"to_do":9,"bytes_to_do":0,"hand_overs":0,"from":[]}}"#
@@ -184,7 +184,7 @@ fn the_status_says_what_waits_for_a_higher_format_level() {
 }
 
 #[test]
-fn moves_count_only_on_request_and_versions_are_shown_if_they_differ() {
+fn moves_fail_health_only_with_settled_and_differing_versions_are_shown() {
     let ecs = FakeEcs::start(&[(
         "status",
         &two_servers(&[(r#""complete":4096"#, r#""complete":4000"#)]),
@@ -205,7 +205,7 @@ fn moves_count_only_on_request_and_versions_are_shown_if_they_differ() {
 }
 
 #[test]
-fn what_would_be_lost_is_shown_before_it_is() {
+fn recover_shows_the_loss_before_it_acts() {
     let holder = |slots| {
         format!(r#"{{"server":"{ID}","address":"10.0.0.7:5153","slots":{slots},"bytes":2048}}"#)
     };
@@ -283,7 +283,7 @@ fn a_discard_shows_who_differs_and_needs_consent_and_a_known_server() {
 }
 
 #[test]
-fn a_discard_on_a_terminal_goes_on_only_after_yes() {
+fn a_discard_on_a_terminal_proceeds_only_after_yes() {
     let ecs = FakeEcs::start(&[
         ("status", &differing(1)),
         (&format!("discard {ID} lose_data"), &format!("discard_success {ID}")),
@@ -300,7 +300,7 @@ fn a_discard_on_a_terminal_goes_on_only_after_yes() {
 }
 
 #[test]
-fn a_ring_is_its_arcs_and_what_they_sum_to() {
+fn the_ring_is_shown_as_its_arcs_and_each_servers_total() {
     let token = |end: &str, server: &str, slots: u16| {
         let server = server.repeat(32);
         format!(
@@ -326,7 +326,7 @@ fn a_ring_is_its_arcs_and_what_they_sum_to() {
 }
 
 #[test]
-fn json_is_passed_on_as_it_came() {
+fn json_from_the_ecs_is_printed_unchanged() {
     let plan =
         "{\"refusal\":null,\"moves\":[],\"slots\":0,\"bytes\":0,\"shares\":[],\"later\":[1]}";
     let ring = "{\"version\":1,\"slot_count\":4096,\"tokens\":[]}";
@@ -353,7 +353,7 @@ fn json_is_passed_on_as_it_came() {
 }
 
 #[test]
-fn orders_are_given_and_refusals_told() {
+fn cluster_commands_are_sent_and_refusals_are_reported() {
     let ecs = FakeEcs::start(&[
         ("join 111d", &format!("join_success {ID}")),
         (
@@ -385,7 +385,7 @@ fn orders_are_given_and_refusals_told() {
 }
 
 #[test]
-fn without_a_cluster_or_its_coordinator_it_says_so() {
+fn a_missing_cluster_or_an_unreachable_coordinator_is_reported() {
     let server = FakeServer::start();
     let ran = run(&["-s", &server.address, "cluster", "status"]);
     assert!(ran.code == 1 && ran.stderr.contains("a single server without a cluster"), "{ran:?}");
@@ -396,7 +396,7 @@ fn without_a_cluster_or_its_coordinator_it_says_so() {
 }
 
 #[test]
-fn a_watch_shows_what_changes_until_q_and_gives_the_terminal_back() {
+fn watch_shows_changes_until_q_and_restores_the_terminal() {
     let ecs = FakeEcs::start(&[("status", &status(4000))]);
     let home = tempfile::tempdir().unwrap();
     let server = FakeServer::start();
@@ -414,7 +414,7 @@ fn a_watch_shows_what_changes_until_q_and_gives_the_terminal_back() {
 }
 
 #[test]
-fn the_prompt_has_the_same_commands() {
+fn the_cluster_commands_also_work_at_the_prompt() {
     let ecs = FakeEcs::start(&[("status", &status(4096))]);
     let (server, home) = (FakeServer::start(), tempfile::tempdir().unwrap());
     server.set_ecs(&ecs.address);

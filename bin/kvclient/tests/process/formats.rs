@@ -13,27 +13,27 @@ fn import(server: &Standalone, format: &str, options: &[&str], text: &[u8]) -> R
 }
 
 /// The entries that every valid variant of the test file must produce.
-const MEANT: [(&str, &str); 3] =
+const EXPECTED_ENTRIES: [(&str, &str); 3] =
     [("a", "1"), ("city", "Zürich; am See, \"oben\""), ("two", "line 1\nline 2")];
 
 /// Formats the entries as rows with `separator` and the line ending `end`, after the text `above`.
 fn table(above: &str, separator: char, end: &str) -> String {
     let cell = |text: &str| format!("\"{}\"", text.replace('"', "\"\""));
-    let rows = MEANT.map(|(key, value)| format!("{key}{separator}{}{end}", cell(value)));
+    let rows = EXPECTED_ENTRIES.map(|(key, value)| format!("{key}{separator}{}{end}", cell(value)));
     format!("{above}key{separator}value{end}{}", rows.concat())
 }
 
-fn assert_meant(server: &Standalone, ran: &Ran, name: &str) {
+fn assert_expected_entries(server: &Standalone, ran: &Ran, name: &str) {
     assert_eq!(ran.code, 0, "{name}: {ran:?}");
     assert!(ran.stdout.starts_with("stored 3 records"), "{name}: {ran:?}");
-    for (key, value) in MEANT {
+    for (key, value) in EXPECTED_ENTRIES {
         assert_eq!(server.record(key.as_bytes()), Some(value.into()), "{name}: {key}");
     }
-    assert_eq!(server.count(), MEANT.len(), "{name}");
+    assert_eq!(server.count(), EXPECTED_ENTRIES.len(), "{name}");
 }
 
 #[test]
-fn json_lines_may_have_pieces_and_databases_and_a_dry_run_names_them() {
+fn json_lines_may_hold_collections_and_databases_and_a_dry_run_lists_them() {
     let server = Standalone::start();
     let lines = br#"{"key":"q","list":["x"],"more":true}
 {"key":"q","piece":2.0,"list":["y"],"value":null,"set":null,"more":null}
@@ -47,11 +47,11 @@ fn json_lines_may_have_pieces_and_databases_and_a_dry_run_names_them() {
 }
 
 #[test]
-fn a_table_means_the_same_in_every_form_in_which_it_is_saved() {
+fn a_table_imports_the_same_with_any_encoding_separator_and_line_ending() {
     let server = Standalone::start();
     let plain = table("", ',', "\n");
-    let json =
-        MEANT.map(|(key, value)| serde_json::json!({ "key": key, "value": value }).to_string());
+    let json = EXPECTED_ENTRIES
+        .map(|(key, value)| serde_json::json!({ "key": key, "value": value }).to_string());
     let json = json.join("\n");
     let marked = |text: &str| format!("\u{feff}{text}");
     let (latin, _, _) = encoding_rs::WINDOWS_1252.encode(&plain);
@@ -85,7 +85,7 @@ fn a_table_means_the_same_in_every_form_in_which_it_is_saved() {
     ] {
         server.clear();
         let ran = import(&server, format, options, &bytes);
-        assert_meant(&server, &ran, name);
+        assert_expected_entries(&server, &ran, name);
     }
 }
 
@@ -104,7 +104,7 @@ fn files_of_put_lines_are_imported_whatever_their_names() {
 }
 
 #[test]
-fn what_could_be_stored_wrong_is_refused_with_line_and_cause() {
+fn input_that_could_be_stored_wrongly_is_refused_with_line_and_cause() {
     let server = Standalone::start();
     for (format, text, line, cause) in [
         ("csv", &b"a,1\nb,2\n"[..], 0, "no row in the first 20 names the columns key and value"),
@@ -193,7 +193,7 @@ fn utf_16_that_is_cut_off_or_damaged_ends_the_import_before_its_line() {
 }
 
 #[test]
-fn what_export_writes_is_read_back_exactly_in_every_format() {
+fn an_export_is_imported_unchanged_in_every_format() {
     let old = Standalone::start();
     let new = Standalone::start();
     for (key, value) in [
@@ -249,7 +249,7 @@ fn what_export_writes_is_read_back_exactly_in_every_format() {
 }
 
 #[test]
-fn an_export_without_a_format_goes_by_its_name() {
+fn an_export_without_a_format_takes_it_from_the_file_name() {
     let server = Standalone::start();
     server.insert(b"a", b"1");
     let folder = tempfile::tempdir().unwrap();
@@ -282,7 +282,7 @@ fn a_dry_run_shows_entries_and_every_bad_line_and_needs_no_server() {
 }
 
 #[test]
-fn an_import_that_ended_early_continues_where_it_says() {
+fn a_failed_import_can_be_resumed_at_the_line_that_it_reports() {
     let text = "key,value\na,1\n\"b\n\",2\nfull,3\nc,4\n";
     let real = Standalone::start();
     let server = FakeServer::in_front_of(&real, VERSION);
@@ -296,7 +296,7 @@ fn an_import_that_ended_early_continues_where_it_says() {
 }
 
 #[test]
-fn a_time_to_live_goes_with_its_value_unless_it_is_over() {
+fn expiry_times_are_imported_and_expired_values_are_skipped() {
     let text =
         "key,value,expires_at\na,1,2999-01-01T00:00:00Z\nb,2,2001-01-01T00:00:00+01:00\nc,3,\n";
     let server = Standalone::start();

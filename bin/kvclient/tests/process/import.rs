@@ -45,7 +45,7 @@ fn any_bytes_that_were_exported_are_imported_exactly() {
 }
 
 #[test]
-fn a_file_means_the_same_however_its_lines_end() {
+fn a_file_imports_the_same_with_any_line_ending() {
     let server = Standalone::start();
     for text in [
         "put a 1\nput b Zürich\n",
@@ -91,7 +91,7 @@ fn text_that_would_be_stored_wrong_is_refused_with_the_cause() {
 }
 
 #[test]
-fn lines_under_way_that_are_refused_for_the_same_reason_are_told_once() {
+fn pipelined_lines_that_are_refused_for_the_same_reason_are_reported_once() {
     let real = Standalone::start();
     let server = FakeServer::in_front_of(&real, VERSION);
     let text = "put full x\n".repeat(100);
@@ -103,7 +103,7 @@ fn lines_under_way_that_are_refused_for_the_same_reason_are_told_once() {
 }
 
 #[test]
-fn what_may_have_been_meant_otherwise_is_stored_as_export_writes_it_and_told_once() {
+fn ambiguous_lines_are_read_in_the_export_format_with_one_note_for_each_kind() {
     let server = Standalone::start();
     let text = [
         &br"put path D:\new\readme.txt"[..],
@@ -135,7 +135,7 @@ fn what_may_have_been_meant_otherwise_is_stored_as_export_writes_it_and_told_onc
 }
 
 #[test]
-fn what_a_slow_program_writes_is_stored_as_it_comes() {
+fn input_from_a_slow_program_is_stored_as_it_arrives() {
     let server = Standalone::start();
     let mut child = kvclient()
         .args(["-s", &server.address, "import", "-"])
@@ -159,7 +159,7 @@ fn what_a_slow_program_writes_is_stored_as_it_comes() {
 }
 
 #[test]
-fn a_pipe_of_commands_takes_a_mark_and_refuses_what_it_would_misread() {
+fn a_pipe_accepts_a_byte_order_mark_but_refuses_utf_16_and_bare_carriage_returns() {
     for (text, code, said) in [
         ("\u{feff}put a 1\r\nget a".as_bytes().to_vec(), 0, "stored a\n1\n"),
         (b"put a 1\rput b 2\r".to_vec(), 2, "error: the lines end in carriage returns alone"),

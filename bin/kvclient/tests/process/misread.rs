@@ -46,7 +46,7 @@ fn check(server: &Standalone, words: &str, text: &str, code: i32, stored: &str, 
 }
 
 #[test]
-fn a_file_with_one_meaning_is_stored_without_a_word() {
+fn an_unambiguous_file_is_stored_without_a_note() {
     let server = Standalone::start();
     for (words, text, stored) in [
         ("x.csv", "put a 1\nput cols id,key,value\nput z 1,2,3\n", "a=1 cols=id,key,value z=1,2,3"),
@@ -67,7 +67,7 @@ fn a_file_with_one_meaning_is_stored_without_a_word() {
 }
 
 #[test]
-fn what_was_assumed_is_told_with_the_option_for_the_other_meaning() {
+fn an_assumption_is_reported_with_the_option_that_overrides_it() {
     let server = Standalone::start();
     let own = "id,name,expires_at\n1,Ann,2020-01-01T00:00:00Z\n2,Bob,2099-01-01\n";
     for (words, text, stored, said) in [
@@ -117,7 +117,7 @@ fn what_was_assumed_is_told_with_the_option_for_the_other_meaning() {
 }
 
 #[test]
-fn what_cannot_be_read_is_refused_with_a_way_out() {
+fn an_unreadable_file_is_refused_with_advice() {
     let server = Standalone::start();
     for (words, text, stored, said) in [
         ("x.csv", "key,color,value,size\na,1,2\n", "", "line 2: the row has 3 cells"),

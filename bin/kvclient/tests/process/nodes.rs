@@ -58,7 +58,7 @@ h:1 leads 3 voters; one more loss stops decisions
 }
 
 #[test]
-fn health_misses_a_voter_of_the_ecs_and_no_learner() {
+fn health_fails_for_an_absent_ecs_voter_but_not_for_an_absent_learner() {
     let ecs = FakeEcs::start(&[]);
     let voter_away = group("\"h:1\"", 3);
     let learner_away =
@@ -72,7 +72,7 @@ fn health_misses_a_voter_of_the_ecs_and_no_learner() {
 }
 
 #[test]
-fn health_waits_for_new_nodes_whose_votes_let_the_ecs_lose_one() {
+fn health_fails_until_new_ecs_nodes_have_become_voters() {
     let ecs = FakeEcs::start(&[]);
     let voting = group("\"h:1\"", 3).replace(r#"false,"silent_ms":7100"#, "true");
     for (group, code) in [(voting.replace("follower", "learner"), 1), (voting, 0)] {
@@ -110,7 +110,7 @@ fn without_a_leader_the_nodes_are_still_shown() {
 }
 
 #[test]
-fn removing_a_node_is_done_or_refused_or_of_unknown_outcome() {
+fn removing_a_node_reports_success_refusal_or_an_unknown_outcome() {
     let ecs = FakeEcs::start(&[]);
     for (reply, code, said) in [
         ("remove_node_success cccc03", 0, "cccc03 is no longer a node"),

@@ -42,7 +42,7 @@ fn data_file(folder: &Path) -> PathBuf {
 }
 
 /// Corrupts a byte in the middle of a file. The file is replaced by a corrupted copy.
-fn spoil(path: &Path) {
+fn corrupt(path: &Path) {
     let mut bytes = fs::read(path).unwrap();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 0x10;
@@ -61,7 +61,7 @@ fn restore(backup: &Path, folder: &Path) -> Ran {
 }
 
 #[test]
-fn a_whole_folder_is_verified_and_a_spoilt_byte_is_named() {
+fn an_intact_folder_passes_verify_and_a_corrupt_byte_is_reported() {
     let home = tempfile::tempdir().unwrap();
     let (folder, backup) = (home.path().join("store"), home.path().join("backup"));
     store_and_backup(&folder, &backup);
@@ -71,7 +71,7 @@ fn a_whole_folder_is_verified_and_a_spoilt_byte_is_named() {
     assert!(ran.stdout.ends_with(": no damage\n"), "{ran:?}");
 
     let file = data_file(&backup);
-    spoil(&file);
+    corrupt(&file);
     let ran = verify(&backup);
     assert_eq!(ran.code, 1, "{ran:?}");
     assert!(ran.stdout.starts_with(&format!("damaged: {} at ", file.display())), "{ran:?}");
@@ -132,7 +132,7 @@ fn restore_refuses_a_folder_with_something_in_it_and_a_damaged_backup() {
     assert_eq!(ran.code, 1, "{ran:?}");
     assert!(ran.stderr.contains("is not empty; restore into a new folder"), "{ran:?}");
 
-    spoil(&data_file(&backup));
+    corrupt(&data_file(&backup));
     let restored = home.path().join("restored");
     let ran = restore(&backup, &restored);
     assert_eq!(ran.code, 1, "{ran:?}");

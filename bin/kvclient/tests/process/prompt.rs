@@ -119,7 +119,7 @@ fn a_history_that_cannot_be_written_is_no_error() {
 }
 
 #[test]
-fn connecting_failing_and_leaving_are_told() {
+fn the_prompt_reports_connects_connection_failures_and_disconnects() {
     let (server, home) = (FakeServer::start(), tempfile::tempdir().unwrap());
     let nobody = nobody();
     let address = &nobody.address;
@@ -161,7 +161,7 @@ fn colours_are_used_unless_they_are_refused() {
 }
 
 #[test]
-fn a_stored_value_cannot_give_the_terminal_orders() {
+fn escape_sequences_in_a_stored_value_do_not_reach_the_terminal() {
     let (server, home) = (FakeServer::start(), tempfile::tempdir().unwrap());
     server.insert(b"k", b"\x1b]0;owned\x07\x1b[2J");
     let mut terminal = prompt(&server, home.path());
@@ -173,7 +173,7 @@ fn a_stored_value_cannot_give_the_terminal_orders() {
 }
 
 #[test]
-fn ctrl_c_gives_up_the_request_that_waits_and_the_prompt_goes_on() {
+fn ctrl_c_cancels_the_waiting_request_and_the_prompt_continues() {
     let (server, home) = (FakeServer::start(), tempfile::tempdir().unwrap());
     let script = format!("exec \"$0\" -s {} --timeout 600", server.address);
     let mut terminal = Terminal::start_script(&script, home.path());
@@ -207,7 +207,7 @@ fn ctrl_c_gives_up_the_request_that_waits_and_the_prompt_goes_on() {
 }
 
 #[test]
-fn ctrl_c_ends_a_command_with_status_130_and_what_is_known_of_its_outcome() {
+fn ctrl_c_ends_a_command_with_status_130_and_reports_its_outcome() {
     let home = tempfile::tempdir().unwrap();
     for (command, words) in [
         ("put silent v", "it may or may not take effect"),

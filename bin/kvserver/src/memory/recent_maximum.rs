@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lower_limit_counts_only_when_it_has_lasted_and_a_higher_one_at_once_r93() {
+    fn a_lower_limit_applies_after_the_window_and_a_higher_one_at_once_r93() {
         let mut highest = RecentMaximum::default();
         let start = Instant::now();
         for (seconds, figure, expected) in

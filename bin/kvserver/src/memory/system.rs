@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stacks_and_mappings_count_as_far_as_an_rlimit_lacks_room_for_them() {
+    fn stacks_and_mappings_count_only_where_they_exceed_an_rlimits_slack() {
         let status = "VmSize:\t 204800 kB\nVmRSS:\t 30720 kB\nVmData:\t 102400 kB\nThreads:\t20\n";
         for (data_mib, address_space_mib, program_mib, process_mib) in [
             (None, None, 32, 30),

@@ -144,7 +144,7 @@ impl Watcher {
         };
         let allowance = self.machine.step(reading);
         let lasting_count = self.new_connection_count(&allowance, open_count, 1);
-        let figures = MemoryMetrics {
+        let metrics = MemoryMetrics {
             connection_count_max: to_usize(open_count).saturating_add(lasting_count),
             limit_len: self.limit.len,
             keys_len: reading.keys_len,
@@ -152,8 +152,8 @@ impl Watcher {
             lasting_keys_len_max: self.highest.note(Instant::now(), allowance.keys_len_max),
             is_full: allowance.pressure != MemoryPressure::None,
         };
-        self.log_change(figures, reading.process_len);
-        self.gauge.set(figures);
+        self.log_change(metrics, reading.process_len);
+        self.gauge.set(metrics);
         let new_count = self.new_connection_count(&allowance, open_count, CONNECTIONS_PART);
         let new_count_per_port = new_count / self.listeners.len().max(1);
         self.apply(&allowance, new_count_per_port);
@@ -192,20 +192,20 @@ impl Watcher {
         to_usize(fitting_count.min(counted_count))
     }
 
-    fn log_change(&mut self, figures: MemoryMetrics, process_len: u64) {
-        let percent = figures.percent();
+    fn log_change(&mut self, metrics: MemoryMetrics, process_len: u64) {
+        let percent = metrics.percent();
         if percent >= WARNING_PERCENT && !self.has_warned {
             log::warn!(
                 "memory is {percent} % full: raise --max-memory, add servers or delete keys before puts are refused"
             );
         }
         self.has_warned = percent >= if self.has_warned { CALM_PERCENT } else { WARNING_PERCENT };
-        match (self.gauge.read().is_full, figures.is_full) {
+        match (self.gauge.read().is_full, metrics.is_full) {
             (false, true) => log::warn!(
                 "memory full: keys take {} MiB, and the process {} of {} MiB; puts are refused until memory is free",
-                figures.keys_len >> 20,
+                metrics.keys_len >> 20,
                 process_len >> 20,
-                figures.limit_len >> 20
+                metrics.limit_len >> 20
             ),
             (true, false) => log::info!("memory is free again: puts are accepted"),
             (false, false) | (true, true) => {}

@@ -54,7 +54,7 @@ fn adopting(databases: &[u8]) -> Options {
 }
 
 #[test]
-fn databases_are_given_in_turn_and_only_while_empty_r126() {
+fn databases_are_allocated_round_robin_and_only_if_empty_r126() {
     let mut site = Site { filled: vec![17], ..Site::default() };
     assert_eq!(site.add("a", with_count(2)).unwrap().databases, [16, 18]);
     site.settings.applications.clear();
@@ -69,7 +69,7 @@ fn databases_are_given_in_turn_and_only_while_empty_r126() {
 }
 
 #[test]
-fn a_repeated_addition_keeps_its_databases_and_a_ready_entry_its_options() {
+fn a_repeated_addition_keeps_the_databases_and_does_not_change_a_ready_entry() {
     let mut site = Site::default();
     site.change(reserve, "a", of_kind(Kind::Queue)).unwrap();
     let entry = site.add("a", of_kind(Kind::Cache)).unwrap().clone();
@@ -99,7 +99,7 @@ fn adopted_databases_get_a_copy_of_their_rule_and_their_events_r156() {
 }
 
 #[test]
-fn only_an_operator_chooses_the_policy_of_databases_that_differ_r156() {
+fn databases_with_different_policies_get_a_common_one_only_from_an_operator_r156() {
     let mut site = Site { filled: vec![20], ..Site::default() };
     site.settings.cluster = Rule { len_max: 9, policy: Policy::AllkeysLru };
     site.settings.databases.insert(4, Rule { len_max: 1, policy: Policy::Noeviction });

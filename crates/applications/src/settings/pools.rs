@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_of_the_last_release_gets_its_rule_once_and_inherits_no_later_one_r156() {
+    fn an_entry_without_a_rule_copies_the_current_one_and_ignores_later_changes_r156() {
         let cache = Rule { len_max: 7, policy: Policy::AllkeysLru };
         let mut settings = Settings::default();
         settings.databases.insert(3, cache);

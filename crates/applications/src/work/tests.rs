@@ -98,7 +98,7 @@ impl Site {
 }
 
 #[test]
-fn a_swap_exchanges_databases_libraries_and_forms_and_opens_only_what_was_open_r158() {
+fn a_swap_exchanges_data_and_placements_and_reopens_only_open_applications_r158() {
     let mut site = Site::new();
     site.run(Closing::close("next", None)).unwrap();
     let before = site.entry("shop").clone();
@@ -149,7 +149,7 @@ fn a_sibling_is_never_overwritten_and_its_name_always_fits_r159() {
 }
 
 #[test]
-fn an_opening_gives_up_the_work_and_marks_only_an_unfinished_sibling_r160() {
+fn opening_an_application_abandons_its_task_and_removes_its_unfinished_sibling_r160() {
     let mut site = Site::new();
     let work = site.begin("shop", &Task::Reshape { is_pinned: false }).unwrap();
     site.run(Closing::close("shop", Some(work.id))).unwrap();
@@ -196,7 +196,7 @@ fn a_restore_needs_an_application_that_is_empty_after_its_closing_r162() {
 }
 
 #[test]
-fn a_sibling_does_not_pass_to_a_new_application_of_its_original_s_name_r126() {
+fn a_new_application_does_not_inherit_the_sibling_of_a_removed_namesake_r126() {
     let mut site = Site::new();
     site.swap("shop", &rewind(5));
     assert_eq!(site.entry("shop-before").sibling_of.as_deref(), Some("shop"));
@@ -220,7 +220,7 @@ fn a_rewind_in_place_outlives_a_closing_that_fails_r185() {
 }
 
 #[test]
-fn a_closing_that_fails_opens_the_application_unless_another_has_succeeded_r157() {
+fn a_failed_closing_reopens_the_application_unless_another_closing_succeeded_r157() {
     use ClosingChange::{Close, Fence, Undo};
     // Each case lists the changes of the failing closing, and the change before which the other
     // closing runs.
@@ -268,8 +268,7 @@ fn an_application_keeps_its_further_databases_through_a_rewind_and_the_swap_back
 }
 
 #[test]
-fn keys_that_arrive_in_a_further_database_go_with_a_rewind_and_stay_in_a_change_of_placement_r185()
-{
+fn late_keys_in_an_extra_database_are_swapped_out_by_a_rewind_but_not_a_reshape_r185() {
     for (task, first, set_aside) in [
         (rewind(5), [50, 51, 52, 21], &[18, 19, 20][..]),
         (Task::Reshape { is_pinned: true }, [50, 19, 20, 21], &[18]),

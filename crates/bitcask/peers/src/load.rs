@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_is_taken_only_for_its_own_key_and_version() {
+    fn a_value_is_accepted_only_for_its_own_key_and_version() {
         let values = Values::new();
         let value = values.value(7, 2);
         assert!(values.check(7, 2, Some(&value)).is_ok());

@@ -37,15 +37,15 @@ pub(crate) fn run(args: &Args, folder: &Path) -> Result<Report> {
     if stats.key_count as u64 != args.keys {
         return Err(format!("{} keys, not {}", stats.key_count, args.keys).into());
     }
-    let a_key = |len: u64| len as f64 / args.keys as f64;
-    let all = a_key(resident_len);
+    let per_key = |len: u64| len as f64 / args.keys as f64;
+    let all = per_key(resident_len);
     let mut report = Report::new(format!("Memory; {} keys of {KEY_LEN} B", args.keys));
     report.add(
         "bytes a key",
         vec![
             Figure::new("resident", all, 1, ""),
             Figure::new("resident without the key", all - KEY_LEN as f64, 1, ""),
-            Figure::new("keydir", a_key(stats.keydir_len as u64), 1, ""),
+            Figure::new("keydir", per_key(stats.keydir_len as u64), 1, ""),
         ],
     );
     Ok(report)

@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_report_reads_as_a_table_and_as_json() {
+    fn a_report_is_formatted_as_a_table_and_as_json() {
         let mut report = Report::new("Time");
         report.add("open", vec![Figure::new("median", 1.25, 1, " s")]);
         assert_eq!(report.markdown(), "Time\n\n| | median |\n|---|---:|\n| open | 1.2 s |\n");

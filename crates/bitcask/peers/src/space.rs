@@ -24,7 +24,7 @@ use crate::report::{Figure, Report};
 const SETTLED_FOR: Duration = Duration::from_secs(4);
 /// The longest wait for merges to settle.
 const SETTLE_MAX: Duration = Duration::from_secs(120);
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Args {
@@ -113,7 +113,7 @@ fn wait_until_settled(folder: &Path) -> Result<()> {
         if began_at.elapsed() > SETTLE_MAX {
             return Err("merges did not settle".into());
         }
-        load::wait_out(LOOK_EVERY);
+        load::wait_out(CHECK_INTERVAL);
         let now = folder_len(folder)?;
         if now != last {
             (last, since) = (now, Instant::now());

@@ -111,12 +111,12 @@ impl Batch {
 
     /// Returns the last record of a key.
     fn newest(&self, slot: SlotId, key: &[u8]) -> Option<&Placed> {
-        let is_it = |record: &&Placed| {
+        let is_match = |record: &&Placed| {
             record.content == Content::Key
                 && record.generation.slot() == slot
                 && self.bytes.get(record.key.clone()) == Some(key)
         };
-        self.records.iter().rev().find(is_it)
+        self.records.iter().rev().find(is_match)
     }
 
     /// Returns a record's expiry and request id. Most records have neither, and are not decoded

@@ -44,12 +44,12 @@ pub(crate) struct Located {
 pub(crate) struct Keeper {
     /// Whether a snapshot is being kept. If not, writes skip the lock.
     is_keeping: AtomicBool,
-    moment: Mutex<KeptMoment>,
+    moment: Mutex<KeptSnapshot>,
 }
 
 /// The entries kept for one snapshot. The snapshot is incomplete for a slot that is missing here.
 #[derive(Debug, Default)]
-struct KeptMoment {
+struct KeptSnapshot {
     id: u64,
     len: usize,
     len_max: usize,
@@ -65,7 +65,7 @@ struct KeptSlot {
 }
 
 impl Keeper {
-    fn lock(&self) -> MutexGuard<'_, KeptMoment> {
+    fn lock(&self) -> MutexGuard<'_, KeptSnapshot> {
         self.moment.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -82,7 +82,7 @@ impl Keeper {
             (range.slot, slot)
         };
         let mut moment = self.lock();
-        *moment = KeptMoment { id, len: 0, len_max, slots: ranges.iter().map(kept).collect() };
+        *moment = KeptSnapshot { id, len: 0, len_max, slots: ranges.iter().map(kept).collect() };
         self.is_keeping.store(!ranges.is_empty(), Ordering::Release);
     }
 

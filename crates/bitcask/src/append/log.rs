@@ -419,8 +419,8 @@ fn check_space(log: &Log, tail: &mut Tail, batch: &Batch, context: &LogContext<'
     }
     let free_len = check_free_space(log, tail, len, context)?;
     let last_len = free_space::last_len(context.config);
-    let has_least = free_len >= last_len.saturating_add(len) || last_len == 0;
-    if log.is_full() && (batch.is_refused_when_full() || !has_least) {
+    let leaves_manifest_space = free_len >= last_len.saturating_add(len) || last_len == 0;
+    if log.is_full() && (batch.is_refused_when_full() || !leaves_manifest_space) {
         return Err(Error::Full { folder: context.folder(), free_len });
     }
     Ok(())
@@ -444,7 +444,7 @@ fn early_seal_len(tail: &Tail, space_usage: SpaceUsage, context: &LogContext<'_>
 /// Makes sure that the active file can take `len` bytes, and ends with a whole record.
 fn prepare_file(tail: &mut Tail, len: u64, context: &LogContext<'_>) -> Result<()> {
     if !has_room(tail, len, context) {
-        context.health.poison_on_failure(make_room(tail, len, context))?;
+        context.health.poison_on_failure(begin_next_file(tail, len, context))?;
     }
     if let Some(active) = tail.active.as_mut().filter(|active| active.has_remains) {
         truncate_remains(active, context).map_err(|error| as_refusal(error, context))?;
@@ -462,7 +462,7 @@ fn has_room(tail: &Tail, len: u64, context: &LogContext<'_>) -> bool {
 
 /// Begins a new file for a write of `len` bytes. If a transient error prevents that, the old file
 /// keeps growing.
-fn make_room(tail: &mut Tail, len: u64, context: &LogContext<'_>) -> Result<()> {
+fn begin_next_file(tail: &mut Tail, len: u64, context: &LogContext<'_>) -> Result<()> {
     match tail.active.as_ref().map(|active| active.footer.data_end + len) {
         None => change_file(tail, context),
         Some(end) => match change_file(tail, context) {

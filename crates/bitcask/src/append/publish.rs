@@ -237,7 +237,7 @@ impl Engine {
         let Pending { entry, content, expires_at_ms, .. } = pending;
         self.files.with(entry.file, |file| match content {
             _ if !effect.is_live => file.sub_live(entry.live_len()),
-            Content::Key => file.count_ending(entry, *expires_at_ms),
+            Content::Key => file.count_expiring(entry, *expires_at_ms),
             Content::Request | Content::Remembered => {}
         });
         self.count_dead(effect.replaced);

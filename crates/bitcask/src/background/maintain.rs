@@ -20,7 +20,7 @@ pub(crate) fn run(engine: &Engine, mut deletes: Option<&mut MassDeletes>) -> Res
     count_dropped_as_dead(engine);
     engine.remove_cleared();
     // One failing file must not prevent the other hint files, or the merges.
-    let mut outcome = write_hints(engine, is_lasting);
+    let mut outcome = write_hints(engine, is_unlikely_to_merge);
     let merged = loop {
         engine.trimmer.run(&engine.keydir, engine.config.clock.now_ms());
         outcome = outcome.and(removal::tend(engine));
@@ -33,7 +33,7 @@ pub(crate) fn run(engine: &Engine, mut deletes: Option<&mut MassDeletes>) -> Res
         if !has_more || engine.is_stopping() {
             break merged;
         }
-        outcome = outcome.and(write_hints(engine, is_lasting));
+        outcome = outcome.and(write_hints(engine, is_unlikely_to_merge));
     };
     merged.map(|_| ()).and(outcome).and(write_hints(engine, |_| true))
 }
@@ -53,7 +53,7 @@ fn compact(engine: &Engine) -> bool {
 
 /// Returns whether a file is unlikely to be merged soon. Writing hints for a file that is about to
 /// be merged would be wasted work, at a time when merges are busy.
-fn is_lasting(file: &DataFile) -> bool {
+fn is_unlikely_to_merge(file: &DataFile) -> bool {
     file.dead_len() * 100 < file.data_end() * choice::INPUT_DEAD_PERCENT
 }
 

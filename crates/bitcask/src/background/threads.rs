@@ -29,7 +29,7 @@ const NOTE_EVERY: Duration = Duration::from_secs(1);
 /// How long the thread for commit points waits for another thread's sync before it syncs itself.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// Time between two checks whether another thread has synced.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Limits the records above the stored commit points: one is allowed per this many bytes of key
 /// memory. After a crash each such record is pending, and takes about a quarter of this amount
 /// (R78).
@@ -123,8 +123,8 @@ fn run_syncs(engine: &Engine) {
 fn pause_until(engine: &Engine, limit: Duration, is_over: impl Fn() -> bool) {
     let mut waited = Duration::ZERO;
     while waited < limit && !is_over() && !engine.is_stopping() {
-        engine.background.pause(LOOK_EVERY);
-        waited += LOOK_EVERY;
+        engine.background.pause(CHECK_INTERVAL);
+        waited += CHECK_INTERVAL;
     }
 }
 

@@ -50,7 +50,7 @@ pub(crate) fn mark_unnamed(engine: &Engine) -> Result<()> {
 
 /// Sets the flags for unnamed damage if the folder's `names` include the marker of an earlier
 /// recovery.
-pub(crate) fn load_mark(engine: &Engine, names: &[String]) {
+pub(crate) fn load_unnamed_marker(engine: &Engine, names: &[String]) {
     if names.iter().any(|name| name == MARKER_NAME) {
         engine.damage.has_unnamed.store(true, Ordering::Release);
         engine.damage.has_marker.store(true, Ordering::Release);
@@ -64,12 +64,12 @@ pub(crate) fn tend(engine: &Engine) -> Result<()> {
     }
     let mut outcome = engine.damaged_records().try_for_each(|it| engine.repair_from_memory(&it));
     for file in engine.files.all().iter().filter(|file| file.is_damaged() || file.is_suspect()) {
-        outcome = outcome.and(tend_file(engine, file));
+        outcome = outcome.and(inspect_and_remove(engine, file));
     }
     outcome.and(remove_set_aside(engine))
 }
 
-fn tend_file(engine: &Engine, file: &Arc<DataFile>) -> Result<()> {
+fn inspect_and_remove(engine: &Engine, file: &Arc<DataFile>) -> Result<()> {
     if !file.is_sealed() {
         engine.log.seal(&engine.log_context())?;
     }

@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_held_is_given_up_piece_by_piece_to_who_finds_no_room_and_outlives_the_process() {
+    fn the_reserve_survives_a_restart_and_is_released_piece_by_piece_on_a_full_disk() {
         let folder = tempfile::tempdir().unwrap();
         let held = ReserveFile::of(folder.path());
         assert_eq!(held.len(), 0);
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn other_failures_than_a_full_disk_are_not_tried_again() {
+    fn failures_other_than_a_full_disk_are_not_retried() {
         let folder = tempfile::tempdir().unwrap();
         let held = ReserveFile::of(folder.path());
         held.grow(PIECE_LEN_MIN).unwrap();

@@ -374,12 +374,12 @@ impl DataFile {
     /// Counts a record that the keydir now points to as live.
     pub(crate) fn count_newest(&self, entry: &Entry, expires_at_ms: Option<u64>) {
         self.add_live(entry.live_len());
-        self.count_ending(entry, expires_at_ms);
+        self.count_expiring(entry, expires_at_ms);
     }
 
     /// Adds a record to the expiry counts. The keydir now points to the record, and it is already
     /// counted as live.
-    pub(crate) fn count_ending(&self, entry: &Entry, expires_at_ms: Option<u64>) {
+    pub(crate) fn count_expiring(&self, entry: &Entry, expires_at_ms: Option<u64>) {
         if let Some(expires_at_ms) = expires_at_ms.filter(|_| entry.has_expiry) {
             self.expiry_counts(!entry.is_users()).add(expires_at_ms, entry.live_len());
         }
@@ -491,7 +491,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_footer_is_taken_only_whole_and_in_its_place() {
+    fn a_footer_is_accepted_only_if_intact_and_at_its_own_offset() {
         let seed = Seed::new(1, 2);
         let footer = Footer { record_count: 3, lsn_min: Lsn(4), lsn_max: Lsn(9), data_end: 1_000 };
         let bytes = footer.encode(seed);

@@ -384,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bytes_of_a_request_alone_are_fixed_and_it_has_neither_key_nor_value() {
+    fn a_request_only_record_has_fixed_bytes_and_neither_key_nor_value() {
         let request = Request { client: 7, number: 8, outcome: 1 };
         let head = Head::remembered(request, Generation(0x0010_0001), Lsn::new(1, 1));
         let bytes = encoded(&head, b"", Seed::new(1, 1), 32);
@@ -409,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_in_another_place_is_not_taken() {
+    fn a_record_in_another_file_or_at_another_offset_is_rejected() {
         let seed = Seed::new(1, 2);
         let bytes = encoded(&full(), b"value", seed, 32);
         for (seed, offset) in [(seed, 33), (Seed::new(1, 3), 32), (Seed::new(2, 2), 32)] {

@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_note_is_taken_only_whole() {
+    fn a_sync_note_is_accepted_only_if_intact() {
         let bytes = note(1).encode();
         assert_eq!(SyncNote::parse(&bytes), Some(note(1)));
         for at in 0..bytes.len() {

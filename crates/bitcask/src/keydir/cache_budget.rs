@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shares_get_the_whole_budget_and_not_one_byte_more() {
+    fn caches_can_take_the_whole_budget_and_not_one_byte_more() {
         let budget = CacheBudget::new(800);
         let (mut one, mut other) = (Share::default(), Share::default());
         assert!(one.grow_to(500, &budget) && other.grow_to(300, &budget));

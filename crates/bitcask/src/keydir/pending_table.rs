@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn more_than_a_few_records_are_found_and_taken_in_their_order_too_r2() {
+    fn records_stay_findable_and_ordered_after_the_queue_becomes_a_tree_r2() {
         let mut table = PendingTable::default();
         let count = 3 * FEW_COUNT_MAX as u64;
         for lsn in (1..=count).rev() {

@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn the_request_of_the_highest_lsn_stays_in_any_order_r24() {
+    fn the_request_with_the_highest_lsn_wins_in_any_order_of_arrival_r24() {
         for lsns in [[1, 2, 3], [3, 2, 1], [2, 3, 1], [3, 3, 1]] {
             let mut requests = RequestTable::default();
             for lsn in lsns {
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_below_the_floor_goes_and_does_not_come_back() {
+    fn requests_below_the_floor_are_removed_and_not_stored_again() {
         let mut requests = RequestTable::default();
         requests.note(&request(1, 1), Lsn(9), carrier(3, true));
         requests.note(&request(2, 1), Lsn(10), carrier(3, true));
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn a_carrier_is_told_by_its_place_and_moves_with_a_merge() {
+    fn a_carrier_is_identified_by_its_location_and_moves_with_a_merge() {
         let mut requests = RequestTable::default();
         requests.note(&request(1, 4), Lsn(9), carrier(3, false));
         assert!(requests.is_carrier(&request(1, 4), Lsn(9), FileId(3), 32));

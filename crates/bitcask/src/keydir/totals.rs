@@ -148,7 +148,7 @@ impl Keydir {
         slot
     }
 
-    fn present_totals(&self) -> MutexGuard<'_, KeptTotals> {
+    fn updated_totals(&self) -> MutexGuard<'_, KeptTotals> {
         let changed = &self.changed.totals;
         let mut kept = lock(&self.totals);
         let KeptTotals { sum, shares, index } = &mut *kept;
@@ -165,17 +165,17 @@ impl Keydir {
 
     /// Returns the totals of all slots. The caller must not hold any slot's lock.
     pub(crate) fn totals(&self) -> Totals {
-        self.present_totals().sum
+        self.updated_totals().sum
     }
 
     /// Returns the slots that hold `wanted`, in order. The caller must not hold any slot's lock.
     pub(crate) fn slots_with(&self, wanted: Holding) -> Vec<SlotId> {
-        self.present_totals().index.slots_with(wanted)
+        self.updated_totals().index.slots_with(wanted)
     }
 
     /// Counts a database's values, expired or not. The caller must not hold any slot's lock.
     pub(crate) fn value_count(&self, database: u8) -> usize {
-        self.present_totals().index.value_count(database)
+        self.updated_totals().index.value_count(database)
     }
 
     /// Returns each wanted slot's count of a database's live values, from the index. The count is
@@ -186,16 +186,16 @@ impl Keydir {
         now_ms: u64,
         is_wanted: impl Fn(SlotId) -> bool,
     ) -> Vec<(SlotId, Option<usize>)> {
-        self.present_totals().index.live_counts(database, now_ms, is_wanted)
+        self.updated_totals().index.live_counts(database, now_ms, is_wanted)
     }
 
     /// Returns the slots in which a value may have expired. The caller must not hold any slot's
     /// lock.
     pub(crate) fn slots_expired_by(&self, now_ms: u64) -> Vec<SlotId> {
-        self.present_totals().index.slots_expired_by(now_ms)
+        self.updated_totals().index.slots_expired_by(now_ms)
     }
 
-    fn present_key_counts(&self, now_ms: u64) -> MutexGuard<'_, KeptKeyCounts> {
+    fn updated_key_counts(&self, now_ms: u64) -> MutexGuard<'_, KeptKeyCounts> {
         let changed = &self.changed.key_counts;
         let mut kept = lock(&self.key_counts);
         let KeptKeyCounts { sums, shares, counted_at_ms, until_ms, newly_expired } = &mut *kept;
@@ -241,7 +241,7 @@ impl Keydir {
 
     /// Counts the unexpired keys of each database, up to the highest database that was used.
     pub(crate) fn all_key_counts(&self, now_ms: u64) -> Vec<KeyCounts> {
-        self.present_key_counts(now_ms).sums.clone()
+        self.updated_key_counts(now_ms).sums.clone()
     }
 
     /// Returns, for each slot, how many keys the key counting has found newly expired since the
@@ -256,7 +256,7 @@ impl Keydir {
         slots: impl Iterator<Item = SlotId>,
         now_ms: u64,
     ) -> Vec<KeyCounts> {
-        let kept = self.present_key_counts(now_ms);
+        let kept = self.updated_key_counts(now_ms);
         let mut sums = Vec::new();
         for share in slots.filter_map(|slot| kept.shares.get(usize::from(slot.index()))) {
             share.add_to(&mut sums);
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn totals_follow_every_change_and_every_expiry_and_look_at_no_other_slot() {
+    fn totals_track_every_change_and_expiry_without_visiting_unchanged_slots() {
         let keydir = Keydir::new(0);
         let mut rng = fastrand::Rng::with_seed(1);
         for lsn in 1..300 {

@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn the_files_with_the_largest_dead_share_are_chosen_once_it_gains_enough() {
+    fn files_with_the_highest_dead_fraction_are_chosen_if_a_merge_gains_enough() {
         let table: [Row; 8] = [
             ("one that is over-long", &[(5000, 2500)], &[1]),
             ("no files", &[], &[]),
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn where_tombstones_crowd_the_keydir_fewer_dead_bytes_are_enough() {
+    fn pressure_lowers_the_dead_bytes_that_a_file_needs_to_be_merged() {
         let rows = files(&[(1000, 990), (1000, 900), (1000, 1000)]);
         for (pressure, expected) in
             [(0, &[][..]), (1, &[]), (2, &[2]), (20, &[2, 1]), (100, &[2, 1])]
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_merge_takes_an_eighth_of_what_lives_within_four_mebibytes_and_a_full_file() {
+    fn a_merge_takes_an_eighth_of_the_live_bytes_between_4_mib_and_a_full_file() {
         let full = 128 << 20;
         let table = [(0, 4 << 20), (32 << 20, 4 << 20), (80 << 20, 10 << 20), (1 << 40, full)];
         for (live_len, len) in table {
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn many_small_files_become_one_and_then_there_is_nothing_to_gain() {
+    fn many_small_files_are_merged_but_a_few_are_not() {
         let small: Vec<_> = (0..8).map(|_| (10, 10)).collect();
         assert_eq!(choose(&files(&small), FULL, &WORTH).len(), 8);
         assert_eq!(choose(&files(&small[1..]), FULL, &WORTH), []);

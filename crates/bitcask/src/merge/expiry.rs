@@ -109,40 +109,40 @@ mod tests {
 
     const MINUTE_MS: u64 = 60_000;
 
-    fn ended_len(ends: &ExpiryCounts, now_ms: u64) -> i64 {
+    fn expired_len(ends: &ExpiryCounts, now_ms: u64) -> i64 {
         ends.expired(now_ms).len
     }
 
     #[test]
-    fn what_has_ended_is_told_though_other_values_end_later() {
+    fn expired_bytes_are_reported_even_if_other_values_expire_later() {
         let mut ends = ExpiryCounts::default();
         ends.add(10 * MINUTE_MS, 100);
         ends.add(1_000_000 * MINUTE_MS, 7);
         ends.add(10 * MINUTE_MS - 1, 20);
-        assert_eq!(ended_len(&ends, 11 * MINUTE_MS - 1), 0);
-        assert_eq!(ended_len(&ends, 11 * MINUTE_MS), 120);
-        assert_eq!(ended_len(&ends, 1_000_001 * MINUTE_MS), 127);
+        assert_eq!(expired_len(&ends, 11 * MINUTE_MS - 1), 0);
+        assert_eq!(expired_len(&ends, 11 * MINUTE_MS), 120);
+        assert_eq!(expired_len(&ends, 1_000_001 * MINUTE_MS), 127);
         // The counts cannot tell whether the removed record had expired, so the lower bound falls.
         ends.remove(7);
-        assert_eq!(ended_len(&ends, 11 * MINUTE_MS), 113);
-        assert_eq!(ended_len(&ends, 1_000_001 * MINUTE_MS), 120);
+        assert_eq!(expired_len(&ends, 11 * MINUTE_MS), 113);
+        assert_eq!(expired_len(&ends, 1_000_001 * MINUTE_MS), 120);
         ends.add(u64::MAX, 1);
-        assert_eq!(ended_len(&ends, 1_000_001 * MINUTE_MS), 120);
+        assert_eq!(expired_len(&ends, 1_000_001 * MINUTE_MS), 120);
     }
 
     #[test]
-    fn as_many_times_as_the_limit_are_told_apart_and_one_more_joins_the_two_closest() {
+    fn one_expiry_time_beyond_the_limit_joins_the_two_closest() {
         let mut ends = ExpiryCounts::default();
         // 64 times, each an hour after the one before, except for the last.
         (1..64).for_each(|hour| ends.add(hour * 60 * MINUTE_MS, 1));
         ends.add(63 * 60 * MINUTE_MS + 2 * MINUTE_MS, 1);
         assert_eq!(ends.by_time.len(), TIME_COUNT_MAX);
         let last_but_one = 63 * 60 * MINUTE_MS;
-        assert_eq!(ended_len(&ends, last_but_one + MINUTE_MS), 63);
+        assert_eq!(expired_len(&ends, last_but_one + MINUTE_MS), 63);
         ends.add(1_000 * 60 * MINUTE_MS, 1);
         assert_eq!(ends.by_time.len(), TIME_COUNT_MAX);
-        assert_eq!(ended_len(&ends, last_but_one + MINUTE_MS), 62, "noticed a little late");
-        assert_eq!(ended_len(&ends, last_but_one + 3 * MINUTE_MS), 64);
+        assert_eq!(expired_len(&ends, last_but_one + MINUTE_MS), 62, "noticed a little late");
+        assert_eq!(expired_len(&ends, last_but_one + 3 * MINUTE_MS), 64);
     }
 
     fn sum<'a>(records: impl Iterator<Item = &'a (u64, u64)>) -> Total {
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn never_is_more_told_than_has_ended_and_is_there() {
+    fn the_reported_count_never_exceeds_the_expired_records_that_remain() {
         let mut rng = fastrand::Rng::with_seed(1);
         for _ in 0..200 {
             let (mut ends, mut there) = (ExpiryCounts::default(), Vec::new());
@@ -168,12 +168,12 @@ mod tests {
                     there.push(record);
                 }
                 let now_ms = rng.u64(..1_200) * MINUTE_MS;
-                let told = ends.expired(now_ms);
+                let reported = ends.expired(now_ms);
                 let ended = there
                     .iter()
                     .filter(|(expires_at_ms, _)| has_expired_everywhere(*expires_at_ms, now_ms));
                 let there = sum(ended);
-                assert!(told.len <= there.len && told.count <= there.count);
+                assert!(reported.len <= there.len && reported.count <= there.count);
             }
             assert_eq!(
                 ends.expired(2_000 * MINUTE_MS),

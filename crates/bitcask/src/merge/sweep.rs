@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_more_tombstones_wait_beside_few_keys_the_less_must_be_dead() {
+    fn pressure_rises_with_the_waiting_tombstones_relative_to_the_keys() {
         for (waiting_count, key_count, expected) in [
             (0, 0, 0),
             (1, 0, 1),

@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn haste_grows_from_the_trigger_to_twice_as_much() {
+    fn the_speedup_grows_between_the_trigger_and_twice_the_trigger() {
         let trigger = |dead_percent| Trigger { dead_percent, dead_len_min: 0 };
         for (dead_len, speedup) in
             [(0, 1.0), (30, 1.0), (45, SPEEDUP), (60, SPEEDUP_MAX), (100, SPEEDUP_MAX)]
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn where_little_is_stored_merges_wait_for_enough_dead_bytes_and_hurry_only_beyond() {
+    fn a_small_store_merges_at_the_minimum_of_dead_bytes_and_speeds_up_only_above_it() {
         let trigger = Trigger { dead_percent: 30, dead_len_min: 64 };
         for (dead_len, is_over, speedup) in
             [(63, false, 1.0), (64, true, 1.0), (96, true, SPEEDUP), (128, true, SPEEDUP_MAX)]

@@ -152,7 +152,7 @@ pub(crate) fn run(engine: &Engine, loading: Loading<'_>) -> Result<Recovery> {
 fn sort_names(engine: &Engine) -> Result<(Vec<String>, Vec<Edit>)> {
     let mut names = engine.disk.list().context("list", || engine.disk.path().to_owned())?;
     names.sort();
-    removal::load_mark(engine, &names);
+    removal::load_unnamed_marker(engine, &names);
     let state = engine.lock_manifest().state.clone();
     for id in &state.files {
         if names.binary_search(&id.data_name()).is_err() {
@@ -318,7 +318,7 @@ fn salvage(
     let recovery = Recovery { torn_len, damage: corruption, ..Recovery::default() };
     let is_copied = rules::opening::is_copied(has_space(engine, end));
     if recovery.damage.is_empty() && !is_copied {
-        let footer = write_again(file, engine.id, end)?;
+        let footer = rewrite_in_place(file, engine.id, end)?;
         match file.seal_in_place(&footer) {
             Err(error) if error.shortage().is_some() => {
                 engine.log.seal_before_next(Arc::clone(file), footer);
@@ -375,7 +375,7 @@ fn has_space(engine: &Engine, len: u64) -> bool {
 /// Rewrites an unsealed file in place up to `end`, when there is no space for a copy, and returns
 /// its footer. Rewriting every byte makes the following sync write it to disk, even if an earlier
 /// sync failed. The operation can be interrupted at any point and repeated.
-fn write_again(file: &DataFile, store_id: u128, end: u64) -> Result<Footer> {
+fn rewrite_in_place(file: &DataFile, store_id: u128, end: u64) -> Result<Footer> {
     let mut chunk = vec![0; REWRITE_LEN];
     // Rewrite the header too. It may be torn if no record after it was ever durable.
     file.write_header(store_id)?;

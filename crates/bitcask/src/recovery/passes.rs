@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_more_records_exceed_the_memory_the_more_passes_load_each_slot_once() {
+    fn more_excess_records_mean_more_passes_and_each_slot_is_loaded_once() {
         for (entries_len, count) in [(0, 1), (900, 1), (901, 2), (1600, 8), (1 << 40, 32)] {
             let estimate = Estimate { entries_len, ..Estimate::default() };
             assert_eq!(estimate.passes(800).count(), count, "{entries_len}");

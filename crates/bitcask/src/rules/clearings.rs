@@ -23,15 +23,15 @@ pub(crate) fn ends(clearings: &[Lsn], entry: &Entry) -> bool {
 /// Returns whether a record is ignored because the clearing that deletes it was published first.
 /// Records arrive in any order (R1).
 #[inline]
-pub(crate) fn is_ignored(is_ended: bool) -> bool {
-    is_ended && !mutant!("cleared record taken when it comes late")
+pub(crate) fn is_ignored(is_cleared: bool) -> bool {
+    is_cleared && !mutant!("cleared record taken when it comes late")
 }
 
 /// Returns whether a merge that drops a value lowers its key's count of older values. For a cleared
 /// value it does not. A key that is written after the clearing starts with a count of zero, so
 /// lowering the count would let its tombstone be removed too early (R5).
-pub(crate) fn is_counted(is_ended: bool) -> bool {
-    !is_ended || mutant!("cleared value lowers the count of a later key")
+pub(crate) fn is_counted(is_cleared: bool) -> bool {
+    !is_cleared || mutant!("cleared value lowers the count of a later key")
 }
 
 /// Returns whether a tombstone is kept forever. That is true of a clearing's tombstone, because

@@ -4,10 +4,10 @@
 use crate::error::Result;
 use crate::lsn::Lsn;
 
-/// Returns a slot's commit point after the caller has reported `told`. It never falls, because a
+/// Returns a slot's commit point after the caller has reported `reported`. It never falls, because a
 /// commit is final.
-pub(crate) fn raised(noted: Lsn, told: Lsn) -> Lsn {
-    if mutant!("commit point falls") { told } else { noted.max(told) }
+pub(crate) fn raised(noted: Lsn, reported: Lsn) -> Lsn {
+    if mutant!("commit point falls") { reported } else { noted.max(reported) }
 }
 
 /// Returns whether a record that recovery finds becomes pending. It does if it is above the commit

@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_is_over_for_everybody_a_minute_after_its_end() {
+    fn a_value_has_expired_on_all_servers_a_minute_after_its_expiry_time() {
         for (expires_at_ms, now_ms, is_over) in
             [(0, 59_999, false), (0, 60_000, true), (5, 60_004, false), (u64::MAX, 1 << 50, false)]
         {

@@ -128,9 +128,9 @@ impl Store {
         self.engine.keydir.usage(version, is_selected)
     }
 
-    /// Calls `look` with the usage of each database in one measured slot, under the slot's lock.
-    pub fn with_usage_in<T>(&self, slot: SlotId, look: impl FnOnce(&[(u8, Usage)]) -> T) -> T {
-        look(self.engine.keydir.lock(slot).table.usage())
+    /// Calls `visit` with the usage of each database in one measured slot, under the slot's lock.
+    pub fn with_usage_in<T>(&self, slot: SlotId, visit: impl FnOnce(&[(u8, Usage)]) -> T) -> T {
+        visit(self.engine.keydir.lock(slot).table.usage())
     }
 
     /// Returns up to `count` random keys of a slot that have a value, which may have expired.

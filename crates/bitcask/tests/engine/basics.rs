@@ -76,7 +76,7 @@ fn prepared_writes_that_were_merged_are_appended_and_recovered_as_one_r2() {
 }
 
 #[test]
-fn a_merge_wins_back_dead_bytes_and_changes_nothing_else_r7() {
+fn a_merge_reclaims_dead_bytes_and_changes_nothing_else_r7() {
     let folder = tempfile::tempdir().unwrap();
     let store = open(folder.path());
     let mut lsn = 0;
@@ -183,7 +183,7 @@ fn a_walk_gives_each_record_above_an_lsn_once_while_merges_move_them() {
 }
 
 #[test]
-fn a_server_id_stays_over_restarts_and_is_another_in_every_copy() {
+fn a_server_id_survives_restarts_and_differs_in_every_copy() {
     let folder = tempfile::tempdir().unwrap();
     let copy = folder.path().join("copy");
     let store = open(folder.path());
@@ -282,7 +282,7 @@ fn many_threads_putting_getting_and_merging_read_only_what_was_written() {
 }
 
 #[test]
-fn a_full_disk_refuses_puts_and_lets_reads_deletes_and_the_opening_go_on_r8() {
+fn a_full_disk_refuses_puts_but_allows_reads_deletes_and_recovery_r8() {
     let folder = tempfile::tempdir().unwrap();
     let store = open(folder.path());
     for index in 1..=20 {
@@ -315,7 +315,7 @@ fn damage(folder: &Path, name: &str, at: i64) {
 }
 
 #[test]
-fn a_sealed_file_with_a_damaged_footer_has_not_torn_and_keeps_what_is_behind_its_damage_r4() {
+fn a_sealed_file_with_a_damaged_footer_keeps_the_records_after_a_damaged_one_r4() {
     let folder = tempfile::tempdir().unwrap();
     let store = open(folder.path());
     for index in 1..=300 {
@@ -340,7 +340,7 @@ fn a_sealed_file_with_a_damaged_footer_has_not_torn_and_keeps_what_is_behind_its
 }
 
 #[test]
-fn a_value_that_was_read_stays_in_memory_while_it_is_overwritten_with_no_longer_ones() {
+fn a_cached_value_stays_cached_until_it_is_overwritten_with_a_longer_one() {
     let folder = tempfile::tempdir().unwrap();
     let store = open(folder.path());
     for (lsn, value, is_cached) in
@@ -370,7 +370,7 @@ fn prefetching_takes_repeated_and_missing_slots_and_reads_no_file() {
 }
 
 #[test]
-fn what_memory_answers_is_what_get_answers_and_a_file_is_left_to_get() {
+fn get_from_memory_agrees_with_get_and_declines_if_a_file_must_be_read() {
     let folder = tempfile::tempdir().unwrap();
     for cache_len in [0, 1 << 20] {
         let path = folder.path().join(cache_len.to_string());
@@ -400,7 +400,7 @@ fn what_memory_answers_is_what_get_answers_and_a_file_is_left_to_get() {
 }
 
 #[test]
-fn a_record_that_is_longer_than_is_wanted_is_not_read() {
+fn get_up_to_refuses_a_record_that_is_longer_than_the_limit() {
     let folder = tempfile::tempdir().unwrap();
     for cache_len in [0, 64 << 20] {
         let path = folder.path().join(cache_len.to_string());

@@ -28,7 +28,7 @@ fn pin(store: &Store, lsn: u64) {
 }
 
 #[test]
-pub(crate) fn a_clearing_ends_older_records_in_any_order_r50() {
+pub(crate) fn a_clearing_deletes_older_records_in_any_order_of_arrival_r50() {
     let vote = [&PREFIX[..], b"v"].concat();
     assert_eq!(CLEARING, [&PREFIX[..], b"x"].concat());
     let request = Request { client: 7, number: 1, outcome: 0 };
@@ -129,7 +129,7 @@ pub(crate) fn a_key_that_is_written_and_deleted_after_a_clearing_stays_deleted()
 }
 
 #[test]
-fn a_pending_clearing_ends_nothing_and_pending_records_below_a_published_one_never_show() {
+fn a_clearing_deletes_only_once_published_and_then_hides_older_pending_records() {
     let world = SimWorld::new(1);
     let (store, _) = reopen(&world);
     store.create_copies(&[slot()]).unwrap();
@@ -146,7 +146,7 @@ fn a_pending_clearing_ends_nothing_and_pending_records_below_a_published_one_nev
 }
 
 #[test]
-fn a_clearing_torn_at_any_byte_ends_all_keys_or_none() {
+fn a_clearing_torn_at_any_byte_deletes_all_keys_or_none() {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
     put(&store, 1, "apple", "red");

@@ -14,7 +14,7 @@ const KEPT_COUNT: u64 = 40;
 /// The first lsn that [`with_few_dead_bytes`] does not use.
 const NEXT_LSN: u64 = KEPT_COUNT + 5;
 
-fn has(world: &SimWorld, text: &str) -> bool {
+fn is_on_disk(world: &SimWorld, text: &str) -> bool {
     let contents = disk(world).names().into_iter().filter_map(|name| disk(world).contents(&name));
     contents.into_iter().any(|bytes| bytes.windows(text.len()).any(|it| it == text.as_bytes()))
 }
@@ -53,28 +53,28 @@ fn compact(store: &Store) -> Option<Arc<Error>> {
 }
 
 #[test]
-fn dead_values_go_at_once_and_a_deleted_name_when_the_floor_has_passed_it_r187() {
+fn a_compaction_erases_dead_values_at_once_and_deleted_keys_below_the_floor_r187() {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
     with_few_dead_bytes(&store);
     store.maintain().unwrap();
-    assert!(has(&world, "deleted value") && has(&world, "old value"));
+    assert!(is_on_disk(&world, "deleted value") && is_on_disk(&world, "old value"));
 
     let tombstone = store.newest_tombstone(slot(), 0).unwrap();
     assert!(!store.may_remove_tombstone(slot(), tombstone));
     assert!(compact(&store).is_none());
-    assert!(!has(&world, "deleted value") && !has(&world, "old value"));
+    assert!(!is_on_disk(&world, "deleted value") && !is_on_disk(&world, "old value"));
     assert!(store.entry(slot(), b"deleted name").is_some_and(|entry| entry.is_tombstone));
 
     raise_floor(&store, NEXT_LSN);
     assert!(store.may_remove_tombstone(slot(), tombstone));
     assert!(compact(&store).is_none());
-    assert!(!has(&world, "deleted name"));
+    assert!(!is_on_disk(&world, "deleted name"));
     assert_has_live_values(&close_and_open(store, &world).0);
 }
 
 #[test]
-fn the_name_of_a_key_with_more_older_values_than_can_be_counted_goes_r187() {
+fn a_deleted_key_with_a_saturated_count_of_older_values_is_erased_r187() {
     let world = SimWorld::new(1);
     let config = Config { file_len_max: 1 << 20, ..config() };
     let (store, _) = Store::open_on(Arc::new(disk(&world)), config).unwrap();
@@ -86,11 +86,11 @@ fn the_name_of_a_key_with_more_older_values_than_can_be_counted_goes_r187() {
     delete(&store, count, "counter");
     raise_floor(&store, count + 1);
     assert!(compact(&store).is_none());
-    assert!(!has(&world, "counter"));
+    assert!(!is_on_disk(&world, "counter"));
 }
 
 #[test]
-fn an_expired_value_and_its_name_go_from_the_time_that_the_store_names_r187() {
+fn an_expired_key_and_value_are_erased_from_the_time_that_the_store_reports_r187() {
     let world = SimWorld::new(1);
     let clock = Clock::by_hand(1000);
     let config = Config { clock: clock.clone(), ..config() };
@@ -107,7 +107,10 @@ fn an_expired_value_and_its_name_go_from_the_time_that_the_store_names_r187() {
     for (now_ms, is_stored) in [(from_ms - 1, true), (from_ms, false)] {
         clock.set(now_ms);
         assert!(compact(&store).is_none());
-        assert_eq!([has(&world, "expired name"), has(&world, "expired value")], [is_stored; 2]);
+        assert_eq!(
+            [is_on_disk(&world, "expired name"), is_on_disk(&world, "expired value")],
+            [is_stored; 2]
+        );
     }
 }
 
@@ -125,7 +128,7 @@ fn a_power_cut_at_any_step_of_a_compaction_loses_and_revives_nothing_r187() {
         drop(store);
         assert_has_live_values(&reopen(&world).0);
         if has_succeeded {
-            assert!(step > 20 && !has(&world, "deleted"), "{step}");
+            assert!(step > 20 && !is_on_disk(&world, "deleted"), "{step}");
             return;
         }
     }
@@ -149,7 +152,7 @@ fn a_compaction_leaves_the_reserve_alone_r187() {
 
     world.set_capacity(None);
     assert!(compact(&store).is_none());
-    assert!(!has(&world, "deleted value"));
+    assert!(!is_on_disk(&world, "deleted value"));
 }
 
 #[test]
@@ -162,12 +165,12 @@ fn a_tombstone_stays_while_a_damaged_file_has_the_value_that_it_hides_r187() {
     disk(&world).flip(&data_names(&world)[0], 400, 1);
 
     assert!(compact(&store).is_some());
-    assert!(has(&world, "deleted value"));
+    assert!(is_on_disk(&world, "deleted value"));
     assert_eq!(get(&close_and_open(store, &world).0, "deleted name"), None);
 }
 
 #[test]
-fn a_data_file_that_the_store_does_not_know_is_named_r187() {
+fn a_compaction_reports_a_data_file_that_the_store_does_not_know_r187() {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
     with_few_dead_bytes(&store);
@@ -177,5 +180,5 @@ fn a_data_file_that_the_store_does_not_know_is_named_r187() {
     disk(&world).place(&first, bytes);
     assert!(compact(&store).is_some_and(|failure| failure.to_string().contains(&first)));
     drop(close_and_open(store, &world));
-    assert!(!has(&world, "deleted value"));
+    assert!(!is_on_disk(&world, "deleted value"));
 }

@@ -99,7 +99,7 @@ fn a_pending_record_is_read_by_lsn_and_key_and_seen_once_it_is_published_r2() {
 }
 
 #[test]
-pub(crate) fn an_opening_publishes_up_to_the_commit_point_and_offers_the_rest_as_pending() {
+pub(crate) fn recovery_publishes_up_to_the_commit_point_and_keeps_the_rest_pending() {
     // The rounds cover a file that was active, a sealed file, and a file that is read through its
     // hint file.
     for step_count in 0..3 {
@@ -164,7 +164,7 @@ pub(crate) fn a_commit_point_never_falls() {
 }
 
 #[test]
-fn a_slot_gets_its_first_commit_point_when_it_is_kept_and_has_none_before() {
+fn a_slots_first_commit_point_takes_effect_only_once_it_is_stored() {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
     put(&store, 1, "key", "old");
@@ -182,7 +182,7 @@ fn a_slot_gets_its_first_commit_point_when_it_is_kept_and_has_none_before() {
 }
 
 #[test]
-pub(crate) fn a_merge_keeps_what_is_pending_in_this_life_and_the_next() {
+pub(crate) fn a_merge_keeps_pending_records_before_and_after_a_restart() {
     let world = SimWorld::new(1);
     let mut store = open_copy(&world);
     pend(&store, 9_001, "key1", "first");
@@ -253,7 +253,7 @@ pub(crate) fn a_tombstone_stays_while_an_older_record_of_the_slot_is_pending() {
 }
 
 #[test]
-pub(crate) fn a_tombstone_stays_while_it_is_above_the_commit_point_that_is_kept() {
+pub(crate) fn a_tombstone_stays_while_it_is_above_the_stored_commit_point() {
     let is_here = |store: &Store| store.entry(slot(), b"key").is_some();
     for (kept, is_needed) in [(59, true), (60, false)] {
         let world = SimWorld::new(1);
@@ -271,7 +271,7 @@ pub(crate) fn a_tombstone_stays_while_it_is_above_the_commit_point_that_is_kept(
 }
 
 #[test]
-pub(crate) fn a_commit_point_is_kept_when_the_log_is_durable_where_it_was_asked_for() {
+pub(crate) fn a_promised_commit_point_is_stored_once_the_log_is_durable_at_its_position() {
     for has_more in [false, true] {
         let world = SimWorld::new(1);
         let store = open_copy(&world);
@@ -300,7 +300,7 @@ pub(crate) fn a_commit_point_is_kept_when_the_log_is_durable_where_it_was_asked_
 
 /// Sealing a file syncs the log, but does not store a promised commit point.
 #[test]
-fn the_log_is_not_durable_beyond_a_commit_point_that_is_owed() {
+fn the_log_is_not_durable_beyond_a_promised_commit_point_that_is_not_stored() {
     let world = SimWorld::new(1);
     let store = open_copy(&world);
     pend(&store, 1, "key", "value");
@@ -317,7 +317,7 @@ fn the_log_is_not_durable_beyond_a_commit_point_that_is_owed() {
 }
 
 #[test]
-fn a_commit_point_without_room_leaves_the_log_short_of_it_until_there_is() {
+fn a_commit_point_that_finds_the_disk_full_holds_back_the_durable_position() {
     let world = SimWorld::new(1);
     let store = open_copy(&world);
     pend(&store, 1, "key", "value");
@@ -439,7 +439,7 @@ fn a_pending_record_whose_value_is_damaged_is_an_error_and_not_another_value() {
 
 /// The background thread stores commit points by itself, and syncs first, whatever the sync policy.
 #[test]
-fn the_background_keeps_a_commit_point_that_was_only_noted() {
+fn the_background_thread_stores_a_commit_point_that_was_only_set() {
     for sync in [SyncPolicy::Always, SyncPolicy::Interval(std::time::Duration::from_millis(20))] {
         let world = SimWorld::new(1);
         let config = Config { sync, has_background: true, ..config() };
@@ -462,7 +462,7 @@ fn page_lsns(store: &Store, above: u64) -> Vec<u64> {
 
 /// Records that a server adopts from another have lsns below those that are already published.
 #[test]
-fn a_walk_meets_what_was_published_late_with_a_lower_lsn_tombstones_and_ended_values() {
+fn listings_include_late_records_with_lower_lsns_tombstones_and_expired_values() {
     let world = SimWorld::new(1);
     let store = open_copy(&world);
     put(&store, 10, "key10", "v");
@@ -489,7 +489,7 @@ fn a_walk_meets_what_was_published_late_with_a_lower_lsn_tombstones_and_ended_va
 }
 
 #[test]
-fn a_copy_claims_no_record_that_came_while_it_was_made() {
+fn a_backup_claims_no_record_that_was_written_while_it_was_made() {
     back_up_while_writing(None);
 }
 
@@ -519,7 +519,7 @@ pub(crate) fn back_up_while_writing(planted: Option<&'static str>) {
 }
 
 #[test]
-fn a_slot_dropped_later_costs_the_disk_nothing_and_after_a_crash_is_whole_or_gone_r6() {
+fn a_deferred_drop_does_no_io_and_a_crash_leaves_the_slot_whole_or_gone_r6() {
     let other = bitcask::SlotId::new(6).unwrap();
     let (mut whole_count, mut gone_count) = (0, 0);
     for seed in 0..60 {
@@ -558,7 +558,7 @@ fn a_slot_dropped_later_costs_the_disk_nothing_and_after_a_crash_is_whole_or_gon
 }
 
 #[test]
-fn floors_raised_later_are_kept_with_a_commit_point_and_by_a_clean_end() {
+fn deferred_floors_are_stored_with_a_commit_point_and_by_a_clean_close() {
     for keeps in [false, true] {
         let world = SimWorld::new(1);
         let store = open_copy(&world);

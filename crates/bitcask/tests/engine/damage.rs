@@ -37,7 +37,7 @@ struct Found {
 }
 
 /// Checks every key. Each must be right, or as it was before its newest record, or an error.
-fn look(store: &Store, what: &str) -> Found {
+fn check_keys(store: &Store, what: &str) -> Found {
     let mut result = Found::default();
     for index in 0..KEY_COUNT {
         let key = format!("key{index}");
@@ -55,7 +55,7 @@ fn look(store: &Store, what: &str) -> Found {
 }
 
 #[test]
-fn a_flipped_byte_in_a_sealed_or_growing_file_is_told_and_costs_at_most_one_record() {
+fn a_flipped_byte_in_a_sealed_or_active_file_is_reported_and_costs_at_most_one_record() {
     for is_sealed in [true, false] {
         let world = world(is_sealed);
         let name = data_names(&world).pop().unwrap();
@@ -63,12 +63,12 @@ fn a_flipped_byte_in_a_sealed_or_growing_file_is_told_and_costs_at_most_one_reco
             let flipped = copy(&world);
             disk(&flipped).flip(&name, at, 0x10);
             let (store, recovery) = open(&flipped);
-            let found = look(&store, &format!("byte {at}"));
+            let found = check_keys(&store, &format!("byte {at}"));
             assert!(found.missing_count + found.error_count <= 1, "byte {at}: {found:?}");
             // In a sealed file, the damage may show only at the read.
-            let is_told = found.missing_count == 0 && (is_sealed || found.error_count == 0);
+            let is_reported = found.missing_count == 0 && (is_sealed || found.error_count == 0);
             assert!(
-                is_told || !recovery.damage.is_empty(),
+                is_reported || !recovery.damage.is_empty(),
                 "byte {at}, sealed: {is_sealed}: {found:?} {recovery:?}"
             );
         }
@@ -99,7 +99,7 @@ fn a_growing_file_cut_at_any_byte_keeps_a_prefix() {
 }
 
 #[test]
-fn a_sealed_file_cut_anywhere_is_told_as_damage_where_records_are_missing() {
+fn a_truncated_sealed_file_is_reported_as_damaged_if_records_are_missing() {
     let world = world(true);
     // Begin another file, so that the first one is known to have been sealed.
     let (store, _) = open(&world);
@@ -112,14 +112,14 @@ fn a_sealed_file_cut_anywhere_is_told_as_damage_where_records_are_missing() {
         let cut = copy(&world);
         disk(&cut).cut(&name, at);
         let (store, recovery) = open(&cut);
-        let found = look(&store, &format!("cut at {at}"));
-        let is_told = found == Found::default() || !recovery.damage.is_empty();
-        assert!(is_told, "cut at {at}: {found:?} {recovery:?}");
+        let found = check_keys(&store, &format!("cut at {at}"));
+        let is_reported = found == Found::default() || !recovery.damage.is_empty();
+        assert!(is_reported, "cut at {at}: {found:?} {recovery:?}");
     }
 }
 
 #[test]
-fn a_flipped_byte_in_the_manifest_stops_the_opening_or_changes_nothing() {
+fn a_flipped_byte_in_the_manifest_fails_recovery_or_changes_nothing() {
     let world = world(true);
     let len = disk(&world).contents("MANIFEST").unwrap().len();
     let mut opened_count = 0;
@@ -129,7 +129,7 @@ fn a_flipped_byte_in_the_manifest_stops_the_opening_or_changes_nothing() {
         let Ok((store, _)) = Store::open_on(Arc::new(disk(&flipped)), config()) else { continue };
         opened_count += 1;
         assert!(store.has_slot(slot()), "byte {at}");
-        assert_eq!(look(&store, &format!("byte {at}")), Found::default(), "byte {at}");
+        assert_eq!(check_keys(&store, &format!("byte {at}")), Found::default(), "byte {at}");
     }
     assert!(opened_count < len / 2, "{opened_count} of {len}");
 }
@@ -144,7 +144,11 @@ fn a_manifest_cut_at_any_byte_opens_with_right_values_or_not_at_all() {
         if let Ok((store, _)) = Store::open_on(Arc::new(disk(&cut)), config())
             && store.has_slot(slot())
         {
-            assert_eq!(look(&store, &format!("cut at {at}")), Found::default(), "cut at {at}");
+            assert_eq!(
+                check_keys(&store, &format!("cut at {at}")),
+                Found::default(),
+                "cut at {at}"
+            );
         }
     }
     disk(&world).take("MANIFEST");
@@ -152,12 +156,12 @@ fn a_manifest_cut_at_any_byte_opens_with_right_values_or_not_at_all() {
 }
 
 #[test]
-fn what_is_no_file_of_the_store_is_left_alone() {
+fn files_that_do_not_belong_to_the_store_are_left_alone() {
     let world = world(true);
     disk(&world).place("notes.txt", b"mine".to_vec());
     disk(&world).place("0000000099.data.damaged", b"set aside".to_vec());
     let (store, _) = reopen(&world);
-    assert_eq!(look(&store, "with notes"), Found::default());
+    assert_eq!(check_keys(&store, "with notes"), Found::default());
     assert_eq!(disk(&world).contents("notes.txt").unwrap(), b"mine");
     assert!(disk(&world).contents("0000000099.data.damaged").is_some());
 }

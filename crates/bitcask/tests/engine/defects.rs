@@ -142,7 +142,7 @@ pub(crate) fn forty_damaged_records_cost_no_more_than_themselves() {
 }
 
 #[test]
-pub(crate) fn what_cannot_be_read_is_an_error_and_never_not_found() {
+pub(crate) fn an_unreadable_record_is_an_error_and_never_reads_as_missing() {
     let (world, offsets) = one_sealed_file(3);
     let name = last_data_name(&world);
     // Disable the cache, because a cached record is not read again.
@@ -258,7 +258,7 @@ pub(crate) fn merges_end_when_there_is_nothing_more_to_gain() {
 }
 
 #[test]
-pub(crate) fn what_was_synced_survives_a_power_cut_with_its_files_names() {
+pub(crate) fn synced_records_and_their_file_names_survive_a_power_cut() {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
     for lsn in 1..10 {
@@ -271,7 +271,7 @@ pub(crate) fn what_was_synced_survives_a_power_cut_with_its_files_names() {
 }
 
 #[test]
-pub(crate) fn what_was_merged_survives_a_power_cut_with_its_files_names() {
+pub(crate) fn merged_records_and_their_file_names_survive_a_power_cut() {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
     put(&store, 1, "live", "kept");
@@ -297,7 +297,7 @@ pub(crate) fn a_file_is_durable_before_the_next_one_takes_a_write() {
 }
 
 #[test]
-pub(crate) fn what_is_acknowledged_after_a_failed_append_is_not_lost_behind_its_remains() {
+pub(crate) fn a_write_after_a_failed_append_is_not_lost_behind_the_partial_record() {
     for seed in 0..16 {
         let world = SimWorld::new(seed);
         let (store, _) = open(&world);
@@ -316,7 +316,7 @@ pub(crate) fn what_is_acknowledged_after_a_failed_append_is_not_lost_behind_its_
 }
 
 #[test]
-pub(crate) fn after_a_failed_sync_nothing_is_taken_and_nothing_is_called_durable() {
+pub(crate) fn after_a_failed_sync_writes_are_refused_and_no_later_sync_succeeds() {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
     put(&store, 1, "key", "v");
@@ -329,7 +329,7 @@ pub(crate) fn after_a_failed_sync_nothing_is_taken_and_nothing_is_called_durable
 }
 
 #[test]
-pub(crate) fn what_a_restart_after_a_failed_sync_serves_is_durable() {
+pub(crate) fn a_value_served_after_a_failed_sync_and_a_restart_is_durable() {
     let mut served_count = 0;
     for seed in 0..16 {
         let world = SimWorld::new(seed);
@@ -367,7 +367,7 @@ fn synced_then_killed() -> (SimWorld, String) {
 }
 
 #[test]
-pub(crate) fn damage_in_what_was_synced_is_no_tear_and_costs_only_itself() {
+pub(crate) fn damage_in_synced_bytes_is_not_a_torn_tail_and_costs_only_that_record() {
     let (world, name) = synced_then_killed();
     disk(&world).flip(&name, 32 + 9, 1);
     let (store, recovery) = open(&world);
@@ -395,7 +395,7 @@ pub(crate) fn a_damaged_value_never_gets_a_fresh_checksum() {
 }
 
 #[test]
-pub(crate) fn a_record_in_the_place_of_another_is_not_taken() {
+pub(crate) fn records_that_have_swapped_places_are_rejected() {
     let (world, offsets) = one_sealed_file(4);
     let name = last_data_name(&world);
     let mut bytes = disk(&world).contents(&name).unwrap();
@@ -459,7 +459,7 @@ pub(crate) fn a_hint_file_is_used_whole_or_not_at_all() {
 
 /// Blocks a merge half-way, and checks that other threads can read and write meanwhile.
 #[test]
-pub(crate) fn reads_and_writes_go_on_while_a_merge_runs() {
+pub(crate) fn reads_and_writes_continue_while_a_merge_runs() {
     merge_held_up(None);
 }
 

@@ -12,7 +12,7 @@ use bitcask::{
 };
 use fastrand::Rng;
 
-use crate::look::{Trip, as_write, get, observe};
+use crate::look::{ReadFailure, as_write, get, observe};
 use crate::oracle::{Oracle, Presence, Rec, State};
 use crate::small::{copy, data_names};
 
@@ -138,13 +138,13 @@ impl Driver {
         self.check_copies()
     }
 
-    fn say(&mut self, what: impl Into<String>) {
+    fn log_step(&mut self, what: impl Into<String>) {
         self.steps.push(format!("{:>5} {}", self.world.op_count(), what.into()));
     }
 
     /// Checks that an injected fault explains `error`. Any other error fails the history.
-    fn excuse(&mut self, what: &str, error: &Error) -> Check {
-        self.say(format!("{what}: {error}"));
+    fn accept_if_injected(&mut self, what: &str, error: &Error) -> Check {
+        self.log_step(format!("{what}: {error}"));
         let is_expected = self.is_faulty || (self.is_small && is_lack_of_space(error));
         if !is_expected {
             return Err(format!("{what} failed for no reason: {error}"));
@@ -193,13 +193,13 @@ impl Driver {
                     break;
                 }
                 Err(error) => {
-                    self.excuse("open", &error)?;
+                    self.accept_if_injected("open", &error)?;
                     self.end_trouble();
                     is_whole = false;
                 }
             }
         }
-        self.say("opened");
+        self.log_step("opened");
         let Some(store) = self.store.clone() else { return Ok(()) };
         self.oracle.settle_slots(|slot| store.has_slot(slot))?;
         let Some(observed) = self.observe()? else {
@@ -255,9 +255,9 @@ impl Driver {
             let opened = Store::open_on(Arc::new(world.folder(FOLDER)), self.config.clone());
             opened.map(|(store, _)| store).map_err(|error| format!("a copy: {error}"))
         };
-        let shown = |store: &Store| observe(store, &self.oracle).map_err(Trip::text);
+        let state_of = |store: &Store| observe(store, &self.oracle).map_err(ReadFailure::text);
         let store = open(&cut)?;
-        if store.damage_counts().has_unnamed || shown(&store)? == shown(&open(&whole)?)? {
+        if store.damage_counts().has_unnamed || state_of(&store)? == state_of(&open(&whole)?)? {
             return Ok(());
         }
         Err(format!("{name} has lost its bytes from {at} of {len} on, and nobody has noticed"))
@@ -268,7 +268,7 @@ impl Driver {
         self.store = None;
         self.world.heal();
         let mode = self.rng.choice(CrashMode::ALL).unwrap_or(CrashMode::Any);
-        self.say(format!("crash {mode:?}"));
+        self.log_step(format!("crash {mode:?}"));
         self.world.crash(mode);
         self.is_faulty = false;
         self.world.set_capacity(None);
@@ -279,7 +279,7 @@ impl Driver {
     fn kill(&mut self) -> Check {
         let is_whole = !self.is_faulty;
         let mode = self.rng.choice(CrashMode::ALL).unwrap_or(CrashMode::Any);
-        self.say(format!("kill {mode:?}"));
+        self.log_step(format!("kill {mode:?}"));
         self.world.heal();
         // Drop the old store after the crash, so that nothing it does on drop can matter.
         let old = self.store.take();
@@ -298,7 +298,7 @@ impl Driver {
         }
         if self.rng.bool() && !self.is_crash_planned() {
             // Restart the process on a disk that works again.
-            self.say("restart");
+            self.log_step("restart");
             self.world.heal();
             self.store = None;
             self.pending.clear();
@@ -319,7 +319,7 @@ impl Driver {
         drop(store);
         match closed {
             Ok(()) => {
-                self.say("close");
+                self.log_step("close");
                 self.oracle.acknowledge_all();
                 self.verify()?;
                 if !self.is_small {
@@ -333,7 +333,7 @@ impl Driver {
                 self.open(true)
             }
             Err(error) => {
-                self.excuse("close", &error)?;
+                self.accept_if_injected("close", &error)?;
                 self.end_trouble();
                 self.open(false)
             }
@@ -359,7 +359,7 @@ impl Driver {
             return Ok(());
         }
         if self.is_small {
-            self.say("room again");
+            self.log_step("room again");
             self.world.set_capacity(None);
             self.is_small = false;
             return Ok(());
@@ -367,7 +367,7 @@ impl Driver {
         match self.rng.u8(..8) {
             0 => {
                 let capacity = self.rng.u64(..20_000);
-                self.say(format!("capacity {capacity}"));
+                self.log_step(format!("capacity {capacity}"));
                 self.world.set_capacity(Some(capacity));
                 self.is_small = true;
             }
@@ -379,7 +379,7 @@ impl Driver {
 
     fn pass_time(&mut self) -> Check {
         let now_ms = self.config.clock.now_ms() + self.rng.u64(1..STEP_MS_MAX);
-        self.say(format!("it is {now_ms}"));
+        self.log_step(format!("it is {now_ms}"));
         self.config.clock.set(now_ms);
         // Sometimes raise the tombstone floors and merge, as an idle server does. The merge drops
         // expired values.
@@ -406,7 +406,7 @@ impl Driver {
 
     fn plan_crash(&mut self, within: u64) {
         let at = self.world.op_count() + self.rng.u64(1..within);
-        self.say(format!("power off at {at}"));
+        self.log_step(format!("power off at {at}"));
         self.world.crash_at(at);
         self.is_faulty = true;
     }
@@ -415,7 +415,7 @@ impl Driver {
         let at = self.world.op_count() + self.rng.u64(1..within);
         let kind = if self.rng.bool() { FaultKind::Eio } else { FaultKind::Enospc };
         let fault = if self.rng.bool() { Fault::once(at, kind) } else { Fault::lasting(at, kind) };
-        self.say(format!("{fault:?}"));
+        self.log_step(format!("{fault:?}"));
         self.world.fail(fault);
         self.is_faulty = true;
     }
@@ -436,7 +436,7 @@ impl Driver {
                 if self.is_sync_failed {
                     return Err("a write was taken after a failed sync".to_owned());
                 }
-                self.say(format!("append {lsns:?}"));
+                self.log_step(format!("append {lsns:?}"));
                 self.oracle.append(&recs, false);
                 let pending = Pending { appended, recs };
                 if self.rng.u8(..7) == 0 {
@@ -449,7 +449,7 @@ impl Driver {
                 if !error.is_refusal() {
                     self.oracle.append(&recs, true);
                 }
-                self.excuse(&format!("append {lsns:?}"), &error)?;
+                self.accept_if_injected(&format!("append {lsns:?}"), &error)?;
             }
         }
         Ok(())
@@ -465,7 +465,7 @@ impl Driver {
         if !self.pending.is_empty() {
             let at = self.rng.usize(..self.pending.len());
             let pending = self.pending.swap_remove(at);
-            self.say(format!("publish {:?}", pending.recs.first().map(|rec| rec.lsn)));
+            self.log_step(format!("publish {:?}", pending.recs.first().map(|rec| rec.lsn)));
             self.publish(&store, pending);
         }
         Ok(())
@@ -554,7 +554,7 @@ impl Driver {
                     return Err("a wait ended before its position was durable".to_owned());
                 }
                 if let Some(last) = last {
-                    self.say(format!("durable up to {}", last.lsn));
+                    self.log_step(format!("durable up to {}", last.lsn));
                     self.oracle.acknowledge(&last);
                 }
                 Ok(())
@@ -567,14 +567,14 @@ impl Driver {
         if self.is_sync_failed && self.oracle.last_appended().is_some() {
             return Err("a sync after a failed one said yes".to_owned());
         }
-        self.say(what);
+        self.log_step(what);
         self.oracle.acknowledge_all();
         Ok(())
     }
 
     fn note_sync_failed(&mut self, what: &str, error: &Error) -> Check {
         self.is_sync_failed = true;
-        self.excuse(what, error)
+        self.accept_if_injected(what, error)
     }
 
     // Reads.
@@ -585,8 +585,10 @@ impl Driver {
         let Some(store) = self.store.clone() else { return Ok(None) };
         match observe(&store, &self.oracle) {
             Ok(state) => Ok(Some(state)),
-            Err(Trip::Wrong(text)) => Err(text),
-            Err(Trip::Error(error)) => self.excuse("read", &error).map(|()| None),
+            Err(ReadFailure::Wrong(text)) => Err(text),
+            Err(ReadFailure::Error(error)) => {
+                self.accept_if_injected("read", &error).map(|()| None)
+            }
         }
     }
 
@@ -606,7 +608,7 @@ impl Driver {
         match get(&store, slot, &key) {
             Ok(found) if found == wanted => Ok(()),
             Ok(found) => Err(format!("get found {found:?}, wanted {wanted:?}")),
-            Err(error) => self.excuse("get", &error),
+            Err(error) => self.accept_if_injected("get", &error),
         }
     }
 
@@ -617,7 +619,7 @@ impl Driver {
         let Some(slot) = self.rng.choice(self.oracle.present_slots()) else { return Ok(()) };
         match store.drop_slot(slot) {
             Ok(()) => {
-                self.say(format!("drop {slot:?}"));
+                self.log_step(format!("drop {slot:?}"));
                 self.oracle.set_presence(slot, Presence::Absent);
                 // Records of the dropped generation stay dead, even if they are published late.
                 for pending in &mut self.pending {
@@ -628,7 +630,7 @@ impl Driver {
                 if !error.is_refusal() {
                     self.oracle.set_presence(slot, Presence::Unknown);
                 }
-                self.excuse("drop", &error)?;
+                self.accept_if_injected("drop", &error)?;
             }
         }
         Ok(())
@@ -653,8 +655,8 @@ impl Driver {
             self.oracle.set_presence(*slot, presence);
         }
         match result {
-            Ok(()) => self.say(format!("create {slots:?}")),
-            Err(error) => self.excuse("create", &error)?,
+            Ok(()) => self.log_step(format!("create {slots:?}")),
+            Err(error) => self.accept_if_injected("create", &error)?,
         }
         Ok(())
     }
@@ -678,8 +680,8 @@ impl Driver {
         let Some(store) = self.store.clone() else { return Ok(()) };
         self.oracle.raise_floor(slot, floor);
         match store.set_tombstone_floors(&[(slot, floor)]) {
-            Ok(()) => self.say(format!("floor {slot:?} {floor}")),
-            Err(error) => self.excuse("floor", &error)?,
+            Ok(()) => self.log_step(format!("floor {slot:?} {floor}")),
+            Err(error) => self.accept_if_injected("floor", &error)?,
         }
         Ok(())
     }
@@ -690,8 +692,8 @@ impl Driver {
             return self.maintain(&store);
         }
         match store.merge() {
-            Ok(report) => self.say(format!("merge {report:?}")),
-            Err(error) => self.excuse("merge", &error)?,
+            Ok(report) => self.log_step(format!("merge {report:?}")),
+            Err(error) => self.accept_if_injected("merge", &error)?,
         }
         self.check_visible()
     }
@@ -700,8 +702,8 @@ impl Driver {
     fn maintain(&mut self, store: &Store) -> Check {
         let is_synced = store.durable() == store.appended();
         match store.maintain() {
-            Ok(()) => self.say("maintain"),
-            Err(error) => self.excuse("maintain", &error)?,
+            Ok(()) => self.log_step("maintain"),
+            Err(error) => self.accept_if_injected("maintain", &error)?,
         }
         self.check_visible()?;
         if self.is_faulty || self.is_small {
@@ -718,12 +720,12 @@ impl Driver {
         let to = PathBuf::from(format!("/copy{}", self.steps.len()));
         match store.backup(&to) {
             Ok(_) => {
-                self.say(format!("backup {}", to.display()));
+                self.log_step(format!("backup {}", to.display()));
                 let mut oracle = self.oracle.clone();
                 oracle.acknowledge_all();
                 self.copies.push((to, oracle));
             }
-            Err(error) => self.excuse("backup", &error)?,
+            Err(error) => self.accept_if_injected("backup", &error)?,
         }
         if self.rng.bool() && !self.is_faulty { self.check_copies() } else { Ok(()) }
     }
@@ -734,7 +736,7 @@ impl Driver {
             return Ok(());
         }
         for (path, mut oracle) in std::mem::take(&mut self.copies) {
-            self.say(format!("check {}", path.display()));
+            self.log_step(format!("check {}", path.display()));
             let disk = Arc::new(self.world.folder(&path));
             let (store, _) = Store::open_on(disk, self.config.clone())
                 .map_err(|error| format!("the copy {}: {error}", path.display()))?;
@@ -742,7 +744,7 @@ impl Driver {
                 return Err(format!("the copy {} reports damage", path.display()));
             }
             oracle.settle_slots(|slot| store.has_slot(slot))?;
-            let observed = observe(&store, &oracle).map_err(Trip::text)?;
+            let observed = observe(&store, &oracle).map_err(ReadFailure::text)?;
             oracle.check_prefix(&observed, true)?;
             store.close().map_err(|error| format!("closing a copy: {error}"))?;
         }

@@ -21,7 +21,7 @@ fn put_until(store: &Store, lsn: u64, key: &str, end_ms: u64) {
 }
 
 #[test]
-fn merges_win_back_values_that_have_ended_and_leave_their_lsns_and_requests() {
+fn merges_reclaim_expired_values_and_keep_their_lsns_and_requests() {
     let world = SimWorld::new(1);
     let (mut store, _) = open(&world);
     (1..=20).for_each(|lsn| put_until(&store, lsn, &format!("past{lsn}"), PAST_MS));
@@ -45,7 +45,7 @@ fn merges_win_back_values_that_have_ended_and_leave_their_lsns_and_requests() {
 }
 
 #[test]
-fn a_value_that_has_ended_and_that_nobody_needs_goes_at_once() {
+fn an_expired_value_below_the_floors_is_removed_without_a_trace() {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
     (1..=20).for_each(|lsn| put_until(&store, lsn, &format!("past{lsn}"), PAST_MS));
@@ -58,7 +58,7 @@ fn a_value_that_has_ended_and_that_nobody_needs_goes_at_once() {
 }
 
 #[test]
-fn a_value_that_ends_later_is_merged_as_it_is() {
+fn a_merge_copies_an_unexpired_value_unchanged() {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
     put_until(&store, 1, "future", FUTURE_MS);
@@ -72,7 +72,7 @@ fn a_value_that_ends_later_is_merged_as_it_is() {
 }
 
 #[test]
-pub(crate) fn a_key_put_again_after_its_ended_value_was_dropped_has_the_new_one() {
+pub(crate) fn a_key_put_again_after_its_expired_value_was_dropped_has_the_new_value() {
     let world = SimWorld::new(1);
     let clock = Clock::by_hand(1_000_000);
     // Make files so small that each holds one record, so that a merge can remove that record alone.
@@ -94,7 +94,7 @@ pub(crate) fn a_key_put_again_after_its_ended_value_was_dropped_has_the_new_one(
 /// The first file has the old value among mostly live records, and the second has the expired value
 /// among mostly dead ones.
 #[test]
-pub(crate) fn a_value_that_has_ended_hides_an_older_one_after_a_merge_too() {
+pub(crate) fn an_expired_value_hides_an_older_value_even_after_a_merge() {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
     put(&store, 1, "key", "old");
@@ -114,7 +114,7 @@ pub(crate) fn a_value_that_has_ended_hides_an_older_one_after_a_merge_too() {
 }
 
 #[test]
-fn values_that_have_ended_are_won_back_from_beside_one_that_ends_much_later() {
+fn expired_values_are_reclaimed_even_if_their_file_has_one_that_expires_much_later() {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
     put_until(&store, 1, "future", FUTURE_MS);
@@ -129,7 +129,7 @@ fn values_that_have_ended_are_won_back_from_beside_one_that_ends_much_later() {
 }
 
 #[test]
-pub(crate) fn values_that_end_later_are_no_reason_to_merge() {
+pub(crate) fn unexpired_values_trigger_no_merge() {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
     (1..=7).for_each(|lsn| put_until(&store, lsn, &format!("future{lsn}"), FUTURE_MS));

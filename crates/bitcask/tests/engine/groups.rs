@@ -21,7 +21,7 @@ pub(crate) fn values(store: &Store) -> Vec<Option<String>> {
 }
 
 #[test]
-fn a_group_torn_at_any_byte_is_there_as_a_whole_or_not_at_all() {
+fn an_atomic_batch_torn_at_any_byte_is_recovered_whole_or_not_at_all() {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
     put(&store, 1, "before", "here");
@@ -43,7 +43,7 @@ fn a_group_torn_at_any_byte_is_there_as_a_whole_or_not_at_all() {
 }
 
 #[test]
-fn no_power_cut_leaves_half_of_a_group() {
+fn no_power_cut_leaves_half_of_an_atomic_batch() {
     for seed in 0..120 {
         for mode in CrashMode::ALL {
             let world = SimWorld::new(seed);
@@ -62,7 +62,7 @@ fn no_power_cut_leaves_half_of_a_group() {
 }
 
 #[test]
-fn only_a_store_with_groups_is_closed_to_earlier_versions() {
+fn the_first_atomic_batch_raises_the_folders_version() {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
     put(&store, 1, "key", "value");

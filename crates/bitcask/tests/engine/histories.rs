@@ -31,7 +31,7 @@ fn number_from(name: &str) -> Option<u64> {
 }
 
 /// Returns a generator that is seeded from `RINGCASK_SEED_BASE`, or else at random.
-fn draws() -> fastrand::Rng {
+fn seeded_rng() -> fastrand::Rng {
     number_from("RINGCASK_SEED_BASE").map_or_else(fastrand::Rng::new, fastrand::Rng::with_seed)
 }
 
@@ -42,7 +42,7 @@ fn seed_count() -> u64 {
 /// Returns a seed that probably no earlier run has used, because repeating the same seeds would
 /// find nothing new. `RINGCASK_SEED` overrides the choice.
 fn new_seed() -> u64 {
-    number_from("RINGCASK_SEED").unwrap_or_else(|| draws().u64(1 << 20..1 << 50))
+    number_from("RINGCASK_SEED").unwrap_or_else(|| seeded_rng().u64(1 << 20..1 << 50))
 }
 
 /// Returns the seeds to run: the one in `RINGCASK_SEED`, or else either the even or the odd seeds,
@@ -50,7 +50,7 @@ fn new_seed() -> u64 {
 fn seeds() -> impl Iterator<Item = u64> {
     let seeds = match number_from("RINGCASK_SEED") {
         Some(seed) => seed..seed + 1,
-        None => draws().u64(..2)..seed_count(),
+        None => seeded_rng().u64(..2)..seed_count(),
     };
     seeds.step_by(2)
 }
@@ -63,7 +63,7 @@ type Run = fn(u64, Trouble, usize) -> u64;
 fn must_hold(seed: u64, trouble: Trouble, step_count: usize) -> u64 {
     let mut driver = Driver::new(seed, trouble);
     let outcome = driver.run(step_count);
-    tell_if_broken(seed, trouble, outcome, &driver.steps);
+    panic_if_broken(seed, trouble, outcome, &driver.steps);
     driver.world.op_count()
 }
 
@@ -71,11 +71,11 @@ fn must_hold(seed: u64, trouble: Trouble, step_count: usize) -> u64 {
 fn must_hold_of_copies(seed: u64, trouble: Trouble, step_count: usize) -> u64 {
     let mut replica = Replica::new(seed, trouble);
     let outcome = replica.run(step_count);
-    tell_if_broken(seed, trouble, outcome, &replica.steps);
+    panic_if_broken(seed, trouble, outcome, &replica.steps);
     replica.world.op_count()
 }
 
-fn tell_if_broken(seed: u64, trouble: Trouble, outcome: Result<(), String>, steps: &[String]) {
+fn panic_if_broken(seed: u64, trouble: Trouble, outcome: Result<(), String>, steps: &[String]) {
     if let Err(complaint) = outcome {
         let skipped_count = steps.len().saturating_sub(SHOWN_COUNT);
         panic!(
@@ -88,7 +88,7 @@ fn tell_if_broken(seed: u64, trouble: Trouble, outcome: Result<(), String>, step
 }
 
 #[test]
-fn a_store_without_trouble_shows_what_was_written() {
+fn a_store_without_faults_returns_what_was_written() {
     for seed in seeds() {
         must_hold(seed, Trouble::None, STEP_COUNT);
     }
@@ -102,7 +102,7 @@ fn no_crash_and_no_failing_disk_makes_a_store_break_its_promises() {
 }
 
 #[test]
-fn copied_slots_without_trouble_show_what_was_published_and_keep_what_is_pending() {
+fn replicated_slots_without_faults_return_published_records_and_keep_pending_ones() {
     for seed in seeds().step_by(COPIES_EVERY) {
         must_hold_of_copies(seed, Trouble::None, STEP_COUNT);
     }
@@ -121,7 +121,7 @@ fn a_file_that_a_start_on_a_full_disk_adopts_survives_a_power_cut() {
 }
 
 #[test]
-fn records_that_the_cut_of_a_refused_write_has_synced_are_noted_r99() {
+fn the_sync_note_covers_records_synced_by_the_truncation_of_a_refused_write_r99() {
     must_hold(416_696_018_354_299, Trouble::Any, STEP_COUNT);
 }
 
@@ -159,7 +159,7 @@ fn sweep(run: Run, seed: u64, trouble_at: fn(u64) -> Trouble) {
 fn sweep_some(run: Run, seed: u64, trouble_at: fn(u64) -> Trouble, every: usize) {
     let op_count = run(seed, Trouble::None, SWEEP_STEP_COUNT);
     let every = if number_from("RINGCASK_SEED").is_some() { 1 } else { every };
-    for at in (1..=op_count).skip(draws().usize(..every)).step_by(every) {
+    for at in (1..=op_count).skip(seeded_rng().usize(..every)).step_by(every) {
         run(seed, trouble_at(at), SWEEP_STEP_COUNT);
     }
 }
@@ -190,7 +190,7 @@ fn a_power_cut_at_any_operation_is_survived() {
 }
 
 #[test]
-fn copied_slots_survive_a_power_cut_at_any_operation() {
+fn replicated_slots_survive_a_power_cut_at_any_operation() {
     sweep_some(must_hold_of_copies, 0, SWEEPS[4], SWEEP_EVERY);
 }
 
@@ -252,12 +252,12 @@ fn histories_find_the_planted_defects_of_the_sync_note() {
 
 /// The planted defects that random histories with expiring values must find without a dedicated
 /// test.
-const FOUND_IN_TIME: [&str; 2] =
+const FOUND_WITH_EXPIRY: [&str; 2] =
     ["ended value dropped before older records", "record of a dropped key kept in memory"];
 
 #[test]
-fn histories_in_which_time_passes_find_the_planted_defects_of_values_that_end() {
-    for name in FOUND_IN_TIME {
+fn histories_in_which_time_passes_find_the_planted_defects_of_expiry() {
+    for name in FOUND_WITH_EXPIRY {
         let is_found = is_found(name, |seed| Driver::new(seed, Trouble::None).run(STEP_COUNT));
         assert!(is_found, "{name} was planted, and no history fails");
     }

@@ -303,7 +303,11 @@ impl Ledger {
             let (found, wanted) = (seen.published.get(key), newest.get(key));
             let may_be_gone = |rec: &Rec| rec.value.is_none() && rec.lsn < state.floor;
             if found != wanted && !(found.is_none() && wanted.is_some_and(may_be_gone)) {
-                return Err(format!("{slot:?}: found {}, wanted {}", tell(found), tell(wanted)));
+                return Err(format!(
+                    "{slot:?}: found {}, wanted {}",
+                    describe(found),
+                    describe(wanted)
+                ));
             }
         }
         let pending = self.pending(slot);
@@ -349,12 +353,12 @@ impl Ledger {
                 Trace::Seen if first_missing.is_some() && !item.is_limbo && !item.is_copy => {
                     let missing = first_missing.and_then(|at: usize| self.items.get(at));
                     let (missing, seen) =
-                        (tell(missing.map(|item| &item.rec)), tell(Some(&item.rec)));
+                        (describe(missing.map(|item| &item.rec)), describe(Some(&item.rec)));
                     return Err(format!("{seen} is there, behind {missing}, which is not"));
                 }
                 Trace::Missing if is_whole || is_below || at < self.durable_count => {
                     let point = slot.commit_point;
-                    return Err(format!("{} is lost, {point:?}", tell(Some(&item.rec))));
+                    return Err(format!("{} is lost, {point:?}", describe(Some(&item.rec))));
                 }
                 Trace::Missing => first_missing = Some(at),
                 Trace::Seen | Trace::Open => {}
@@ -378,7 +382,7 @@ impl Ledger {
         let above = seen.published.values().find(|rec| rec.lsn > point);
         let below = seen.pending.iter().find(|rec| rec.lsn <= point);
         match above.or(below) {
-            Some(rec) => Err(format!("{} on the wrong side of {point}", tell(Some(rec)))),
+            Some(rec) => Err(format!("{} on the wrong side of {point}", describe(Some(rec)))),
             None => Ok(()),
         }
     }
@@ -508,7 +512,7 @@ impl Ledger {
     }
 }
 
-fn tell(rec: Option<&Rec>) -> String {
+fn describe(rec: Option<&Rec>) -> String {
     rec.map_or("nothing".to_owned(), |rec| {
         let value = rec
             .value

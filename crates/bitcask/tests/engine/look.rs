@@ -6,12 +6,12 @@ use crate::oracle::{Oracle, Rec, State};
 
 /// Why reading the whole store ended early: the store returned an error, or its interfaces
 /// disagreed.
-pub(crate) enum Trip {
+pub(crate) enum ReadFailure {
     Error(Error),
     Wrong(String),
 }
 
-impl Trip {
+impl ReadFailure {
     pub(crate) fn text(self) -> String {
         match self {
             Self::Error(error) => error.to_string(),
@@ -21,11 +21,11 @@ impl Trip {
 }
 
 /// Returns the newest record of each key in `store`, after checking that all its interfaces agree.
-pub(crate) fn observe(store: &Store, oracle: &Oracle) -> Result<State, Trip> {
+pub(crate) fn observe(store: &Store, oracle: &Oracle) -> Result<State, ReadFailure> {
     let mut state = State::new();
     for slot in oracle.present_slots() {
-        for record in store.records(slot, Lsn(0)).map_err(Trip::Error)? {
-            let record = record.map_err(Trip::Error)?;
+        for record in store.records(slot, Lsn(0)).map_err(ReadFailure::Error)? {
+            let record = record.map_err(ReadFailure::Error)?;
             let rec = Rec {
                 slot,
                 key: record.key.clone(),
@@ -35,32 +35,32 @@ pub(crate) fn observe(store: &Store, oracle: &Oracle) -> Result<State, Trip> {
                 request: record.request,
             };
             if state.insert((slot, rec.key.clone()), rec).is_some() {
-                return Err(Trip::Wrong("a key twice among a slot's records".to_owned()));
+                return Err(ReadFailure::Wrong("a key twice among a slot's records".to_owned()));
             }
         }
         for key in oracle.keys_of(slot) {
             let listed = state.get(&(slot, key.to_vec()));
-            check_ways(store, oracle, slot, key, listed)?;
+            check_interfaces_agree(store, oracle, slot, key, listed)?;
         }
     }
     Ok(state)
 }
 
 /// Checks that `get`, `contains` and `entry` agree with the record that `Store::records` listed.
-fn check_ways(
+fn check_interfaces_agree(
     store: &Store,
     oracle: &Oracle,
     slot: SlotId,
     key: &[u8],
     listed: Option<&Rec>,
-) -> Result<(), Trip> {
-    let wrong = |what: &str| Err(Trip::Wrong(format!("{what}: {listed:?}")));
+) -> Result<(), ReadFailure> {
+    let wrong = |what: &str| Err(ReadFailure::Wrong(format!("{what}: {listed:?}")));
     let live = listed.filter(|rec| !oracle.is_hidden(rec));
-    let found = get(store, slot, key).map_err(Trip::Error)?;
+    let found = get(store, slot, key).map_err(ReadFailure::Error)?;
     if found.as_ref() != live {
         return wrong(&format!("get says {found:?}, the walk says"));
     }
-    if store.contains(slot, key).map_err(Trip::Error)? != live.is_some() {
+    if store.contains(slot, key).map_err(ReadFailure::Error)? != live.is_some() {
         return wrong("contains disagrees with");
     }
     let entry = store.entry(slot, key);

@@ -79,7 +79,7 @@ pub(crate) fn a_file_cut_at_any_byte_after_a_clean_stop_is_unnamed_damage_r99() 
 }
 
 #[test]
-fn a_cut_is_noticed_also_if_the_last_run_has_written_nothing() {
+fn a_truncation_is_detected_even_if_the_last_run_wrote_nothing() {
     let (world, store) = written();
     drop(close_and_open(store, &world));
     assert!(has_alarm(&open_cut(&world, 100).1));
@@ -180,7 +180,7 @@ fn a_sealed_file_cut_at_any_byte_is_unnamed_damage_with_and_without_its_hint_fil
 }
 
 #[test]
-fn a_missing_file_refuses_the_start_also_if_the_manifest_has_lost_its_name() {
+fn a_missing_file_prevents_the_start_even_if_the_manifest_has_lost_its_name() {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
     let early_manifest = disk(&world).contents("MANIFEST").unwrap();
@@ -196,7 +196,7 @@ fn a_missing_file_refuses_the_start_also_if_the_manifest_has_lost_its_name() {
 }
 
 #[test]
-pub(crate) fn a_manifest_cut_at_any_byte_is_refused_or_reported_unless_it_says_the_same() {
+pub(crate) fn a_truncated_manifest_is_refused_or_reported_unless_its_state_is_unchanged() {
     let world = SimWorld::new(1);
     let (store, _) = reopen(&world);
     let other = SlotId::new(9).unwrap();
@@ -238,7 +238,7 @@ pub(crate) fn records_below_a_stored_commit_point_are_never_lost_unnoticed() {
 }
 
 #[test]
-fn a_running_store_notes_its_syncs_by_itself_under_every_policy() {
+fn a_running_store_updates_its_sync_note_under_every_policy() {
     let interval = SyncPolicy::Interval(std::time::Duration::from_millis(10));
     let stores = [SyncPolicy::Always, interval, SyncPolicy::Never].map(|sync| {
         let world = SimWorld::new(1);
@@ -255,7 +255,7 @@ fn a_running_store_notes_its_syncs_by_itself_under_every_policy() {
 }
 
 #[test]
-fn the_note_costs_writes_no_sync() {
+fn writing_the_sync_note_adds_no_sync() {
     let (world, store) = written();
     let before = world.op_count();
     for lsn in 10..30 {
@@ -299,7 +299,7 @@ pub(crate) fn no_power_loss_raises_an_alarm() {
 }
 
 #[test]
-fn a_full_disk_raises_no_alarm_and_the_note_follows_when_there_is_room() {
+fn a_full_disk_raises_no_alarm_and_the_sync_note_is_written_once_space_is_free() {
     let (world, store) = written();
     store.sync().unwrap();
     store.maintain().unwrap();

@@ -45,7 +45,7 @@ fn read(store: &Store, above: u64, upto: u64, mut between: impl FnMut()) -> Incr
 }
 
 #[test]
-fn increments_add_up_to_each_moment_through_writes_merges_and_splits_r130() {
+fn increments_add_up_to_each_snapshot_despite_writes_merges_and_splits_r130() {
     for seed in 0..12 {
         limit_parts_for(seed);
         let (store, _) = open(&SimWorld::new(seed));
@@ -82,7 +82,7 @@ fn increments_add_up_to_each_moment_through_writes_merges_and_splits_r130() {
 }
 
 #[test]
-fn a_clearing_too_many_kept_entries_and_its_end_make_a_moment_void_r130() {
+fn a_snapshot_is_incomplete_after_a_clearing_an_overflow_or_its_end_r130() {
     type Event = fn(&Store);
     let cases: [(&str, Event, bool); 5] = [
         ("one kept entry", |store| put(store, 4, "a", "new"), false),
@@ -107,7 +107,7 @@ fn a_clearing_too_many_kept_entries_and_its_end_make_a_moment_void_r130() {
 }
 
 #[test]
-fn a_vote_below_the_position_is_read_as_it_was_at_the_moment_r129() {
+fn a_vote_older_than_the_increment_is_read_as_it_was_at_the_snapshot_r129() {
     let (store, _) = open(&SimWorld::new(1));
     let [old, new] = [b"v0", b"v1"].map(|name| [&PREFIX[..], name].concat());
     store.publish(store.append(&[Write::put(slot(), Lsn(1), &old, b"yes")]).unwrap());

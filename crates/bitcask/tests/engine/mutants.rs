@@ -14,7 +14,7 @@ const GUARDS: [(&str, fn()); 60] = [
     ),
     (
         "a file removed before its repair",
-        repairs::a_file_stays_while_it_has_the_place_of_a_record_without_another_copy_r80,
+        repairs::a_damaged_file_stays_while_the_keydir_points_into_its_damage_r80,
     ),
     (
         "a file with unnamed damage removed",
@@ -22,21 +22,24 @@ const GUARDS: [(&str, fn()); 60] = [
     ),
     (
         "append behind a partial record",
-        check::what_is_acknowledged_after_a_failed_append_is_not_lost_behind_its_remains,
+        check::a_write_after_a_failed_append_is_not_lost_behind_the_partial_record,
     ),
     ("backup claims records that it lacks", || {
         copies::back_up_while_writing(Some("backup claims records that it lacks"));
     }),
-    ("checksum without place", check::a_record_in_the_place_of_another_is_not_taken),
+    ("checksum without place", check::records_that_have_swapped_places_are_rejected),
     (
         "cleared record taken when it comes late",
-        clearings::a_clearing_ends_older_records_in_any_order_r50,
+        clearings::a_clearing_deletes_older_records_in_any_order_of_arrival_r50,
     ),
     (
         "cleared value lowers the count of a later key",
         clearings::a_key_that_is_written_and_deleted_after_a_clearing_stays_deleted,
     ),
-    ("clearing ends reserved keys", clearings::a_clearing_ends_older_records_in_any_order_r50),
+    (
+        "clearing ends reserved keys",
+        clearings::a_clearing_deletes_older_records_in_any_order_of_arrival_r50,
+    ),
     ("clearing swept", clearings::a_clearing_outlasts_the_tombstone_floor),
     (
         "commit point before its records",
@@ -45,7 +48,7 @@ const GUARDS: [(&str, fn()); 60] = [
     ("commit point falls", copies::a_commit_point_never_falls),
     (
         "commit point owed for ever",
-        copies::a_commit_point_is_kept_when_the_log_is_durable_where_it_was_asked_for,
+        copies::a_promised_commit_point_is_stored_once_the_log_is_durable_at_its_position,
     ),
     (
         "commit points stored before the note",
@@ -57,7 +60,7 @@ const GUARDS: [(&str, fn()); 60] = [
     ),
     (
         "corruption taken for a tear",
-        check::damage_in_what_was_synced_is_no_tear_and_costs_only_itself,
+        check::damage_in_synced_bytes_is_not_a_torn_tail_and_costs_only_that_record,
     ),
     (
         "cut file taken for a torn one",
@@ -65,7 +68,7 @@ const GUARDS: [(&str, fn()); 60] = [
     ),
     (
         "ended value dropped before older records",
-        ended::a_value_that_has_ended_hides_an_older_one_after_a_merge_too,
+        ended::an_expired_value_hides_an_older_value_even_after_a_merge,
     ),
     ("fresh checksum for damage", check::a_damaged_value_never_gets_a_fresh_checksum),
     (
@@ -81,7 +84,7 @@ const GUARDS: [(&str, fn()); 60] = [
     ("lock file blocks", check::a_lock_file_left_behind_does_not_block_the_start),
     (
         "lost edits of the manifest ignored",
-        losses::a_manifest_cut_at_any_byte_is_refused_or_reported_unless_it_says_the_same,
+        losses::a_truncated_manifest_is_refused_or_reported_unless_its_state_is_unchanged,
     ),
     (
         "lower request lsn wins",
@@ -93,15 +96,15 @@ const GUARDS: [(&str, fn()); 60] = [
     ),
     (
         "merge drops what is pending",
-        copies::a_merge_keeps_what_is_pending_in_this_life_and_the_next,
+        copies::a_merge_keeps_pending_records_before_and_after_a_restart,
     ),
     ("merge drops what it cannot read", check::a_merge_that_meets_damage_leaves_the_file_alone),
     ("merge stops writes", || check::merge_held_up(Some("merge stops writes"))),
     ("merge without gain", check::merges_end_when_there_is_nothing_more_to_gain),
-    ("name never synced", check::what_was_synced_survives_a_power_cut_with_its_files_names),
+    ("name never synced", check::synced_records_and_their_file_names_survive_a_power_cut),
     (
         "name of a merged file never synced",
-        check::what_was_merged_survives_a_power_cut_with_its_files_names,
+        check::merged_records_and_their_file_names_survive_a_power_cut,
     ),
     (
         "no note at a clean stop",
@@ -115,17 +118,17 @@ const GUARDS: [(&str, fn()); 60] = [
     ("overwrite in two records", check::an_overwrite_torn_at_any_byte_keeps_old_or_new),
     (
         "pending record not relocated",
-        copies::a_merge_keeps_what_is_pending_in_this_life_and_the_next,
+        copies::a_merge_keeps_pending_records_before_and_after_a_restart,
     ),
     (
         "pending record published at opening",
-        copies::an_opening_publishes_up_to_the_commit_point_and_offers_the_rest_as_pending,
+        copies::recovery_publishes_up_to_the_commit_point_and_keeps_the_rest_pending,
     ),
     (
         "record of a dropped key kept in memory",
-        ended::a_key_put_again_after_its_ended_value_was_dropped_has_the_new_one,
+        ended::a_key_put_again_after_its_expired_value_was_dropped_has_the_new_value,
     ),
-    ("recovered in place", check::what_a_restart_after_a_failed_sync_serves_is_durable),
+    ("recovered in place", check::a_value_served_after_a_failed_sync_and_a_restart_is_durable),
     ("request below the floor", requests::requests_below_the_floor_are_forgotten_for_good),
     (
         "request dropped with its record",
@@ -145,14 +148,14 @@ const GUARDS: [(&str, fn()); 60] = [
     ),
     (
         "scrub ignores damaged data",
-        repairs::any_flipped_bit_is_found_by_a_scrub_and_its_file_goes_after_the_repair_r82,
+        repairs::a_scrub_finds_any_flipped_bit_and_the_file_is_removed_after_the_repair_r82,
     ),
     ("scrub skips hint files", repairs::a_scrub_writes_a_damaged_hint_file_and_manifest_again),
     ("scrub skips the manifest", repairs::a_scrub_writes_a_damaged_hint_file_and_manifest_again),
-    ("sync tried again", check::after_a_failed_sync_nothing_is_taken_and_nothing_is_called_durable),
+    ("sync tried again", check::after_a_failed_sync_writes_are_refused_and_no_later_sync_succeeds),
     (
         "tombstone dropped above the commit point",
-        copies::a_tombstone_stays_while_it_is_above_the_commit_point_that_is_kept,
+        copies::a_tombstone_stays_while_it_is_above_the_stored_commit_point,
     ),
     ("tombstone dropped above the floor", check::a_tombstone_stays_until_it_is_below_the_floor),
     (
@@ -165,9 +168,9 @@ const GUARDS: [(&str, fn()); 60] = [
     ),
     ("tombstone told by its value", check::a_value_that_looks_like_a_tombstone_is_a_value),
     ("twenty errors a file", check::forty_damaged_records_cost_no_more_than_themselves),
-    ("unreadable is not found", check::what_cannot_be_read_is_an_error_and_never_not_found),
+    ("unreadable is not found", check::an_unreadable_record_is_an_error_and_never_reads_as_missing),
     ("unsynced bytes noted", losses::no_power_loss_raises_an_alarm),
-    ("value counted as ended before its end", ended::values_that_end_later_are_no_reason_to_merge),
+    ("value counted as ended before its end", ended::unexpired_values_trigger_no_merge),
     ("zeros taken for corruption", check::zeros_behind_the_last_record_are_a_torn_tail),
 ];
 

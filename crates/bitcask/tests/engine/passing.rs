@@ -45,13 +45,12 @@ fn lsns(store: &Store) -> BTreeMap<String, u64> {
 }
 
 /// Returns whether a failure of this operation poisons the store, whatever the error.
-fn is_grave(operation: Operation) -> bool {
+fn poisons_store(operation: Operation) -> bool {
     matches!(operation, Operation::Sync | Operation::SyncFolder)
 }
 
 #[test]
-fn what_the_system_lacks_for_a_moment_refuses_a_write_at_most_and_only_a_failed_sync_ends_them_r3()
-{
+fn a_transient_error_at_most_refuses_a_write_and_only_a_failed_sync_poisons_r3() {
     let mut struck = BTreeMap::new();
     for kind in FaultKind::PASSING {
         for at in 1.. {
@@ -78,7 +77,7 @@ fn what_the_system_lacks_for_a_moment_refuses_a_write_at_most_and_only_a_failed_
             };
             let note = format!("{kind:?} at {hit:?}");
             *struck.entry((format!("{kind:?}"), format!("{:?}", hit.operation))).or_insert(0) += 1;
-            if is_grave(hit.operation) {
+            if poisons_store(hit.operation) {
                 // A failed sync poisons the store, unless it hit the maintenance after the writes:
                 // a failed merge only deletes its copies.
                 assert!(store.poison_cause().is_some() || hit.number > written_at, "{note}");
@@ -119,7 +118,7 @@ fn what_the_system_lacks_for_a_moment_refuses_a_write_at_most_and_only_a_failed_
 }
 
 #[test]
-fn without_descriptors_the_file_that_grows_takes_every_write() {
+fn without_descriptors_the_active_file_keeps_accepting_writes() {
     for kind in [FaultKind::Emfile, FaultKind::Enfile] {
         let world = SimWorld::new(1);
         let (store, _) = open(&world).unwrap();
@@ -151,7 +150,7 @@ fn the_first_write_without_a_descriptor_is_refused_and_the_next_one_taken() {
 }
 
 #[test]
-fn a_piece_that_cannot_be_cut_off_is_dealt_with_before_the_next_write() {
+fn a_partial_write_whose_truncation_failed_is_truncated_before_the_next_write() {
     for seed in 0..32 {
         let world = SimWorld::new(seed);
         let (store, _) = open(&world).unwrap();

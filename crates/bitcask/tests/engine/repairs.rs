@@ -61,7 +61,7 @@ fn scrub(store: &Store) {
     store.maintain().unwrap();
 }
 
-fn assert_whole(store: &Store, what: &str) {
+fn assert_no_violation(store: &Store, what: &str) {
     let found = ["apple", "berry", "cherry", "date"].map(|key| try_get(store, key).ok());
     let expected = [Some("red"), Some("blue"), None, Some("brown")];
     assert_eq!(found, expected.map(|it| Some(it.map(str::to_owned))), "{what}");
@@ -69,7 +69,7 @@ fn assert_whole(store: &Store, what: &str) {
 }
 
 #[test]
-pub(crate) fn any_flipped_bit_is_found_by_a_scrub_and_its_file_goes_after_the_repair_r82() {
+pub(crate) fn a_scrub_finds_any_flipped_bit_and_the_file_is_removed_after_the_repair_r82() {
     let (whole, name) = written(true);
     let filler = "x".repeat(600);
     let good =
@@ -91,17 +91,17 @@ pub(crate) fn any_flipped_bit_is_found_by_a_scrub_and_its_file_goes_after_the_re
         store.maintain().unwrap();
         assert!(!data_names(&world).contains(&name), "byte {at}: the file stays");
         assert_eq!(store.damage_counts().record_count + store.damage_counts().file_count, 0);
-        assert_whole(&store, &format!("byte {at}"));
+        assert_no_violation(&store, &format!("byte {at}"));
         world.crash(CrashMode::Lost);
         drop(store);
         let (store, recovery) = reopen(&world);
         assert_eq!(recovery.damage, []);
-        assert_whole(&store, &format!("byte {at}, opened again"));
+        assert_no_violation(&store, &format!("byte {at}, opened again"));
     }
 }
 
 #[test]
-pub(crate) fn a_file_stays_while_it_has_the_place_of_a_record_without_another_copy_r80() {
+pub(crate) fn a_damaged_file_stays_while_the_keydir_points_into_its_damage_r80() {
     let (world, name) = written(true);
     let store = tended(&world);
     flip(&world, &name, b"apple");
@@ -172,11 +172,11 @@ pub(crate) fn damage_that_no_hint_file_names_keeps_its_file_until_the_store_is_c
     store.repair(&apple).unwrap();
     let (store, recovery) = close_and_open(store, &world);
     assert_eq!((recovery.damage, store.damage_counts().has_unnamed), (vec![], false));
-    assert_whole(&store, "repaired");
+    assert_no_violation(&store, "repaired");
 }
 
 #[test]
-fn the_note_of_a_lost_record_is_never_read_as_a_value_from_the_cache_r81() {
+fn the_placeholder_of_a_lost_record_is_never_served_from_the_cache_r81() {
     for is_deleted in [false, true] {
         let (store, _) = open(&SimWorld::new(1));
         put(&store, 1, "apple", "green");
@@ -192,7 +192,7 @@ fn the_note_of_a_lost_record_is_never_read_as_a_value_from_the_cache_r81() {
 }
 
 #[test]
-fn a_file_that_an_opening_sets_aside_is_remembered_until_the_store_is_compared() {
+fn a_file_that_recovery_sets_aside_is_remembered_until_the_store_is_compared() {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
     for (lsn, key) in (1..).zip(["apple", "berry", "last"]) {
@@ -230,7 +230,7 @@ fn a_tombstone_in_the_place_of_a_value_outlasts_restarts_and_merges() {
 fn a_record_in_the_cache_is_repaired_from_there() {
     let (world, name) = written(true);
     let store = tended(&world);
-    assert_whole(&store, "before");
+    assert_no_violation(&store, "before");
     flip(&world, &name, b"blue");
     scrub(&store);
     store.maintain().unwrap();
@@ -238,7 +238,7 @@ fn a_record_in_the_cache_is_repaired_from_there() {
         (store.damage_counts().repaired_count, data_names(&world).contains(&name)),
         (1, false)
     );
-    assert_whole(&close_and_open(store, &world).0, "after");
+    assert_no_violation(&close_and_open(store, &world).0, "after");
 }
 
 #[test]
@@ -253,5 +253,5 @@ pub(crate) fn a_scrub_writes_a_damaged_hint_file_and_manifest_again() {
     assert_eq!(store.damage_counts().found_count, 2);
     let (store, recovery) = reopen(&copy(&world));
     assert_eq!(recovery.hint_count, 1);
-    assert_whole(&store, "after");
+    assert_no_violation(&store, "after");
 }

@@ -91,13 +91,13 @@ impl Replica {
         self.close_and_open()
     }
 
-    fn say(&mut self, what: impl Into<String>) {
+    fn log_step(&mut self, what: impl Into<String>) {
         self.steps.push(format!("{:>5} {}", self.world.op_count(), what.into()));
     }
 
     /// Checks that an injected fault explains `error`. Any other error fails the history.
-    fn excuse(&mut self, what: &str, error: &Error) -> Check {
-        self.say(format!("{what}: {error}"));
+    fn accept_if_injected(&mut self, what: &str, error: &Error) -> Check {
+        self.log_step(format!("{what}: {error}"));
         if !(self.is_faulty || self.is_small && is_lack_of_space(error)) {
             return Err(format!("{what} failed for no reason: {error}"));
         }
@@ -143,7 +143,7 @@ impl Replica {
                     }
                 }
                 Ok((_, recovery)) => return Err(format!("damage: {:?}", recovery.damage)),
-                Err(error) => self.excuse("open", &error)?,
+                Err(error) => self.accept_if_injected("open", &error)?,
             }
             // An injected fault hit the recovery or the check after it, so try again without
             // faults.
@@ -153,7 +153,7 @@ impl Replica {
     }
 
     fn opened(&mut self, seen: &BTreeMap<SlotId, Seen>, is_whole: bool) -> Check {
-        self.say("opened");
+        self.log_step("opened");
         self.ledger.settle(seen, is_whole)
     }
 
@@ -164,7 +164,7 @@ impl Replica {
         for slot in self.ledger.present_slots() {
             match look(&store, slot) {
                 Ok(found) => seen.insert(slot, found?),
-                Err(error) => return self.excuse("look", &error).map(|()| None),
+                Err(error) => return self.accept_if_injected("look", &error).map(|()| None),
             };
         }
         Ok(Some(seen))
@@ -174,7 +174,7 @@ impl Replica {
         self.store = None;
         self.world.heal();
         let mode = self.rng.choice(CrashMode::ALL).unwrap_or(CrashMode::Any);
-        self.say(format!("crash {mode:?}"));
+        self.log_step(format!("crash {mode:?}"));
         self.world.crash(mode);
         self.is_faulty = false;
         self.world.set_capacity(None);
@@ -184,7 +184,7 @@ impl Replica {
     fn kill(&mut self) -> Check {
         let is_whole = !self.is_faulty;
         let mode = self.rng.choice(CrashMode::ALL).unwrap_or(CrashMode::Any);
-        self.say(format!("kill {mode:?}"));
+        self.log_step(format!("kill {mode:?}"));
         self.world.heal();
         let old = self.store.take();
         self.loose.clear();
@@ -204,7 +204,7 @@ impl Replica {
         drop(store);
         match closed {
             Ok(()) => {
-                self.say("close");
+                self.log_step("close");
                 self.ledger.acknowledge_all();
                 self.ledger.keep_commit_points();
                 if self.is_faulty {
@@ -215,7 +215,7 @@ impl Replica {
                 self.open(true)
             }
             Err(error) => {
-                self.excuse("close", &error)?;
+                self.accept_if_injected("close", &error)?;
                 self.end_trouble();
                 self.open(false)
             }
@@ -233,7 +233,7 @@ impl Replica {
             self.is_small = false;
         } else if self.rng.u8(..8) == 0 {
             let capacity = self.rng.u64(..20_000);
-            self.say(format!("capacity {capacity}"));
+            self.log_step(format!("capacity {capacity}"));
             self.world.set_capacity(Some(capacity));
             self.is_small = true;
         } else {
@@ -246,12 +246,12 @@ impl Replica {
         let at = self.world.op_count() + self.rng.u64(1..60);
         self.is_faulty = true;
         if self.rng.bool() {
-            self.say(format!("power off at {at}"));
+            self.log_step(format!("power off at {at}"));
             return self.world.crash_at(at);
         }
         let kind = if self.rng.bool() { FaultKind::Eio } else { FaultKind::Enospc };
         let fault = if self.rng.bool() { Fault::once(at, kind) } else { Fault::lasting(at, kind) };
-        self.say(format!("{fault:?}"));
+        self.log_step(format!("{fault:?}"));
         self.world.fail(fault);
     }
 
@@ -268,7 +268,7 @@ impl Replica {
             recs.iter().map(|rec| format!("{:?} {}", rec.slot, rec.lsn)).collect();
         match store.append(&writes) {
             Ok(appended) => {
-                self.say(format!("append {lsns:?}"));
+                self.log_step(format!("append {lsns:?}"));
                 // If the batch repeats a pending record, it must be kept as pending, and not be
                 // published at once.
                 let is_again = recs.iter().any(|rec| self.ledger.pending(rec.slot).contains(rec));
@@ -284,7 +284,7 @@ impl Replica {
                 if !error.is_refusal() {
                     self.ledger.append(&recs, true);
                 }
-                self.excuse(&format!("append {lsns:?}"), &error)?;
+                self.accept_if_injected(&format!("append {lsns:?}"), &error)?;
             }
         }
         Ok(())
@@ -356,7 +356,7 @@ impl Replica {
     fn publish_one(&mut self, store: &Store) -> Check {
         let Some(slot) = self.rng.choice(self.ledger.present_slots()) else { return Ok(()) };
         let Some(rec) = self.rng.choice(self.ledger.pending(slot)) else { return Ok(()) };
-        self.say(format!("publish {slot:?} {}", rec.lsn));
+        self.log_step(format!("publish {slot:?} {}", rec.lsn));
         if !store.publish_pending(slot, rec.lsn, &rec.key) {
             return Err("it was not pending".to_owned());
         }
@@ -369,7 +369,7 @@ impl Replica {
         let Some(upto) = self.rng.choice(self.ledger.lsns(slot)) else { return Ok(()) };
         let recs: Vec<Rec> =
             self.ledger.pending(slot).into_iter().filter(|rec| rec.lsn <= upto).collect();
-        self.say(format!("publish {slot:?} up to {upto}"));
+        self.log_step(format!("publish {slot:?} up to {upto}"));
         let count = store.publish_up_to(slot, upto);
         if count != recs.len() {
             return Err(format!("{count} were published, wanted {recs:?}"));
@@ -381,11 +381,11 @@ impl Replica {
     fn sync(&mut self, store: &Store) -> Check {
         match store.sync() {
             Ok(_) => {
-                self.say("sync");
+                self.log_step("sync");
                 self.ledger.acknowledge_all();
                 Ok(())
             }
-            Err(error) => self.excuse("sync", &error),
+            Err(error) => self.accept_if_injected("sync", &error),
         }
     }
 
@@ -402,7 +402,7 @@ impl Replica {
             lsns.retain(|lsn| *lsn < ceiling);
             points.extend(self.rng.choice(lsns).map(|lsn| (slot, lsn)));
         }
-        self.say(format!("commit points {points:?}"));
+        self.log_step(format!("commit points {points:?}"));
         store.set_commit_points(&points);
         points.iter().for_each(|(slot, lsn)| self.ledger.note_commit_point(*slot, *lsn));
         Ok(())
@@ -411,11 +411,11 @@ impl Replica {
     fn keep_commit_points(&mut self, store: &Store) -> Check {
         match store.persist_commit_points() {
             Ok(()) => {
-                self.say("keep commit points");
+                self.log_step("keep commit points");
                 self.ledger.keep_commit_points();
                 Ok(())
             }
-            Err(error) => self.excuse("keep commit points", &error),
+            Err(error) => self.accept_if_injected("keep commit points", &error),
         }
     }
 
@@ -430,18 +430,18 @@ impl Replica {
         if self.rng.bool() {
             match store.maintain() {
                 Ok(()) => {
-                    self.say("maintain");
+                    self.log_step("maintain");
                     self.ledger.keep_commit_points();
                     if !self.is_faulty && !self.is_small {
                         check_live_len(store)?;
                     }
                 }
-                Err(error) => self.excuse("maintain", &error)?,
+                Err(error) => self.accept_if_injected("maintain", &error)?,
             }
         } else {
             match store.merge() {
-                Ok(report) => self.say(format!("merge {report:?}")),
-                Err(error) => self.excuse("merge", &error)?,
+                Ok(report) => self.log_step(format!("merge {report:?}")),
+                Err(error) => self.accept_if_injected("merge", &error)?,
             }
         }
         self.check()
@@ -451,7 +451,7 @@ impl Replica {
         let Some(slot) = self.rng.choice(self.ledger.present_slots()) else { return Ok(()) };
         match store.drop_slot(slot) {
             Ok(()) => {
-                self.say(format!("drop {slot:?}"));
+                self.log_step(format!("drop {slot:?}"));
                 self.ledger.set_presence(slot, Presence::Absent);
                 self.loose.iter_mut().for_each(|(_, recs)| recs.retain(|rec| rec.slot != slot));
             }
@@ -459,7 +459,7 @@ impl Replica {
                 if !error.is_refusal() {
                     self.ledger.set_presence(slot, Presence::Unknown);
                 }
-                self.excuse("drop", &error)?;
+                self.accept_if_injected("drop", &error)?;
             }
         }
         Ok(())
@@ -472,13 +472,13 @@ impl Replica {
         let result = store.create_copies(&slots);
         let presence = match &result {
             Ok(()) => Presence::Present,
-            Err(error) if error.is_refusal() => return self.excuse("create", error),
+            Err(error) if error.is_refusal() => return self.accept_if_injected("create", error),
             Err(_) => Presence::Unknown,
         };
         slots.iter().for_each(|slot| self.ledger.set_presence(*slot, presence));
         match result {
-            Ok(()) => self.say(format!("create {slots:?}")),
-            Err(error) => self.excuse("create", &error)?,
+            Ok(()) => self.log_step(format!("create {slots:?}")),
+            Err(error) => self.accept_if_injected("create", &error)?,
         }
         Ok(())
     }
@@ -495,8 +495,8 @@ impl Replica {
         if self.rng.bool() {
             self.ledger.raise_floor(slot, floor);
             match store.set_tombstone_floors(&[(slot, floor)]) {
-                Ok(()) => self.say(format!("tombstone floor {slot:?} {floor}")),
-                Err(error) => self.excuse("tombstone floor", &error)?,
+                Ok(()) => self.log_step(format!("tombstone floor {slot:?} {floor}")),
+                Err(error) => self.accept_if_injected("tombstone floor", &error)?,
             }
             return Ok(());
         }
@@ -506,8 +506,8 @@ impl Replica {
             self.ledger.raise_request_floor(slot, floor, is_certain);
         }
         match result {
-            Ok(()) => self.say(format!("request floor {slot:?} {floor}")),
-            Err(error) => self.excuse("request floor", &error)?,
+            Ok(()) => self.log_step(format!("request floor {slot:?} {floor}")),
+            Err(error) => self.accept_if_injected("request floor", &error)?,
         }
         Ok(())
     }

@@ -43,12 +43,12 @@ pub(crate) fn a_clients_newest_request_outlives_its_record_merges_and_restarts_r
     for (index, key) in (0..).zip(["key", "other"]) {
         put(&store, 10 + index, key, "w");
     }
-    for life in 1..5 {
+    for restart in 1..5 {
         assert_eq!((known(&store, 7), known(&store, 8)), (Some((42, 2)), Some((1, 3))));
-        merge_away(&store, 1_000 * life);
+        merge_away(&store, 1_000 * restart);
         assert_eq!((known(&store, 7), known(&store, 8)), (Some((42, 2)), Some((1, 3))));
         store = close_and_open(store, &world).0;
-        if life > 2 {
+        if restart > 2 {
             store.maintain().unwrap();
         }
     }
@@ -105,7 +105,7 @@ pub(crate) fn requests_below_the_floor_are_forgotten_for_good() {
 /// A *remembered* record, which a merge writes to preserve a request, always belongs to a committed
 /// request. So it counts whatever the commit point on disk is.
 #[test]
-fn a_remembered_request_is_known_at_once_after_an_opening() {
+fn a_remembered_request_is_known_at_once_after_recovery() {
     let world = SimWorld::new(1);
     let store = open_copy(&world);
     put_as(&store, 1, "key", request(7, 1));

@@ -73,7 +73,7 @@ fn reserved_keys_are_paged_and_merged_but_never_listed_or_counted() {
 }
 
 #[test]
-fn the_first_reserved_record_raises_the_version_for_good_also_in_backups() {
+fn the_first_reserved_record_raises_the_version_permanently_and_in_backups() {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
     put(&store, 1, "key", "value");
@@ -125,7 +125,7 @@ fn no_crash_or_failure_leaves_a_reserved_record_in_a_folder_of_an_earlier_versio
 }
 
 #[test]
-fn each_database_is_listed_and_counted_by_itself_and_pages_by_none() {
+fn each_database_is_listed_and_counted_separately_and_without_pages() {
     let (world, clock) = (SimWorld::new(1), Clock::by_hand(1_000_000));
     let open = || {
         let config = Config { clock: clock.clone(), ..config() };

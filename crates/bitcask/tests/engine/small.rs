@@ -51,10 +51,10 @@ pub(crate) fn close_and_open(store: Store, world: &SimWorld) -> (Store, Recovery
     open(world)
 }
 
-/// Waits until other threads make `is_so` true.
-pub(crate) fn wait_until(what: &str, is_so: impl Fn() -> bool) {
+/// Waits until other threads make `condition` true.
+pub(crate) fn wait_until(what: &str, condition: impl Fn() -> bool) {
     let begun_at = Instant::now();
-    while !is_so() {
+    while !condition() {
         assert!(begun_at.elapsed() < WAIT_MAX, "waited in vain: {what}");
         std::thread::sleep(Duration::from_millis(5));
     }

@@ -108,7 +108,7 @@ fn memory_and_disk_after_any_number_of_puts_and_deletes_are_those_of_an_empty_st
 }
 
 #[test]
-fn tombstones_that_must_wait_are_merged_once_and_go_when_they_may_also_after_a_restart() {
+fn needed_tombstones_are_merged_once_and_swept_below_the_floor_even_after_a_restart() {
     let mut timed = Timed::new();
     timed.put(0..1_000, None);
     timed.put(1_000..10_000, None);
@@ -130,7 +130,7 @@ fn tombstones_that_must_wait_are_merged_once_and_go_when_they_may_also_after_a_r
 }
 
 #[test]
-fn values_that_have_ended_leave_the_figures_memory_and_disk_though_nobody_reads_them() {
+fn expired_values_leave_the_metrics_memory_and_disk_without_being_read() {
     let mut timed = Timed::new();
     let empty_len = timed.store.stats().keydir_len;
     timed.put(0..100, None);
@@ -152,7 +152,7 @@ fn values_that_have_ended_leave_the_figures_memory_and_disk_though_nobody_reads_
 /// A failed merge has counted values as removed that are still in their files. It must restore
 /// those counts.
 #[test]
-fn a_merge_that_was_given_up_neither_keeps_all_tombstones_nor_brings_a_value_back() {
+fn a_failed_merge_neither_blocks_tombstone_sweeps_nor_revives_a_value() {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
     put(&store, 1, "deleted", "old");

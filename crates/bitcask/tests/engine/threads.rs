@@ -14,7 +14,7 @@ const WRITE_COUNT: u64 = 60;
 
 /// Writes the thread's own keys until the disk fails. Returns how many writes were acknowledged as
 /// durable.
-fn write_on(store: &Store, thread: u64, lsns: &AtomicU64) -> u64 {
+fn write_until_failure(store: &Store, thread: u64, lsns: &AtomicU64) -> u64 {
     for count in 0..WRITE_COUNT {
         let (key, value) = (key(thread, count), value(thread, count));
         let lsn = Lsn(lsns.fetch_add(1, Ordering::Relaxed));
@@ -53,7 +53,7 @@ fn every_write_that_a_group_commit_confirmed_survives_the_power_cut_r3() {
                 .map(|thread| {
                     scope.spawn({
                         let (store, lsns) = (&store, &lsns);
-                        move || write_on(store, thread, lsns)
+                        move || write_until_failure(store, thread, lsns)
                     })
                 })
                 .collect();

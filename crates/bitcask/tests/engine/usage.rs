@@ -106,7 +106,7 @@ fn a_round_visits_only_the_changed_slots_unless_the_settings_have_changed_r98() 
 }
 
 #[test]
-fn only_the_pages_that_a_head_has_count_and_they_expire_with_its_key_r93() {
+fn only_a_collections_live_pages_are_counted_and_they_expire_with_its_key_r93() {
     let (store, [slot, ..]) = store_with_slots();
     let lsn = Cell::new(0);
     let put = |key: &[u8], value: &[u8], expires_at_ms| {

@@ -26,7 +26,7 @@ impl Run<'_, '_> {
         for id in late {
             self.expire_operation(id);
         }
-        for server in self.state.waited_for(|link| link.patience_ends_at(now) <= now) {
+        for server in self.state.waited_for(|link| link.quiet_limit_at(now) <= now) {
             self.state.link(server).wait_longer(now);
             self.handle_quiet(server, now);
         }

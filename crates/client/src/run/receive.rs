@@ -33,12 +33,12 @@ impl Run<'_, '_> {
         }
         let has_input =
             |flags: PollFlags| flags.intersects(PollFlags::IN | PollFlags::HUP | PollFlags::ERR);
-        let heard: Vec<usize> = servers
+        let readable: Vec<usize> = servers
             .into_iter()
             .zip(&fds)
             .filter_map(|(server, fd)| has_input(fd.revents()).then_some(server))
             .collect();
-        for server in heard {
+        for server in readable {
             self.read_replies(server);
         }
     }
@@ -56,7 +56,7 @@ impl Run<'_, '_> {
         let quiet = self
             .state
             .links()
-            .filter_map(|(_, link)| (!link.is_idle()).then(|| link.patience_ends_at(now)))
+            .filter_map(|(_, link)| (!link.is_idle()).then(|| link.quiet_limit_at(now)))
             .min();
         let at = [delayed, map_query, oldest, quiet].into_iter().flatten().min();
         at.map_or(WAIT_MAX, |at| at.saturating_duration_since(now).min(WAIT_MAX))

@@ -19,7 +19,7 @@ fn key_of(half: usize) -> String {
 }
 
 #[test]
-fn reads_go_to_the_primary_alone_if_they_are_not_to_be_spread() {
+fn reads_go_only_to_the_primary_if_spreading_is_off() {
     let ring = Ring::start(3);
     let config = Config { spreads_reads: false, ..Config::default() };
     let mut client = Client::new(vec![ring.address(0)], config);
@@ -91,7 +91,7 @@ fn a_read_does_not_wait_for_a_member_that_hangs() {
 }
 
 #[test]
-fn a_primary_that_hangs_for_good_makes_a_write_unknown_and_nothing_is_forgotten() {
+fn a_primary_that_keeps_hanging_makes_a_write_unknown_and_no_forget_is_sent() {
     let ring = Ring::start(3);
     let config = Config { timeout: SHORT, ..Config::default() };
     let mut client = Client::new(vec![ring.address(1)], config);
@@ -108,7 +108,7 @@ fn a_primary_that_hangs_for_good_makes_a_write_unknown_and_nothing_is_forgotten(
 }
 
 #[test]
-fn a_client_that_leaves_says_that_its_ids_are_needed_no_more() {
+fn a_dropped_client_tells_the_servers_to_forget_its_request_ids() {
     let ring = Ring::start(3);
     let mut client = client_of(&ring);
     assert!(client.put(key_of(0).as_bytes(), b"v").is_done());
@@ -119,7 +119,7 @@ fn a_client_that_leaves_says_that_its_ids_are_needed_no_more() {
 }
 
 #[test]
-fn a_client_that_wrote_much_leaves_forgetting_to_age() {
+fn a_client_with_many_writes_sends_no_forget() {
     let ring = Ring::start(2);
     for (count, forgets) in [(32, 1), (33, 1)] {
         let mut client = client_of(&ring);
@@ -136,7 +136,7 @@ fn a_client_that_wrote_much_leaves_forgetting_to_age() {
 }
 
 #[test]
-fn any_server_may_be_away() {
+fn the_client_works_whichever_server_is_unreachable() {
     let ring = Ring::start(3);
     let nobody = nobody();
     let mut client = Client::new(
@@ -174,7 +174,7 @@ fn a_server_without_a_cluster_gets_no_ids() {
 }
 
 #[test]
-fn a_cluster_that_no_longer_takes_ids_gets_the_write_without() {
+fn a_write_is_resent_without_its_id_if_the_server_stops_accepting_ids() {
     let ring = Ring::start(2);
     let mut client = client_of(&ring);
     let key = key_of(0);
@@ -185,7 +185,7 @@ fn a_cluster_that_no_longer_takes_ids_gets_the_write_without() {
 }
 
 #[test]
-fn a_put_can_depend_on_what_is_there() {
+fn a_conditional_put_checks_the_keys_current_version() {
     let ring = Ring::start(3);
     let mut client = client_of(&ring);
     let key = key_of(1);
@@ -250,7 +250,7 @@ fn writes_of_a_key_in_one_batch_are_done_in_their_order() {
 }
 
 #[test]
-fn a_batch_has_an_outcome_for_what_may_not_be_sent() {
+fn an_invalid_entry_of_a_batch_is_refused_and_the_others_are_done() {
     let ring = Ring::start(2);
     let mut client = client_of(&ring);
     let outcomes = client.mput(&[("a", "1"), ("", "2"), ("b", "3")]);
@@ -346,7 +346,7 @@ fn a_scan_misses_nothing_when_slots_change_their_primary_meanwhile() {
 }
 
 #[test]
-fn a_scan_goes_on_where_a_server_that_stands_still_was_replaced() {
+fn a_scan_continues_at_the_replacement_of_a_server_that_hangs() {
     let ring = Ring::start(3);
     let (mut client, keys) = filled(&ring);
     ring.set(|state| {
@@ -358,7 +358,7 @@ fn a_scan_goes_on_where_a_server_that_stands_still_was_replaced() {
 }
 
 #[test]
-fn any_server_can_be_asked_about_the_ring_when_the_first_stands_still() {
+fn another_server_is_asked_about_the_ring_when_the_first_hangs() {
     let ring = Ring::start(3);
     ring.set(|state| state.modes[0] = Mode::Hangs);
     let config = Config { timeout: PATIENCE, ..Config::default() };
@@ -369,7 +369,7 @@ fn any_server_can_be_asked_about_the_ring_when_the_first_stands_still() {
 }
 
 #[test]
-fn a_pipeline_that_is_dropped_leaves_nothing_to_forget() {
+fn no_forget_is_sent_after_a_pipeline_was_dropped_with_writes_in_flight() {
     let ring = Ring::start(2);
     let mut client = client_of(&ring);
     assert!(client.put(key_of(0).as_bytes(), b"v").is_done());
@@ -388,7 +388,7 @@ fn a_pipeline_that_is_dropped_leaves_nothing_to_forget() {
 }
 
 /// Injects a fault into the ring, and sometimes changes its map.
-fn trouble(ring: &Ring, rng: &mut fastrand::Rng) {
+fn inject_fault(ring: &Ring, rng: &mut fastrand::Rng) {
     let (server, count) = (rng.usize(..3), rng.u32(1..4));
     let mode = match rng.u8(..8) {
         0 => Mode::Locked(count),
@@ -408,7 +408,7 @@ fn trouble(ring: &Ring, rng: &mut fastrand::Rng) {
 }
 
 #[test]
-fn whatever_happens_to_the_ring_no_outcome_is_untrue() {
+fn every_reported_outcome_is_true_under_random_faults() {
     for seed in 0..3 {
         let mut rng = fastrand::Rng::with_seed(seed);
         let ring = Ring::start(3);
@@ -417,7 +417,7 @@ fn whatever_happens_to_the_ring_no_outcome_is_untrue() {
         // The values that each key may have: one, or two after an unknown outcome.
         let mut model = vec![vec![None::<Vec<u8>>]; keys.len()];
         for step in 0..60 {
-            trouble(&ring, &mut rng);
+            inject_fault(&ring, &mut rng);
             let index = rng.usize(..keys.len());
             let (key, may) = (keys[index].as_bytes(), &mut model[index]);
             let value = format!("{step}").into_bytes();
@@ -456,7 +456,7 @@ fn whatever_happens_to_the_ring_no_outcome_is_untrue() {
 }
 
 #[test]
-fn whatever_happens_to_the_ring_a_batch_is_done_once_each() {
+fn each_pipelined_write_is_executed_once_under_random_faults() {
     for seed in 0..4 {
         let mut rng = fastrand::Rng::with_seed(seed);
         let ring = Ring::start(3);
@@ -465,7 +465,7 @@ fn whatever_happens_to_the_ring_a_batch_is_done_once_each() {
         let mut done = 0;
         for number in 0..400_u32 {
             if number % 16 == 0 {
-                trouble(&ring, &mut rng);
+                inject_fault(&ring, &mut rng);
             }
             // Few keys, so that many writes of one slot wait for each other.
             let key = format!("k{}", rng.u8(..20));

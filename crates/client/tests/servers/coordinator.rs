@@ -88,7 +88,7 @@ fn a_single_ecs_gets_the_request_and_nothing_else() {
 }
 
 #[test]
-fn a_follower_leads_to_the_leader_which_is_asked_first_from_then_on() {
+fn a_redirect_names_the_leader_which_is_asked_first_from_then_on() {
     let (leader, other) = (Node::start(&[DONE]), Node::start(&[DONE]));
     let follower = Node::start(&[&not_the_leader(&leader.address, &[&other.address])]);
     let mut ecs = client(&[&follower.address], PATIENCE);

@@ -97,7 +97,7 @@ fn a_greeting_that_arrives_while_nothing_is_asked_costs_no_connection() {
 }
 
 #[test]
-fn what_a_dialect_cannot_say_is_refused_and_the_rest_of_a_pipeline_goes_on() {
+fn a_request_that_a_dialect_cannot_express_is_refused_and_the_pipeline_continues() {
     for dialect in [Dialect::Toronto, Dialect::Tum] {
         let mut client = client_of(dialect);
         let mut pipeline = client.pipeline().unwrap();
@@ -125,7 +125,7 @@ fn what_a_dialect_cannot_say_is_refused_and_the_rest_of_a_pipeline_goes_on() {
 }
 
 #[test]
-fn a_server_that_comes_back_in_another_dialect_is_asked_before_it_could_misread() {
+fn the_dialect_is_checked_again_before_an_escaped_request_on_a_new_connection() {
     let (sender, receiver) = channel();
     let native: Script = Box::new(move |mut peer: Peer| {
         peer.answer(r"put path D:\\new", "put_success path");
@@ -145,7 +145,7 @@ fn a_server_that_comes_back_in_another_dialect_is_asked_before_it_could_misread(
 }
 
 /// Returns the address of a server that sends `line` on each connection and closes it.
-fn turns_away(line: &'static str) -> String {
+fn refusing_server(line: &'static str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     std::thread::spawn(move || {
@@ -157,7 +157,7 @@ fn turns_away(line: &'static str) -> String {
 }
 
 #[test]
-fn a_server_that_takes_nobody_is_quoted_long_before_the_time_is_up() {
+fn a_server_that_refuses_every_client_is_reported_long_before_the_time_out() {
     let cases = [
         ("error too many connections (limit 2)\r\n", "answered: too many connections (limit 2)"),
         ("FAILED too many connections (limit 2)\r\n", "answered: too many connections (limit 2)"),
@@ -170,7 +170,7 @@ fn a_server_that_takes_nobody_is_quoted_long_before_the_time_is_up() {
     let threads = cases.map(|(line, said)| {
         std::thread::spawn(move || {
             let config = Config { timeout: PATIENCE, ..Config::default() };
-            let mut client = Client::new(vec![turns_away(line)], config);
+            let mut client = Client::new(vec![refusing_server(line)], config);
             let started_at = Instant::now();
             let outcome = client.put(b"k", b"v");
             let Outcome::Refused(error) = outcome else { panic!("{line}: {outcome:?}") };
@@ -184,7 +184,7 @@ fn a_server_that_takes_nobody_is_quoted_long_before_the_time_is_up() {
 }
 
 #[test]
-fn what_was_sent_on_a_connection_that_was_not_taken_was_not_done() {
+fn writes_sent_on_a_refused_connection_are_reported_as_refused() {
     let (sender, receiver) = channel();
     let served: Script = Box::new(move |mut peer: Peer| {
         peer.answer("put k v", "put_success k");

@@ -55,7 +55,7 @@ fn entries_end_after_the_first_error() {
 }
 
 #[test]
-fn a_write_as_a_result_tells_a_refusal_from_an_unknown_outcome() {
+fn into_result_distinguishes_a_refusal_from_an_unknown_outcome() {
     let mut client = crate::support::client_of(|mut peer| {
         peer.answer("put k v", "put_error k disk full");
         peer.answer("put k v", "put_unknown k a backup is silent");

@@ -43,7 +43,7 @@ fn an_operation_that_ran_out_of_time_does_not_send_the_next_one_twice() {
     assert_eq!(receiver.iter().collect::<Vec<_>>(), ["put b 2", "put c 2"]);
 }
 
-/// What a `Moody` server has done, and how many of its connections are open.
+/// What a `FlakyServer` server has done, and how many of its connections are open.
 #[derive(Default)]
 struct Done {
     /// How often each value was put.
@@ -53,12 +53,12 @@ struct Done {
 }
 
 /// A server that may at any time withhold its answers (for a while or forever), refuse, or hang up.
-struct Moody {
+struct FlakyServer {
     address: String,
     done: Arc<(Mutex<Done>, Condvar)>,
 }
 
-impl Moody {
+impl FlakyServer {
     fn start(seed: u64) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
@@ -151,18 +151,19 @@ impl Seen {
 }
 
 #[test]
-fn late_answers_go_astray_nowhere_and_no_write_without_an_id_goes_out_twice() {
+fn late_answers_reach_no_other_operation_and_no_write_without_an_id_is_sent_twice() {
     let seed = std::env::var("RINGCASK_SEED")
         .map_or_else(|_| fastrand::u64(..1 << 32), |s| s.parse().unwrap());
     eprintln!("RINGCASK_SEED={seed}");
-    let runs = (0..12).map(|run| std::thread::spawn(move || live_with_moods(seed + 1000 * run)));
+    let runs =
+        (0..12).map(|run| std::thread::spawn(move || run_against_flaky_server(seed + 1000 * run)));
     for run in runs.collect::<Vec<_>>() {
         run.join().unwrap();
     }
 }
 
-fn live_with_moods(seed: u64) {
-    let server = Moody::start(seed);
+fn run_against_flaky_server(seed: u64) {
+    let server = FlakyServer::start(seed);
     let mut random = fastrand::Rng::with_seed(seed);
     let config = Config { timeout: Duration::from_millis(500), ..Config::default() };
     let mut client = Client::new(vec![server.address.clone()], config);

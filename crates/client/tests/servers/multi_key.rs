@@ -53,7 +53,7 @@ fn a_standalone_server_gets_no_id_and_no_repetition() {
 }
 
 #[test]
-fn a_snapshot_that_lacks_a_key_is_nonsense() {
+fn a_snapshot_reply_that_lacks_a_key_is_an_error() {
     let mut client = client_of(|mut peer| {
         peer.answer("snapshot a b", "snapshot_item a absent\r\nsnapshot_success 1");
     });

@@ -53,7 +53,7 @@ fn ten_thousand_requests_are_answered_in_their_order() {
 }
 
 #[test]
-fn both_sides_may_have_more_to_say_than_their_buffers_hold() {
+fn a_pipeline_does_not_deadlock_when_both_directions_exceed_the_socket_buffers() {
     let long = "v".repeat(512 * 1024);
     let reply = long.clone();
     let mut client = client_of(move |peer| serve(peer, &reply));
@@ -116,7 +116,7 @@ fn a_window_is_full_when_the_server_takes_no_more_bytes() {
 }
 
 #[test]
-fn one_past_the_window_is_refused_and_taken_once_an_answer_is() {
+fn a_request_beyond_the_window_is_refused_until_an_answer_is_taken() {
     let mut client = client_of(|peer| serve(peer, "v"));
     let mut pipeline = client.pipeline().unwrap();
     for _ in 0..WINDOW_COUNT {
@@ -131,7 +131,7 @@ fn one_past_the_window_is_refused_and_taken_once_an_answer_is() {
 }
 
 #[test]
-fn when_the_connection_breaks_what_was_sent_without_ids_is_unknown_and_the_rest_goes_on() {
+fn a_broken_connection_makes_sent_writes_without_ids_unknown_and_later_ones_work() {
     let breaks: Script = Box::new(|mut peer: Peer| {
         peer.answer("put k0 v", "put_success k0");
         assert_eq!(peer.line(), "put k1 v");
@@ -203,7 +203,7 @@ fn a_refusal_in_the_middle_does_not_disturb_the_rest() {
 }
 
 #[test]
-fn what_has_no_answer_in_time_is_unknown_or_failed() {
+fn after_a_time_out_a_write_is_unknown_and_a_read_fails() {
     let silent: Script = Box::new(|mut peer: Peer| {
         peer.greet();
         peer.wait_for_end();
@@ -217,7 +217,7 @@ fn what_has_no_answer_in_time_is_unknown_or_failed() {
 }
 
 #[test]
-fn what_may_not_be_sent_is_not_submitted() {
+fn an_invalid_request_is_not_submitted() {
     let mut client = client_of(|mut peer| peer.wait_for_end());
     let mut pipeline = client.pipeline().unwrap();
     assert!(matches!(pipeline.put(b"", b"v"), Err(Error::Empty { .. })));

@@ -152,7 +152,7 @@ fn a_line_without_end_is_given_up_at_the_limit() {
 }
 
 #[test]
-fn refusals_for_the_moment_end_with_the_deadline() {
+fn temporary_refusals_are_retried_until_the_deadline() {
     let stopped: Script = Box::new(|mut peer: Peer| {
         while !peer.line().is_empty() {
             peer.write("server_stopped\r\n");
@@ -169,7 +169,7 @@ fn refusals_for_the_moment_end_with_the_deadline() {
 }
 
 #[test]
-fn refusals_for_good_and_doubts_are_told_as_they_are() {
+fn permanent_refusals_and_unknown_outcomes_are_reported_unchanged() {
     let mut client = client_of(|mut peer| {
         peer.answer("put k v", "put_error k disk full");
         peer.answer("put k v", "put_unknown k sync failed");
@@ -187,7 +187,7 @@ fn refusals_for_good_and_doubts_are_told_as_they_are() {
 }
 
 #[test]
-fn a_server_that_complains_and_closes_leaves_no_doubt_behind() {
+fn a_write_to_a_server_that_complains_and_closes_is_refused_not_unknown() {
     let full: Script = Box::new(|mut peer: Peer| {
         peer.answer("put k v", "error too many connections");
     });
@@ -245,7 +245,7 @@ fn interruptible(interrupt: &Interrupt) -> (Client, std::sync::mpsc::Receiver<()
 }
 
 #[test]
-fn an_interrupt_ends_what_waits_with_the_outcome_that_is_true_of_it() {
+fn an_interrupt_ends_waiting_operations_with_their_correct_outcomes() {
     let interrupt = Interrupt::default();
     let started_at = Instant::now();
     let raise_when = |asked: std::sync::mpsc::Receiver<()>| {

@@ -297,7 +297,7 @@ impl Coordinator {
         actions: &mut Vec<Action>,
     ) -> Option<PendingReply> {
         if !self.peers.is_open(connection)
-            || self.turn_away_given_up((connection, message.server()), actions)
+            || self.reject_abandoned((connection, message.server()), actions)
         {
             return None;
         }

@@ -71,7 +71,7 @@ mod tests {
     const B: ServerId = ServerId(0xb);
 
     #[test]
-    fn places_are_taken_by_bytes_and_one_of_unknown_size_takes_a_whole_one() {
+    fn a_slot_uses_quota_by_its_size_and_a_whole_place_if_its_size_is_unknown() {
         for (stored_len, count) in [
             (None, 2),
             (Some(u64::MAX), 2),

@@ -43,7 +43,7 @@ const REGAINED_LEN_MAX: u64 = 16 << 20;
 const RETRY_AFTER: Duration = Duration::from_secs(3600);
 
 /// The most ranges of slots that a hint lists.
-const SHOWN_RUN_COUNT_MAX: usize = 8;
+const LISTED_RANGE_COUNT_MAX: usize = 8;
 
 /// A server's report of its free space and its copies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -162,7 +162,7 @@ impl Coordinator {
                 receiver.awaited_since = Some(now);
             }
             receiver.overfilled.retain(|_, overfill| now.since(overfill.at) < RETRY_AFTER);
-            receiver.waiting = self.slots_without_room(server, &receiver, needs);
+            receiver.waiting = self.slots_that_do_not_fit(server, &receiver, needs);
             self.receivers.insert(server, receiver);
         }
     }
@@ -186,7 +186,7 @@ impl Coordinator {
     }
 
     /// Returns the slots that a server lacks, and that do not fit.
-    fn slots_without_room(
+    fn slots_that_do_not_fit(
         &self,
         server: ServerId,
         receiver: &Receiver,
@@ -259,14 +259,14 @@ impl Coordinator {
         }
         self.follow_up(now, actions);
         if space.is_some() {
-            self.have_unfinished_dropped(now, server, actions);
+            self.order_unfinished_drops(now, server, actions);
         }
     }
 
     /// Tells a server to drop its unfinished copies of the slots that wait for free space. A copy
     /// is dropped only while its slot is served, because it may be all that is left if the slot's
     /// members are lost.
-    fn have_unfinished_dropped(&mut self, now: Time, server: ServerId, actions: &mut Vec<Action>) {
+    fn order_unfinished_drops(&mut self, now: Time, server: ServerId, actions: &mut Vec<Action>) {
         let Some(receiver) = self.receivers.get(&server) else { return };
         let Some(report) = &receiver.report else { return };
         let is_served = |id: SlotId, slot: &Slot| {
@@ -310,7 +310,7 @@ impl Coordinator {
         let describe = |(server, needs)| {
             let mut receiver = self.receivers.get(&server).cloned().unwrap_or_default();
             receiver.report = receiver.report.or_else(|| spaces.get(&server).map(Report::new));
-            receiver.waiting = self.slots_without_room(server, &receiver, needs);
+            receiver.waiting = self.slots_that_do_not_fit(server, &receiver, needs);
             self.describe_shortage(server, &receiver)
         };
         let needs = self.needs(|slot| ring.ideal(slot, self.map.replica_count()));
@@ -349,8 +349,9 @@ impl Coordinator {
         let run = |(first, last): &(u16, u16)| {
             if first == last { first.to_string() } else { format!("{first}-{last}") }
         };
-        let mut runs: Vec<_> = shortage.slots.iter().take(SHOWN_RUN_COUNT_MAX).map(run).collect();
-        if shortage.slots.len() > SHOWN_RUN_COUNT_MAX {
+        let mut runs: Vec<_> =
+            shortage.slots.iter().take(LISTED_RANGE_COUNT_MAX).map(run).collect();
+        if shortage.slots.len() > LISTED_RANGE_COUNT_MAX {
             runs.push(format!("and others, {} in all", shortage.slot_count));
         }
         let noun = if shortage.slot_count == 1 { "slot" } else { "slots" };

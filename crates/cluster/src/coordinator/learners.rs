@@ -230,7 +230,7 @@ impl Coordinator {
     }
 
     /// Ends the learner roles of a server that has restarted, and forgets what it has reported.
-    pub(super) fn note_new_life(&mut self, now: Time, server: ServerId) {
+    pub(super) fn note_restart(&mut self, now: Time, server: ServerId) {
         let is_its = |(_, slot): &(SlotId, &Slot)| slot.learner_id() == Some(server);
         let ends = self.map.slots().filter(is_its).map(|(id, _)| (id, server, End::Lost));
         let ends: Vec<_> = ends.collect();

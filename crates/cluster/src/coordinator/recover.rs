@@ -144,13 +144,13 @@ impl Coordinator {
             ..Recovery::default()
         };
         match self.plan_recovery(now, surviving, &dead) {
-            Ok(worked) => {
+            Ok(plan) => {
                 let loads = self.ring_planner.loads();
                 let load = |slot: &SlotId| loads.get(usize::from(slot.index())).copied();
-                recovery.empty_bytes = worked.empty.iter().filter_map(load).sum();
-                recovery.empty = runs(&worked.empty);
-                recovery.partial = runs(&worked.partial);
-                recovery.number = worked.number;
+                recovery.empty_bytes = plan.empty.iter().filter_map(load).sum();
+                recovery.empty = runs(&plan.empty);
+                recovery.partial = runs(&plan.partial);
+                recovery.number = plan.number;
             }
             Err(why) => recovery.refusal = Some(why),
         }
@@ -169,12 +169,12 @@ impl Coordinator {
         if self.unserved_count(now) == 0 {
             return Answer::Already;
         }
-        let worked = self.plan_recovery(now, surviving, &dead).ok();
-        let Some(worked) = worked.filter(|worked| worked.number == number) else {
+        let plan = self.plan_recovery(now, surviving, &dead).ok();
+        let Some(plan) = plan.filter(|plan| plan.number == number) else {
             return Answer::NotNow;
         };
         let lost: String = surviving.lost.iter().map(|id| format!(" {id}")).collect();
-        let entry = worked.draft.finish(&format!("operator: recover without{lost}"));
+        let entry = plan.draft.finish(&format!("operator: recover without{lost}"));
         self.recovered_at = dead.iter().map(|(slot, _)| (*slot, now)).collect();
         if !mutant!("a chain that goes on after a forced recovery") {
             self.recovered_at.keys().for_each(|slot| self.unvouched.insert(*slot));
@@ -324,7 +324,7 @@ impl Coordinator {
 
     /// Rejects a server that was abandoned in a recovery and is back with its disk. If the server
     /// were admitted, it would lose its data. Returns whether it was rejected.
-    pub(super) fn turn_away_given_up(
+    pub(super) fn reject_abandoned(
         &mut self,
         (connection, server): (ConnectionId, ServerId),
         actions: &mut Vec<Action>,

@@ -126,7 +126,7 @@ impl Coordinator {
         }
         self.note_contact((connection, said.server), said.version, now, actions);
         if self.map.known_servers().get(&said.server).is_some_and(|known| known.life != said.life) {
-            self.note_new_life(now, said.server);
+            self.note_restart(now, said.server);
             self.note_unvouched(now, said.server);
         }
         let entry = self.registered(now, said);

@@ -26,10 +26,10 @@ use crate::rules::scaling;
 use crate::types::{ServerId, SlotId, Time, millis};
 
 /// How often the ring is checked in each cool-down.
-const LOOKS_PER_COOL_DOWN: u32 = 32;
+const CHECKS_PER_COOL_DOWN: u32 = 32;
 
 /// The longest time between two checks.
-const LOOK_EVERY_MAX: Duration = Duration::from_secs(1);
+const CHECK_EVERY_MAX: Duration = Duration::from_secs(1);
 
 /// The next automatic decision, with its estimated cost.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -114,7 +114,7 @@ impl Coordinator {
     }
 
     fn is_time_to_check(&mut self, now: Time) -> bool {
-        let every = (self.settings.elastic.cool_down / LOOKS_PER_COOL_DOWN).min(LOOK_EVERY_MAX);
+        let every = (self.settings.elastic.cool_down / CHECKS_PER_COOL_DOWN).min(CHECK_EVERY_MAX);
         let is_time = self.scaling.checked_at.is_none_or(|at| now.since(at) >= every);
         if is_time {
             self.scaling.checked_at = Some(now);

@@ -191,7 +191,7 @@ mod tests {
     }
 
     /// Returns the result as text: epoch, term, primary with its incarnation, backups, learner.
-    fn told(slot: Option<Slot>) -> String {
+    fn describe(slot: Option<Slot>) -> String {
         let Some(slot) = slot else { return "-".to_owned() };
         let life = |life: Option<Life>| life.map_or("-".into(), |(id, n)| format!("{:x}{n}", id.0));
         let backups: String = slot.backups.iter().map(|id| format!("{:x}", id.0)).collect();
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn each_change_of_members_is_made_for_whom_it_is_due_and_for_nobody_else() {
+    fn each_change_of_members_is_made_only_for_the_server_that_may_request_it() {
         let s = slot();
         let old = (A.0, Incarnation(0));
         let none = Slot { primary: None, former: vec![C.0], ..Slot::default() };
@@ -241,20 +241,20 @@ mod tests {
             (recover(&s, D, vec![], Epoch(40)), "41/41 d4  -"),
             (recover(&Slot::default(), D, vec![], Epoch(0)), "-"),
         ] {
-            assert_eq!(told(found), expected);
+            assert_eq!(describe(found), expected);
         }
     }
 
     #[test]
-    fn the_only_member_leaves_a_slot_that_knows_who_held_it() {
+    fn a_slot_that_loses_its_only_member_lists_it_as_a_former_holder() {
         let s = Slot { backups: Vec::new(), ..slot() };
         let left = take_out(&s, A.0, None).unwrap();
         assert_eq!((left.primary, left.learner, &left.former), (None, None, &vec![A.0]));
-        assert_eq!(told(Some(left)), "8/5 -  -");
+        assert_eq!(describe(Some(left)), "8/5 -  -");
     }
 
     #[test]
-    fn whoever_is_given_up_is_remembered_until_an_operator_takes_its_copy() {
+    fn an_abandoned_server_stays_listed_until_an_operator_accepts_its_copy() {
         let recovered = recover(&slot(), D, vec![C.0], Epoch(0)).unwrap();
         assert_eq!(recovered.former, [A.0, B.0], "C is a member, D the primary");
         let left = take_out(&Slot { backups: vec![], ..recovered }, D.0, None).unwrap();
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn learners_are_named_up_to_the_reserve_of_epochs_and_not_one_past() {
+    fn no_learner_is_assigned_once_only_the_reserved_epochs_are_left() {
         let at = |epoch| Slot { epoch: Epoch(epoch), learner: None, ..slot() };
         assert!(name(&at(EPOCH_MAX - EPOCH_RESERVE - 1), D).is_some());
         assert!(name(&at(EPOCH_MAX - EPOCH_RESERVE), D).is_none());

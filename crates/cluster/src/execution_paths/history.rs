@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_hot_while_the_last_two_calls_have_read_it_and_few_kinds_are_kept() {
+    fn a_key_is_hot_while_the_last_two_calls_read_it_and_the_history_is_bounded() {
         let [id, first, second] = [b"id", b"j1", b"j2"].map(|key| Bytes::from(*key));
         let kind = CallKind::of(0, &[b"k"]);
         let mut all = CallHistory::default();

@@ -16,10 +16,10 @@ impl Gossip {
         let (life, version) = (self.life, self.version());
         let rumors = Vec::new();
         let mut message = Message { kind, life, version, rumors, reports: Vec::new() };
-        let mut room_len = MESSAGE_LEN_MAX - GOSSIP_HEAD_LEN_MAX;
-        message.rumors = self.take_rumors(to, &mut room_len);
+        let mut free_len = MESSAGE_LEN_MAX - GOSSIP_HEAD_LEN_MAX;
+        message.rumors = self.take_rumors(to, &mut free_len);
         if kind != Kind::News {
-            message.reports = self.take_reports(to, room_len.min(self.settings.report_len_max));
+            message.reports = self.take_reports(to, free_len.min(self.settings.report_len_max));
         }
         let address = self.members.get(to).map_or_else(|| Arc::from(""), |m| m.address.clone());
         actions.push(Action::Send { to, address, message });
@@ -27,21 +27,21 @@ impl Gossip {
 
     /// Returns the rumours for a message. If the receiver itself is suspected, that rumour comes
     /// first, so that the receiver can refute it.
-    fn take_rumors(&mut self, to: ServerId, room_len: &mut usize) -> Vec<Rumor> {
+    fn take_rumors(&mut self, to: ServerId, free_len: &mut usize) -> Vec<Rumor> {
         let mut rumors = Vec::new();
         let is_suspected = self.members.get(to).is_some_and(|member| member.seen != Seen::Alive);
         if swim::tells_suspect(is_suspected) {
             let rumor = self.rumor(to);
-            *room_len = room_len.saturating_sub(rumor.as_ref().map_or(0, rumor_len));
+            *free_len = free_len.saturating_sub(rumor.as_ref().map_or(0, rumor_len));
             rumors.extend(rumor);
         }
         for id in self.rumors.iter().filter(|id| *id != to) {
             let Some(rumor) = self.rumor(id) else { continue };
             let len = rumor_len(&rumor);
-            if len > *room_len || rumors.len() == RUMOR_COUNT_MAX {
+            if len > *free_len || rumors.len() == RUMOR_COUNT_MAX {
                 break;
             }
-            *room_len -= len;
+            *free_len -= len;
             rumors.push(rumor);
         }
         let count_max = self.settings.rumor_transmissions(self.count());
@@ -51,15 +51,15 @@ impl Gossip {
         rumors
     }
 
-    fn take_reports(&mut self, to: ServerId, mut room_len: usize) -> Vec<Report> {
+    fn take_reports(&mut self, to: ServerId, mut free_len: usize) -> Vec<Report> {
         let mut reports = Vec::new();
         for id in self.reports.iter().filter(|id| *id != to) {
             let Some(report) = self.report(id) else { continue };
             let len = report_len(&report);
-            if len > room_len || reports.len() == REPORT_COUNT_MAX {
+            if len > free_len || reports.len() == REPORT_COUNT_MAX {
                 break;
             }
-            room_len -= len;
+            free_len -= len;
             reports.push(report);
         }
         let count_max = self.settings.report_transmissions(self.count());

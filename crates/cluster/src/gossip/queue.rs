@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_least_told_comes_first_and_each_goes_when_it_was_told_often_enough() {
+    fn the_least_sent_news_comes_first_and_is_removed_after_enough_sends() {
         let mut queue = Queue::default();
         let names = |queue: &Queue| queue.iter().map(|id| id.0).collect::<Vec<_>>();
         for name in [3, 1, 2] {

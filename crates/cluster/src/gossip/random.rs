@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_gives_the_same_numbers_and_all_of_them_come() {
+    fn a_seed_gives_repeatable_numbers_that_cover_the_range() {
         let draw = |seed| {
             let mut random = Random::new(seed);
             (0..100).map(|_| random.below(7)).collect::<Vec<_>>()

@@ -188,7 +188,7 @@ impl Gossip {
             let Some(suspicion) = member.suspicion.as_mut().filter(|s| s.ends_at <= now) else {
                 continue;
             };
-            if swim::had_last_word(suspicion.is_asked) {
+            if swim::had_last_ping(suspicion.is_asked) {
                 self.see(server, life, Seen::Dead, None, actions);
             } else {
                 suspicion.is_asked = true;

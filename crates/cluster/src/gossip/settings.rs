@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_suspicion_is_shorter_the_more_confirm_it_and_longer_the_more_members_there_are() {
+    fn a_suspicion_shortens_with_confirmations_and_lengthens_with_the_member_count() {
         let settings = Settings::default();
         let seconds = |count, c, k| settings.suspicion(count, c, k).as_secs_f64();
         for (count, c, k, expected) in [
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_grow_with_the_logarithm_and_reports_do_not_come_faster_than_they_can_be_told() {
+    fn transmissions_grow_logarithmically_and_large_clusters_report_less_often() {
         let settings = Settings::default();
         let rumors = [1, 2, 3, 10, 1000].map(|count| settings.rumor_transmissions(count));
         assert_eq!(rumors, [3, 3, 6, 12, 30]);

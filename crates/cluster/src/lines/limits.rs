@@ -52,7 +52,7 @@ pub const DELTA_LEN_MAX: usize = 8 << 20;
 pub const GOSSIP_LEN_MAX: usize = 4096;
 
 /// How many bytes of the other side's refusal are kept for an error's text.
-pub const TOLD_LEN_MAX: usize = 256;
+pub const REFUSAL_TEXT_LEN_MAX: usize = 256;
 
 /// The longest handshake line, in bytes without the LF: two ids, and a secret with each byte
 /// escaped as `\xHH`.
@@ -64,10 +64,10 @@ pub const TO_ECS_LEN_MAX: usize = 1 << 20;
 
 /// An allowance for the parts of a line that have no limit of their own: message name, numbers, ids
 /// and spaces, rounded up.
-const ROOM_LEN: usize = 512;
+const FIXED_PARTS_LEN: usize = 512;
 
 /// The longest line from the coordinator, in bytes without the LF.
-pub const FROM_ECS_LEN_MAX: usize = DELTA_LEN_MAX + ROOM_LEN;
+pub const FROM_ECS_LEN_MAX: usize = DELTA_LEN_MAX + FIXED_PARTS_LEN;
 
 /// Returns the maximum length of a line between servers, in bytes without the LF. The longest line
 /// is either a record with the longest key and value and each byte escaped as `\xHH`, or the
@@ -76,5 +76,5 @@ pub const FROM_ECS_LEN_MAX: usize = DELTA_LEN_MAX + ROOM_LEN;
 pub const fn message_len_max(limits: &Limits) -> usize {
     let record_len = limits.line_len_max();
     let len = if record_len > DELTA_LEN_MAX { record_len } else { DELTA_LEN_MAX };
-    len.saturating_add(ROOM_LEN)
+    len.saturating_add(FIXED_PARTS_LEN)
 }

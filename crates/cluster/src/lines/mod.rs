@@ -135,7 +135,8 @@ pub use handshake::{
 pub use limits::{
     ADDRESS_LEN_MAX, CHANGE_COUNT_MAX, COMMIT_COUNT_MAX, DELTA_LEN_MAX, FROM_ECS_LEN_MAX,
     GOSSIP_LEN_MAX, LEASE_COUNT_MAX, LOAD_COUNT_MAX, OPENING_LEN_MAX, RECORD_COUNT_MAX,
-    RECORDS_LEN_MAX, SECRET_LEN_MAX, TO_ECS_LEN_MAX, TOLD_LEN_MAX, WAIT_COUNT_MAX, message_len_max,
+    RECORDS_LEN_MAX, REFUSAL_TEXT_LEN_MAX, SECRET_LEN_MAX, TO_ECS_LEN_MAX, WAIT_COUNT_MAX,
+    message_len_max,
 };
 pub use peer_lines::write_message;
 pub use reader::{Consumed, Reader};

@@ -6,7 +6,7 @@
 use protocol::Limits;
 
 use super::error::{Fault, LineError};
-use super::limits::{COMMIT_COUNT_MAX, RECORD_COUNT_MAX, TOLD_LEN_MAX};
+use super::limits::{COMMIT_COUNT_MAX, RECORD_COUNT_MAX, REFUSAL_TEXT_LEN_MAX};
 use super::words::Words;
 use super::{beacon, delta, heartbeat, record, repair_lines, text};
 use crate::message::{CommitPoint, Message, RepairMessage, SlotMessage, State};
@@ -296,7 +296,7 @@ fn read_refused(words: &mut Words<'_>) -> Result<(SlotMessage, usize), LineError
 /// Converts an `error` line into an error whose text is safe to log.
 pub(super) fn refusal(line: &[u8]) -> LineError {
     let text = line.strip_prefix(b"error ").unwrap_or(line);
-    let text = text.get(..TOLD_LEN_MAX).unwrap_or(text);
+    let text = text.get(..REFUSAL_TEXT_LEN_MAX).unwrap_or(text);
     let plain = |c: char| if c.is_control() { ' ' } else { c };
     let what = String::from_utf8_lossy(text).chars().map(plain).collect();
     Words::new(line).error(Fault::Refused { what }, "line")

@@ -162,17 +162,21 @@ impl Reader {
                     Ok(None)
                 }
             },
-            Some(partial) => self.go_on(partial, line),
+            Some(partial) => self.read_record_line(partial, line),
         }
     }
 
     /// Returns whether no message is unfinished, so that the connection may end without losing one.
     #[must_use]
-    pub fn is_between(&self) -> bool {
+    pub fn is_between_messages(&self) -> bool {
         self.partial.is_none() && self.arriving.is_none() && self.value.is_none()
     }
 
-    fn go_on(&mut self, mut partial: Partial, line: &[u8]) -> Result<Option<Message>, LineError> {
+    fn read_record_line(
+        &mut self,
+        mut partial: Partial,
+        line: &[u8],
+    ) -> Result<Option<Message>, LineError> {
         let mut words = Words::new(line);
         let before = words;
         match words.word("record")? {

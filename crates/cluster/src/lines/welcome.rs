@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_welcome_is_read_as_it_was_written_and_nothing_else_is() {
+    fn a_welcome_is_read_back_and_invalid_welcomes_are_refused() {
         let welcome = Welcome { cluster: 0xAB, slot_count: 4096, replica_count: 3 };
         let mut line = Vec::new();
         write_welcome(&mut line, &welcome);

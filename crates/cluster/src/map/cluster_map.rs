@@ -556,7 +556,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delta_from_any_version_leads_every_map_that_is_not_older_to_the_same() {
+    fn a_delta_updates_every_map_that_it_continues_and_is_refused_after_a_gap() {
         let maps = maps();
         for (from, _) in maps.iter().enumerate() {
             for (to, target) in maps.iter().enumerate().skip(from) {
@@ -633,7 +633,7 @@ mod tests {
     }
 
     #[test]
-    fn deltas_that_follow_each_other_are_one() {
+    fn consecutive_deltas_merge_into_one() {
         let maps = maps();
         for from in 0..4 {
             for (middle, begin) in [(3, 2), (3, 3), (3, 0), (4, 1)] {
@@ -654,7 +654,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_map_can_have_said_is_refused_and_changes_nothing() {
+    fn an_impossible_delta_is_refused_and_changes_nothing() {
         let maps = maps();
         let good = maps[5].since(Version(3));
         assert_eq!(maps[3].check(&good), Ok(()));
@@ -691,7 +691,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_the_cluster_s_slots_is_refused_and_changes_nothing() {
+    fn a_delta_for_another_slot_count_is_refused_and_changes_nothing() {
         let before = maps()[1].clone();
         let fits = decisions()[1].clone();
         let beyond = Delta { slots: vec![(slot(4), Slot::default())], ..fits.clone() };
@@ -732,7 +732,7 @@ mod tests {
     }
 
     #[test]
-    fn a_preferred_primary_comes_first_while_the_ring_asks_for_it_r196() {
+    fn a_preferred_primary_comes_first_while_the_ring_assigns_it_the_slot_r196() {
         let mut map = maps().pop().unwrap();
         for (preferred, owners, ideal) in [
             (Some(B), [A, A, B, B], &[B, A][..]),
@@ -758,7 +758,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slot_beyond_the_map_has_nobody() {
+    fn a_slot_beyond_the_map_has_no_members() {
         let map = &maps()[1];
         assert_eq!(map.slot(slot(4)), &Slot::default());
         assert!(map.ideal(slot(4)).is_empty());

@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn what_did_not_change_is_left_out_and_missing_is_nothing() {
+    fn unchanged_parts_are_omitted_and_missing_fields_are_read_as_empty() {
         let text = r#"{"from":4,"to":6}"#;
         let (from, to) = (Version(4), Version(6));
         let empty = Delta { from, to, ..Delta::default() };
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_slots_and_rings_that_cannot_be_are_refused() {
+    fn invalid_ids_slots_and_rings_are_refused() {
         let id = "0000000000000000000000000000000a";
         for (good, bad) in [
             (id, "000000000000000000000000000000a"),
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn every_cut_of_a_delta_is_an_error_and_no_panic() {
+    fn a_truncated_delta_is_an_error_and_never_panics() {
         for len in 0..TEXT.len() {
             assert!(serde_json::from_str::<Delta>(&TEXT[..len]).is_err(), "{len}");
         }

@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn shared_forms_admit_the_present_form_of_each_open_database_r120() {
+    fn shared_placements_admit_the_current_placement_of_each_open_database_r120() {
         let shared = SharedPlacements::default();
         assert!(shared.admits(b"k") && !shared.admits(&Pinned(1).name(0, b"k")));
         for (pinned, closed) in [([0, 63], None), ([16, 63], Some(63)), ([15, 32], Some(0))] {
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn only_names_of_the_present_form_of_an_open_database_are_admitted_r106() {
+    fn only_names_in_the_current_placement_of_an_open_database_are_admitted_r106() {
         let pinned = Pinned::from_iter([0, 2]);
         let placements = Placements { pinned, closed: Some(2), change_count: 2 };
         let all = Pinned(u64::MAX);
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn only_names_of_the_other_form_of_an_open_database_are_left_over_r106() {
+    fn only_names_in_the_other_placement_of_an_open_database_are_left_over_r106() {
         let placements =
             Placements { pinned: Pinned::from_iter([0, 2]), closed: Some(2), change_count: 2 };
         let left_over = |set: Pinned| {

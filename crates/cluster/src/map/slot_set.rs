@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn sets_combine_and_travel_slot_by_slot() {
+    fn set_operations_and_encoding_are_correct_for_every_slot() {
         let multiples = |of| SlotId::all().step_by(of).collect::<SlotSet>();
         let check = |combine: fn(&mut SlotSet, &SlotSet), rule: fn(bool, bool) -> bool| {
             let mut set = multiples(3);
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn slots_come_out_once_and_in_order_whenever_they_came() {
+    fn slots_are_popped_once_and_in_order_whatever_the_order_of_insertion() {
         let slot = |index| SlotId::new(index).unwrap();
         let mut set = SlotSet::default();
         assert_eq!(set.pop_first(), None);

@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_servers_together_give_a_hundred_keep_alives_a_second_at_most() {
+    fn all_servers_together_send_at_most_a_hundred_keep_alives_a_second() {
         for (count, seconds) in [(0, 1), (1, 1), (3, 1), (100, 1), (300, 3), (1000, 10), (4096, 40)]
         {
             let every = keep_alive_every(count);
@@ -40,7 +40,7 @@ mod tests {
     }
 
     #[test]
-    fn small_clusters_are_missed_as_soon_as_ever_and_large_ones_after_three_keep_alives() {
+    fn the_absence_timeout_grows_only_in_large_clusters_to_three_keep_alives() {
         let (missed, usual) = (|count| usual_after() + patience(count), usual_after());
         assert_eq!([missed(0), missed(3), missed(100)], [usual; 3]);
         for count in [101, 300, 1000, 4096] {

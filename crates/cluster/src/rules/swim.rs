@@ -36,7 +36,7 @@ pub(crate) fn confirmation_count(confirmed: usize, expected: usize) -> usize {
 
 /// Returns whether a suspect may be declared dead. The suspect must first have been pinged one last
 /// time.
-pub(crate) fn had_last_word(was_asked: bool) -> bool {
+pub(crate) fn had_last_ping(was_asked: bool) -> bool {
     was_asked || mutant!("no last word")
 }
 

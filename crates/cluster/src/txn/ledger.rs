@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_records_of_transactions_keep_their_bytes() {
+    fn the_stored_format_of_transaction_records_is_stable() {
         assert_eq!(key(VOTE, 0), FIRST_VOTE);
         assert_eq!(commit_key(300)[PREFIX.len()..], *b"c\xac\x02");
         let reply = reply_record(RequestId { client: 5, number: 130 }, b":1", 9);

@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pattern_covers_its_keys_in_either_form_and_the_clearing_of_its_database_r193() {
+    fn a_pattern_covers_its_keys_in_either_placement_and_the_clearing_of_its_database_r193() {
         let pattern = Pattern { database: 3, needle: Bytes::from(*b"lock:") };
         let pinned = Pinned::from_iter([3]);
         let key = record_names::of_key(3, b"a:lock:1");

@@ -30,7 +30,7 @@ const CHECK_EVERY: Duration = Duration::from_millis(100);
 /// Number of attempts that may read without locks, and that get a fresh *age* (the timestamp that
 /// decides priority). Later attempts keep the first attempt's age. They then abort younger
 /// transactions, which would soon do the same to others.
-const OPTIMIST_COUNT: u32 = 3;
+const OPTIMISTIC_ATTEMPT_COUNT: u32 = 3;
 
 /// No attempt begins once the transaction has lasted this long.
 const ATTEMPTS_FOR: Duration = Duration::from_secs(20);
@@ -288,7 +288,7 @@ impl Transaction {
         if self.attempt_count == 0 {
             self.first_age = name.number;
         }
-        let is_optimist = self.attempt_count < OPTIMIST_COUNT;
+        let is_optimist = self.attempt_count < OPTIMISTIC_ATTEMPT_COUNT;
         let age = match () {
             () if self.is_long => LONG_AGE,
             () if is_optimist => name.number,

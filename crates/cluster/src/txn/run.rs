@@ -48,11 +48,11 @@ pub(super) const FETCHED_COUNT_MAX: usize = 16;
 
 /// A run that has used this many keys may be looping because of a wrong guess, so some guesses are
 /// checked.
-const DOUBTED_COUNT: usize = 4096;
+const GUESS_CHECK_KEY_COUNT: usize = 4096;
 
 /// A run that has listed keys this many times may also be looping because of a wrong guess. An
 /// example is a script that deletes keys until none is left.
-const DOUBTED_LISTING_COUNT: usize = 256;
+const GUESS_CHECK_LISTING_COUNT: usize = 256;
 
 /// Most bytes of read-ahead pages that are read together from this server's copy, with a single
 /// check of their head. They fit into the cache beside the pages of a few other trees.
@@ -271,7 +271,7 @@ impl TxnRun<'_> {
         let is_new = key.used == KeyNeed::None;
         self.used_count += usize::from(is_new);
         key.used = key.used.max(used);
-        if is_new && self.used_count == DOUBTED_COUNT {
+        if is_new && self.used_count == GUESS_CHECK_KEY_COUNT {
             // Check the guesses now. A search that has wrongly guessed a key to be absent would
             // continue until it exceeds a limit.
             self.check_guesses(|key, host| !host.has_copy(key.slot))?;
@@ -560,7 +560,7 @@ impl Records for TxnRun<'_> {
         let need = Need::Listing(Pattern { database, needle: needle.into() });
         self.listing_count += 1;
         self.unless_failed(|run| {
-            if run.listing_count.is_multiple_of(DOUBTED_LISTING_COUNT) {
+            if run.listing_count.is_multiple_of(GUESS_CHECK_LISTING_COUNT) {
                 // Check the keys that were guessed to be absent. A delete does nothing to such a
                 // key, so it would be listed again and again.
                 run.check_guesses(|key, _| !key.found.is_live)?;

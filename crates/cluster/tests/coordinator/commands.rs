@@ -7,7 +7,7 @@ use cluster::coordinator::{Answer, Command};
 use crate::play::{Play, id, ms};
 
 #[test]
-fn a_standby_server_is_asked_onto_the_ring_and_off_it() {
+fn join_and_leave_put_a_standby_on_the_ring_and_take_it_off() {
     let mut play = Play::with_servers(&[1]);
     play.start_as(id(2), true, true);
     for (command, expected, standing) in [
@@ -31,7 +31,7 @@ fn a_standby_server_is_asked_onto_the_ring_and_off_it() {
 }
 
 #[test]
-fn a_server_that_is_not_there_is_not_put_on_the_ring() {
+fn a_disconnected_server_cannot_join_the_ring() {
     let mut play = Play::with_servers(&[1]);
     play.start_as(id(2), true, true);
     play.cut(id(2));
@@ -42,7 +42,7 @@ fn a_server_that_is_not_there_is_not_put_on_the_ring() {
 }
 
 #[test]
-fn a_server_that_left_ends_and_joins_when_it_is_started_again() {
+fn a_server_that_has_left_rejoins_only_when_it_is_restarted() {
     let mut play = Play::with_servers(&[1, 2, 3, 4]);
     assert_eq!(play.command(Command::Leave(id(4))), Answer::Done);
     play.start(id(4));
@@ -57,7 +57,7 @@ fn a_server_that_left_ends_and_joins_when_it_is_started_again() {
 }
 
 #[test]
-fn an_operator_may_take_the_last_copy_for_complete() {
+fn an_operator_can_declare_the_last_copy_complete() {
     let mut play = Play::with_servers(&[1, 2]);
     play.command(Command::Leave(id(2)));
     play.settle();

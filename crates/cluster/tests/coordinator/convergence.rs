@@ -18,12 +18,12 @@ fn learners(play: &Play) -> BTreeMap<ServerId, usize> {
 }
 
 #[test]
-fn small_slots_are_brought_up_to_date_together_and_those_of_unknown_size_are_not() {
+fn small_slots_get_more_learners_at_once_than_slots_of_unknown_size() {
     for (stored_len, count) in [(None, 4), (Some(64 << 10), 4), (Some(32 << 10), 8), (Some(0), 16)]
     {
         let mut play = Play::with_servers(&[1]);
         if let Some(stored_len) = stored_len {
-            play.tell_loads(|_| stored_len);
+            play.report_loads(|_| stored_len);
         }
         play.start(id(2));
         assert_eq!(learners(&play), BTreeMap::from([(id(1), count)]), "{stored_len:?}");
@@ -31,7 +31,7 @@ fn small_slots_are_brought_up_to_date_together_and_those_of_unknown_size_are_not
 }
 
 #[test]
-fn lost_copies_are_made_good_before_anything_is_moved_for_balance() {
+fn lost_copies_are_replaced_before_slots_move_for_balance() {
     let settings = Settings { learner_count_max: 1, ..small() };
     let mut play = Play::new(settings);
     for name in [1, 2, 3] {
@@ -60,7 +60,7 @@ fn lost_copies_are_made_good_before_anything_is_moved_for_balance() {
 }
 
 #[test]
-fn a_learner_that_takes_too_long_is_given_up_and_others_get_their_turn() {
+fn a_slow_learner_is_dropped_so_that_other_slots_get_their_turn() {
     let mut play = Play::with_servers(&[1]);
     play.start(id(2));
     let named = |play: &Play| -> Vec<SlotId> {
@@ -123,7 +123,7 @@ fn a_slot_that_takes_long_to_copy_gets_more_time_with_each_try() {
 }
 
 #[test]
-fn a_learner_is_given_up_only_when_its_copy_has_stopped_advancing_r109() {
+fn a_learner_is_dropped_only_when_its_copy_has_stopped_advancing_r109() {
     let mut play = Play::with_servers(&[1]);
     play.start(id(2));
     let (slot, listed) = play.map().slots().find(|(_, slot)| slot.learner.is_some()).unwrap();
@@ -143,7 +143,7 @@ fn a_learner_is_given_up_only_when_its_copy_has_stopped_advancing_r109() {
 }
 
 #[test]
-fn a_learner_that_the_ring_wants_no_longer_is_given_up_at_once() {
+fn a_learner_that_the_ring_no_longer_needs_is_dropped_at_once() {
     let mut play = Play::with_servers(&[1]);
     play.start(id(2));
     assert!(!learners(&play).is_empty());
@@ -192,7 +192,7 @@ fn a_server_that_stays_away_loses_its_tokens_and_gets_them_back_when_it_returns(
 }
 
 #[test]
-fn of_many_servers_one_that_is_away_is_missed_later_because_they_speak_less_often() {
+fn a_large_cluster_waits_longer_for_an_absent_server_because_its_servers_report_less_often() {
     let mut play = Play::with_servers(&[1, 2, 3]);
     for name in 4..=200 {
         play.start_as(id(name), true, true);
@@ -216,7 +216,7 @@ fn a_server_that_was_only_silent_comes_back_with_its_next_request() {
 }
 
 #[test]
-fn while_fewer_than_half_are_seen_nothing_happens_by_itself() {
+fn nothing_changes_automatically_while_fewer_than_half_of_the_servers_are_seen() {
     let mut play = Play::with_servers(&[1, 2, 3]);
     play.cut(id(2));
     play.cut(id(3));
@@ -236,7 +236,7 @@ fn while_fewer_than_half_are_seen_nothing_happens_by_itself() {
 }
 
 #[test]
-fn after_its_own_start_the_coordinator_gives_everybody_time_to_come_back() {
+fn a_restarted_coordinator_gives_all_servers_time_to_reconnect() {
     let mut play = Play::with_servers(&[1, 2, 3]);
     play.wait(ms(20_000));
     let version = play.map().version();
@@ -259,7 +259,7 @@ fn the_ring_keeps_its_last_server() {
 }
 
 #[test]
-fn who_was_leaving_stays_where_the_others_are_gone_for_good() {
+fn a_leave_is_cancelled_if_all_other_servers_are_gone_for_good() {
     let mut play = Play::with_servers(&[1, 2]);
     assert_eq!(play.command(Command::Leave(id(1))), Answer::Done);
     play.cut(id(2));

@@ -32,7 +32,7 @@ fn refusing_count(play: &Play) -> usize {
 }
 
 #[test]
-fn of_servers_that_ask_at_once_only_those_leave_that_the_copies_do_not_need_r149() {
+fn simultaneous_leaves_are_granted_only_while_enough_servers_remain_for_all_copies_r149() {
     for (replica_count, server_count) in [(3, 3), (3, 5), (2, 3), (1, 2), (3, 2)] {
         let mut play = cluster_with(Settings { replica_count, ..small() }, server_count);
         (1..=server_count).for_each(|name| play.ask(id(name), vec![Change::Leave]));
@@ -71,7 +71,7 @@ fn a_server_that_is_unseen_stopping_leaving_or_failed_does_not_count_as_remainin
 
 /// In a cluster of four servers, makes server 1 ask to leave, runs `happening`, and then makes
 /// server 1 stop without finishing its leave. Returns that server's standing.
-fn standing_after_giving_up(happening: fn(&mut Play)) -> Standing {
+fn standing_after_abandoned_leave(happening: fn(&mut Play)) -> Standing {
     let mut play = cluster(4);
     play.ask(id(1), vec![Change::Leave]);
     happening(&mut play);
@@ -82,12 +82,12 @@ fn standing_after_giving_up(happening: fn(&mut Play)) -> Standing {
 }
 
 #[test]
-fn a_leave_that_is_given_up_is_taken_back_if_too_few_servers_remain_r149() {
+fn an_abandoned_leave_is_cancelled_if_too_few_servers_remain_r149() {
     let another_stops = |play: &mut Play| play.ask(id(2), vec![Change::Stop]);
-    assert_eq!(standing_after_giving_up(|_| {}), Standing::Leaving);
-    assert_eq!(standing_after_giving_up(another_stops), Standing::Serving);
+    assert_eq!(standing_after_abandoned_leave(|_| {}), Standing::Leaving);
+    assert_eq!(standing_after_abandoned_leave(another_stops), Standing::Serving);
     let _planted = Planted::new("a leave kept though too few remain");
-    assert_eq!(standing_after_giving_up(another_stops), Standing::Leaving);
+    assert_eq!(standing_after_abandoned_leave(another_stops), Standing::Leaving);
 }
 
 /// Returns a cluster in which server 3 is the last member of all slots and is absent. Servers 1 and
@@ -110,7 +110,7 @@ fn no_server_leaves_at_its_own_request_while_a_slot_is_unserved_r149() {
 }
 
 #[test]
-fn unserved_slots_get_the_advice_to_recover_and_not_that_for_one_copy_r150() {
+fn the_hint_for_unserved_slots_advises_recovery_and_omits_the_warning_about_one_copy_r150() {
     let mut play = cluster_without_its_last_member();
     for _ in 0..2 {
         let hints = play.machine.status(play.now, 0).hints.concat();
@@ -131,7 +131,7 @@ fn a_write_needs_two_copies_once_all_slots_have_had_three_r150() {
 }
 
 #[test]
-fn the_need_outlasts_absences_and_restarts_and_ends_when_an_operator_shrinks_the_cluster_r150() {
+fn the_two_copy_rule_survives_absences_and_restarts_until_an_operator_shrinks_the_cluster_r150() {
     let mut play = cluster(4);
     for name in [4, 3, 2] {
         lose(&mut play, name);
@@ -160,7 +160,7 @@ fn the_need_outlasts_absences_and_restarts_and_ends_when_an_operator_shrinks_the
 }
 
 #[test]
-fn a_server_that_still_hands_its_copies_over_does_not_bring_the_need_back_r150() {
+fn a_leaving_server_that_still_holds_copies_does_not_restore_the_two_copy_rule_r150() {
     let mut play = cluster(3);
     let version = play.map().version();
     assert_eq!(play.command(Command::Leave(id(3))), Answer::Done);
@@ -169,7 +169,7 @@ fn a_server_that_still_hands_its_copies_over_does_not_bring_the_need_back_r150()
 }
 
 #[test]
-fn a_recovery_ends_the_need_only_if_it_leaves_fewer_than_three_servers_r150() {
+fn a_recovery_ends_the_two_copy_rule_only_if_fewer_than_three_servers_remain_r150() {
     for (server_count, needs_two) in [(5, false), (6, true)] {
         let mut play = cluster(server_count);
         let lost: Vec<_> = play.map().slot(crate::play::slot(0)).members().collect();
@@ -184,7 +184,7 @@ fn a_recovery_ends_the_need_only_if_it_leaves_fewer_than_three_servers_r150() {
 }
 
 #[test]
-fn min_copies_overrides_the_need_r150() {
+fn min_copies_overrides_the_two_copy_rule_r150() {
     for (min_copies, expected) in [(None, 16), (Some(1), 0)] {
         let mut play = cluster_with(Settings { min_copies, ..small() }, 3);
         lose(&mut play, 3);

@@ -18,8 +18,8 @@ const SLOT_COUNT: u16 = 32;
 const GB: u64 = 1 << 30;
 const LIMITS: Limits = Limits { up_bytes: 40 * GB, down_bytes: 20 * GB };
 const COOL_DOWN: Duration = Duration::from_secs(24 * 3600);
-const LOOK_EVERY: Duration = Duration::from_secs(15 * 60);
-const LOOKS_PER_DAY: u64 = 96;
+const CHECK_INTERVAL: Duration = Duration::from_secs(15 * 60);
+const CHECKS_PER_DAY: u64 = 96;
 const SERVER_COUNT: u128 = 12;
 const SETTINGS: placement::Settings = placement::Settings { tokens: 4 };
 
@@ -31,9 +31,9 @@ pub struct Days {
     levelled: usize,
     /// How often the policy reversed a decision within one cool-down: it drained a server after
     /// adding one, or added a server after draining one.
-    turned_back: usize,
+    reversal_count: usize,
     /// How often the policy reversed a decision within three cool-downs.
-    turned_back_soon: usize,
+    slow_reversal_count: usize,
     /// The largest share of the load that any server had right after a rebalancing step, in percent
     /// of the mean.
     worst_percent: u64,
@@ -67,14 +67,14 @@ impl Load {
         reason = "bytes of a modelled load are above zero and far below the limit"
     )]
     fn at(&mut self, look: u64) -> Vec<u64> {
-        if look.is_multiple_of(LOOKS_PER_DAY) {
+        if look.is_multiple_of(CHECKS_PER_DAY) {
             // Every tenth day or so the load begins to grow or to decline, by up to 3 % a day.
             if self.rng.u8(0..10) == 0 {
                 self.trend = (self.rng.f64() - 0.5) * 0.06;
             }
             self.base = (self.base * (1.0 + self.trend)).clamp(20e9, 160e9);
         }
-        let hour = (look % LOOKS_PER_DAY) as f64 / LOOKS_PER_DAY as f64;
+        let hour = (look % CHECKS_PER_DAY) as f64 / CHECKS_PER_DAY as f64;
         let daily = 1.0 + 0.3 * (hour * std::f64::consts::TAU).sin();
         let noise = 0.9 + 0.2 * self.rng.f64();
         let all = self.base * daily * noise;
@@ -92,8 +92,8 @@ pub fn live(days: u64, seed: u64) -> Days {
     }
     let mut pace = StepTimer::new(Time(0), COOL_DOWN);
     let mut last: Option<(bool, Time)> = None;
-    for look in 0..days * LOOKS_PER_DAY {
-        let now = Time(u64::try_from(LOOK_EVERY.as_nanos()).unwrap() * look);
+    for look in 0..days * CHECKS_PER_DAY {
+        let now = Time(u64::try_from(CHECK_INTERVAL.as_nanos()).unwrap() * look);
         let loads = load.at(look);
         let seated = ring.servers();
         let known = RingFacts {
@@ -140,8 +140,8 @@ pub fn live(days: u64, seed: u64) -> Days {
         if let Some((was_growth, at)) = last.replace((is_growth, now))
             && was_growth != is_growth
         {
-            out.turned_back += usize::from(now.since(at) < COOL_DOWN);
-            out.turned_back_soon += usize::from(now.since(at) < 3 * COOL_DOWN);
+            out.reversal_count += usize::from(now.since(at) < COOL_DOWN);
+            out.slow_reversal_count += usize::from(now.since(at) < 3 * COOL_DOWN);
         }
     }
     out
@@ -150,19 +150,19 @@ pub fn live(days: u64, seed: u64) -> Days {
 /// Simulates `days` days with a fixed seed, and asserts that no decision is reversed.
 pub fn assert_calm(days: u64) {
     let lived = live(days, 7);
-    assert_eq!((lived.turned_back, lived.turned_back_soon), (0, 0), "{lived:?}");
+    assert_eq!((lived.reversal_count, lived.slow_reversal_count), (0, 0), "{lived:?}");
 }
 
 #[test]
-fn two_months_of_noisy_daily_load_turn_no_decision_back() {
+fn two_months_of_noisy_daily_load_reverse_no_decision() {
     assert_calm(60);
 }
 
 #[test]
 #[ignore = "heavy: ten seconds of placement"]
-fn a_thousand_days_of_noisy_daily_load_turn_no_decision_back() {
+fn a_thousand_days_of_noisy_daily_load_reverse_no_decision() {
     let lived = live(1000, 1);
     println!("{lived:?}");
-    assert_eq!((lived.turned_back, lived.turned_back_soon), (0, 0), "{lived:?}");
+    assert_eq!((lived.reversal_count, lived.slow_reversal_count), (0, 0), "{lived:?}");
     assert!(lived.grown >= 5 && lived.shrunk >= 5, "the load did not ask for much: {lived:?}");
 }

@@ -103,7 +103,7 @@ fn word(judged: Result<Step, NoStep>) -> &'static str {
 }
 
 #[test]
-fn what_servers_store_says_whether_one_joins_or_goes() {
+fn the_stored_bytes_decide_whether_a_server_is_added_or_drained() {
     for (count, bytes, expected) in [
         (3, 1, "rest"),        // the floor
         (3, 39 * GB, "rest"),  // below the limit
@@ -129,7 +129,7 @@ fn what_servers_store_says_whether_one_joins_or_goes() {
 }
 
 #[test]
-fn nothing_is_judged_while_something_is_not_known_or_not_done() {
+fn no_step_is_taken_while_servers_are_unseen_or_loads_unknown_or_slots_moving() {
     for facts in [facts(3, 60 * GB), facts(6, GB)] {
         assert!(facts.next_step().is_ok());
         assert_eq!(facts.with(|f| f.is_half_seen = false).next_step(), Err(NoStep::Unseen));
@@ -151,7 +151,7 @@ fn a_full_disk_counts_as_full_however_little_is_stored() {
 }
 
 #[test]
-fn of_two_that_could_go_one_that_was_started_for_this_goes_first() {
+fn a_spawned_server_is_drained_before_any_other() {
     let spawned = facts(5, 10 * GB).with(|f| f.seated[1].is_spawned = true);
     let judged = spawned.next_step();
     assert!(matches!(judged, Ok(Step::Drain { server: ServerId(2), .. })), "{judged:?}");
@@ -160,13 +160,13 @@ fn of_two_that_could_go_one_that_was_started_for_this_goes_first() {
 }
 
 #[test]
-fn nobody_is_drained_below_as_many_servers_as_copies() {
+fn draining_never_leaves_fewer_servers_than_copies() {
     assert_eq!(word(facts(4, 1).next_step()), "drain");
     assert_eq!(facts(3, 1).next_step(), Err(NoStep::Fits));
 }
 
 #[test]
-fn the_copies_of_all_slots_must_fit_on_those_who_stay() {
+fn the_copies_of_all_slots_must_fit_on_the_remaining_servers() {
     // Five servers store 18 GB each, including replicas. After a drain, each of four would store
     // 22.5 GB, which is above the lower limit. If only one copy of each slot counted, the data
     // would fit twice.
@@ -177,7 +177,7 @@ fn the_copies_of_all_slots_must_fit_on_those_who_stay() {
 }
 
 #[test]
-fn shares_that_left_the_band_are_levelled_unless_a_server_comes_or_goes_anyway() {
+fn uneven_loads_are_rebalanced_unless_a_server_is_about_to_be_added_or_drained() {
     let uneven = |bytes: u64| {
         facts(4, bytes).with(|f| {
             let owner = f.ring.owner(slot(0)).unwrap();
@@ -196,7 +196,7 @@ fn shares_that_left_the_band_are_levelled_unless_a_server_comes_or_goes_anyway()
 }
 
 #[test]
-fn a_slot_that_alone_is_too_much_is_told_and_not_chased() {
+fn an_oversized_slot_is_reported_and_causes_only_one_rebalance() {
     let hot = facts(4, 2 * GB).with(|f| f.loads[7] = 20 * GB);
     let told = hot_slot(&hot.ring, &hot.loads);
     assert!(matches!(told, Some(HotSlot { bytes, .. }) if bytes == 20 * GB), "{told:?}");
@@ -211,7 +211,7 @@ fn a_slot_that_alone_is_too_much_is_told_and_not_chased() {
 }
 
 /// Returns facts in which one server's slots get a hundred times as many operations as the others'.
-fn asked(count: u128, bytes: u64) -> Facts {
+fn with_busy_server(count: u128, bytes: u64) -> Facts {
     facts(count, bytes).with(|f| {
         f.level_by = By::Operations;
         let busy = f.ring.owner(slot(0));
@@ -222,8 +222,8 @@ fn asked(count: u128, bytes: u64) -> Facts {
 }
 
 #[test]
-fn shares_of_operations_are_levelled_where_that_is_wanted_and_nobody_stores_too_much_then() {
-    let facts = asked(4, 25 * GB);
+fn operations_are_rebalanced_if_configured_and_if_no_server_would_exceed_its_byte_limit() {
+    let facts = with_busy_server(4, 25 * GB);
     let Ok(Step::Level { by: By::Operations, before_percent, after_percent, .. }) =
         facts.next_step()
     else {
@@ -249,16 +249,16 @@ fn shares_of_operations_are_levelled_where_that_is_wanted_and_nobody_stores_too_
     assert!(before < after, "{before} {after}");
     assert_eq!(facts.judge_by(Limits::new(after - 1, 1)), Err(NoStep::Fits));
     assert_eq!(word(facts.judge_by(Limits::new(after, 1))), "rebalance");
-    assert_eq!(word(asked(4, 60 * GB).next_step()), "add", "bytes come first");
+    assert_eq!(word(with_busy_server(4, 60 * GB).next_step()), "add", "bytes come first");
     assert_eq!(
-        asked(4, 25 * GB).with(|f| f.rates.fill(3)).next_step(),
+        with_busy_server(4, 25 * GB).with(|f| f.rates.fill(3)).next_step(),
         Err(NoStep::Fits),
         "nobody asks"
     );
 }
 
 #[test]
-fn a_slot_that_alone_is_asked_for_too_often_is_told_and_not_chased() {
+fn a_slot_with_too_many_operations_is_reported_and_causes_only_one_rebalance() {
     let hot = facts(4, 25 * GB).with(|f| {
         f.level_by = By::Operations;
         f.rates[7] = 6_000_000;
@@ -293,7 +293,7 @@ fn the_limits_have_a_dead_band_between_them() {
 }
 
 #[test]
-fn a_step_is_due_when_it_was_right_for_long_enough_and_the_ring_has_rested() {
+fn a_step_is_due_once_it_has_been_needed_long_enough_and_the_cool_down_has_ended() {
     let add = Step::Add { server: id(9), fullest: id(1), bytes: 1 };
     let drain = Step::Drain { server: id(1), bytes: 1, then_bytes: 1 };
     let cool_down = ms(8000);
@@ -318,18 +318,18 @@ fn a_step_is_due_when_it_was_right_for_long_enough_and_the_ring_has_rested() {
 #[test]
 fn every_planted_defect_of_growing_and_shrinking_is_found() {
     let tests: [fn(); 16] = [
-        what_servers_store_says_whether_one_joins_or_goes,
-        nothing_is_judged_while_something_is_not_known_or_not_done,
+        the_stored_bytes_decide_whether_a_server_is_added_or_drained,
+        no_step_is_taken_while_servers_are_unseen_or_loads_unknown_or_slots_moving,
         a_full_disk_counts_as_full_however_little_is_stored,
-        nobody_is_drained_below_as_many_servers_as_copies,
-        the_copies_of_all_slots_must_fit_on_those_who_stay,
-        a_slot_that_alone_is_too_much_is_told_and_not_chased,
-        a_step_is_due_when_it_was_right_for_long_enough_and_the_ring_has_rested,
-        scaling::after_a_start_a_whole_cool_down_is_waited,
-        shares_of_operations_are_levelled_where_that_is_wanted_and_nobody_stores_too_much_then,
-        spawning::one_is_started_after_the_other_while_servers_are_wanted_and_no_more_than_may_be,
-        spawning::what_is_drained_and_not_wanted_for_long_enough_is_ended_and_its_number_used_again,
-        spawning::after_each_failure_the_next_start_waits_twice_as_long_until_one_is_on_the_ring,
+        draining_never_leaves_fewer_servers_than_copies,
+        the_copies_of_all_slots_must_fit_on_the_remaining_servers,
+        an_oversized_slot_is_reported_and_causes_only_one_rebalance,
+        a_step_is_due_once_it_has_been_needed_long_enough_and_the_cool_down_has_ended,
+        scaling::scaling_waits_a_whole_cool_down_after_the_ecs_starts,
+        operations_are_rebalanced_if_configured_and_if_no_server_would_exceed_its_byte_limit,
+        spawning::processes_start_one_at_a_time_while_servers_are_needed_up_to_the_limit,
+        spawning::a_drained_process_that_stays_idle_is_stopped_and_its_number_is_reused,
+        spawning::the_delay_doubles_after_each_failed_start_until_a_server_joins_the_ring,
         relief::a_standby_relieves_full_servers_and_stays_until_they_have_room_for_its_copies_r79,
         relief::a_standby_joins_although_slots_wait_for_a_full_server_r79,
         // The slow tests come last.
@@ -441,7 +441,7 @@ fn servers_join_for_two_pinned_databases_only_until_each_has_its_own_r105() {
 }
 
 #[test]
-fn databases_move_apart_in_place_of_a_join_beside_one_that_nothing_relieves_r105() {
+fn pinned_databases_move_apart_without_a_join_even_if_another_one_cannot_be_relieved_r105() {
     for level_by in [By::Bytes, By::Operations] {
         let mut facts = facts(12, GB).with(|facts| facts.level_by = level_by);
         facts.pin(8, 38 * GB);

@@ -27,7 +27,7 @@ fn two() -> Play {
     play.start(id(1));
     play.start(id(2));
     play.settle();
-    play.tell_loads(load);
+    play.report_loads(load);
     play
 }
 
@@ -55,7 +55,7 @@ fn learner_count(play: &Play) -> usize {
 }
 
 /// Returns the slots that the new server still lacks once all moves have ended.
-fn lacking_at_last(play: &mut Play) -> Vec<u16> {
+fn lacking_once_settled(play: &mut Play) -> Vec<u16> {
     play.settle();
     let lacking = play.map().slots().filter(|(_, slot)| !slot.is_member(NEW));
     lacking.map(|(id, _)| id.index()).collect()
@@ -76,7 +76,7 @@ fn a_copy_is_made_if_a_sixteenth_of_the_data_stays_free_and_not_with_a_byte_less
     for (free_len, lacking) in [(ENOUGH, vec![]), (ENOUGH - 1, vec![LARGE])] {
         let mut play = joined();
         report(&mut play, Some(free(free_len)));
-        assert_eq!(lacking_at_last(&mut play), lacking);
+        assert_eq!(lacking_once_settled(&mut play), lacking);
     }
 }
 
@@ -84,7 +84,7 @@ fn a_copy_is_made_if_a_sixteenth_of_the_data_stays_free_and_not_with_a_byte_less
 fn small_copies_together_get_no_more_than_the_free_space_r115() {
     let mut play = joined();
     report(&mut play, Some(free(9 * MIB)));
-    assert_eq!(lacking_at_last(&mut play).len(), 8);
+    assert_eq!(lacking_once_settled(&mut play).len(), 8);
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn status_and_plan_name_the_slot_that_waits_until_there_is_room_r115() {
     assert_eq!(play.machine.plan(play.now, PlannedCommand::Nothing).shortages, plan.shortages);
 
     report(&mut play, Some(free(ENOUGH)));
-    assert_eq!(lacking_at_last(&mut play), [0; 0]);
+    assert_eq!(lacking_once_settled(&mut play), [0; 0]);
     assert_eq!(play.machine.status(play.now, 0).shortages, []);
     assert_eq!(play.machine.receivers().count(), 0, "nobody is asked any more");
 }
@@ -115,21 +115,21 @@ fn an_unknown_free_space_or_size_blocks_nothing_r115() {
     play.wait(ms(2900));
     assert_eq!(learner_count(&play), 0, "the report is awaited");
     play.wait(ms(100));
-    assert_eq!(lacking_at_last(&mut play), [0; 0]);
+    assert_eq!(lacking_once_settled(&mut play), [0; 0]);
 
     let mut play = joined();
     report(&mut play, None);
-    assert_eq!(lacking_at_last(&mut play), [0; 0]);
+    assert_eq!(lacking_once_settled(&mut play), [0; 0]);
 
     let mut play = two();
     play.restart_ecs(play.map().version());
     [id(1), id(2), NEW].into_iter().for_each(|server| play.start(server));
     report(&mut play, Some(free(0)));
-    assert_eq!(lacking_at_last(&mut play), [0; 0]);
+    assert_eq!(lacking_once_settled(&mut play), [0; 0]);
 }
 
 #[test]
-fn a_report_ends_with_its_servers_incarnation_r115() {
+fn a_free_space_report_expires_when_its_server_restarts_r115() {
     let mut play = joined();
     let before = play.actor(NEW).incarnation;
     report(&mut play, Some(free(0)));
@@ -140,7 +140,7 @@ fn a_report_ends_with_its_servers_incarnation_r115() {
 }
 
 #[test]
-fn a_copy_goes_on_while_its_rest_fits_and_is_dropped_when_it_does_not_r115() {
+fn copying_continues_only_while_the_rest_of_the_slot_fits_r115() {
     let mut play = copying_the_large_slot();
     let halfway = |free_len| Space { copies: vec![copy(LARGE, 0, 100 * MIB)], ..free(free_len) };
     report(&mut play, Some(halfway(55 * MIB)));
@@ -151,7 +151,7 @@ fn a_copy_goes_on_while_its_rest_fits_and_is_dropped_when_it_does_not_r115() {
 }
 
 #[test]
-fn no_copy_is_dropped_that_was_whole_or_whose_slot_is_not_served_r115() {
+fn a_copy_is_kept_if_it_was_once_complete_or_its_slot_is_unserved_r115() {
     for (commit, is_served) in [(7, true), (0, false)] {
         let mut play = copying_the_large_slot();
         if !is_served {
@@ -173,7 +173,7 @@ fn a_full_server_regains_a_copy_that_lacks_up_to_16_mib_r79_r115() {
         play.start(NEW);
         let copies = vec![copy(LARGE, 7, 145 * MIB - lacking_len)];
         report(&mut play, Some(Space { copies, ..free(0) }));
-        assert_eq!(lacking_at_last(&mut play), lacking);
+        assert_eq!(lacking_once_settled(&mut play), lacking);
     }
 }
 
@@ -181,7 +181,7 @@ fn a_full_server_regains_a_copy_that_lacks_up_to_16_mib_r79_r115() {
 fn a_copy_that_has_filled_the_memory_is_dropped_and_waits_for_a_change_or_an_hour_r115() {
     let changes: [fn(&mut Play); 3] = [
         |play| play.start(NEW),
-        |play| play.tell_loads(|slot| load(slot) / 2),
+        |play| play.report_loads(|slot| load(slot) / 2),
         |play| play.now = play.now + Duration::from_secs(3600),
     ];
     for change in changes {
@@ -190,13 +190,13 @@ fn a_copy_that_has_filled_the_memory_is_dropped_and_waits_for_a_change_or_an_hou
         report(&mut play, Some(Space { free_len: ENOUGH, is_memory_full: true, copies }));
         assert_eq!(play.actor(NEW).dropped, [slot(LARGE)]);
         report(&mut play, Some(free(ENOUGH)));
-        assert_eq!(lacking_at_last(&mut play), [LARGE]);
+        assert_eq!(lacking_once_settled(&mut play), [LARGE]);
         let hints = play.machine.status(play.now, 0).hints.join("\n");
         assert!(hints.contains("has filled its memory"), "{hints}");
 
         change(&mut play);
         play.wait(ms(100));
         report(&mut play, Some(free(ENOUGH)));
-        assert_eq!(lacking_at_last(&mut play), [0; 0]);
+        assert_eq!(lacking_once_settled(&mut play), [0; 0]);
     }
 }

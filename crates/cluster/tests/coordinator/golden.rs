@@ -46,7 +46,7 @@ fn server(name: &str) -> ServerId {
     id(u128::from_str_radix(name, 16).unwrap())
 }
 
-fn told(play: &Play, slot: SlotId) -> String {
+fn describe(play: &Play, slot: SlotId) -> String {
     let slot = play.map().slot(slot);
     let life = |life: Option<(ServerId, cluster::Incarnation)>| {
         life.map_or_else(|| "-".to_owned(), |(id, life)| format!("{:x}{life}", id.0))
@@ -57,7 +57,7 @@ fn told(play: &Play, slot: SlotId) -> String {
 }
 
 /// Executes one line of a golden test.
-fn carry_out(play: &mut Play, line: &str) {
+fn execute(play: &mut Play, line: &str) {
     let words: Vec<_> = line.split(' ').collect();
     match words[..] {
         ["start", name] => play.start(server(name)),
@@ -91,8 +91,8 @@ fn carry_out(play: &mut Play, line: &str) {
 fn check(history: &[(&str, &str)]) {
     let mut play = play();
     for (line, expected) in history {
-        carry_out(&mut play, line);
-        assert_eq!(told(&play, SlotId::new(0).unwrap()), *expected, "{line}");
+        execute(&mut play, line);
+        assert_eq!(describe(&play, SlotId::new(0).unwrap()), *expected, "{line}");
     }
 }
 
@@ -111,7 +111,7 @@ fn a_primary_that_crashes_is_deposed_comes_back_as_a_learner_and_is_primary_agai
 }
 
 #[test]
-fn a_primary_back_in_time_begins_a_term_and_a_late_accusation_fails() {
+fn a_primary_that_restarts_in_time_begins_a_new_term() {
     check(&[
         ("wait 1000", "1/1 a1 bc -"),
         ("start a", "2/2 a2 bc -"),
@@ -122,7 +122,7 @@ fn a_primary_back_in_time_begins_a_term_and_a_late_accusation_fails() {
 }
 
 #[test]
-fn an_incomplete_primary_is_followed_by_the_next_clockwise_that_is_there() {
+fn an_incomplete_primary_is_replaced_by_the_next_connected_member_clockwise() {
     check(&[("wait 100", "1/1 a1 bc -"), ("lose a", "3/2 b1 c a2"), ("lose a", "5/2 b1 c a3")]);
     check(&[("cut b", "1/1 a1 bc -"), ("lose a", "3/2 c1 b a2")]);
     check(&[
@@ -149,7 +149,7 @@ fn every_copy_may_be_lost_but_one() {
 }
 
 #[test]
-fn a_failed_disk_leaves_when_another_member_is_there_to_stay() {
+fn a_server_with_a_failed_disk_is_removed_only_if_another_member_is_connected() {
     check(&[
         ("cut b", "1/1 a1 bc -"),
         ("cut c", "1/1 a1 bc -"),
@@ -161,7 +161,7 @@ fn a_failed_disk_leaves_when_another_member_is_there_to_stay() {
 }
 
 #[test]
-fn a_slot_that_lacks_two_gets_its_ideal_primary_last_and_nobody_while_its_primary_is_away() {
+fn a_slot_that_lacks_two_copies_gets_its_ideal_primary_last_and_no_learner_without_a_primary() {
     check(&[
         ("cut a", "1/1 a1 bc -"),
         ("cut c", "1/1 a1 bc -"),
@@ -178,7 +178,7 @@ fn a_slot_that_lacks_two_gets_its_ideal_primary_last_and_nobody_while_its_primar
 }
 
 #[test]
-fn a_silent_learner_is_given_up_and_named_again_when_it_speaks() {
+fn a_silent_learner_is_dropped_and_named_again_when_it_reconnects() {
     check(&[
         ("ask a remove c", "3/1 a1 b c1"),
         ("wait 1000", "3/1 a1 b c1"),

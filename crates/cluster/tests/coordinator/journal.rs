@@ -10,7 +10,7 @@ fn restore(snapshot: Option<&str>, entries: &[Entry]) -> Result<Coordinator, Err
 }
 
 #[test]
-fn entries_older_than_the_snapshot_are_passed_over() {
+fn entries_older_than_the_snapshot_are_skipped() {
     let play = Play::with_servers(&[1, 2]);
     let snapshot = play.restored(Version(3)).snapshot();
     for begin in 0..play.log.len() {
@@ -20,7 +20,7 @@ fn entries_older_than_the_snapshot_are_passed_over() {
 }
 
 #[test]
-fn a_log_with_an_entry_missing_twice_or_in_another_place_is_refused() {
+fn a_log_with_a_missing_or_repeated_or_misplaced_entry_is_refused() {
     let play = Play::with_servers(&[1, 2]);
     let log = &play.log;
     let (mut missing, mut twice, mut swapped) = (log.clone(), log.clone(), log.clone());
@@ -43,7 +43,7 @@ fn a_log_with_an_entry_missing_twice_or_in_another_place_is_refused() {
 }
 
 #[test]
-fn entries_that_break_a_rule_are_refused_by_the_rule_s_name() {
+fn an_entry_that_breaks_a_rule_is_refused_with_the_name_of_the_rule() {
     let play = Play::with_servers(&[1, 2, 3]);
     let is_slot = |entry: &&Entry| !entry.delta.slots.is_empty() && entry.delta.to > Version(1);
     let at = play.log.iter().position(|entry| is_slot(&entry)).unwrap();
@@ -85,7 +85,7 @@ fn entries_that_break_a_rule_are_refused_by_the_rule_s_name() {
 }
 
 #[test]
-fn a_snapshot_of_other_settings_or_of_no_sense_is_refused() {
+fn a_malformed_snapshot_or_one_with_other_settings_is_refused() {
     let snapshot = Play::with_servers(&[1]).machine.snapshot();
     let (head, map) = snapshot.trim_end().split_once('\n').unwrap();
     assert_eq!(head, r#"{"format":1,"slot_count":16,"replica_count":3}"#);
@@ -107,7 +107,7 @@ fn a_snapshot_of_other_settings_or_of_no_sense_is_refused() {
 }
 
 #[test]
-fn an_entry_is_one_line_of_known_text() {
+fn an_entry_is_stored_as_one_line_in_a_fixed_format() {
     let settings = Settings { slot_count: 1, ..small() };
     let mut play = Play::new(settings);
     play.start(id(0xab));

@@ -37,7 +37,7 @@ fn a_new_cluster_has_the_level_from_its_first_map_and_keeps_it_in_log_and_snapsh
 }
 
 #[test]
-fn the_level_rises_with_the_last_server_and_then_an_old_one_is_refused_r48() {
+fn the_level_rises_when_the_last_server_is_upgraded_and_old_servers_are_then_refused_r48() {
     let mut play = of_last_release(&[1, 2, 3]);
     for (name, old_count) in [(1, 3), (2, 2), (3, 1)] {
         assert_eq!(play.map().level(), Level::OLDEST);

@@ -77,7 +77,7 @@ fn a_removed_member_is_marked_until_the_slot_has_all_its_copies_again_r101() {
 }
 
 #[test]
-fn the_copy_of_a_leaving_server_is_marked_until_a_serving_primary_has_it_forgotten_r101() {
+fn a_leaving_servers_copy_stays_marked_until_the_primary_asks_to_forget_it_r101() {
     let (mut play, [a, b, c]) = cluster();
     play.command(Command::Leave(c));
     play.cut(c);
@@ -92,7 +92,7 @@ fn the_copy_of_a_leaving_server_is_marked_until_a_serving_primary_has_it_forgott
 }
 
 #[test]
-fn an_unchecked_copy_learns_only_when_it_has_reported_r101() {
+fn an_unchecked_copy_becomes_a_learner_only_after_it_has_reported_r101() {
     assert_holds_unless_planted("an unchecked copy learns", || {
         let (mut play, [_, b, _]) = restarted_alone();
         play.start(b);
@@ -104,7 +104,7 @@ fn an_unchecked_copy_learns_only_when_it_has_reported_r101() {
 }
 
 #[test]
-fn a_copy_that_is_ahead_takes_over_and_has_the_third_checked_again_r101() {
+fn a_copy_that_is_ahead_takes_over_and_the_third_copy_is_checked_again_r101() {
     let (mut play, [a, b, c]) = restarted_alone();
     play.start(b);
     report(&mut play, b, CopyReport::Ahead);
@@ -198,7 +198,7 @@ fn a_former_member_of_the_replaced_history_cannot_bring_it_back_r101() {
 }
 
 #[test]
-fn a_copy_that_was_a_learners_does_not_take_over_by_itself_r101() {
+fn a_former_learners_copy_does_not_take_over_automatically_r101() {
     assert_holds_unless_planted("a copy with holes takes over", || {
         let (mut play, [a, b, _]) = cluster();
         lose(&mut play, b);
@@ -378,7 +378,7 @@ fn offered_tail() -> (Play, [ServerId; 3]) {
 }
 
 #[test]
-fn a_copy_that_offers_its_tail_takes_over_and_has_the_others_checked_r181() {
+fn a_copy_that_offers_its_tail_takes_over_and_the_other_copies_are_checked_r181() {
     let (mut play, [a, b, c]) = offered_tail();
     give_way(&mut play, a);
     assert_eq!(first(&play).members().collect::<Vec<_>>(), [b]);
@@ -397,7 +397,7 @@ fn a_copy_whose_tail_the_primary_declines_catches_up_r181() {
 }
 
 #[test]
-fn a_tail_takes_nothing_over_after_its_server_has_gone_or_restarted_r181() {
+fn a_copy_with_a_tail_does_not_take_over_after_its_server_has_disconnected_or_restarted_r181() {
     let (mut play, [a, b, _]) = offered_tail();
     play.start(b);
     give_way(&mut play, a);
@@ -412,7 +412,7 @@ fn a_tail_takes_nothing_over_after_its_server_has_gone_or_restarted_r181() {
 }
 
 #[test]
-fn a_copy_that_is_ahead_goes_before_a_tail_r181() {
+fn a_copy_that_is_ahead_is_preferred_to_a_copy_with_a_tail_r181() {
     let (mut play, [a, _, c]) = offered_tail();
     play.start(c);
     report(&mut play, c, CopyReport::Ahead);
@@ -422,7 +422,7 @@ fn a_copy_that_is_ahead_goes_before_a_tail_r181() {
 }
 
 #[test]
-fn two_restarted_members_that_go_on_without_the_third_are_noted_as_a_loss_r133() {
+fn a_loss_is_recorded_if_two_restarted_members_continue_without_the_third_r133() {
     let (mut play, [a, b, c]) = cluster();
     // Restart the two servers one after the other, so that the ECS sees another member at each
     // restart.
@@ -434,7 +434,7 @@ fn two_restarted_members_that_go_on_without_the_third_are_noted_as_a_loss_r133()
 }
 
 #[test]
-fn only_a_term_that_may_lack_committed_records_is_noted_as_a_loss_r133() {
+fn a_loss_is_recorded_only_for_a_term_that_may_lack_committed_records_r133() {
     let is_loss = |play: &Play| first(play).marks.lost_in == first(play).term;
 
     let (mut play, [a, ..]) = cluster();

@@ -146,7 +146,7 @@ fn a_server_off_the_ring_is_awaited_unless_it_has_left_r155() {
 }
 
 #[test]
-fn a_node_that_has_stated_no_level_holds_the_cluster_r155() {
+fn an_ecs_node_that_has_stated_no_level_blocks_the_cluster_r155() {
     let mut play = stopped_at(Level(7), small());
     play.machine.set_storable_level(Level::BASE);
     start(&mut play, &[1, 2, 3], LONG_MS);
@@ -157,7 +157,7 @@ fn a_node_that_has_stated_no_level_holds_the_cluster_r155() {
 }
 
 #[test]
-fn a_stored_hold_below_level_8_waits_for_raise_level_r155() {
+fn a_stored_level_limit_below_8_blocks_the_cluster_until_raise_level_r155() {
     // An operator's stored limit on the level (the hold) may be above the map's level, so test both
     // cases.
     for level in [Level(5), Level(7)] {
@@ -178,7 +178,7 @@ fn a_stored_hold_below_level_8_waits_for_raise_level_r155() {
 }
 
 #[test]
-fn a_flag_of_level_7_counts_as_8_r155() {
+fn a_level_limit_flag_of_7_counts_as_8_r155() {
     let mut play = stopped_at(Level(7), Settings { level_max: Some(Level(7)), ..small() });
     start(&mut play, &[1, 2], 1000);
     assert_eq!(status(&play).level_obstacles.len(), 1, "the hold need not end");
@@ -234,7 +234,7 @@ fn a_new_cluster_begins_at_level_8_or_9_whatever_its_nodes_and_its_hold_r155() {
 }
 
 #[test]
-fn a_server_below_level_8_founds_no_cluster_r155() {
+fn a_server_below_level_8_cannot_found_a_cluster_r155() {
     let mut play = Play::new(small());
     play.levels.insert(id(1), Level(7));
     play.start(id(1));

@@ -35,7 +35,7 @@ fn has_waited_for_replica() -> bool {
 }
 
 #[test]
-fn a_database_changes_its_form_only_when_its_replicas_have_seen_it_closed_r106() {
+fn a_database_changes_its_placement_only_after_its_replicas_have_seen_it_closed_r106() {
     assert!(has_waited_for_replica());
     let _planted = Planted::new("a form changed before a replica has the map");
     assert!(!has_waited_for_replica());

@@ -306,7 +306,7 @@ impl Play {
     }
 
     /// Makes every primary report how many bytes each of its slots stores.
-    pub fn tell_loads(&mut self, bytes: impl Fn(SlotId) -> u64) {
+    pub fn report_loads(&mut self, bytes: impl Fn(SlotId) -> u64) {
         self.tell(|slot| SlotLoad::of_len(bytes(slot)));
     }
 
@@ -316,13 +316,13 @@ impl Play {
             let Some(connection) = self.actor(server).connection else { continue };
             let led = self.map().slots().filter(|(_, slot)| slot.primary_id() == Some(server));
             let loads = led.map(|(id, _)| (id, load(id))).collect();
-            self.tell_as(server, connection, loads);
+            self.report_as(server, connection, loads);
             self.deliver_all();
         }
     }
 
     /// Makes a server report these loads, whether or not it leads the slots.
-    pub fn tell_as(
+    pub fn report_as(
         &mut self,
         server: ServerId,
         connection: ConnectionId,

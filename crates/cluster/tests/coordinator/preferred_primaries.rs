@@ -46,7 +46,8 @@ impl Site {
 }
 
 #[test]
-fn a_member_needs_a_hundred_writes_and_nine_tenths_of_all_in_two_rounds_in_a_row_r196() {
+fn a_preferred_primary_needs_100_writes_and_nine_tenths_of_the_total_in_two_successive_rounds_r196()
+{
     for (rounds, is_preferred) in [
         (&[[0, 100], [0, 100]][..], true),
         (&[[0, 99], [0, 99]], false),
@@ -74,7 +75,7 @@ fn nobody_is_preferred_at_the_old_level_or_while_the_primarys_reports_are_missin
 }
 
 #[test]
-fn each_change_doubles_the_rounds_until_an_hour_has_passed_without_a_challenge_r196() {
+fn each_change_of_preference_doubles_the_required_rounds_until_an_hour_passes_unchallenged_r196() {
     let mut site = Site::new(None);
     for (pause_s, index, round_count) in [(0, 1, 2), (0, 2, 4), (3590, 0, 8), (3600, 1, 2)] {
         // Jump ahead, because ticking through an idle hour would only slow the test.

@@ -110,7 +110,7 @@ fn act(play: &mut Play, rng: &mut Rng, sent: &mut Vec<(ConnectionId, ToEcs)>) {
 
 /// Returns a cluster of a few servers. For one seed in four, each map change is pushed to only one
 /// server.
-fn begun(rng: &mut Rng, seed: u64) -> Play {
+fn random_cluster(rng: &mut Rng, seed: u64) -> Play {
     let names: Vec<_> = (1..=rng.u128(0..=5)).collect();
     let push_count_max = (seed % 4 == 3).then_some(1);
     Play::with_settings(Settings { push_count_max, ..small() }, &names)
@@ -143,12 +143,12 @@ fn heal(play: &mut Play) {
 }
 
 #[test]
-fn random_histories_break_no_rule_and_end_well() {
+fn random_histories_break_no_rule_and_converge() {
     let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let one = number("RINGCASK_SEED").map(|seed| seed..seed + 1);
     for seed in one.unwrap_or(0..number("RINGCASK_SEEDS").unwrap_or(SEED_COUNT)) {
         let mut rng = Rng::with_seed(seed);
-        let mut play = begun(&mut rng, seed);
+        let mut play = random_cluster(&mut rng, seed);
         play.seed = Some(seed);
         let mut sent = Vec::new();
         for _ in 0..STEP_COUNT {
@@ -164,7 +164,7 @@ fn random_histories_break_no_rule_and_end_well() {
 fn the_same_history_leads_to_the_same_log() {
     let log = || {
         let mut rng = Rng::with_seed(7);
-        let mut play = begun(&mut rng, 7);
+        let mut play = random_cluster(&mut rng, 7);
         let mut sent = Vec::new();
         (0..STEP_COUNT).for_each(|_| act(&mut play, &mut rng, &mut sent));
         play.log.clone()
@@ -173,7 +173,7 @@ fn the_same_history_leads_to_the_same_log() {
 }
 
 #[test]
-fn bytes_of_nonsense_from_a_registered_server_break_nothing() {
+fn absurd_numbers_in_a_registered_servers_requests_break_nothing() {
     let mut play = Play::with_servers(&[1, 2, 3, 4]);
     for (number, version, incarnation) in [(1, 1 << 40, 1), (u64::MAX, 1, 1), (1, 1, u64::MAX)] {
         let connection = play.connect(id(1));

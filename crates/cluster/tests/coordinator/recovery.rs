@@ -53,7 +53,7 @@ fn remains(lost: &[ServerId], copies: &[(ServerId, Vec<SlotCopy>)]) -> Surviving
     }
 }
 
-fn look(play: &Play, remains: &SurvivingCopies) -> Recovery {
+fn preview(play: &Play, remains: &SurvivingCopies) -> Recovery {
     let recovery = play.machine.recovery(play.now, remains);
     let text = serde_json::to_string(&recovery).unwrap();
     assert_eq!(serde_json::from_str::<Recovery>(&text).unwrap(), recovery);
@@ -66,12 +66,12 @@ fn dead(play: &Play, left: &[ServerId]) -> Vec<SlotId> {
 }
 
 #[test]
-fn slots_that_lost_all_members_begin_empty_and_become_whole() {
+fn slots_that_lost_all_members_restart_empty_and_regain_all_copies() {
     let (mut play, gone, left) = with_disk_loss();
     let dead_slots = dead(&play, &left);
     assert!(dead_slots.contains(&slot(0)));
     let remains = remains(&gone, &[(left[0], vec![]), (left[1], vec![])]);
-    let shown = look(&play, &remains);
+    let shown = preview(&play, &remains);
     let count: usize = shown.empty.iter().map(|(from, to)| usize::from(to - from) + 1).sum();
     assert_eq!((shown.refusal.clone(), shown.slots, count), (None, dead_slots.len(), count));
     assert_eq!(count, dead_slots.len());
@@ -100,7 +100,7 @@ fn slots_that_lost_all_members_begin_empty_and_become_whole() {
 }
 
 #[test]
-fn every_copy_that_is_left_is_a_member_and_the_latest_one_leads() {
+fn surviving_copies_become_members_and_the_newest_becomes_the_primary() {
     let at = |epoch: u32, counter| Epoch(epoch).lsn(counter).0;
     for (broken_at, leader, backup_count) in [(at(2, 9), 1, 1), (at(9, 9), 2, 0)] {
         let (mut play, gone, left) = with_disk_loss();
@@ -111,7 +111,7 @@ fn every_copy_that_is_left_is_a_member_and_the_latest_one_leads() {
         let copies = [late, copy(0, at(3, 1), 5), broken];
         let told: Vec<_> = servers.into_iter().zip(copies.map(|copy| vec![copy])).collect();
         let remains = remains(&gone, &told);
-        let shown = look(&play, &remains);
+        let shown = preview(&play, &remains);
         assert_eq!(shown.partial, [(0, 0)]);
         assert_eq!(shown.found.iter().map(|holder| holder.slots).collect::<Vec<_>>(), [1, 1, 1]);
         assert_eq!(play.recover(remains, shown.number), Answer::Done);
@@ -131,7 +131,7 @@ fn nobody_is_removed_while_copies_are_merged() {
     let (mut play, gone, left) = with_disk_loss();
     let both = [(left[0], vec![copy(0, 9, 1)]), (left[1], vec![copy(0, 5, 1)])];
     let remains = remains(&gone, &both);
-    let number = look(&play, &remains).number;
+    let number = preview(&play, &remains).number;
     play.recover(remains, number);
     let remove = |play: &Play| {
         let epoch = play.map().slot(slot(0)).epoch;
@@ -151,20 +151,20 @@ fn nothing_is_recovered_while_a_complete_copy_may_come_back_r17() {
     let (mut play, gone, left) = with_disk_loss();
     let told = [(left[0], vec![]), (left[1], vec![])];
     let refusal =
-        |play: &Play, remains: &SurvivingCopies| look(play, remains).refusal.unwrap_or_default();
+        |play: &Play, remains: &SurvivingCopies| preview(play, remains).refusal.unwrap_or_default();
     let two_named = remains(&gone[..2], &told);
     let why = refusal(&play, &two_named);
     assert!(
         why.contains("may have complete copies") && why.contains(&gone[2].to_string()),
         "{why}"
     );
-    assert_eq!(look(&play, &two_named).away.len(), 1);
+    assert_eq!(preview(&play, &two_named).away.len(), 1);
     let why = refusal(&play, &remains(&[left[0]], &told));
     assert!(why.contains("is connected, so it is not lost"), "{why}");
     let why = refusal(&play, &remains(&gone, &told[..1]));
     assert!(why.contains("did not report"), "{why}");
     let all = remains(&gone, &told);
-    let number = look(&play, &all).number;
+    let number = preview(&play, &all).number;
     let version = play.map().version();
     for (remains, number) in [(two_named, number.clone()), (all, "0".to_owned())] {
         assert_eq!(play.recover(remains, number), Answer::NotNow);
@@ -177,10 +177,10 @@ fn nothing_is_recovered_while_a_complete_copy_may_come_back_r17() {
 }
 
 #[test]
-fn who_was_given_up_is_turned_away_and_loses_nothing() {
+fn a_server_declared_lost_is_refused_when_it_returns() {
     let (mut play, gone, left) = with_disk_loss();
     let remains = remains(&gone, &[(left[0], vec![]), (left[1], vec![])]);
-    let number = look(&play, &remains).number;
+    let number = preview(&play, &remains).number;
     play.recover(remains, number);
     play.notes.clear();
     // A server that was only cut off continues in the same incarnation. The others are restarted.

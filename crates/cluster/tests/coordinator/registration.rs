@@ -49,7 +49,7 @@ fn servers_that_are_started_together_begin_with_all_copies() {
 }
 
 #[test]
-fn the_first_server_waits_for_others_no_longer_than_it_shall_and_for_none_that_is_gone() {
+fn a_new_cluster_waits_a_limited_time_for_more_servers_and_ignores_disconnected_ones() {
     let mut play = gathering();
     play.start(id(1));
     play.start(id(2));
@@ -65,7 +65,7 @@ fn the_first_server_waits_for_others_no_longer_than_it_shall_and_for_none_that_i
 }
 
 #[test]
-fn a_cluster_that_was_forming_goes_on_with_it_when_the_coordinator_is_back() {
+fn a_cluster_continues_to_form_after_the_coordinator_restarts() {
     let mut play = gathering();
     play.start(id(1));
     play.start(id(2));
@@ -100,7 +100,7 @@ fn a_server_that_comes_back_with_another_address_is_the_same_server() {
 }
 
 #[test]
-fn of_two_connections_of_a_server_the_later_counts_and_late_registrations_find_nobody() {
+fn a_registration_on_a_servers_older_connection_is_refused() {
     let mut play = Play::with_servers(&[1, 2]);
     // The old process's registration is still in flight, on a connection that nobody has closed.
     let late = play.connect(id(2));
@@ -132,7 +132,7 @@ fn a_standby_server_waits_and_a_leaving_one_stays_leaving() {
 }
 
 #[test]
-fn nonsense_closes_the_connection_and_decides_nothing() {
+fn an_invalid_registration_closes_the_connection_and_changes_nothing() {
     let long = |len: usize| "a".repeat(len);
     for (address, version, is_taken) in [
         (long(261), Version(0), true),
@@ -165,7 +165,7 @@ fn nonsense_closes_the_connection_and_decides_nothing() {
 }
 
 #[test]
-fn as_many_servers_as_the_limit_are_registered_and_not_one_more() {
+fn registrations_beyond_the_server_limit_are_refused() {
     let settings = Settings { slot_count: 1, ..small() };
     let mut machine = cluster::coordinator::Coordinator::new(settings);
     let mut actions = Vec::new();
@@ -192,7 +192,7 @@ fn as_many_servers_as_the_limit_are_registered_and_not_one_more() {
 }
 
 #[test]
-fn a_server_that_was_forgotten_comes_back_in_a_life_that_it_never_had() {
+fn a_forgotten_server_returns_with_an_incarnation_that_it_never_had() {
     let gone = |name: u128| {
         let server = cluster::ServerInfo {
             address: "gone:1".to_owned(),
@@ -225,7 +225,7 @@ fn a_server_that_was_forgotten_comes_back_in_a_life_that_it_never_had() {
 }
 
 #[test]
-fn the_first_server_may_bring_data_and_its_slots_begin_above_it_with_nobody_else_r1() {
+fn a_first_server_with_data_starts_all_slots_alone_at_a_higher_epoch_r1() {
     let mut play = Play::new(small());
     play.start_with_data(id(1), Epoch(40));
     play.start(id(2));

@@ -19,7 +19,7 @@ const LONG: Duration = Duration::from_secs(31);
 fn pass(play: &mut Play, time: Duration, room: &[(u128, u64)]) {
     let until = play.now + time;
     while play.now < until {
-        play.tell_loads(|_| LOAD);
+        play.report_loads(|_| LOAD);
         play.wait(Duration::from_secs(1));
     }
     if play.machine.wants_room(play.now) {
@@ -33,7 +33,7 @@ fn on_ring(play: &Play) -> Vec<u128> {
 }
 
 #[test]
-fn copies_of_a_full_server_move_to_others_that_have_room_and_it_comes_back_r8() {
+fn a_full_servers_copies_move_to_servers_with_free_space_and_it_rejoins_later_r8() {
     let mut play = Play::with_servers(&[1, 2, 3, 4]);
     play.full = vec![id(2)];
     let enough = [(1, 100 * LOAD), (3, 100 * LOAD), (4, 100 * LOAD)];
@@ -61,7 +61,7 @@ fn copies_of_a_full_server_move_to_others_that_have_room_and_it_comes_back_r8() 
 }
 
 #[test]
-fn no_copy_is_given_up_for_a_full_disk_and_nobody_moves_to_another_full_one_r8() {
+fn a_full_disk_never_reduces_the_copies_or_moves_them_to_another_full_disk_r8() {
     let mut play = Play::with_servers(&[1, 2, 3]);
     let room: Vec<_> = (1..=5).map(|name| (name, 1000 * LOAD)).collect();
     play.full = vec![id(2)];

@@ -44,7 +44,7 @@ fn a_replaced_server_is_forgotten_when_all_slots_have_their_copies_and_not_befor
 }
 
 #[test]
-fn nobody_is_advised_to_remove_an_address_that_a_new_server_has_r85() {
+fn no_hint_advises_removing_an_address_that_a_new_server_uses_r85() {
     let mut play = without_third(&[1, 2, 3]);
     replace(&mut play, 3, 4);
     play.wait(ms(1000));
@@ -109,17 +109,17 @@ fn a_replaced_standby_is_forgotten_and_a_forgotten_server_can_join_again_r85() {
 }
 
 /// Returns the servers to which the third server's address resolves.
-fn called(play: &Play, preference: Preference) -> Vec<u128> {
+fn servers_at_address(play: &Play, preference: Preference) -> Vec<u128> {
     let found = play.machine.servers_called(play.now, "127.0.0.1:3", preference);
     found.into_iter().map(|server| server.0).collect()
 }
 
 #[test]
-fn an_address_means_the_server_that_runs_there_or_else_the_one_that_has_not_left_r85() {
+fn an_address_resolves_to_the_server_that_runs_there_or_else_to_one_that_has_not_left_r85() {
     let mut play = without_third(&[1, 2, 3]);
     replace(&mut play, 3, 4);
-    assert_eq!(called(&play, Preference::Running), [4]);
-    assert_eq!(called(&play, Preference::Absent), [3]);
+    assert_eq!(servers_at_address(&play, Preference::Running), [4]);
+    assert_eq!(servers_at_address(&play, Preference::Absent), [3]);
 
     play.settle();
     play.cut(id(4));
@@ -127,10 +127,10 @@ fn an_address_means_the_server_that_runs_there_or_else_the_one_that_has_not_left
     play.wait(ms(12_000));
     let hints = play.machine.status(play.now, 0).hints.join("\n");
     assert!(hints.contains("`kvclient cluster leave 127.0.0.1:3`"), "{hints}");
-    assert_eq!(called(&play, Preference::Running), [4]);
-    assert_eq!(called(&play, Preference::Absent), [4]);
+    assert_eq!(servers_at_address(&play, Preference::Running), [4]);
+    assert_eq!(servers_at_address(&play, Preference::Absent), [4]);
     play.command(Command::Leave(id(4)));
-    assert_eq!(called(&play, Preference::Running), [4], "the command can be repeated");
+    assert_eq!(servers_at_address(&play, Preference::Running), [4], "the command can be repeated");
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn the_status_advises_the_ids_of_two_absent_servers_with_one_address_r85() {
     replace(&mut play, 3, 4);
     play.cut(id(4));
     play.wait(ms(12_000));
-    assert_eq!(called(&play, Preference::Running), [3, 4]);
+    assert_eq!(servers_at_address(&play, Preference::Running), [3, 4]);
     let hints = play.machine.status(play.now, 0).hints.join("\n");
     for server in [id(3), id(4)] {
         assert!(hints.contains(&format!("`kvclient cluster leave {server}`")), "{hints}");

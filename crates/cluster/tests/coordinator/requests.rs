@@ -23,7 +23,7 @@ fn now(play: &Play, slot: SlotId) -> &Slot {
 }
 
 #[test]
-fn a_change_is_told_to_as_few_servers_as_is_set_however_many_there_are() {
+fn a_change_is_pushed_only_to_the_configured_number_of_servers() {
     for count in [5, 12] {
         let settings = Settings { push_count_max: Some(3), ..small() };
         let mut play = Play::new(settings);
@@ -58,7 +58,7 @@ fn a_change_is_told_to_as_few_servers_as_is_set_however_many_there_are() {
 }
 
 #[test]
-fn a_decision_is_told_once_to_the_asker_and_once_to_everybody_else() {
+fn a_decision_is_sent_once_to_every_server_including_the_requester() {
     let mut play = Play::with_servers(&[1, 2, 3]);
     let (slot, [p, b, c], epoch) = some_slot(&play);
     let connection = play.actor(p).connection.unwrap();
@@ -72,7 +72,7 @@ fn a_decision_is_told_once_to_the_asker_and_once_to_everybody_else() {
 }
 
 #[test]
-fn of_two_that_accuse_each_other_the_first_wins() {
+fn if_two_members_accuse_each_other_the_first_accusation_wins() {
     for is_primary_first in [true, false] {
         let mut play = Play::with_servers(&[1, 2, 3]);
         let (slot, [p, b, _], epoch) = some_slot(&play);
@@ -90,7 +90,7 @@ fn of_two_that_accuse_each_other_the_first_wins() {
 }
 
 #[test]
-fn who_is_doubted_by_everybody_as_a_third_server_says_accuses_in_vain_r15() {
+fn an_accusation_is_ignored_if_a_third_server_reports_that_all_peers_suspect_the_accuser_r15() {
     // Each case lists who reports which suspects, and whether the replica's accusation of the
     // primary is believed.
     type Said<'a> = &'a [(usize, &'a [usize])];
@@ -128,7 +128,7 @@ fn who_is_doubted_by_everybody_as_a_third_server_says_accuses_in_vain_r15() {
 }
 
 #[test]
-fn who_is_doubted_may_still_let_go_of_the_copy_that_a_move_leaves_over_r15() {
+fn a_suspected_primary_may_still_remove_the_surplus_copy_after_a_move_r15() {
     let mut play = Play::with_servers(&[1, 2, 3]);
     play.start(id(4));
     let is_moved = |(_, slot): &(SlotId, &Slot)| slot.learner_id() == Some(id(4));
@@ -155,7 +155,7 @@ fn who_is_doubted_may_still_let_go_of_the_copy_that_a_move_leaves_over_r15() {
 }
 
 #[test]
-fn a_doubt_counts_while_its_server_is_heard_and_until_it_says_otherwise_r15() {
+fn a_suspicion_counts_until_its_reporter_withdraws_it_or_falls_silent_r15() {
     let is_believed = |then: &dyn Fn(&mut Play, [ServerId; 3])| {
         let mut play = Play::with_servers(&[1, 2, 3]);
         let (slot, members, epoch) = some_slot(&play);
@@ -181,7 +181,7 @@ fn a_doubt_counts_while_its_server_is_heard_and_until_it_says_otherwise_r15() {
 }
 
 #[test]
-fn a_second_change_of_a_slot_in_one_request_finds_the_epoch_gone() {
+fn a_second_change_of_a_slot_in_one_request_fails_because_its_epoch_is_stale() {
     let mut play = Play::with_servers(&[1, 2, 3]);
     let (slot, [p, b, c], epoch) = some_slot(&play);
     let remove = |member| Change::Remove { slot, epoch, member };
@@ -217,7 +217,7 @@ fn a_late_request_is_dropped_without_an_answer() {
 }
 
 #[test]
-fn a_life_that_is_over_is_told_so() {
+fn a_request_from_an_old_incarnation_is_answered_with_superseded() {
     let mut play = Play::with_servers(&[1, 2, 3]);
     let (slot, [p, b, _], epoch) = some_slot(&play);
     let old = play.request(p, vec![Change::Remove { slot, epoch, member: b }]);
@@ -230,7 +230,7 @@ fn a_life_that_is_over_is_told_so() {
 }
 
 #[test]
-fn an_unknown_server_and_a_life_of_the_future_are_sent_away() {
+fn an_unknown_server_or_a_future_incarnation_is_disconnected() {
     let mut play = Play::with_servers(&[1]);
     let request = |server, incarnation| ToEcs::Request {
         server,
@@ -267,7 +267,7 @@ fn a_server_whose_disk_failed_leaves_every_slot_that_somebody_else_holds() {
 }
 
 #[test]
-fn a_member_that_cannot_read_its_copy_is_taken_out_where_another_is_seen_r4() {
+fn a_member_that_cannot_read_its_copy_is_removed_if_another_member_is_seen_r4() {
     let mut play = Play::with_servers(&[1, 2, 3]);
     let (slot, [p, b, c], epoch) = some_slot(&play);
     play.ask(p, vec![Change::Resign { slot, epoch }]);
@@ -285,7 +285,7 @@ fn a_member_that_cannot_read_its_copy_is_taken_out_where_another_is_seen_r4() {
 }
 
 #[test]
-fn a_leaving_server_gives_everything_away_and_the_last_one_stays() {
+fn a_leaving_server_hands_over_all_slots_but_the_last_server_cannot_leave() {
     let mut play = Play::with_servers(&[1, 2, 3, 4]);
     play.ask(id(2), vec![Change::Leave]);
     assert_eq!(play.map().known_servers()[&id(2)].standing, Standing::Leaving);
@@ -297,15 +297,15 @@ fn a_leaving_server_gives_everything_away_and_the_last_one_stays() {
 }
 
 #[test]
-fn loads_are_taken_from_primaries_and_nonsense_closes_the_connection() {
+fn only_primaries_report_loads_and_an_invalid_slot_closes_the_connection() {
     let mut play = Play::with_servers(&[1, 2, 3]);
     let (at, [p, b, _], _) = some_slot(&play);
     for (server, load, expected) in [(p, 70, 70), (b, 80, 70), (p, 60, 60)] {
         let connection = play.actor(server).connection.unwrap();
-        play.tell_as(server, connection, vec![(at, SlotLoad::of_len(load))]);
+        play.report_as(server, connection, vec![(at, SlotLoad::of_len(load))]);
         assert_eq!(play.machine.loads()[3], expected);
     }
     let connection = play.actor(p).connection.unwrap();
-    play.tell_as(p, connection, vec![(slot(16), SlotLoad::of_len(1))]);
+    play.report_as(p, connection, vec![(slot(16), SlotLoad::of_len(1))]);
     assert_eq!(play.closed.last(), Some(&connection));
 }

@@ -53,7 +53,7 @@ fn uneven(all: u64) -> impl Fn(SlotId) -> u64 {
 fn until_change(play: &mut Play, all: u64, limit: Duration) -> Option<Duration> {
     let (from, tokens) = (play.now, play.map().ring().clone());
     while play.now.since(from) < limit {
-        play.tell_loads(uneven(all));
+        play.report_loads(uneven(all));
         play.wait(ms(500));
         if *play.map().ring() != tokens {
             let took = play.now.since(from);
@@ -115,7 +115,7 @@ pub fn a_cluster_grows_and_shrinks_by_itself_one_server_in_each_cool_down() {
 }
 
 #[test]
-fn what_would_be_done_is_said_once_with_its_numbers_and_not_done() {
+fn suggest_mode_logs_a_step_once_with_its_numbers_and_does_not_execute_it() {
     let mut play = play(Mode::Suggest);
     assert_eq!(until_change(&mut play, 5000 * MB, 2 * COOL_DOWN), None);
     assert_eq!(play.notes.len(), 1, "{:?}", play.notes);
@@ -129,7 +129,7 @@ fn what_would_be_done_is_said_once_with_its_numbers_and_not_done() {
 }
 
 #[test]
-fn nothing_is_said_or_done_when_it_is_off() {
+fn nothing_is_logged_or_changed_when_scaling_is_off() {
     let mut play = play(Mode::Off);
     assert_eq!(until_change(&mut play, 5000 * MB, 2 * COOL_DOWN), None);
     assert!(play.notes.is_empty());
@@ -137,7 +137,7 @@ fn nothing_is_said_or_done_when_it_is_off() {
 }
 
 #[test]
-pub fn after_a_start_a_whole_cool_down_is_waited() {
+pub fn scaling_waits_a_whole_cool_down_after_the_ecs_starts() {
     let mut play = play(Mode::On);
     play.wait(3 * COOL_DOWN);
     let cut = play.map().version();
@@ -151,7 +151,7 @@ pub fn after_a_start_a_whole_cool_down_is_waited() {
 }
 
 #[test]
-fn an_order_of_an_operator_begins_a_cool_down_too() {
+fn an_operators_command_also_begins_a_cool_down() {
     let mut play = play(Mode::On);
     play.wait(3 * COOL_DOWN);
     play.command(cluster::coordinator::Command::Join(id(4)));
@@ -185,7 +185,7 @@ fn a_server_whose_disk_is_full_counts_as_full_however_little_it_stores() {
 }
 
 #[test]
-fn operations_are_levelled_by_hand_and_shown() {
+fn operations_can_be_rebalanced_by_command_and_appear_in_the_status() {
     let mut play = play(Mode::Off);
     let rate = |slot: SlotId| if slot.index() < 64 { 60_000 } else { 600 };
     let load = |slot| SlotLoad { stored_len: MB, op_rate: rate(slot) };

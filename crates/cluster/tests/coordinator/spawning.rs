@@ -86,7 +86,7 @@ fn is_warning(orders: &[Order]) -> bool {
 }
 
 #[test]
-pub fn one_is_started_after_the_other_while_servers_are_wanted_and_no_more_than_may_be() {
+pub fn processes_start_one_at_a_time_while_servers_are_needed_up_to_the_limit() {
     let mut table = Table::new(2);
     table.view.is_lacking = false;
     assert_eq!(table.look(Vec::new()), []);
@@ -108,7 +108,7 @@ pub fn one_is_started_after_the_other_while_servers_are_wanted_and_no_more_than_
 }
 
 #[test]
-pub fn what_is_drained_and_not_wanted_for_long_enough_is_ended_and_its_number_used_again() {
+pub fn a_drained_process_that_stays_idle_is_stopped_and_its_number_is_reused() {
     let mut table = Table::new(3);
     table.start(1, Standing::Serving);
     (table.view.is_lacking, table.view.is_growing) = (false, false);
@@ -139,7 +139,7 @@ pub fn what_is_drained_and_not_wanted_for_long_enough_is_ended_and_its_number_us
 }
 
 #[test]
-fn what_has_left_or_has_a_failed_disk_is_ended_at_once() {
+fn a_process_whose_server_has_left_or_has_a_failed_disk_is_stopped_once_it_is_empty() {
     let end = [Order::End { number: 1, server: Some(id(1)) }];
     for has_failed in [true, false] {
         let mut table = Table::new(1);
@@ -153,7 +153,7 @@ fn what_has_left_or_has_a_failed_disk_is_ended_at_once() {
 }
 
 #[test]
-pub fn after_each_failure_the_next_start_waits_twice_as_long_until_one_is_on_the_ring() {
+pub fn the_delay_doubles_after_each_failed_start_until_a_server_joins_the_ring() {
     let mut table = Table::new(1);
     let mut wait = BACK_OFF_MIN;
     for _ in 0..12 {
@@ -176,7 +176,7 @@ pub fn after_each_failure_the_next_start_waits_twice_as_long_until_one_is_on_the
 }
 
 #[test]
-fn a_number_that_failed_is_passed_over_while_there_are_others() {
+fn a_process_number_that_failed_is_skipped_while_others_are_free() {
     let mut table = Table::new(3);
     assert_eq!(table.look(Vec::new()), [Order::Start(1)]);
     table.look(vec![ProcessEvent::Started { number: 1, pid: 7 }]);
@@ -188,7 +188,7 @@ fn a_number_that_failed_is_passed_over_while_there_are_others() {
 }
 
 #[test]
-fn what_does_not_register_in_time_is_told_to_end_and_killed_if_it_does_not() {
+fn a_process_that_does_not_register_in_time_is_stopped_and_if_necessary_killed() {
     let mut table = Table::new(2);
     assert_eq!(table.look(Vec::new()), [Order::Start(1)]);
     assert_eq!(table.look(vec![ProcessEvent::Started { number: 1, pid: 7 }]), []);
@@ -204,7 +204,7 @@ fn what_does_not_register_in_time_is_told_to_end_and_killed_if_it_does_not() {
 }
 
 #[test]
-fn what_came_back_to_the_ring_while_it_was_to_end_is_not_killed() {
+fn a_process_that_rejoins_the_ring_while_it_is_being_stopped_is_not_killed() {
     let mut table = Table::new(1);
     table.start(1, Standing::Leaving);
     table.now = table.now + ms(1);
@@ -214,7 +214,7 @@ fn what_came_back_to_the_ring_while_it_was_to_end_is_not_killed() {
 }
 
 #[test]
-fn what_an_earlier_life_started_is_known_again_by_its_address_or_let_alone() {
+fn a_process_from_an_earlier_run_is_recognised_by_its_address_or_left_alone() {
     let mut table = Table::new(2);
     table.view.is_lacking = false;
     table.view.is_growing = false;
@@ -229,7 +229,7 @@ fn what_an_earlier_life_started_is_known_again_by_its_address_or_let_alone() {
 }
 
 #[test]
-fn only_a_standby_that_holds_nothing_is_let_go_and_nobody_puts_it_on_the_ring_then() {
+fn only_an_empty_standby_can_be_retired_and_it_cannot_join_afterwards() {
     let mut play = Play::new(cluster::coordinator::Settings::default());
     play.start_as(id(1), true, false);
     play.start_as(id(2), true, true);
@@ -246,7 +246,7 @@ fn only_a_standby_that_holds_nothing_is_let_go_and_nobody_puts_it_on_the_ring_th
 }
 
 #[test]
-pub fn what_is_not_there_and_holds_slots_is_started_again_wanted_or_not() {
+pub fn an_absent_server_that_holds_slots_is_restarted_even_if_none_is_needed() {
     let mut table = Table::new(1);
     (table.view.is_lacking, table.view.is_growing) = (false, false);
     table.view.servers = [1, 2, 3].map(|number| seen(number, Standing::Serving)).to_vec();

@@ -44,7 +44,7 @@ fn a_standby_site_is_founded_only_by_a_server_that_brings_data_r210() {
 }
 
 #[test]
-fn brought_databases_keep_their_forms_and_a_repeated_registration_changes_none_r210() {
+fn promoted_databases_keep_their_placements_even_if_the_registration_is_repeated_r210() {
     let mut play = promoted_site(small());
     assert_eq!(play.map().placements().pinned, PINNED);
     play.start_with_pinned_data(id(1), Epoch(40), Pinned(1));

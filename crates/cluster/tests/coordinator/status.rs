@@ -34,7 +34,7 @@ fn plan(play: &Play, wish: PlannedCommand) -> Plan {
 }
 
 #[test]
-fn a_cluster_begins_with_a_hint_and_ends_complete_without_any() {
+fn a_new_cluster_shows_a_hint_and_a_complete_cluster_shows_none() {
     let mut play = Play::new(small());
     assert_eq!(status(&play).hints, ["no server has registered yet"]);
     assert_eq!(status(&play).slots.without_primary, 16);
@@ -57,7 +57,7 @@ fn a_cluster_begins_with_a_hint_and_ends_complete_without_any() {
 }
 
 #[test]
-fn a_move_is_to_do_until_it_is_done() {
+fn a_move_is_listed_as_pending_until_it_completes() {
     let mut play = Play::with_servers(&[1, 2, 3]);
     play.start_as(id(4), true, true);
     let waits = status(&play).hints;
@@ -77,7 +77,7 @@ fn a_move_is_to_do_until_it_is_done() {
 }
 
 #[test]
-fn a_server_that_gets_no_copies_in_time_is_named_with_those_who_should_reach_it() {
+fn a_hint_names_a_server_whose_copies_are_late_and_the_servers_that_send_them() {
     let mut play = Play::with_servers(&[1]);
     play.start(id(2));
     let stuck = |play: &Play| {
@@ -114,7 +114,7 @@ fn a_plan_says_why_a_command_would_be_refused() {
 }
 
 #[test]
-fn one_who_is_not_seen_is_told_of_and_planned_without() {
+fn an_unreachable_server_is_reported_and_left_out_of_plans() {
     let mut play = Play::with_servers(&[1, 2, 3, 4]);
     play.cut(id(4));
     let hints = status(&play).hints;
@@ -144,7 +144,7 @@ fn one_who_is_not_seen_is_told_of_and_planned_without() {
 }
 
 #[test]
-fn a_coordinator_that_has_just_started_does_not_cry_about_servers_that_had_no_time_yet() {
+fn a_coordinator_that_has_just_started_does_not_warn_about_unconnected_servers() {
     let mut play = Play::with_servers(&[1, 2, 3]);
     play.restart_ecs(play.map().version());
     play.register(id(1));
@@ -157,7 +157,7 @@ fn a_coordinator_that_has_just_started_does_not_cry_about_servers_that_had_no_ti
 }
 
 #[test]
-fn a_failed_disk_and_a_refused_slot_are_told_of() {
+fn a_failed_disk_and_a_refused_slot_are_reported() {
     let mut play = Play::with_servers(&[1, 2]);
     play.ask(id(2), vec![cluster::Change::Fail]);
     let failed = status(&play);
@@ -181,7 +181,7 @@ fn a_failed_disk_and_a_refused_slot_are_told_of() {
 }
 
 #[test]
-fn the_whole_map_is_read_back_and_a_coordinator_begins_from_it() {
+fn the_whole_map_round_trips_through_json_and_can_start_a_coordinator() {
     let mut play = Play::with_servers(&[1, 2, 3]);
     let whole = WholeMap::new(u128::MAX, play.map());
     let text = serde_json::to_string(&whole).unwrap();

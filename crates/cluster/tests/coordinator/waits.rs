@@ -97,7 +97,7 @@ fn a_slot_is_unserved_for_as_long_as_its_primary_reports_a_wait_r114() {
 }
 
 #[test]
-fn a_report_ends_with_its_connection_its_incarnation_and_its_slots_term_r114() {
+fn a_wait_report_expires_with_its_connection_or_incarnation_or_term_r114() {
     let ends: [fn(&mut Play); 3] = [
         |play| {
             play.connect(C);
@@ -122,7 +122,7 @@ fn a_report_ends_with_its_connection_its_incarnation_and_its_slots_term_r114() {
 }
 
 #[test]
-fn the_waits_of_replicas_and_of_copies_to_set_aside_are_named_and_leave_slots_served_r114() {
+fn waits_of_replicas_and_of_copies_to_set_aside_are_listed_but_leave_slots_served_r114() {
     let mut play = three();
     let (index, at) = play.map().slots().find(|(_, at)| at.primary_id() != Some(C)).unwrap();
     let term = at.term;
@@ -136,7 +136,7 @@ fn the_waits_of_replicas_and_of_copies_to_set_aside_are_named_and_leave_slots_se
 }
 
 #[test]
-fn a_report_on_a_slot_that_the_ring_lacks_ends_the_connection_r114() {
+fn a_wait_report_for_an_unknown_slot_closes_the_connection_r114() {
     let mut play = three();
     send(&mut play, C, vec![WaitReport { slot: slot(16), term: Epoch(1), wait: Wait::WholeCopy }]);
     assert_eq!(play.actor(C).connection, None);
@@ -192,7 +192,7 @@ fn a_leave_waits_for_the_report_of_a_member_that_has_just_restarted_or_begun_a_t
 }
 
 #[test]
-fn recover_shows_the_waiting_slots_and_has_the_lost_servers_leave_r114() {
+fn recover_shows_the_waiting_slots_and_makes_the_lost_servers_leave_r114() {
     for has_taken_over in [false, true] {
         let mut play = restarted_alone();
         if has_taken_over {

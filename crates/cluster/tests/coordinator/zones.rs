@@ -84,7 +84,7 @@ fn a_new_cluster_keeps_copies_on_different_hosts_through_every_change_of_its_rin
         |play| start(play, "ad"),
         |play| assert_eq!(play.command(Command::Leave(id(4))), Answer::Done),
         |play| {
-            play.tell_loads(|slot| u64::from(slot.index()) * LOAD);
+            play.report_loads(|slot| u64::from(slot.index()) * LOAD);
             assert_eq!(play.command(Command::Rebalance(By::Bytes)), Answer::Done);
         },
         |play| {
@@ -146,7 +146,7 @@ fn an_existing_cluster_warns_and_spreads_on_command_if_every_server_has_room_r59
     assert!(hints[1].contains("`kvclient cluster spread`"), "{hints:?}");
 
     assert!(spread(&mut play, u64::MAX).unwrap().contains("not known yet"));
-    play.tell_loads(|_| LOAD);
+    play.report_loads(|_| LOAD);
     assert!(
         play.machine.spread_refusal(play.now, &BTreeMap::new()).unwrap().contains("free space")
     );
@@ -176,7 +176,7 @@ fn a_stated_zone_enters_the_map_with_the_format_level_r48() {
 #[test]
 fn a_restart_in_another_zone_or_at_another_host_moves_nothing_by_itself_r59() {
     let mut play = founded(settings(), "aabbcc");
-    play.tell_loads(|_| LOAD);
+    play.report_loads(|_| LOAD);
     let members = |play: &Play| {
         play.map().slots().map(|(slot, _)| play.map().ideal(slot).to_vec()).collect::<Vec<_>>()
     };
@@ -208,7 +208,7 @@ fn scaling_adds_a_server_where_it_helps_and_drains_no_zone_that_slots_need_r59()
         let elastic = Elastic { limits, ..Elastic::default() };
         let mut play = founded(Settings { elastic, ..settings() }, hosts);
         play.machine.set_spawned([id(4)].into());
-        play.tell_loads(|_| LOAD);
+        play.report_loads(|_| LOAD);
         let next = play.machine.next(play.now).unwrap();
         assert_eq!(next.step, step, "{hosts}");
         match next.server {
@@ -265,7 +265,7 @@ fn unready_zones(play: &Play) -> String {
 }
 
 /// Returns whether every slot would keep `--min-copies` members if `zone` were lost.
-fn may_go(play: &Play, zone: &str) -> bool {
+fn can_lose_zone(play: &Play, zone: &str) -> bool {
     let is_elsewhere = |member: &ServerId| play.hosts[member] != zone;
     let mut slots = play.map().slots();
     slots.all(|(_, slot)| {
@@ -289,7 +289,11 @@ fn zones_are_not_ready_while_another_is_away_and_until_it_has_its_copies_again()
     let mut step_count = 0;
     while play.machine.moves().count() > 0 {
         for zone in ["a", "b", "c"] {
-            assert_eq!(unready_zones(&play).contains(zone), !may_go(&play, zone), "zone {zone}");
+            assert_eq!(
+                unready_zones(&play).contains(zone),
+                !can_lose_zone(&play, zone),
+                "zone {zone}"
+            );
         }
         step_count += usize::from(!unready_zones(&play).is_empty());
         for server in (1..=5).map(id) {
@@ -303,7 +307,7 @@ fn zones_are_not_ready_while_another_is_away_and_until_it_has_its_copies_again()
 }
 
 #[test]
-fn a_zone_that_is_gone_for_good_no_longer_counts_when_its_server_has_left() {
+fn a_lost_zone_no_longer_counts_after_its_server_has_left() {
     let mut play = founded(Settings { min_copies: Some(2), ..settings() }, "aabcc");
     play.cut(id(3));
     play.remove_absent(id(3));

@@ -22,33 +22,33 @@ use Finder::{Histories, Rule};
 
 const FINDERS: &[(&str, Finder)] = &[
     ("no refutation", Histories),
-    ("no refutation", Rule(rules::a_server_that_is_doubted_refutes_and_doubts_itself)),
+    ("no refutation", Rule(rules::a_suspected_server_refutes_and_rates_its_own_health_worse)),
     ("a suspect not told so", Histories),
-    ("a suspect not told so", Rule(rules::a_suspect_hears_of_it_first_of_all)),
+    ("a suspect not told so", Rule(rules::a_message_to_a_suspect_begins_with_the_suspicion)),
     ("alive of the same life ends a suspicion", Rule(rules::only_a_later_life_ends_a_suspicion)),
     ("a suspicion without an end", Histories),
     (
         "a suspicion as short as if all shared it",
         Rule(rules::one_accuser_alone_waits_for_the_longest_time),
     ),
-    ("no last word", Rule(rules::a_suspect_is_asked_for_a_last_word_before_it_is_taken_for_dead)),
+    ("no last word", Rule(rules::a_suspect_is_asked_once_more_before_it_is_declared_dead)),
     ("own health ignored", Rule(rules::an_ill_server_probes_less_often_and_recovers_by_pongs)),
-    ("own lateness held against others", Rule(rules::a_server_that_stood_still_accuses_nobody)),
+    ("own lateness held against others", Rule(rules::a_server_that_was_paused_accuses_nobody)),
     ("rumours told for ever", Histories),
-    ("rumours told for ever", Rule(rules::a_rumour_is_told_a_limited_number_of_times)),
+    ("rumours told for ever", Rule(rules::a_rumour_is_sent_a_limited_number_of_times)),
     ("an older report taken for a newer", Rule(rules::the_newest_report_of_a_life_counts)),
     (
         "gone for good and remembered",
-        Rule(rules::who_has_gone_for_good_is_forgotten_and_comes_back_by_the_map_alone),
+        Rule(rules::a_departed_server_is_forgotten_and_only_the_map_brings_it_back),
     ),
     (
         "a pull that fails not tried elsewhere",
-        Rule(rules::who_is_behind_pulls_from_one_at_a_time_and_then_from_another),
+        Rule(rules::a_server_with_an_old_map_pulls_from_one_peer_at_a_time),
     ),
     ("a pull that fails not tried elsewhere", Histories),
     (
         "a newer map kept to oneself",
-        Rule(rules::a_newer_map_is_told_to_three_at_once_but_not_more_often_than_the_limit),
+        Rule(rules::a_newer_map_is_announced_to_three_peers_at_a_limited_rate),
     ),
 ];
 

@@ -39,7 +39,7 @@ fn act(world: &mut World, rng: &mut Rng) {
     match rng.u8(..100) {
         0..=29 => world.pause(at, ms(rng.u64(50..2500))),
         30..=39 => world.end(at),
-        40..=54 => world.begin_again(at),
+        40..=54 => world.start_new_incarnation(at),
         55..=64 => world.nodes[at].side = rng.u8(..2),
         65..=69 => world.nodes.iter_mut().for_each(|node| node.side = 0),
         70..=79 => world.network.lost_permille = *rng.choice(&[0, 10, 50, 200]).unwrap(),
@@ -107,7 +107,7 @@ pub fn live(seed: u64) -> Result<(), String> {
     }
     let healed = |world: &World| check_end(world).is_ok();
     world.until(HEAL_MAX + DEATH_MAX, |world| {
-        world.nodes.iter().all(|n| n.stands_until <= world.now)
+        world.nodes.iter().all(|n| n.pause_ends_at <= world.now)
     });
     match world.until(HEAL_MAX + DEATH_MAX, healed) {
         Some(_) => Ok(()),
@@ -116,7 +116,7 @@ pub fn live(seed: u64) -> Result<(), String> {
 }
 
 #[test]
-fn random_histories_end_with_everybody_knowing_the_truth() {
+fn random_histories_end_with_correct_views_at_all_servers() {
     let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let one = number("RINGCASK_SEED").map(|seed| seed..seed + 1);
     for seed in one.unwrap_or(0..number("RINGCASK_SEEDS").unwrap_or(SEED_COUNT)) {
@@ -125,7 +125,7 @@ fn random_histories_end_with_everybody_knowing_the_truth() {
 }
 
 #[test]
-fn a_server_that_ends_is_seen_dead_by_all_in_time_and_nobody_else_is() {
+fn all_servers_see_a_stopped_server_as_dead_in_time_and_no_other_server_as_dead() {
     for (count, seed) in [(2, 1), (3, 2), (10, 3), (40, 4)] {
         let mut world = World::new(count, Settings::default(), seed);
         world.network.lost_permille = 20;
@@ -134,7 +134,7 @@ fn a_server_that_ends_is_seen_dead_by_all_in_time_and_nobody_else_is() {
         let is_over = |world: &World| (1..count).all(|by| world.seen(by, 0) == Some(Seen::Dead));
         let took = world.until(DEATH_MAX, is_over);
         assert!(took.is_some_and(|took| took <= ms(15_000)), "{count} servers: {took:?}");
-        assert_eq!(world.false_talk.deaths.len(), 0, "{count} servers");
+        assert_eq!(world.false_positives.deaths.len(), 0, "{count} servers");
     }
 }
 
@@ -151,7 +151,7 @@ fn a_partition_that_heals_leaves_nobody_dead() {
 }
 
 #[test]
-fn who_left_for_good_is_forgotten_by_all() {
+fn a_server_that_has_left_for_good_is_forgotten_by_all_servers() {
     let mut world = World::new(8, Settings::default(), 6);
     world.run(ms(3_000));
     world.step(7, cluster::gossip::Event::Leave);
@@ -172,7 +172,7 @@ fn the_same_seed_gives_the_same_history() {
         let mut world = World::new(7, Settings::default(), seed);
         world.network.lost_permille = 50;
         world.run(ms(20_000));
-        (world.traffic.line_count, world.traffic.line_len, world.false_talk.suspicions)
+        (world.traffic.line_count, world.traffic.line_len, world.false_positives.suspicions)
     };
     assert_eq!(run(1), run(1));
     assert_ne!(run(1), run(2));

@@ -151,7 +151,7 @@ fn pulls(actions: &[Action]) -> Vec<ServerId> {
 }
 
 #[test]
-pub fn a_server_that_is_doubted_refutes_and_doubts_itself() {
+pub fn a_suspected_server_refutes_and_rates_its_own_health_worse() {
     let mut one = One::among(5);
     one.hear_rumors(1, vec![suspect(0, 0, &[1])]);
     assert_eq!((one.gossip.life(), one.gossip.health()), (life(1), 1));
@@ -169,7 +169,7 @@ pub fn a_server_that_is_doubted_refutes_and_doubts_itself() {
 }
 
 #[test]
-pub fn a_suspect_hears_of_it_first_of_all() {
+pub fn a_message_to_a_suspect_begins_with_the_suspicion() {
     let mut one = One::among(30);
     one.hear_rumors(1, (3..30).map(|of| suspect(of, 0, &[1])).collect());
     let answer = sends(&one.hear(29, said(Kind::Ping { number: 1 }))).remove(0).1;
@@ -193,7 +193,7 @@ pub fn only_a_later_life_ends_a_suspicion() {
 }
 
 #[test]
-pub fn a_suspicion_ends_in_death_the_sooner_the_more_confirm_it() {
+pub fn more_accusers_get_a_suspect_declared_dead_sooner() {
     for (accusers, seconds) in
         [(vec![1], 6_000), (vec![1, 1, 1], 6_000), (vec![1, 2], 4_500), (vec![1, 2, 4, 5], 3_000)]
     {
@@ -210,7 +210,7 @@ pub fn a_suspicion_ends_in_death_the_sooner_the_more_confirm_it() {
 }
 
 #[test]
-pub fn a_suspect_is_asked_for_a_last_word_before_it_is_taken_for_dead() {
+pub fn a_suspect_is_asked_once_more_before_it_is_declared_dead() {
     let mut one = One::among(10);
     one.hear_rumors(1, vec![suspect(3, 0, &[1, 2, 4, 5])]);
     one.wait_answered(ms(2_990));
@@ -252,7 +252,7 @@ fn a_probe_without_a_pong_asks_three_helpers_and_then_suspects() {
 }
 
 #[test]
-fn a_pong_that_comes_through_a_helper_is_as_good() {
+fn a_pong_relayed_by_a_helper_counts_like_a_direct_one() {
     let mut one = One::among(6);
     one.wait_with(ms(5_000), |one, actions| {
         for (to, message) in sends(actions) {
@@ -281,7 +281,7 @@ pub fn an_ill_server_probes_less_often_and_recovers_by_pongs() {
 }
 
 #[test]
-fn helpers_that_say_that_there_is_silence_do_not_make_the_asker_ill() {
+fn helpers_that_report_a_silent_target_do_not_worsen_the_askers_health() {
     let mut one = One::among(6);
     let answer = |one: &mut One, actions: &[Action]| {
         for (to, message) in sends(actions) {
@@ -296,7 +296,7 @@ fn helpers_that_say_that_there_is_silence_do_not_make_the_asker_ill() {
 }
 
 #[test]
-pub fn a_server_that_stood_still_accuses_nobody() {
+pub fn a_server_that_was_paused_accuses_nobody() {
     let mut one = One::among(6);
     one.hear_rumors(1, vec![suspect(3, 0, &[1, 2])]);
     let (_, ping) = sends(&one.wait(ms(200))).remove(0);
@@ -311,7 +311,7 @@ pub fn a_server_that_stood_still_accuses_nobody() {
 }
 
 #[test]
-fn a_helper_passes_the_pong_on_or_says_that_there_is_silence() {
+fn a_helper_forwards_the_pong_or_reports_that_the_target_is_silent() {
     let mut one = One::among(6);
     let sent = sends(&one.hear(1, said(Kind::Ask { number: 77, target: id(2) })));
     let (to, Kind::Ping { number }) = (sent[0].0, sent[0].1.kind) else { panic!("{sent:?}") };
@@ -344,7 +344,7 @@ fn a_server_probes_for_others_up_to_the_limit() {
 }
 
 #[test]
-fn a_target_that_cannot_be_connected_to_has_helpers_asked_at_once() {
+fn helpers_are_asked_at_once_if_the_target_is_unreachable() {
     let mut one = One::among(6);
     let actions = one.wait(one.gossip.wake_at().since(one.now));
     let (target, _) = sends(&actions).remove(0);
@@ -354,7 +354,7 @@ fn a_target_that_cannot_be_connected_to_has_helpers_asked_at_once() {
 }
 
 #[test]
-pub fn who_is_behind_pulls_from_one_at_a_time_and_then_from_another() {
+pub fn a_server_with_an_old_map_pulls_from_one_peer_at_a_time() {
     let mut one = One::among(6);
     let ahead = |version| Message { version: Version(version), ..said(Kind::News) };
     assert_eq!(pulls(&one.hear(1, ahead(5))), [id(1)]);
@@ -367,7 +367,7 @@ pub fn who_is_behind_pulls_from_one_at_a_time_and_then_from_another() {
 }
 
 #[test]
-fn a_map_that_came_ends_the_pull() {
+fn a_pull_ends_when_the_map_arrives() {
     let mut one = One::among(6);
     let ahead = |version| Message { version: Version(version), ..said(Kind::News) };
     one.hear(1, ahead(2));
@@ -378,7 +378,7 @@ fn a_map_that_came_ends_the_pull() {
 }
 
 #[test]
-pub fn a_newer_map_is_told_to_three_at_once_but_not_more_often_than_the_limit() {
+pub fn a_newer_map_is_announced_to_three_peers_at_a_limited_rate() {
     let mut one = One::among(10);
     let news = |actions: &[Action]| {
         sends(actions).into_iter().filter(|(_, m)| m.kind == Kind::News).collect::<Vec<_>>()
@@ -395,7 +395,7 @@ pub fn a_newer_map_is_told_to_three_at_once_but_not_more_often_than_the_limit() 
 }
 
 #[test]
-pub fn who_has_gone_for_good_is_forgotten_and_comes_back_by_the_map_alone() {
+pub fn a_departed_server_is_forgotten_and_only_the_map_brings_it_back() {
     let mut one = One::among(5);
     one.map([(3, 1, Standing::Away), (4, 1, Standing::Leaving)].into_iter());
     assert_eq!((one.seen(3), one.seen(4)), (None, None), "both hold nothing");
@@ -406,7 +406,7 @@ pub fn who_has_gone_for_good_is_forgotten_and_comes_back_by_the_map_alone() {
 }
 
 #[test]
-fn a_member_of_a_newer_map_is_learned_from_a_rumour_until_ours_is_as_new() {
+fn a_member_learned_from_a_rumour_is_kept_until_a_map_of_that_version_omits_it() {
     let mut one = One::among(3);
     one.hear_rumors(1, vec![alive(9, 0, 2)]);
     assert_eq!(one.seen(9), Some(Seen::Alive));
@@ -417,7 +417,7 @@ fn a_member_of_a_newer_map_is_learned_from_a_rumour_until_ours_is_as_new() {
 }
 
 #[test]
-fn members_are_learned_up_to_the_limit_and_those_of_the_map_beyond_it() {
+fn rumours_add_members_only_up_to_the_limit_but_the_map_may_exceed_it() {
     let mut one = One::among(3);
     for of in 10..MEMBER_COUNT_MAX + 20 {
         one.hear_rumors(1, vec![alive(of, 0, 2)]);
@@ -428,7 +428,7 @@ fn members_are_learned_up_to_the_limit_and_those_of_the_map_beyond_it() {
 }
 
 #[test]
-fn a_message_of_an_earlier_life_counts_for_nothing() {
+fn a_message_from_an_earlier_incarnation_is_ignored() {
     let mut one = One::among(5);
     one.map([(2, 2, Standing::Serving)].into_iter());
     let rumors = vec![suspect(3, 0, &[2])];
@@ -464,7 +464,7 @@ pub fn the_newest_report_of_a_life_counts() {
 }
 
 #[test]
-fn a_message_is_never_longer_than_the_limit_and_everything_is_told_in_turn() {
+fn messages_stay_within_the_length_limit_and_every_rumour_is_sent_in_turn() {
     let mut one = One::among(300);
     one.hear_rumors(1, (2..300).map(|of| suspect(of, 0, &[1, 301, 302, 303])).collect());
     let mut told = BTreeSet::new();
@@ -479,7 +479,7 @@ fn a_message_is_never_longer_than_the_limit_and_everything_is_told_in_turn() {
 }
 
 #[test]
-pub fn a_rumour_is_told_a_limited_number_of_times() {
+pub fn a_rumour_is_sent_a_limited_number_of_times() {
     let mut one = One::among(10);
     one.hear_rumors(1, vec![alive(2, 3, 1)]);
     let mut count = 0;
@@ -492,8 +492,7 @@ pub fn a_rumour_is_told_a_limited_number_of_times() {
 }
 
 #[test]
-fn everybody_doubts_a_suspect_when_this_server_and_all_others_that_live_found_it_out_themselves_r15()
- {
+fn a_suspicion_is_unanimous_only_if_this_server_and_enough_others_raised_it_themselves_r15() {
     for (count, accusers, is_doubted) in [
         (5, vec![1, 3, 4], false),
         (5, vec![0], false),
@@ -512,7 +511,7 @@ fn everybody_doubts_a_suspect_when_this_server_and_all_others_that_live_found_it
 }
 
 #[test]
-fn whom_everybody_doubts_is_told_once_and_again_when_it_was_heard_of_r15() {
+fn unanimous_suspects_are_reported_once_and_again_when_the_set_changes_r15() {
     let mut one = One::among(3);
     let told = |actions: Vec<Action>| {
         let doubts = |action| match action {
@@ -530,7 +529,7 @@ fn whom_everybody_doubts_is_told_once_and_again_when_it_was_heard_of_r15() {
 }
 
 #[test]
-fn a_server_that_leaves_says_so_and_refutes_no_more() {
+fn a_leaving_server_announces_it_and_stops_refuting_suspicions() {
     let mut one = One::among(6);
     let sent = sends(&one.step(Event::Leave));
     let left = Rumor { server: id(0), life: life(0), status: Status::Left };

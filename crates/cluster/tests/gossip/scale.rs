@@ -11,7 +11,7 @@ fn percentile(rising: &[f64], percent: usize) -> f64 {
 }
 
 #[test]
-fn a_change_of_the_map_is_with_all_of_a_hundred_servers_within_eight_periods() {
+fn a_map_change_reaches_a_hundred_servers_within_eight_periods() {
     let times = measure::spread(100, 50, 0, 1);
     assert!(percentile(&times, 99) <= 8.0, "{times:?}");
     let times = measure::spread(100, 20, 50, 2);
@@ -25,7 +25,7 @@ fn ten_servers_that_idle_send_less_than_two_kibibytes_a_second_each() {
 }
 
 #[test]
-fn a_slow_server_among_eight_gets_no_healthy_one_taken_for_dead() {
+fn a_slow_server_among_eight_gets_no_healthy_server_declared_dead() {
     for seed in 0..4 {
         let found = measure::slow(8, Duration::from_secs(120), seed);
         assert_eq!(found.healthy_deaths, 0, "seed {seed}: {found:?}");
@@ -33,7 +33,7 @@ fn a_slow_server_among_eight_gets_no_healthy_one_taken_for_dead() {
 }
 
 #[test]
-fn pauses_of_two_seconds_and_lost_lines_are_no_deaths() {
+fn two_second_pauses_and_lost_lines_get_no_server_declared_dead() {
     let (least, most) = (Duration::from_millis(200), Duration::from_secs(2));
     let pauses = Pauses { every: Duration::from_secs(60), time: (least, most) };
     for (lost_permille, pauses) in [(0, None), (10, None), (50, None), (10, Some(pauses))] {
@@ -43,7 +43,7 @@ fn pauses_of_two_seconds_and_lost_lines_are_no_deaths() {
 }
 
 #[test]
-fn third_copies_are_back_the_sooner_the_more_servers_there_are() {
+fn lost_copies_are_restored_faster_with_more_servers() {
     let times = [4, 7, 12].map(|count| arbiter::restore(count, 4 << 30, 1).time.as_secs_f64());
     let alone = f64::from(4 << 10) / 64.0;
     assert!(times[0] < alone, "three share the work of one: {times:?}");

@@ -24,7 +24,7 @@ fn change(data: &[u8], seed: u64) -> Vec<u8> {
 }
 
 #[test]
-fn the_corpus_of_the_readers_of_servers_lines_breaks_nothing() {
+fn the_fuzz_corpus_of_server_lines_breaks_no_reader() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fuzz/corpus/server_line");
     let paths: Vec<_> = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     assert!(paths.len() >= 20, "only {} inputs: is the corpus there?", paths.len());

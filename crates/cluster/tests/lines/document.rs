@@ -20,7 +20,7 @@ fn examples() -> Vec<&'static str> {
 }
 
 /// Parses `line` with whichever reader accepts it, and writes the result back.
-fn again(line: &[u8]) -> Option<Vec<u8>> {
+fn parse_and_write(line: &[u8]) -> Option<Vec<u8>> {
     let mut out = Vec::new();
     let mut reader = Reader::new(Limits::default());
     if let Some(opening) = read_opening(line) {
@@ -47,7 +47,7 @@ fn again(line: &[u8]) -> Option<Vec<u8>> {
 }
 
 #[test]
-fn every_example_of_the_document_is_read_and_written_as_it_stands() {
+fn every_example_in_the_document_round_trips_unchanged() {
     let examples = examples();
     assert_eq!(examples.len(), 53, "has the document changed its form?");
     for example in examples {
@@ -55,6 +55,6 @@ fn every_example_of_the_document_is_read_and_written_as_it_stands() {
             Some(record) => format!("prepare 0 0 - {record}"),
             None => example.to_owned(),
         };
-        assert_eq!(again(line.as_bytes()).as_deref(), Some(line.as_bytes()), "{example}");
+        assert_eq!(parse_and_write(line.as_bytes()).as_deref(), Some(line.as_bytes()), "{example}");
     }
 }

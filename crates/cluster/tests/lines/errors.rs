@@ -7,7 +7,7 @@ use crate::{read_all, samples};
 
 const LIMITS: Limits = Limits { key_len_max: 8, value_len_max: 24 };
 
-fn told(text: &str) -> String {
+fn error_text(text: &str) -> String {
     read_all(format!("{text}\n").as_bytes(), LIMITS).unwrap_err().to_string()
 }
 
@@ -61,22 +61,22 @@ fn an_error_says_what_is_wrong_and_where() {
         ("record 1.1 - - delete k", "unknown message at column 1"),
     ];
     for (text, said) in table {
-        assert_eq!(told(text), said, "to {text:?}");
+        assert_eq!(error_text(text), said, "to {text:?}");
     }
 }
 
 #[test]
-fn leases_that_do_not_rise_are_refused() {
+fn leases_that_are_not_in_ascending_order_are_refused() {
     let [a, b] = [format!("{:032x}:1", 5), format!("{:032x}:1", 6)];
     assert!(read_all(format!("beacon 1 - - 1 {a},{b}\n").as_bytes(), LIMITS).is_ok());
     for (first, second) in [(&b, &a), (&a, &a)] {
-        let said = told(&format!("beacon 1 - - 1 {first},{second}"));
+        let said = error_text(&format!("beacon 1 - - 1 {first},{second}"));
         assert_eq!(said, "leases out of order at column 51");
     }
 }
 
 #[test]
-fn nonsense_to_and_from_the_coordinator_is_refused_with_its_place() {
+fn invalid_lines_to_and_from_the_coordinator_are_refused_with_their_column() {
     let id = "0".repeat(32);
     let table = [
         (format!("request {id} 1 2 3 - fly -"), "unknown change at column 50"),
@@ -109,7 +109,7 @@ fn nonsense_to_and_from_the_coordinator_is_refused_with_its_place() {
 }
 
 #[test]
-fn nonsense_in_gossip_is_refused_with_its_place() {
+fn invalid_gossip_is_refused_with_its_column() {
     let (a, b) = (format!("{:032x}", 1), format!("{:032x}", 2));
     let table = [
         (String::new(), "message missing at column 1"),
@@ -141,7 +141,7 @@ fn nonsense_in_gossip_is_refused_with_its_place() {
 }
 
 #[test]
-fn an_opening_of_another_version_is_refused_by_its_number() {
+fn a_handshake_of_another_version_is_refused_with_that_version_in_the_error() {
     for line in ["peer 2", "peer 2 whatever else", "gossip 2 x", "steps 2 x"] {
         let error = read_opening(line.as_bytes()).unwrap().unwrap_err();
         assert_eq!(error.fault, Fault::Version { found: 2 });
@@ -152,7 +152,7 @@ fn an_opening_of_another_version_is_refused_by_its_number() {
 }
 
 #[test]
-fn an_epoch_beyond_its_bits_in_a_map_is_refused() {
+fn a_map_with_an_epoch_above_the_maximum_is_refused() {
     let (_, json) = samples::delta();
     assert!(read_from_ecs(format!("push {json}").as_bytes()).is_ok());
     for (good, bad) in [("\"epoch\":3", "\"epoch\":16777216"), ("\"term\":2", "\"term\":16777216")]
@@ -166,13 +166,13 @@ fn an_epoch_beyond_its_bits_in_a_map_is_refused() {
 }
 
 #[test]
-fn what_the_other_side_said_is_cut_and_made_plain() {
+fn a_peers_error_text_is_truncated_and_sanitised() {
     let line = [b"error a\tb\xff".as_slice(), &[b'c'; 1000]].concat();
     let Fault::Refused { what } = Reader::new(LIMITS).read(&line).unwrap_err().fault else {
         panic!("the answer is told as it was");
     };
     assert!(what.starts_with("a b\u{fffd}ccc"), "{what}");
-    assert_eq!(what.chars().count(), cluster::lines::TOLD_LEN_MAX);
+    assert_eq!(what.chars().count(), cluster::lines::REFUSAL_TEXT_LEN_MAX);
 }
 
 #[test]
@@ -186,10 +186,10 @@ fn a_secret_is_shown_in_no_error_and_no_trace() {
 }
 
 #[test]
-fn after_an_error_what_was_begun_is_forgotten() {
+fn an_error_discards_the_partly_read_message() {
     let mut reader = Reader::new(LIMITS);
     assert_eq!(reader.read(b"chunk 1 1 0.0 2"), Ok(None));
-    assert!(!reader.is_between());
+    assert!(!reader.is_between_messages());
     assert!(reader.read(b"nonsense").is_err());
-    assert!(reader.is_between());
+    assert!(reader.is_between_messages());
 }

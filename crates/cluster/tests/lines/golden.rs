@@ -10,7 +10,7 @@ use protocol::Limits;
 use crate::{read_all, samples, server, written};
 
 #[test]
-fn messages_between_servers_stand_as_these_bytes() {
+fn messages_between_servers_match_their_golden_bytes() {
     for (message, text) in samples::messages() {
         assert_eq!(written(&message), text);
         assert_eq!(read_all(text.as_bytes(), Limits::default()), Ok(vec![message]), "{text}");
@@ -18,7 +18,7 @@ fn messages_between_servers_stand_as_these_bytes() {
 }
 
 #[test]
-fn messages_to_the_coordinator_stand_as_these_bytes() {
+fn messages_to_the_coordinator_match_their_golden_bytes() {
     for (message, text) in samples::to_ecs() {
         let mut out = Vec::new();
         write_to_ecs(&mut out, &message);
@@ -28,7 +28,7 @@ fn messages_to_the_coordinator_stand_as_these_bytes() {
 }
 
 #[test]
-fn messages_of_the_coordinator_stand_as_these_bytes() {
+fn messages_from_the_coordinator_match_their_golden_bytes() {
     for (message, text) in samples::from_ecs() {
         let mut out = Vec::new();
         write_from_ecs(&mut out, &message);
@@ -38,7 +38,7 @@ fn messages_of_the_coordinator_stand_as_these_bytes() {
 }
 
 #[test]
-fn gossip_stands_as_these_bytes() {
+fn gossip_matches_its_golden_bytes() {
     for (line, text) in samples::gossip() {
         let mut out = Vec::new();
         write_gossip(&mut out, &line);
@@ -48,7 +48,7 @@ fn gossip_stands_as_these_bytes() {
 }
 
 #[test]
-fn openings_stand_as_these_bytes() {
+fn handshakes_match_their_golden_bytes() {
     for (opening, text) in samples::openings() {
         let mut out = Vec::new();
         write_opening(&mut out, &opening);
@@ -58,7 +58,7 @@ fn openings_stand_as_these_bytes() {
 }
 
 #[test]
-fn openings_to_the_ecs_stand_as_these_bytes() {
+fn handshakes_to_the_ecs_match_their_golden_bytes() {
     let follow = |secret| GroupHandshake::Follow { from: server(1), secret };
     for (opening, text) in [
         (follow(None), "follow 1 00000000000000000000000000000001\n"),
@@ -80,7 +80,7 @@ fn openings_to_the_ecs_stand_as_these_bytes() {
 }
 
 #[test]
-fn no_request_of_a_client_is_taken_for_an_opening() {
+fn no_client_request_is_mistaken_for_a_handshake() {
     for verb in protocol::Verb::ALL {
         for line in [verb.name().to_owned(), format!("{verb} peer 1"), format!("{verb} server")] {
             assert_eq!(read_opening(line.as_bytes()), None, "{line}");

@@ -28,7 +28,7 @@ fn refusal(text: &str, limits: Limits) -> Option<Fault> {
 }
 
 #[test]
-fn keys_and_values_are_taken_up_to_their_limits() {
+fn keys_and_values_are_accepted_up_to_their_limits() {
     let limits = Limits { key_len_max: 3, value_len_max: 5 };
     let line = |key: &str, value: &str| format!("prepare 1 1 - 1.1 - - put {key} {value}\n");
     assert_eq!(refusal(&line("abc", "12345"), limits), None);
@@ -39,7 +39,7 @@ fn keys_and_values_are_taken_up_to_their_limits() {
 }
 
 #[test]
-fn a_beacon_has_leases_up_to_the_limit() {
+fn a_lease_renewal_carries_leases_up_to_the_limit() {
     let beacon = |count: usize| {
         let leases: BTreeMap<_, _> =
             (0..count).map(|id| (server(u128::MAX - id as u128), Version(u64::MAX))).collect();
@@ -63,7 +63,7 @@ fn a_beacon_has_leases_up_to_the_limit() {
 }
 
 #[test]
-fn commit_points_are_told_together_up_to_the_limit() {
+fn one_message_carries_commit_points_up_to_the_limit() {
     let commits = |count: usize| {
         let slot = SlotId::new(4095).unwrap();
         let (epoch, commit) = (Epoch(Lsn::EPOCH_MAX), Lsn::new(Lsn::EPOCH_MAX, Lsn::COUNTER_MAX));
@@ -95,7 +95,7 @@ fn a_chunk_announces_records_up_to_the_limit() {
 }
 
 #[test]
-fn all_records_but_the_last_and_the_largest_are_of_bytes_up_to_the_limit() {
+fn the_byte_limit_of_a_chunk_excludes_its_last_and_its_largest_record() {
     let record = |len: usize| {
         let value = Some(Arc::from(vec![b'v'; len]));
         let (key, lsn) = (Arc::from(*b"k"), Lsn::new(1, 1));
@@ -153,7 +153,7 @@ fn a_request_has_changes_loads_and_waits_up_to_their_limits() {
 }
 
 #[test]
-fn a_report_of_writes_has_a_slot_for_each_database_and_no_more() {
+fn a_report_of_writes_lists_at_most_one_slot_for_each_database() {
     let line = |count| format!("writes {:032x} {}", 1, vec!["7:1"; count].join(","));
     assert!(read_to_ecs(line(64).as_bytes()).is_ok());
     let error = read_to_ecs(line(65).as_bytes()).unwrap_err();
@@ -161,7 +161,7 @@ fn a_report_of_writes_has_a_slot_for_each_database_and_no_more() {
 }
 
 #[test]
-fn an_address_is_taken_up_to_its_limit() {
+fn an_address_is_accepted_up_to_its_limit() {
     let line = |len| format!("register {:032x} 1 1 - {}", 1, "a".repeat(len));
     assert!(read_to_ecs(line(ADDRESS_LEN_MAX).as_bytes()).is_ok());
     let error = read_to_ecs(line(ADDRESS_LEN_MAX + 1).as_bytes()).unwrap_err();
@@ -201,7 +201,7 @@ fn gossip_has_rumours_reports_accusers_and_bytes_up_to_their_limits() {
 }
 
 #[test]
-fn a_secret_is_taken_up_to_its_limit() {
+fn a_secret_is_accepted_up_to_its_limit() {
     assert!(Secret::new(b"").is_none());
     assert!(Secret::new(&[1; SECRET_LEN_MAX + 1]).is_none());
     let secret = Secret::new(&[b' '; SECRET_LEN_MAX]);
@@ -227,7 +227,7 @@ fn secrets_are_equal_only_if_every_byte_is() {
 }
 
 #[test]
-fn the_whole_map_of_the_largest_cluster_fits_its_limit_twice() {
+fn the_map_of_the_largest_cluster_needs_at_most_half_of_the_length_limit() {
     let largest = |number: u64| ServerInfo {
         address: format!("a-rather-long-name-of-a-server-{number}.example.org:65535"),
         zone: None,
@@ -307,7 +307,7 @@ fn a_change_of_the_map_is_read_up_to_its_limit() {
 }
 
 #[test]
-fn a_line_has_room_for_the_longest_spelling_of_a_record() {
+fn the_line_limit_allows_for_a_fully_escaped_record() {
     let limits = Limits { key_len_max: 1 << 10, value_len_max: 3 << 20 };
     let (max, lsn) = (u64::MAX, "16777215.1099511627775");
     let head = format!("prepare 4095 16777215 {lsn} {lsn} {max} {max}:{max}:255 put");

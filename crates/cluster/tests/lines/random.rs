@@ -233,7 +233,7 @@ impl Maker {
     }
 
     /// Returns a message to the coordinator.
-    pub(crate) fn said_to_ecs(&mut self) -> ToEcs {
+    pub(crate) fn message_to_ecs(&mut self) -> ToEcs {
         let (server, version) = (self.server(), self.version());
         if self.is() {
             return ToEcs::Register {
@@ -274,7 +274,7 @@ impl Maker {
     }
 
     /// Returns a message from the coordinator.
-    pub(crate) fn said_by_ecs(&mut self) -> FromEcs {
+    pub(crate) fn message_from_ecs(&mut self) -> FromEcs {
         match self.0.u8(..4) {
             0 => {
                 let (life, incarnation) = (self.number(), self.incarnation());

@@ -45,7 +45,7 @@ fn expected_line_count(message: &Message) -> usize {
 }
 
 #[test]
-fn messages_between_servers_come_back_as_they_were_written() {
+fn messages_between_servers_round_trip() {
     for seed in 0..COUNT {
         let message = Maker(Rng::with_seed(seed)).message();
         let mut text = Vec::new();
@@ -55,7 +55,7 @@ fn messages_between_servers_come_back_as_they_were_written() {
     }
 }
 
-fn assert_comes_back<T: Debug + PartialEq>(
+fn assert_round_trip<T: Debug + PartialEq>(
     message: T,
     write: impl Fn(&mut Vec<u8>, &T),
     read: impl Fn(&[u8]) -> Result<T, LineError>,
@@ -67,33 +67,33 @@ fn assert_comes_back<T: Debug + PartialEq>(
 }
 
 #[test]
-fn messages_to_and_of_the_coordinator_come_back_as_they_were_written() {
+fn messages_to_and_from_the_coordinator_round_trip() {
     for seed in 0..COUNT {
         let mut maker = Maker(Rng::with_seed(seed));
-        assert_comes_back(maker.said_to_ecs(), write_to_ecs, read_to_ecs);
-        assert_comes_back(maker.said_by_ecs(), write_from_ecs, read_from_ecs);
+        assert_round_trip(maker.message_to_ecs(), write_to_ecs, read_to_ecs);
+        assert_round_trip(maker.message_from_ecs(), write_from_ecs, read_from_ecs);
     }
 }
 
 #[test]
-fn gossip_comes_back_as_it_was_written() {
+fn gossip_messages_round_trip() {
     for seed in 0..COUNT {
-        assert_comes_back(Maker(Rng::with_seed(seed)).gossip(), write_gossip, read_gossip);
+        assert_round_trip(Maker(Rng::with_seed(seed)).gossip(), write_gossip, read_gossip);
     }
 }
 
 #[test]
-fn openings_come_back_with_any_secret() {
+fn handshakes_round_trip_with_any_secret() {
     for seed in 0..COUNT / 10 {
         let secret = Secret::new(&Maker(Rng::with_seed(seed)).secret());
         assert!(secret.is_some());
         let peer = PeerHandshake::Peer { from: server(1), to: server(2), secret };
-        assert_comes_back(peer, write_opening, |line| read_opening(line).unwrap());
+        assert_round_trip(peer, write_opening, |line| read_opening(line).unwrap());
     }
 }
 
 #[test]
-fn every_byte_goes_through_in_key_and_value() {
+fn every_byte_round_trips_in_keys_and_values() {
     for byte in 0..=u8::MAX {
         let mut message = crate::samples::messages().swap_remove(0).0;
         let Message::Slot { body: SlotMessage::Prepare { record, .. }, .. } = &mut message else {
@@ -110,7 +110,7 @@ fn every_byte_goes_through_in_key_and_value() {
 
 #[test]
 #[should_panic(expected = "a request id alone is all that it has")]
-fn a_record_without_key_that_has_more_than_a_request_id_is_a_bug() {
+fn writing_a_keyless_record_with_more_than_a_request_id_panics() {
     let mut message = crate::samples::messages().swap_remove(0).0;
     if let Message::Slot { body: SlotMessage::Prepare { record, .. }, .. } = &mut message {
         record.key = [].into();

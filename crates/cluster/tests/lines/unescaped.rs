@@ -33,12 +33,12 @@ fn read(
             reader.read_bytes(&bytes[begin..end], &mut messages).map_err(|it| it.fault)?;
         (begin, value_len) = (begin + consumed.len, value_len + consumed.value_len);
     }
-    assert!(begin == end && reader.is_between());
+    assert!(begin == end && reader.is_between_messages());
     Ok((messages, value_len))
 }
 
 #[test]
-fn large_values_are_sent_as_they_are_and_read_in_pieces_of_any_length() {
+fn large_values_are_sent_unescaped_and_read_in_pieces_of_any_length() {
     let records = [100_000, 16_383, 16_384, 0].map(record).to_vec();
     let all = vec![
         message(SlotMessage::Prepare { commit: None, record: record(20_000) }),
@@ -54,7 +54,7 @@ fn large_values_are_sent_as_they_are_and_read_in_pieces_of_any_length() {
 }
 
 #[test]
-fn short_values_are_sent_as_they_are_too_and_count_as_no_progress_r16() {
+fn short_values_are_also_sent_unescaped_but_do_not_count_as_progress_r16() {
     let records = [0, 31, 32, 1000, 16_383, 16_384].map(record).to_vec();
     let group = message(SlotMessage::Group { commit: None, records });
     let mut bytes = Vec::new();
@@ -80,7 +80,7 @@ fn a_value_without_its_record_and_a_record_without_its_value_are_errors() {
 }
 
 #[test]
-fn terms_of_another_version_may_say_more() {
+fn a_heartbeat_handshake_may_have_extra_words_from_another_version() {
     let (lease, read_lease) =
         (std::time::Duration::from_nanos(2), std::time::Duration::from_nanos(3));
     let terms = Message::HeartbeatHandshake(HeartbeatHandshake { life: 1, lease, read_lease });

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cluster::{Action, Change, Config, Epoch, Message, SlotMessage, State};
 
-use crate::heard::{Heard, accused_after, assert_caught};
+use crate::heard::{ReceivedEvents, accused_after, assert_caught};
 use crate::host::{B, C, Host, ME, held, record, slot};
 use crate::repairs::commit;
 
@@ -60,7 +60,7 @@ fn removal(b: Backup, c: Backup) -> Option<(Duration, cluster::ServerId)> {
 }
 
 #[test]
-fn a_backup_that_is_silent_or_does_not_hear_its_primary_is_to_be_removed_r15() {
+fn a_primary_asks_to_remove_a_replica_that_is_silent_or_does_not_hear_it_r15() {
     let (grace, silence_max) = (Config::default().grace, Config::default().silence_max);
     assert_eq!(removal(Backup::Well, Backup::Well), None);
     for ill in [Backup::Silent, Backup::Deaf] {
@@ -74,19 +74,20 @@ fn a_backup_that_is_silent_or_does_not_hear_its_primary_is_to_be_removed_r15() {
 }
 
 #[test]
-fn a_server_that_has_just_started_waits_a_full_grace_for_its_primary_r15() {
+fn a_server_that_has_just_started_waits_a_full_failure_timeout_for_its_primary_r15() {
     assert_caught(&["no grace after a restart", "grace shorter than the leases"], || {
         // The slot has a third member, because otherwise the server would wait for the rejoin
         // timeout (R100).
         let mut host = Host::new(vec![(slot(0), held(1, B, &[ME, C], None))]);
-        let after =
-            accused_after(&mut host, Duration::from_secs(5), |host| Heard::of(C).both(host));
+        let after = accused_after(&mut host, Duration::from_secs(5), |host| {
+            ReceivedEvents::of(C).both(host)
+        });
         after.unwrap() >= Config::default().grace
     });
 }
 
 #[test]
-fn a_backup_is_not_removed_before_what_the_primary_before_granted_is_over_r21() {
+fn a_replica_is_not_removed_before_the_previous_primarys_leases_have_expired_r21() {
     let grace = Config::default().grace;
     assert_caught(&["grants of the primary before forgotten"], || {
         removal(Backup::Silent, Backup::Well).unwrap().0 >= grace
@@ -94,7 +95,7 @@ fn a_backup_is_not_removed_before_what_the_primary_before_granted_is_over_r21() 
 }
 
 #[test]
-fn a_backup_whose_disk_hangs_is_not_removed_before_its_read_lease_is_over_r21() {
+fn a_replica_whose_disk_hangs_is_not_removed_before_its_read_lease_expires_r21() {
     assert_caught(&["removal without waiting for readers"], || {
         let mut host = Host::new(vec![(slot(0), held(1, ME, &[B], None))]);
         host.wait(Duration::from_millis(10));
@@ -102,8 +103,8 @@ fn a_backup_whose_disk_hangs_is_not_removed_before_its_read_lease_is_over_r21() 
         let out = host.out(B);
         host.greet(B);
         host.tell(out, 1, SlotMessage::State(State { is_last: true, ..State::default() }));
-        let mut backup = Heard::of(B);
-        let mut accused_within = |backup: Heard| {
+        let mut backup = ReceivedEvents::of(B);
+        let mut accused_within = |backup: ReceivedEvents| {
             accused_after(&mut host, Duration::from_secs(3), |host| {
                 backup.both(host);
                 host.ack(out);
@@ -127,7 +128,7 @@ fn backup_of_b() -> (Host, cluster::Link) {
 }
 
 #[test]
-fn a_primary_whose_removal_is_asked_for_gets_no_lease_when_it_is_heard_again_r15() {
+fn an_accused_primary_gets_no_lease_when_it_is_heard_again_r15() {
     assert_caught(&["grants while its removal is asked"], || {
         let (mut host, link) = backup_of_b();
         accused_after(&mut host, Duration::from_secs(5), |_| {}).unwrap();
@@ -147,7 +148,7 @@ fn a_primary_whose_removal_is_asked_for_gets_no_lease_when_it_is_heard_again_r15
 }
 
 #[test]
-fn a_record_of_a_session_that_a_newer_one_has_ended_is_not_taken_r12() {
+fn a_record_from_a_superseded_session_is_ignored_r12() {
     assert_caught(&["two sessions alive"], || {
         let (mut host, old) = backup_of_b();
         host.greet(B);

@@ -32,7 +32,7 @@ fn primary(config: Config) -> Host {
 }
 
 #[test]
-fn writes_wait_for_their_commit_up_to_the_bytes_allowed_and_not_one_past() {
+fn writes_are_refused_as_busy_once_the_pending_bytes_reach_the_limit() {
     const HEAD_LEN: usize = 48 + 1;
     let config = Config { pending_len_max: 1000, ..Config::default() };
     let mut host = primary(config);
@@ -48,7 +48,7 @@ fn writes_wait_for_their_commit_up_to_the_bytes_allowed_and_not_one_past() {
 }
 
 #[test]
-fn the_only_member_with_a_failed_disk_answers_reads_of_what_is_committed() {
+fn a_sole_member_with_a_failed_disk_still_serves_reads_of_committed_data() {
     let mut host = Host::new(vec![(slot(0), held(1, ME, &[], None))]);
     assert!(matches!(host.ask("k", put(b"v")), Some(Reply::Stored(_))));
     host.step(Event::StorageFailed);
@@ -114,7 +114,7 @@ fn a_learner_that_is_counted_holds_up_commits_for_half_a_second_at_most() {
 }
 
 #[test]
-fn many_changes_of_the_map_in_a_row_share_their_beacons() {
+fn rapid_map_changes_share_their_lease_renewals() {
     let mut host = Host::new(vec![(slot(0), held(1, ME, &[B], None))]);
     host.connect_all();
     host.wait(Duration::from_millis(200));
@@ -159,7 +159,7 @@ fn beyond_1024_clients_a_slot_forgets_only_those_that_are_silent_for_a_short_age
 }
 
 #[test]
-fn requests_of_silent_clients_are_forgotten_after_an_age_here_and_at_the_backups_r24() {
+fn primary_and_replicas_forget_the_requests_of_clients_that_stay_silent_r24() {
     let age = Duration::from_secs(60);
     let mut host = primary(Config { request_age: age, ..Config::default() });
     let link = host.out(B);
@@ -197,7 +197,7 @@ fn requests_of_silent_clients_are_forgotten_after_an_age_here_and_at_the_backups
 }
 
 #[test]
-fn a_table_of_clients_goes_in_chunks_of_the_usual_length() {
+fn the_table_of_client_requests_is_sent_in_chunks_of_the_usual_length() {
     const COUNT: u64 = 100;
     let config = Config { chunk_len: 48 * 30, ..Config::default() };
     let mut host = Host::with(config, Standing::Serving, vec![(slot(0), held(1, ME, &[], None))]);
@@ -218,7 +218,7 @@ fn a_table_of_clients_goes_in_chunks_of_the_usual_length() {
 
 /// Returns the reply to a conditional write that waited for a pending record while its primary had
 /// no lease.
-fn told_of_what_was_pending() -> Option<Reply> {
+fn reply_after_pending_record() -> Option<Reply> {
     let absent = Ask::Put {
         value: (*b"w").into(),
         expires_at_ms: None,
@@ -239,16 +239,16 @@ fn told_of_what_was_pending() -> Option<Reply> {
 /// record. It proves that the record is committed, but not that this server is still the primary.
 /// So the reply needs the same leases as a read.
 #[test]
-fn what_a_pending_record_leads_to_is_told_only_with_the_leases_of_a_read_r13() {
-    assert_eq!(told_of_what_was_pending(), Some(Reply::Refused(Refusal::Stopped)));
+fn a_reply_that_depends_on_a_pending_record_needs_the_same_leases_as_a_read_r13() {
+    assert_eq!(reply_after_pending_record(), Some(Reply::Refused(Refusal::Stopped)));
     let _planted = Planted::new("a pending state told without a lease");
-    let told = told_of_what_was_pending();
+    let told = reply_after_pending_record();
     assert!(matches!(told, Some(Reply::ConditionFailed(_))), "the planted defect shows: {told:?}");
 }
 
 /// Returns the reply to a write that needs two copies, if the replica is lost before it has the
 /// record.
-fn told_when_a_copy_is_lost() -> Option<Reply> {
+fn reply_when_a_copy_is_lost() -> Option<Reply> {
     let mut host = primary(Config::default());
     host.answer(Number(0), Some(2));
     assert_eq!(host.ask("k", put(b"v")), None, "it waits for the backup");
@@ -262,14 +262,14 @@ fn told_when_a_copy_is_lost() -> Option<Reply> {
 }
 
 #[test]
-fn with_fewer_copies_than_asked_for_a_write_is_refused_and_one_that_has_begun_is_unknown() {
-    assert_eq!(told_when_a_copy_is_lost(), Some(Reply::Unknown));
+fn with_too_few_copies_a_new_write_is_refused_and_a_pending_one_has_an_unknown_outcome() {
+    assert_eq!(reply_when_a_copy_is_lost(), Some(Reply::Unknown));
     let _planted = Planted::new("acknowledged on fewer copies than a write must be on");
-    assert!(matches!(told_when_a_copy_is_lost(), Some(Reply::Stored(_))));
+    assert!(matches!(reply_when_a_copy_is_lost(), Some(Reply::Stored(_))));
 }
 
 #[test]
-fn what_names_an_lsn_of_an_epoch_to_come_ends_the_connection_and_is_not_taken_p7() {
+fn a_message_with_an_lsn_from_a_future_epoch_closes_the_connection_p7() {
     let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
     let link = host.greet(B);
     host.tell(link, 1, SlotMessage::Open { commit: Lsn(0), is_learner: false, above: Lsn(0) });

@@ -36,7 +36,7 @@ fn keys_written_again() -> Vec<Bytes> {
 }
 
 #[test]
-fn keys_under_a_members_leftover_clearing_are_written_again_and_the_clearing_is_not_r50() {
+fn keys_hidden_by_an_uncommitted_clearing_are_rewritten_but_the_clearing_is_not_r50() {
     let expected = [Bytes::from(*b"old")];
     assert_eq!(keys_written_again(), expected);
     for name in

@@ -7,7 +7,7 @@ use cluster::{
     Storage as _, Update,
 };
 
-use crate::heard::{Heard, assert_caught};
+use crate::heard::{ReceivedEvents, assert_caught};
 use crate::host::{B, C, Host, ME, held, put, slot};
 use crate::moves::state;
 use crate::reads::ms;
@@ -38,7 +38,7 @@ fn pending_keys(host: &Host) -> Vec<String> {
 }
 
 #[test]
-fn large_writes_wait_for_credit_and_small_ones_pass_all_but_those_of_their_key_r26() {
+fn large_writes_wait_for_credit_and_small_writes_overtake_them_except_on_the_same_key_r26() {
     let defects = [
         "a write begun without credit",
         "no credit kept for small writes",
@@ -57,7 +57,7 @@ fn large_writes_wait_for_credit_and_small_ones_pass_all_but_those_of_their_key_r
 }
 
 #[test]
-fn a_write_that_gets_no_credit_in_five_seconds_is_refused_and_nothing_is_done_r11() {
+fn a_write_that_gets_no_credit_in_five_seconds_is_refused_without_effect_r11() {
     let (mut host, _) = filled();
     host.ask("second", large());
     host.wait(ms(4_990));
@@ -68,7 +68,7 @@ fn a_write_that_gets_no_credit_in_five_seconds_is_refused_and_nothing_is_done_r1
 }
 
 #[test]
-fn the_window_grows_on_a_slow_disk_whose_syncs_take_any_amount_r26() {
+fn the_window_grows_if_a_slow_disk_syncs_any_amount_in_the_same_time_r26() {
     assert_caught(&["a window without the round trip"], || {
         let (mut host, link) = filled();
         for round in 0..20 {
@@ -88,7 +88,7 @@ fn a_learner_slows_writes_down_only_while_it_is_heard_r26() {
         let mut host = Host::new(vec![(slot(0), held(1, ME, &[], Some(C)))]);
         host.connect_all();
         state(&mut host, C);
-        Heard::of(C).both(&mut host);
+        ReceivedEvents::of(C).both(&mut host);
         host.wait(ms(50));
         host.ask("first", large());
         let is_slowed = host.ask("second", large()).is_none();
@@ -117,7 +117,7 @@ impl Compute for Script {
 }
 
 #[test]
-fn a_step_for_clients_runs_one_script_and_a_tick_runs_none_r26() {
+fn a_step_for_clients_runs_at_most_one_waiting_script_and_a_tick_runs_none_r26() {
     assert_caught(&["all waiting scripts run in one step"], || {
         let (mut host, _) = filled();
         host.syncs = false;

@@ -152,7 +152,7 @@ fn a_primary_fetches_an_unreadable_record_from_its_replica_and_keeps_its_role_r8
 }
 
 #[test]
-fn a_primary_that_gets_no_repair_serves_no_more_until_its_resignation_is_settled_r4() {
+fn an_unrepaired_primary_stops_serving_until_the_ecs_answers_its_resignation_r4() {
     let (mut host, _) = damaged_primary();
     let links = add_replica(&mut host);
     assert_eq!(get_damaged(&mut host), Some(Reply::Refused(Refusal::Stopped)));
@@ -191,7 +191,7 @@ fn a_learner_whose_chunk_failed_half_way_is_not_empty() {
 }
 
 #[test]
-fn a_statement_is_made_in_parts_and_all_of_it_by_the_end() {
+fn a_replica_reports_its_pending_records_in_parts_that_together_are_complete() {
     const COUNT: u64 = 40;
     let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
     let link = host.greet(B);

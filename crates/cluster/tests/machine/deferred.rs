@@ -36,7 +36,7 @@ pub fn handing_over() -> Host {
 }
 
 #[test]
-fn a_write_during_a_hand_over_waits_and_is_sent_on_when_that_is_done_r23() {
+fn a_write_during_a_hand_over_waits_and_is_then_redirected_r23() {
     let mut host = handing_over();
     assert_eq!(host.ask("k", put(b"v")), None);
     assert_eq!(host.machine.slot_status(host.now, slot(0)).pending, [], "nothing of it is begun");
@@ -48,7 +48,7 @@ fn a_write_during_a_hand_over_waits_and_is_sent_on_when_that_is_done_r23() {
 }
 
 #[test]
-fn writes_wait_for_a_hand_over_that_is_refused_and_are_done_in_their_order() {
+fn writes_wait_during_a_hand_over_and_execute_in_order_if_it_is_refused() {
     let mut host = handing_over();
     assert_eq!(host.ask("k", put(b"first")), None);
     let first = host.last_op();
@@ -73,7 +73,7 @@ fn a_write_is_refused_when_its_slot_takes_too_long() {
 }
 
 #[test]
-fn nobody_waits_for_a_slot_whose_coordinator_does_not_answer_p4() {
+fn writes_stop_waiting_for_a_hand_over_if_the_coordinator_does_not_answer_p4() {
     let mut host = handing_over();
     host.wait(Duration::from_millis(100));
     assert_eq!(host.ask("k", put(b"late")), None);
@@ -118,7 +118,7 @@ fn a_new_primary_whose_members_lack_nothing_waits_for_none_of_their_syncs_r18() 
 }
 
 #[test]
-fn what_waits_when_the_server_ends_is_refused() {
+fn waiting_writes_are_refused_when_the_server_is_superseded() {
     let mut host = handing_over();
     assert_eq!(host.ask("k", put(b"v")), None);
     host.step(Event::FromEcs(FromEcs::Superseded));
@@ -126,7 +126,7 @@ fn what_waits_when_the_server_ends_is_refused() {
 }
 
 #[test]
-fn it_is_told_how_long_half_of_the_writes_waited_and_almost_all() {
+fn the_median_and_99th_percentile_of_write_waits_are_reported() {
     let mut host = handing_over();
     assert_eq!(host.machine.waits(), Waits::default());
     for (wait_ms, count) in [(80, 1), (10, 30), (10, 68)] {
@@ -149,7 +149,7 @@ fn it_is_told_how_long_half_of_the_writes_waited_and_almost_all() {
 }
 
 #[test]
-fn there_is_a_limit_to_what_waits_and_nothing_waits_in_vain() {
+fn waiting_writes_are_limited_in_bytes_and_refused_when_the_disk_fails() {
     let mut host = handing_over();
     let value = "v".repeat(1 << 20);
     let refused = Some(Reply::Refused(Refusal::WriteLock));

@@ -17,7 +17,7 @@ use crate::rounds::{Rounds, Script, key_of};
 use crate::votes::{alone, ask, lock, name, take, vote};
 
 #[test]
-fn the_way_follows_from_the_request_and_its_last_call_r87() {
+fn the_execution_path_depends_on_the_request_and_on_its_last_call_r87() {
     let write = Profile { nature: Nature::Write, needs_batch: false, expected_exit: None };
     let read = Profile { nature: Nature::Read, ..write };
     let after = |exit, profile| Profile { expected_exit: Some(exit), ..profile };
@@ -127,7 +127,7 @@ fn conditions_after(host: &mut Host, steps: Vec<(SlotId, Step)>) -> Vec<Bytes> {
 }
 
 #[test]
-fn a_primary_knows_a_wait_until_its_last_client_leaves_or_its_server_falls_silent_r90() {
+fn a_primary_tracks_a_blocked_wait_until_its_last_client_leaves_or_its_server_falls_silent_r90() {
     assert_caught(&["a grant without the waits"], || {
         let host = &mut alone();
         let mut reporter = WaitReporter::new(1);

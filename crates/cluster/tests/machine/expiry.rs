@@ -159,7 +159,7 @@ fn a_snapshot_takes_locks_if_its_own_time_lets_a_value_or_a_field_expire_r76() {
 }
 
 #[test]
-fn an_attempt_begins_again_if_a_field_expires_before_its_hash_is_locked_r76() {
+fn an_attempt_restarts_if_a_field_expires_before_its_hash_is_locked_r76() {
     assert_caught(&["a field renewed under a late lock"], || {
         let mut rounds = Rounds::new();
         rounds.host.send(slot(1), &key_of(1), put(&head()));
@@ -179,7 +179,7 @@ fn an_attempt_begins_again_if_a_field_expires_before_its_hash_is_locked_r76() {
 }
 
 #[test]
-fn the_time_to_live_of_a_put_that_waits_for_a_lock_counts_from_its_end() {
+fn the_ttl_of_a_put_that_waits_for_a_lock_counts_from_the_end_of_the_wait() {
     let mut host = alone();
     take(&mut host, [lock(1, "k")]);
     let value = Bytes::from(*b"new");
@@ -227,7 +227,7 @@ fn a_list_waits_for_an_open_vote_and_is_refused_if_that_is_stuck_r77() {
 }
 
 #[test]
-fn a_list_does_not_count_if_its_slot_was_away_meanwhile_r77() {
+fn a_listing_is_refused_if_its_slot_had_another_primary_meanwhile_r77() {
     assert_caught(&["keys listed across a change of the role"], || {
         let mut host = alone();
         let mark = mark(&host).unwrap();

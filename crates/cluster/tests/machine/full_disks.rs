@@ -98,7 +98,7 @@ fn a_repeated_drain_gets_its_first_reply_r65() {
 }
 
 #[test]
-fn a_full_replica_is_sent_no_more_than_its_last_beacon_allows_r65() {
+fn a_full_replica_is_sent_no_more_than_its_last_lease_renewal_allows_r65() {
     assert_caught(&["a drain ignores the disks of replicas"], || {
         let (mut host, link) = primary();
         host.peers_drain_len = SHARE;
@@ -196,7 +196,7 @@ fn writes_wait_for_eviction_in_the_first_ten_seconds_of_each_full_disk_r93() {
 }
 
 #[test]
-fn only_a_step_that_writes_can_carry_the_mark_of_a_drain() {
+fn only_a_step_that_writes_can_be_marked_as_a_drain() {
     let name = Name { run: 1, number: 1 };
     let commit = Commit { name, request: None, others: vec![], edits: vec![], reply: None };
     let vote = Step::Vote(name, SlotId::FIRST, vec![]);

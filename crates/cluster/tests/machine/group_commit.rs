@@ -203,7 +203,7 @@ fn exits(group: Group<&str>) -> Vec<Option<Rest>> {
 }
 
 #[test]
-fn a_member_stays_up_to_each_limit_and_leaves_alone_one_past_it_r67() {
+fn a_member_stays_in_its_group_at_each_limit_and_leaves_one_past_it_r67() {
     let Budget { shared, shared_reply_len: reply_len, batch_len: group_len, .. } = Budget::USUAL;
     let Allowance { record_count: access_count, records_len: member_len, .. } = shared;
     for (member, expected) in [
@@ -289,7 +289,7 @@ fn only_the_members_that_need_an_unavailable_or_full_slot_leave_r67() {
 }
 
 #[test]
-fn an_unknown_outcome_is_unknown_for_all_r67() {
+fn an_unknown_commit_outcome_is_reported_to_all_group_members_r67() {
     let defects =
         ["members that leave after the commit is sent", "an outcome unknown only to writers"];
     assert_caught(&defects, || {
@@ -358,7 +358,7 @@ impl Offering {
 }
 
 #[test]
-fn commands_are_offered_where_a_group_saves_syncs_or_pages_r68() {
+fn commands_are_offered_for_grouping_if_that_saves_syncs_or_pages_r68() {
     let runs_of = |count| "SET a, ".repeat(count) + &"DEL b, ".repeat(64) + &"INCR c, ".repeat(63);
     for (pipeline, expected) in [
         ("SET b", None),
@@ -428,7 +428,7 @@ fn reads_are_a_snapshot_if_that_saves_round_trips_r151() {
 }
 
 #[test]
-fn a_lost_write_goes_back_to_its_primary_r68() {
+fn a_write_whose_reply_was_lost_is_retried_at_its_primary_r68() {
     assert_caught(&["a lost write in a group"], || {
         // These two writes are worth grouping, even after the first is lost.
         let mut it = Offering::new("SET a, DEL c");

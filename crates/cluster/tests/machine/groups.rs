@@ -88,7 +88,7 @@ fn several_keys_change_together_when_every_member_has_them_r25() {
 }
 
 #[test]
-fn a_report_on_several_keys_waits_for_the_last_that_is_pending_r11() {
+fn a_read_of_several_keys_waits_for_the_last_pending_one_r11() {
     let mut host = replicated();
     host.ask("b", crate::host::put(b"7"));
     assert_eq!(host.ask("a", append("")), None, "a failover may undo the 7");
@@ -108,7 +108,7 @@ fn group() -> Vec<Record> {
 }
 
 #[test]
-fn a_backup_keeps_all_of_a_group_or_nothing_r25() {
+fn a_replica_stores_all_of_an_atomic_batch_or_none_of_it_r25() {
     let (mut host, link) = backup();
     host.storage.room = 1;
     host.tell(link, 3, SlotMessage::Group { commit: None, records: group() });
@@ -125,7 +125,7 @@ fn a_backup_keeps_all_of_a_group_or_nothing_r25() {
 }
 
 #[test]
-fn a_new_primary_adopts_a_group_and_passes_it_on_as_a_whole_r25() {
+fn a_new_primary_adopts_an_atomic_batch_and_forwards_it_whole_r25() {
     let members = [B, C];
     let mut host = Host::new(vec![(slot(0), held(4, crate::host::ME, &members, None))]);
     host.connect_all();
@@ -140,7 +140,7 @@ fn a_new_primary_adopts_a_group_and_passes_it_on_as_a_whole_r25() {
 }
 
 #[test]
-fn nobody_reads_by_a_permit_while_a_group_is_published_r25() {
+fn a_permit_allows_no_read_while_an_atomic_batch_is_being_published_r25() {
     let may_read_on = |host: &mut Host| {
         host.ask("a", append("x"));
         let permits = host.machine.permits();

@@ -57,7 +57,7 @@ fn with_learner() -> (Host, Link) {
 }
 
 #[test]
-fn the_copy_of_a_slot_ends_although_its_writes_go_on_r55() {
+fn copying_a_slot_finishes_although_writes_to_it_continue_r55() {
     let (mut host, link) = with_learner();
     host.tell(link, 2, state(Vec::new()));
     let mut page_count = 0;
@@ -82,7 +82,7 @@ fn the_copy_of_a_slot_ends_although_its_writes_go_on_r55() {
 }
 
 #[test]
-fn a_learner_starts_anew_with_more_than_10_000_leftovers_r55() {
+fn a_learner_with_more_than_10_000_leftover_records_starts_from_scratch_r55() {
     for (count, is_fresh) in [(10_000, false), (10_001, true)] {
         let (mut host, link) = with_learner();
         let leftovers = (0..count).map(|key| record(1, 2, &key.to_string(), 1));

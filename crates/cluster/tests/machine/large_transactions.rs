@@ -132,7 +132,7 @@ fn a_run_whose_guesses_are_right_is_the_only_one_r60() {
 }
 
 #[test]
-fn a_few_keys_without_a_copy_are_locked_when_they_are_met_and_cost_no_second_run_r60() {
+fn a_few_keys_without_a_local_copy_are_locked_on_first_use_without_a_second_run_r60() {
     for (key_count, run_count) in [(16, 1), (17, 2)] {
         let mut rounds = Rounds::new();
         rounds.has_copies = false;
@@ -183,7 +183,7 @@ fn a_chain_of_keys_takes_three_runs_and_a_round_trip_for_each_key_r60() {
 }
 
 #[test]
-fn a_run_waits_for_pages_and_those_that_it_announces_come_together_r53() {
+fn a_run_waits_for_pages_and_fetches_the_announced_ones_together_r53() {
     // Pages of 100 KB are fetched ten at a time, each time after an answer that gives their size.
     for (page_count, page_len, read_count) in [(40, 100, 1), (400, 100, 10), (40, 100_000, 10)] {
         let mut rounds = Rounds::new();
@@ -223,7 +223,7 @@ fn ten_times_the_keys_take_ten_times_the_steps_and_no_larger_waves_r62() {
 }
 
 #[test]
-fn keys_have_their_limit_of_bytes_and_not_one_more_r62() {
+fn the_keys_of_a_transaction_may_use_up_to_the_byte_limit_and_no_more_r62() {
     for (less, refusal) in [(0, None), (1, Some(Refusal::TooMuchUsed))] {
         let mut rounds = Rounds::new();
         rounds.budget.used_len = 40 * (256 + key_of(0).len()) - less;
@@ -244,7 +244,7 @@ fn a_long_transaction_whose_resolution_is_lost_stays_committed_r62() {
 }
 
 #[test]
-fn a_large_new_collection_is_staged_from_its_anchor_on_and_committed_by_its_head_r63() {
+fn a_large_new_collection_stages_its_anchor_first_and_commits_with_its_head_r63() {
     assert_caught(&["pages staged before their anchor"], || {
         let mut rounds = Rounds::new();
         rounds.budget.piece_len = 1000;
@@ -257,7 +257,7 @@ fn a_large_new_collection_is_staged_from_its_anchor_on_and_committed_by_its_head
 }
 
 #[test]
-fn pages_to_which_a_stored_head_leads_are_not_staged_r63() {
+fn pages_that_a_stored_head_refers_to_are_not_staged_r63() {
     assert_caught(&["a stored collection staged"], || {
         let mut rounds = Rounds::new();
         rounds.budget.piece_len = 1000;

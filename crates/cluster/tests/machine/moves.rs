@@ -24,7 +24,7 @@ fn ring(owners: &[(u16, ServerId)]) -> Ring {
 }
 
 #[test]
-fn a_joiner_makes_room_for_all_its_slots_when_it_learns_of_the_ring_and_not_with_each_few() {
+fn a_joining_server_creates_all_its_slots_at_once_when_it_learns_the_ring() {
     let mut host = Host::new(all(1, B, &[C]));
     assert_eq!(host.storage.calls, []);
     host.change_ring(ring(&[(1, B), (2, C), (3, ME)]), vec![]);
@@ -37,7 +37,7 @@ fn a_joiner_makes_room_for_all_its_slots_when_it_learns_of_the_ring_and_not_with
 }
 
 #[test]
-fn slots_that_leave_one_by_one_are_dropped_together_but_for_one_that_came_back_r6() {
+fn slots_that_leave_one_by_one_are_dropped_together_unless_they_came_back_r6() {
     let mut host = Host::new(all(1, B, &[C, ME]));
     host.change_ring(ring(&[(1, B), (3, C)]), vec![]);
     // Wait until the server's first check for surplus copies is over. The next is due in half a
@@ -108,7 +108,8 @@ fn copying() -> Host {
 }
 
 #[test]
-fn only_an_unfinished_copy_without_a_role_or_a_doubt_is_dropped_and_only_in_the_named_epoch_r115() {
+fn an_unfinished_copy_is_dropped_only_in_the_named_epoch_and_without_a_role_or_pending_check_r115()
+{
     let plain = held(3, B, &[], None);
     let marked = |server, state| Slot {
         marks: Marks { copies: vec![Mark::new(server, state)], ..Marks::NONE },

@@ -23,16 +23,16 @@ fn leased() -> (Host, Link) {
 }
 
 /// Simulates a pause of the machine and of its clock.
-fn stand_still(host: &mut Host, time: Duration) {
+fn simulate_pause(host: &mut Host, time: Duration) {
     host.peers_ahead += time;
 }
 
 #[test]
-fn a_server_that_stood_still_unnoticed_trusts_no_lease_from_before_r13() {
+fn a_server_that_detects_a_pause_trusts_no_earlier_lease_r13() {
     let (mut host, link) = leased();
     let sent_before = host.now;
     assert!(host.machine.permits().snapshot(slot(0), host.now).is_some());
-    stand_still(&mut host, ms(2000));
+    simulate_pause(&mut host, ms(2000));
     host.beacon(link);
     assert_eq!(host.machine.pause_count(), 1);
     assert!(host.machine.permits().snapshot(slot(0), host.now).is_none());
@@ -53,7 +53,7 @@ fn a_pause_of_half_the_margin_is_noticed_r27() {
     assert_caught(&["a pause as long as the margin unnoticed"], || {
         [(24, 0), (25, 1)].into_iter().all(|(time, count)| {
             let (mut host, link) = leased();
-            stand_still(&mut host, ms(time));
+            simulate_pause(&mut host, ms(time));
             host.beacon(link);
             host.machine.pause_count() == count
         })
@@ -61,10 +61,10 @@ fn a_pause_of_half_the_margin_is_noticed_r27() {
 }
 
 #[test]
-fn beacons_that_lay_in_a_queue_meanwhile_tell_of_a_pause_too() {
+fn queued_lease_renewals_also_reveal_a_pause() {
     let (mut host, link) = leased();
     for _ in 0..20 {
-        stand_still(&mut host, ms(100));
+        simulate_pause(&mut host, ms(100));
         host.beacon(link);
     }
     assert!(host.machine.pause_count() > 0);
@@ -72,7 +72,7 @@ fn beacons_that_lay_in_a_queue_meanwhile_tell_of_a_pause_too() {
 }
 
 #[test]
-fn beacons_that_are_late_and_clocks_that_differ_are_no_pause() {
+fn late_lease_renewals_and_clock_drift_are_not_mistaken_for_a_pause() {
     let (mut host, link) = leased();
     for late in [0, 300, 50, 0, 90, 200, 0] {
         host.wait(ms(late));
@@ -91,7 +91,7 @@ fn beacons_that_are_late_and_clocks_that_differ_are_no_pause() {
     assert_eq!(host.machine.pause_count(), 0);
     // No message arrives for an hour, and the clocks drift apart meanwhile.
     host.now = host.now + Duration::from_secs(3600);
-    stand_still(&mut host, ms(1800));
+    simulate_pause(&mut host, ms(1800));
     host.beacon(link);
     assert_eq!(host.machine.pause_count(), 0);
 }

@@ -42,7 +42,7 @@ fn readable(host: &Host) -> [bool; 2] {
 }
 
 #[test]
-fn a_pending_record_keeps_readers_from_its_own_key_only_r14() {
+fn a_pending_record_blocks_reads_of_its_own_key_only_r14() {
     assert_caught(&["a permit that reads a pending key"], || {
         let (mut host, link) = permitted();
         prepare(&mut host, link, record(2, 1, "a", 1));
@@ -75,7 +75,7 @@ fn a_replica_has_no_permit_while_a_vote_or_a_clearing_is_pending_r42_r50() {
 }
 
 #[test]
-fn no_read_spans_a_replica_s_publishing_of_a_batch_and_the_permit_is_back_afterwards_r25() {
+fn a_replica_suspends_its_permit_while_it_publishes_an_atomic_batch_r25() {
     assert_caught(&["a permit kept while a group is published"], || {
         let (mut host, link) = permitted();
         let permits = host.machine.permits();

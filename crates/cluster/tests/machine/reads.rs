@@ -63,7 +63,7 @@ fn a_read_waits_for_a_lease_that_is_on_its_way_and_is_then_served_r13() {
 }
 
 #[test]
-fn a_read_waits_150_ms_and_later_ones_not_at_all_until_there_was_a_lease() {
+fn a_read_waits_150_ms_for_a_lease_and_later_reads_are_refused_until_one_arrives() {
     let (mut host, link) = unleased();
     assert_eq!(get(&mut host), None);
     for _ in 0..14 {
@@ -104,7 +104,7 @@ fn a_read_does_not_wait_for_the_lease_of_a_peer_that_is_probably_dead() {
 }
 
 #[test]
-fn a_server_that_stood_still_lets_reads_wait_for_new_leases() {
+fn a_server_that_was_paused_lets_reads_wait_for_new_leases() {
     let (mut host, link) = unleased();
     host.echo(link);
     // The state machine is not told that time has passed.
@@ -122,7 +122,7 @@ fn a_server_that_stood_still_lets_reads_wait_for_new_leases() {
 }
 
 #[test]
-fn a_read_during_a_hand_over_waits_and_is_sent_on_when_that_is_done_r23() {
+fn a_read_during_a_hand_over_waits_and_is_then_redirected_r23() {
     let mut host = handing_over();
     assert_eq!(get(&mut host), None);
     host.wait(ms(30));
@@ -166,7 +166,7 @@ pub fn open_reads(host: &mut Host, link: Link) {
 }
 
 #[test]
-fn a_backup_lets_a_read_wait_until_its_primary_opens_reads_in_a_new_epoch_r14() {
+fn a_replica_holds_a_read_until_its_primary_opens_reads_in_the_new_epoch_r14() {
     let (mut host, link) = backup_in_new_epoch();
     assert_eq!(get(&mut host), None);
     host.wait(ms(20));
@@ -178,7 +178,7 @@ fn a_backup_lets_a_read_wait_until_its_primary_opens_reads_in_a_new_epoch_r14() 
 }
 
 #[test]
-fn a_backup_s_quiet_slot_is_not_among_those_that_it_lists_as_a_primary_r98() {
+fn a_replica_does_not_list_its_quiet_slot_among_those_that_it_leads_r98() {
     let (mut host, link) = backup_in_new_epoch();
     host.wait(ms(20));
     host.echo_with_leases(link, &[ME]);
@@ -199,7 +199,7 @@ fn a_read_at_the_former_primary_of_a_slot_waits_for_the_lease_of_the_new_one() {
 }
 
 #[test]
-fn a_read_whose_slot_changes_while_it_is_made_is_judged_anew() {
+fn a_read_is_checked_again_if_its_slot_changes_meanwhile() {
     let (mut host, link) = unleased();
     host.echo(link);
     host.ask("k", Ask::Get);
@@ -212,7 +212,7 @@ fn a_read_whose_slot_changes_while_it_is_made_is_judged_anew() {
 }
 
 #[test]
-fn a_delete_of_what_is_absent_waits_for_leases_and_writes_keep_their_order() {
+fn a_delete_of_a_missing_key_waits_for_leases_and_later_writes_stay_behind_it() {
     let (mut host, link) = unleased();
     assert_eq!(host.ask("k", Ask::Delete { request: None }), None);
     let delete = host.last_op();
@@ -230,7 +230,7 @@ fn a_delete_of_what_is_absent_waits_for_leases_and_writes_keep_their_order() {
 }
 
 #[test]
-fn many_who_wait_to_read_are_limited_and_keep_nobody_from_writing() {
+fn waiting_reads_are_limited_in_number_and_do_not_block_writes() {
     let mut host = handing_over();
     let count = (0..5000).take_while(|_| host.ask("k", Ask::Get).is_none()).count();
     assert_eq!(count, 4096);
@@ -239,7 +239,7 @@ fn many_who_wait_to_read_are_limited_and_keep_nobody_from_writing() {
 }
 
 #[test]
-fn a_permit_counts_no_more_when_its_slot_has_changed_since_the_look_r13() {
+fn a_permit_fails_validation_if_its_slot_has_changed_since_the_read_r13() {
     let (mut host, link) = unleased();
     host.echo(link);
     assert_eq!(get(&mut host), Some(Reply::Value(None)), "it gives a permit");
@@ -266,7 +266,7 @@ fn a_wanted_permit_is_given_only_under_a_lease_r13() {
 }
 
 #[test]
-fn planted_defects_of_reads_show() {
+fn planted_defects_of_reads_are_detected() {
     let (mut host, _) = unleased();
     assert_eq!(get(&mut host), None);
     let planted = Planted::new("a read that waited served without a look at the leases");

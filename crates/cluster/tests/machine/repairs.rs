@@ -212,7 +212,7 @@ fn has_a(host: &Host) -> bool {
 }
 
 #[test]
-fn a_value_that_a_whole_copy_lacks_at_the_same_commit_point_is_ended_r81() {
+fn a_value_is_deleted_if_a_complete_copy_at_the_same_commit_point_lacks_it_r81() {
     assert_holds_unless_planted("copies compared at two commit points", || {
         let mut host = unverified(held(1, B, &[ME], None));
         let link = host.greet(B);

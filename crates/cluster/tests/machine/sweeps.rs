@@ -46,7 +46,7 @@ fn sweep(host: &mut Host, is_last: bool) -> (bool, [bool; 3]) {
 }
 
 #[test]
-fn pages_go_only_if_their_owner_is_no_live_head_of_theirs_r54() {
+fn pages_are_swept_only_if_their_key_no_longer_holds_their_live_head_r54() {
     let (kept, replaced, gone) =
         ((false, [true; 3]), (true, [true, false, false]), (true, [false; 3]));
     for is_committed in [false, true] {
@@ -69,7 +69,7 @@ fn pages_go_only_if_their_owner_is_no_live_head_of_theirs_r54() {
 }
 
 #[test]
-fn a_listing_begins_when_the_end_of_the_head_is_committed_and_the_anchor_goes_last_r54() {
+fn a_sweep_lists_pages_only_after_the_deletion_is_committed_and_removes_the_anchor_last_r54() {
     let mut host = primary();
     host.ask("k", Ask::Delete { request: None });
     begin(&mut host, Vec::new(), false);
@@ -97,7 +97,7 @@ fn expired() -> Host {
 }
 
 #[test]
-fn a_sweep_skips_a_locked_head_whose_holder_may_take_the_expiry_away_r54() {
+fn a_sweep_skips_an_expired_head_that_is_locked_because_the_expiry_may_be_removed_r54() {
     assert_caught(&["a sweep passes locks"], || {
         let (mut host, name) = (expired(), Name { run: 1, number: 1 });
         let read = Read { keys: vec![b"k"[..].into()], len_max: Some(100), now_ms: 0 };
@@ -108,7 +108,7 @@ fn a_sweep_skips_a_locked_head_whose_holder_may_take_the_expiry_away_r54() {
 }
 
 #[test]
-fn an_expired_head_goes_with_the_first_page_so_that_no_slower_clock_sees_it_r54() {
+fn an_expired_head_is_deleted_with_the_first_page_so_that_no_slower_clock_sees_it_r54() {
     assert_caught(&["a sweep leaves an expired head"], || {
         sweep(&mut expired(), false) == (true, [false, false, true])
     });

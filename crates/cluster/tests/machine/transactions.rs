@@ -27,7 +27,7 @@ fn a_short_write_of_several_keys_changes_15_mib_and_leaves_with_one_byte_more_r8
 }
 
 #[test]
-fn a_change_beside_others_has_half_of_the_longest_value_and_not_one_byte_more_r110() {
+fn one_of_several_changes_may_be_at_most_half_as_long_as_the_longest_value_r110() {
     let empty = Edit { key: key_of(0), value: None, expires_at_ms: None };
     let len = bitcask::Config::VALUE_LEN_CEILING / 2 - empty.byte_len();
     for (more, refusal) in [(0, None), (1, Some(Refusal::SlotOverflow))] {
@@ -125,7 +125,7 @@ fn the_commit_of_a_blocked_client_is_sent_for_110_seconds_r57() {
 }
 
 #[test]
-fn a_lost_commit_is_not_repeated_after_its_server_has_stood_still_for_110_seconds_r24() {
+fn a_lost_commit_is_not_repeated_after_its_server_was_paused_for_110_seconds_r24() {
     for is_blocked in [false, true] {
         for (seconds, is_repeated) in [(109, true), (110, false)] {
             let mut rounds = Rounds::new();
@@ -165,7 +165,7 @@ fn contend(client_count: usize) -> (Vec<usize>, usize) {
 }
 
 #[test]
-fn sixteen_clients_that_want_two_of_four_keys_get_half_of_what_one_gets_and_share_it_r44() {
+fn sixteen_contending_clients_reach_half_the_throughput_of_one_and_share_it_fairly_r44() {
     let (alone_count, (counts, attempt_count)) = (contend(1).0[0], contend(16));
     let sum: usize = counts.iter().sum();
     let told = format!("{counts:?} in {attempt_count} attempts, and {alone_count} alone");

@@ -64,7 +64,7 @@ fn updates_build_on_each_other_before_any_of_them_is_committed() {
 }
 
 #[test]
-fn a_report_waits_until_what_it_reports_is_committed_r11() {
+fn a_read_only_update_waits_until_the_value_it_read_is_committed_r11() {
     let mut host = primary();
     host.ask("n", put(b"7"));
     assert_eq!(host.ask("n", add(0, None)), None, "a failover may undo the 7");
@@ -106,7 +106,7 @@ impl Compute for Lock {
 }
 
 #[test]
-fn a_first_try_that_comes_after_its_retry_has_changed_nothing_changes_nothing_r24() {
+fn a_late_first_try_has_no_effect_if_its_retry_has_already_run_without_a_change_r24() {
     let lock =
         |is_retry| Ask::Update { update: Update(Arc::new(Lock(is_retry))), request: Some((1, 1)) };
     assert_caught(&["a retry without a change leaves no record"], || {
@@ -147,7 +147,7 @@ fn a_retry_that_changes_nothing_waits_for_the_leases_of_a_new_primary_r24() {
 }
 
 #[test]
-fn a_write_does_not_overtake_a_report_that_is_refused_for_lack_of_leases_r30() {
+fn a_write_does_not_overtake_a_read_that_is_refused_for_lack_of_leases_r30() {
     let (mut host, link) = crate::reads::unleased();
     let ops = [add(0, None), put(b"7")].map(|ask| {
         host.ask("n", ask);
@@ -162,7 +162,7 @@ fn a_write_does_not_overtake_a_report_that_is_refused_for_lack_of_leases_r30() {
 }
 
 #[test]
-fn a_report_between_two_writes_needs_no_leases_once_the_second_is_committed_r30() {
+fn a_read_between_two_writes_needs_no_leases_once_the_second_is_committed_r30() {
     let (mut host, _) = crate::reads::unleased();
     let [_, report, _] = [put(b"7"), add(0, None), put(b"8")].map(|ask| {
         host.ask("n", ask);
@@ -173,7 +173,7 @@ fn a_report_between_two_writes_needs_no_leases_once_the_second_is_committed_r30(
 }
 
 #[test]
-fn a_value_that_cannot_be_read_is_not_taken_for_none_r4() {
+fn an_unreadable_value_is_not_treated_as_missing_r4() {
     let mut host = primary();
     host.ask("n", put(b"7"));
     host.ack(host.out(B));

@@ -89,7 +89,7 @@ fn locks_end_with_the_term_of_their_primary_r40() {
 }
 
 #[test]
-fn an_attempt_that_has_lost_a_lock_gets_no_other_and_is_not_called_intact_r40() {
+fn an_attempt_that_lost_a_lock_gets_no_more_locks_and_is_not_reported_as_intact_r40() {
     assert_caught(&["lost locks granted anew", "lost locks called intact"], || {
         let mut host = alone();
         take(&mut host, [lock(2, "k"), lock(1, "k")]);
@@ -116,7 +116,7 @@ fn a_value_that_has_expired_under_its_lock_does_not_come_back_r40() {
 }
 
 #[test]
-fn nobody_learns_of_a_commit_while_a_failover_may_undo_it_r41() {
+fn a_commit_is_not_revealed_while_a_failover_may_undo_it_r41() {
     let defects = [
         "a step answered before its record is committed",
         "a step answered without commit and leases",
@@ -139,7 +139,7 @@ fn nobody_learns_of_a_commit_while_a_failover_may_undo_it_r41() {
 }
 
 #[test]
-fn an_attempt_that_was_called_aborted_never_commits_r41() {
+fn an_attempt_that_was_reported_as_aborted_never_commits_r41() {
     assert_caught(&["a no that leaves the locks standing"], || {
         let mut host = alone();
         ask(&mut host, lock(1, "k"));
@@ -314,7 +314,7 @@ fn an_older_attempt_takes_a_lock_and_a_younger_one_waits_and_both_wait_for_a_vot
 }
 
 #[test]
-fn a_waiting_write_goes_between_two_holders_r44() {
+fn a_waiting_write_runs_between_two_lock_holders_r44() {
     assert_caught(&["locks granted before waiting writes"], || {
         let mut host = alone();
         take(&mut host, [lock(1, "k"), lock(2, "k")]);
@@ -327,7 +327,7 @@ fn a_waiting_write_goes_between_two_holders_r44() {
 }
 
 #[test]
-fn all_waiting_scripts_go_between_two_holders_and_later_ones_do_not_r44() {
+fn waiting_scripts_run_between_two_lock_holders_and_later_scripts_do_not_r44() {
     assert_caught(&["locks granted before scripts that wait for a turn"], || {
         let mut host = alone();
         let script =
@@ -406,7 +406,7 @@ fn refusals<const N: usize>(scripts: [(Script, u64); N]) -> [Option<Refusal>; N]
 }
 
 #[test]
-fn a_first_try_that_comes_after_its_retry_was_sent_away_changes_nothing_r46() {
+fn a_late_first_try_has_no_effect_after_its_retry_was_sent_to_a_transaction_r46() {
     assert_caught(&["a retry sent away without a fence"], || {
         let mut host = alone();
         for script in [Script(true, true), Script(false, false)] {
@@ -420,7 +420,7 @@ fn a_first_try_that_comes_after_its_retry_was_sent_away_changes_nothing_r46() {
 }
 
 #[test]
-fn writes_of_its_round_do_not_overtake_an_update_that_was_sent_away_r46() {
+fn writes_of_the_same_round_do_not_overtake_an_update_that_was_sent_to_a_transaction_r46() {
     assert_caught(&["an update that was sent away overtaken"], || {
         let scripts = [128, 129, 255, 256].map(|number| (Script(number == 128, false), number));
         let stopped = Some(Refusal::Stopped);
@@ -429,7 +429,7 @@ fn writes_of_its_round_do_not_overtake_an_update_that_was_sent_away_r46() {
 }
 
 #[test]
-fn a_put_does_not_overtake_a_script_that_was_sent_away_in_a_slow_step_r46() {
+fn a_put_does_not_overtake_a_script_that_was_sent_to_a_transaction_in_a_slow_step_r46() {
     // Without syncs and replicas, the put takes the short path.
     for is_durable_when_written in [false, true] {
         let config = Config { is_durable_when_written, ..Config::default() };
@@ -503,7 +503,7 @@ fn assert_decoded<T: Wire + PartialEq + std::fmt::Debug>(value: T) {
 }
 
 #[test]
-fn steps_and_replies_survive_their_bytes_and_nonsense_is_no_step() {
+fn steps_and_replies_round_trip_and_invalid_bytes_are_rejected() {
     let (name, value) = (Name { run: u64::MAX, number: 300 }, Some(Bytes::from(*b"v")));
     let ends =
         [Step::Renew(name), Step::Resolve(name, true), Step::Decide(name), Step::Forget(name)];

@@ -13,7 +13,7 @@ use crate::host::{B, C, Host, ME, held, record, slot};
 const OPEN: SlotMessage = SlotMessage::Open { commit: Lsn(0), is_learner: true, above: Lsn(0) };
 
 /// Returns the LSN up to which the learner reports that it has received everything.
-fn stated(host: &mut Host, link: Link, epoch: u32) -> Lsn {
+fn reported_lsn(host: &mut Host, link: Link, epoch: u32) -> Lsn {
     host.sent();
     host.tell(link, epoch, OPEN);
     let sent = host.sent();
@@ -22,17 +22,21 @@ fn stated(host: &mut Host, link: Link, epoch: u32) -> Lsn {
 }
 
 #[test]
-fn a_learner_goes_on_with_the_walk_of_its_primary_and_not_with_another_s_r5() {
+fn a_learner_resumes_a_transfer_only_from_the_same_primary_r5() {
     let mut host = Host::new(vec![(slot(0), held(1, B, &[], Some(ME)))]);
     let link = host.greet(B);
-    assert_eq!(stated(&mut host, link, 1), Lsn(0));
+    assert_eq!(reported_lsn(&mut host, link, 1), Lsn(0));
     let upto = Epoch(1).lsn(5);
     host.tell(link, 1, SlotMessage::Chunk { records: vec![record(1, 5, "k", 9)], upto });
     let again = host.greet(B);
-    assert_eq!(stated(&mut host, again, 1), upto, "it is resumed");
+    assert_eq!(reported_lsn(&mut host, again, 1), upto, "it is resumed");
     host.change(vec![], vec![(slot(0), held(2, C, &[], Some(ME)))]);
     let link = host.greet(C);
-    assert_eq!(stated(&mut host, link, 2), Lsn(0), "B may have left out tombstones that C has");
+    assert_eq!(
+        reported_lsn(&mut host, link, 2),
+        Lsn(0),
+        "B may have left out tombstones that C has"
+    );
 }
 
 fn pages(host: &Host) -> Vec<PageTicket> {
@@ -44,7 +48,7 @@ fn pages(host: &Host) -> Vec<PageTicket> {
 }
 
 #[test]
-fn a_walk_that_cannot_go_on_leaves_its_place_to_others_r4() {
+fn a_transfer_that_cannot_continue_yields_to_other_slots_r4() {
     let of = |index: u16| -> (SlotId, Slot) { (slot(index), held(1, ME, &[], Some(B))) };
     let config = Config { transfer_count_max: 1, ..Config::default() };
     let mut host = Host::with(config, Standing::Serving, vec![of(0), of(1)]);
@@ -67,7 +71,7 @@ fn a_walk_that_cannot_go_on_leaves_its_place_to_others_r4() {
 }
 
 #[test]
-fn long_walks_have_little_on_their_way_so_that_writes_to_the_learner_do_not_wait_behind_them() {
+fn long_transfers_keep_little_in_flight_so_that_writes_to_the_learner_are_not_delayed() {
     for (len, count) in [(100, 4), (1 << 20, 2)] {
         let config = Config { move_rate: 50 << 10, ..Config::default() };
         let of = |index: u16| -> (SlotId, Slot) { (slot(index), held(1, ME, &[], Some(B))) };
@@ -94,7 +98,7 @@ fn beacons(host: &mut Host) -> usize {
 }
 
 #[test]
-fn no_beacon_is_sent_while_the_disk_keeps_neither_record_nor_map_r16() {
+fn no_lease_renewal_is_sent_while_the_disk_cannot_store_a_record_or_the_map_r16() {
     for is_map in [false, true] {
         let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
         host.wait(Duration::from_millis(20));
@@ -125,7 +129,7 @@ fn no_beacon_is_sent_while_the_disk_keeps_neither_record_nor_map_r16() {
 }
 
 #[test]
-fn no_beacon_is_sent_and_nobody_accused_while_no_connection_is_taken_r16() {
+fn a_server_that_cannot_accept_connections_renews_no_leases_and_accuses_nobody_r16() {
     let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
     host.wait(Duration::from_millis(20));
     host.connect_all();
@@ -146,7 +150,7 @@ fn no_beacon_is_sent_and_nobody_accused_while_no_connection_is_taken_r16() {
 }
 
 #[test]
-fn the_copy_of_a_large_slot_fills_its_window_and_tells_the_ecs_of_its_progress_r109() {
+fn copying_a_large_slot_fills_the_window_and_reports_progress_to_the_ecs_r109() {
     const CHUNK_LEN: usize = 64 << 10;
     // The window holds as many bytes as the move rate allows in a fiftieth of a second.
     for (slot_len, on_way_count) in [(1 << 20, 1), ((1 << 20) + 1, 4)] {

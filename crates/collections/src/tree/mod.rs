@@ -61,7 +61,7 @@ use node::Node;
 
 /// A series of searches in key order reads ahead if it looks for more than one in this many
 /// entries, because it then needs a large part of all leaves.
-const DENSE_SHARE: usize = 32;
+const DENSE_RATIO: usize = 32;
 
 /// The number of levels in a tree with millions of entries.
 const USUAL_LEVEL_COUNT: usize = 6;
@@ -229,7 +229,7 @@ impl<'s> Tree<'s> {
     /// Hints that `count` keys will be searched for in ascending order.
     #[inline]
     pub fn expect_ascending(&self, count: usize) {
-        self.is_reading_ahead.set(count > DENSE_SHARE && count > self.len() / DENSE_SHARE);
+        self.is_reading_ahead.set(count > DENSE_RATIO && count > self.len() / DENSE_RATIO);
     }
 }
 

@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_behaves_like_a_map_on_both_sides_of_its_threshold() {
+    fn a_page_map_behaves_like_a_map_below_and_above_its_threshold() {
         let mut rng = fastrand::Rng::with_seed(1);
         for page_count in [LISTED_COUNT_MAX, LISTED_COUNT_MAX + 1] {
             let mut map = PageMap::default();

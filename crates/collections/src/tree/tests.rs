@@ -284,7 +284,7 @@ fn a_count_and_a_leaf_change_in_place_unless_another_command_reads_the_node() {
 }
 
 #[test]
-fn the_next_command_decodes_its_leaf_in_the_memory_of_the_last_one() {
+fn a_command_reuses_the_memory_of_the_previous_commands_leaf() {
     let stored = list_of(100, &[0; 100]);
     let address_at = |index| {
         stored.with(|tree| {
@@ -299,7 +299,7 @@ fn the_next_command_decodes_its_leaf_in_the_memory_of_the_last_one() {
 }
 
 #[test]
-fn a_count_is_stored_right_when_its_length_changes() {
+fn a_count_is_stored_correctly_when_its_encoded_length_changes() {
     let mut node = Node::parse(&[1, 1, 2, b'a', 7, 1, 1, 2, b'b', 8, 5]).unwrap();
     for count in [127, 128, 300, 16_383, 16_384, 20_000, 127, 1] {
         node.edit().set_count(0, count);
@@ -309,7 +309,7 @@ fn a_count_is_stored_right_when_its_length_changes() {
 }
 
 #[test]
-fn scattered_removals_give_pages_back() {
+fn scattered_removals_free_pages() {
     let stored = list_of(5000, &[0; 30]);
     let page_count = stored.pages.borrow().len();
     for index in (0..5000).rev().filter(|index| index % 20 > 0) {
@@ -319,7 +319,7 @@ fn scattered_removals_give_pages_back() {
 }
 
 #[test]
-fn a_page_that_is_missing_or_contradicts_its_parent_is_reported_and_panics_nothing_r52() {
+fn a_missing_or_inconsistent_page_is_reported_without_a_panic_r52() {
     let (rng, stored) = (&mut Rng::with_seed(1), Stored::new(64));
     stored.with(|tree| (0..300_u32).for_each(|key| _ = tree.put(&key.to_be_bytes(), b"value")));
     let (whole, root) = (stored.pages.borrow().clone(), stored.root.borrow().clone());

@@ -90,7 +90,7 @@ fn listed_nodes_found_one_cluster_in_which_up_to_five_vote_r83() {
 }
 
 #[test]
-fn a_list_of_eight_founds_nothing_and_the_log_says_why() {
+fn a_join_list_of_eight_nodes_founds_no_cluster_and_the_log_says_why() {
     let mut bench = started(8);
     bench.wait(AMPLE);
     assert!(stored_clusters(&bench).is_empty() && has_logged(&bench, 0, "more than 7 addresses"));
@@ -106,7 +106,7 @@ fn a_node_finds_itself_in_the_list_under_another_name() {
 }
 
 #[test]
-fn the_first_node_comes_back_empty_and_first_and_joins_its_old_cluster_r83() {
+fn an_emptied_first_node_that_starts_before_the_others_joins_its_old_cluster_r83() {
     assert_needs("a founding without word from all nodes", || {
         let mut bench = started(3);
         bench.wait(AMPLE);
@@ -196,7 +196,7 @@ fn no_server_is_admitted_to_a_cluster_that_one_lost_disk_would_undo_r83() {
 }
 
 #[test]
-fn a_server_with_a_map_that_calls_any_node_bars_the_founding_r83() {
+fn a_server_with_a_map_that_connects_to_any_node_prevents_the_founding_r83() {
     for called in 0..3 {
         assert_needs("a founding beside a server with a map", || {
             let mut bench = started(3);

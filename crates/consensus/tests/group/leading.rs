@@ -7,12 +7,12 @@ use consensus::{Action, Event, Outcome};
 
 use crate::bench::{Bench, SECOND, assert_needs};
 
-fn told_count(bench: &Bench) -> usize {
+fn sent_count(bench: &Bench) -> usize {
     bench.to_servers.iter().filter(|action| matches!(action, Action::ToServer(..))).count()
 }
 
 #[test]
-fn without_a_majority_nothing_is_told_and_decisions_resume_with_it_r32() {
+fn no_decision_is_sent_without_a_majority_and_decisions_resume_with_one_r32() {
     assert_needs("told before it is committed", || {
         let mut bench = Bench::of(3);
         bench.cut.extend([1, 2]);
@@ -23,18 +23,18 @@ fn without_a_majority_nothing_is_told_and_decisions_resume_with_it_r32() {
         bench.wait(2 * SECOND);
         assert_eq!((bench.leader(), bench.answers[&command]), (None, Outcome::Unknown));
         assert!(bench.node(0).status(bench.now).hints[0].contains("hears 1 of 3 voters"));
-        let was_silent = told_count(&bench) == 0;
+        let was_silent = sent_count(&bench) == 0;
         bench.cut.remove(&1);
         bench.wait(2 * SECOND);
         bench.register(bench.leader().unwrap(), 2);
         bench.wait(Duration::ZERO);
         // A registration is answered with two messages: the rejoin grace period and the map.
-        was_silent && told_count(&bench) == 2
+        was_silent && sent_count(&bench) == 2
     });
 }
 
 #[test]
-fn the_next_coordinator_goes_on_with_the_memory_of_the_last_r33() {
+fn a_new_coordinator_resumes_with_the_memory_of_the_previous_one_r33() {
     assert_needs("the coordinator's memory not replicated", || {
         let mut bench = Bench::from(3, |state| state.memory.merging.extend([2]));
         bench.wait(7 * SECOND);
@@ -62,7 +62,7 @@ fn a_new_leader_gives_servers_time_to_find_it_r33() {
 }
 
 #[test]
-fn a_leadership_ends_with_the_connections_of_its_servers_r35() {
+fn a_leader_closes_its_servers_connections_when_its_leadership_ends_r35() {
     assert_needs("connections outlive a leadership", || {
         let mut bench = Bench::of(3);
         let connection = bench.connect(0);
@@ -87,7 +87,7 @@ fn a_leader_that_is_cut_off_shows_operators_nothing_r36() {
 }
 
 #[test]
-fn a_leader_whose_disk_hangs_is_replaced_and_sends_operators_on() {
+fn a_leader_whose_disk_hangs_is_replaced_and_redirects_operators() {
     let mut bench = Bench::of(3);
     bench.sync_time = 60 * SECOND;
     bench.register(0, 1);
@@ -157,7 +157,7 @@ fn a_node_that_was_away_for_thousands_of_decisions_catches_up_from_short_logs() 
 }
 
 #[test]
-fn a_log_that_a_crash_left_behind_the_leaders_snapshot_can_be_continued_r34() {
+fn a_node_starts_even_if_a_crash_left_old_log_lines_beside_the_leaders_snapshot_r34() {
     let mut bench = Bench::of(3);
     bench.machine(2).node = None;
     let old_log = bench.machine(2).folder.1.clone();
@@ -178,7 +178,7 @@ fn a_log_that_a_crash_left_behind_the_leaders_snapshot_can_be_continued_r34() {
 }
 
 #[test]
-fn replies_behind_a_hung_disk_are_limited() {
+fn the_number_of_replies_that_wait_for_a_hung_disk_is_limited() {
     let mut bench = Bench::of(1);
     bench.sync_time = SECOND;
     let count = (1..1000).find(|_| {

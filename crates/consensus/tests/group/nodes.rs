@@ -12,7 +12,7 @@ fn hints(bench: &Bench) -> String {
 }
 
 #[test]
-fn learners_vote_in_pairs_up_to_five_and_an_eighth_node_is_refused_r38() {
+fn learners_are_promoted_in_pairs_up_to_five_voters_and_an_eighth_node_is_refused_r38() {
     let mut bench = Bench::of(1);
     for (at, voter_count) in (1..).zip([1, 3, 3, 5, 5, 5, 5]) {
         bench.start(at);
@@ -45,7 +45,7 @@ fn status_promises_no_spare_voter_while_the_first_node_is_still_needed_r38() {
 }
 
 #[test]
-fn a_change_of_nodes_is_in_every_folder_that_has_applied_it_r38() {
+fn a_node_stores_a_membership_change_before_it_applies_the_change_r38() {
     assert_needs("a change of nodes applied before its commit is stored", || {
         let bench = Bench::of(3);
         bench.machines.iter().all(|(at, machine)| {
@@ -56,7 +56,7 @@ fn a_change_of_nodes_is_in_every_folder_that_has_applied_it_r38() {
 }
 
 #[test]
-fn an_empty_folder_is_another_node_which_replaces_the_one_at_its_address_r37() {
+fn a_node_with_an_empty_folder_is_new_and_replaces_the_old_node_at_its_address_r37() {
     assert_needs("an empty folder takes a lost node's id", || {
         let mut bench = Bench::of(3);
         let lost = bench.node(2).id();
@@ -70,7 +70,7 @@ fn an_empty_folder_is_another_node_which_replaces_the_one_at_its_address_r37() {
 }
 
 #[test]
-fn an_old_copy_of_a_folder_ends_when_the_leader_knows_better_r37() {
+fn a_node_on_an_old_copy_of_its_folder_stops_when_it_hears_from_the_leader_r37() {
     assert_needs("an old copy of a folder votes", || {
         let mut bench = Bench::of(3);
         let copy = bench.machine(2).folder.clone();
@@ -84,7 +84,7 @@ fn an_old_copy_of_a_folder_ends_when_the_leader_knows_better_r37() {
 }
 
 #[test]
-fn a_removed_node_ends_also_if_it_was_away_and_a_spare_takes_its_vote() {
+fn a_removed_node_stops_even_if_it_was_away_and_a_learner_takes_its_vote() {
     let mut bench = Bench::of(3);
     bench.start(3);
     let id = bench.node(2).id();
@@ -134,7 +134,7 @@ fn a_node_that_moves_with_its_folder_is_found_at_its_new_address() {
 }
 
 #[test]
-fn a_flag_that_contradicts_the_cluster_is_refused_and_another_difference_is_named() {
+fn a_flag_that_contradicts_the_cluster_is_refused_and_other_differences_are_reported() {
     let mut bench = Bench::of(3);
     for (at, name, value) in
         [(3, "--replicas", "3"), (4, "--min-copies", "3"), (5, "--min-copies", "2")]

@@ -23,20 +23,20 @@ const KINDS: [&str; 10] = [
 ];
 
 /// Changes one value somewhere in a message.
-fn spoil(value: &mut Value, rng: &mut Rng) {
+fn mutate(value: &mut Value, rng: &mut Rng) {
     match value {
         Value::Object(fields) if !fields.is_empty() && rng.u8(..30) > 0 => {
             let nested =
                 fields.values().position(|it| it.is_object() || it.is_array() && it[0].is_object());
             let index = nested.filter(|_| rng.bool()).unwrap_or(rng.usize(..fields.len()));
-            spoil(fields.values_mut().nth(index).unwrap(), rng);
+            mutate(fields.values_mut().nth(index).unwrap(), rng);
         }
         Value::Array(items) if !items.is_empty() => {
             let index = rng.usize(..items.len());
             match rng.u8(..5) {
                 0 => drop(items.remove(index)),
                 1 => items.push(items[index].clone()),
-                _ => spoil(&mut items[index], rng),
+                _ => mutate(&mut items[index], rng),
             }
         }
         Value::Number(number) => {
@@ -54,7 +54,7 @@ fn spoil(value: &mut Value, rng: &mut Rng) {
 }
 
 /// Triggers random elections, decisions, joins and removals. A node that has stopped is restarted.
-fn stir(bench: &mut Bench, rng: &mut Rng) {
+fn trigger_random_event(bench: &mut Bench, rng: &mut Rng) {
     let at = rng.usize(..5);
     let other = bench.machine(rng.usize(..5)).node.as_ref().map(consensus::Node::id);
     match (rng.u8(..40), other) {
@@ -88,7 +88,7 @@ fn fuzz(seed: u64) -> (u64, u64) {
             let (to, line) =
                 &seen[if rng.bool() { seen.len() - 1 } else { rng.usize(..seen.len()) }];
             let mut value: Value = serde_json::from_str(line).unwrap();
-            (0..rng.u8(1..4)).for_each(|_| spoil(&mut value, &mut rng));
+            (0..rng.u8(1..4)).for_each(|_| mutate(&mut value, &mut rng));
             let to = if rng.u8(..8) == 0 { rng.usize(..5) } else { *to };
             if let (Some(node), Some(fields)) = (&bench.machine(to).node, value.as_object_mut()) {
                 fields.insert("to".into(), json!(node.id()));
@@ -102,7 +102,7 @@ fn fuzz(seed: u64) -> (u64, u64) {
             }
         }
         if !bench.advance() {
-            stir(&mut bench, &mut rng);
+            trigger_random_event(&mut bench, &mut rng);
         }
     }
     counts

@@ -11,7 +11,7 @@ const DONE: Outcome = Outcome::Answered(Answer::Done);
 /// Returns the map of servers 1 and 2, as a release with this format level would have stored it.
 fn map_at(level: Level) -> Map {
     let mut bench = Bench::of(1);
-    call(&mut bench, &[1, 2]);
+    register_servers(&mut bench, &[1, 2]);
     let founded = &bench.node(0).state().unwrap().map;
     let mut map = Map::new(founded.slot_count(), founded.replica_count());
     map.apply(&Delta { level, ..founded.since(Version(0)) }).unwrap();
@@ -24,7 +24,7 @@ fn group_at(level: Level) -> Bench {
 }
 
 /// Registers `servers` at the leader. Returns how many of them get an answer.
-fn call(bench: &mut Bench, servers: &[u128]) -> usize {
+fn register_servers(bench: &mut Bench, servers: &[u128]) -> usize {
     bench.to_servers.clear();
     let leader = bench.leader().unwrap();
     servers.iter().for_each(|server| bench.register(leader, *server));
@@ -50,27 +50,28 @@ fn has_stopped_for(bench: &mut Bench, at: usize, process: &str) -> bool {
 }
 
 #[test]
-fn registrations_are_answered_when_all_servers_have_called_the_same_leader_r155() {
+fn registrations_are_answered_once_all_servers_have_registered_with_one_leader_r155() {
     assert_needs("a registration answered below the oldest level", || {
         let mut bench = group_at(Level(7));
-        let early_count = call(&mut bench, &[1]);
+        let early_count = register_servers(&mut bench, &[1]);
         bench.start(0);
         bench.wait(60 * SECOND);
-        let has_waited = early_count + call(&mut bench, &[2]) == 0 && level(&bench) == Level(7);
-        call(&mut bench, &[1]);
-        has_waited && level(&bench) == Level::OWN && call(&mut bench, &[1, 2]) == 2
+        let has_waited =
+            early_count + register_servers(&mut bench, &[2]) == 0 && level(&bench) == Level(7);
+        register_servers(&mut bench, &[1]);
+        has_waited && level(&bench) == Level::OWN && register_servers(&mut bench, &[1, 2]) == 2
     });
 }
 
 #[test]
-fn a_node_that_is_away_holds_the_cluster_until_it_is_started_or_removed_r155() {
+fn an_absent_node_blocks_the_upgrade_until_it_is_started_or_removed_r155() {
     for is_lost in [false, true] {
         let mut bench = group_at(Level(7));
         let away = bench.node(2).id();
         restart_without_third(&mut bench);
-        call(&mut bench, &[1, 2]);
+        register_servers(&mut bench, &[1, 2]);
         bench.wait(60 * SECOND);
-        assert_eq!((call(&mut bench, &[1, 2]), level(&bench)), (0, Level(7)));
+        assert_eq!((register_servers(&mut bench, &[1, 2]), level(&bench)), (0, Level(7)));
         let leader = bench.leader().unwrap();
         assert!(matches!(&bench.node(leader).level_obstacles()[..], [one] if one.contains(" n2 ")));
 
@@ -80,24 +81,24 @@ fn a_node_that_is_away_holds_the_cluster_until_it_is_started_or_removed_r155() {
             bench.start(2);
         }
         bench.wait(SECOND);
-        assert_eq!((call(&mut bench, &[1, 2]), level(&bench)), (2, Level::OWN));
+        assert_eq!((register_servers(&mut bench, &[1, 2]), level(&bench)), (2, Level::OWN));
     }
 }
 
 #[test]
-fn a_stored_hold_below_level_8_outlasts_an_election_and_ends_with_raise_level_r155() {
+fn a_stored_level_limit_below_8_survives_an_election_and_ends_with_raise_level_r155() {
     let mut bench = Bench::from(3, |state| {
         state.map = map_at(Level(7));
         state.memory.level_max = Some(Level(7));
     });
     bench.start(0);
     bench.wait(3 * SECOND);
-    call(&mut bench, &[1, 2]);
-    assert_eq!((call(&mut bench, &[1, 2]), level(&bench)), (0, Level(7)));
+    register_servers(&mut bench, &[1, 2]);
+    assert_eq!((register_servers(&mut bench, &[1, 2]), level(&bench)), (0, Level(7)));
 
     let raise = |it| Event::Coordinator(coordinator::Event::Command(it, Command::RaiseLevel));
     let ticket = bench.ask(bench.leader().unwrap(), raise);
-    assert_eq!((call(&mut bench, &[1, 2]), level(&bench)), (2, Level::OWN));
+    assert_eq!((register_servers(&mut bench, &[1, 2]), level(&bench)), (2, Level::OWN));
     assert_eq!(bench.answers[&ticket], DONE);
 }
 
@@ -105,7 +106,7 @@ fn a_stored_hold_below_level_8_outlasts_an_election_and_ends_with_raise_level_r1
 fn a_new_cluster_begins_at_level_8_while_a_node_is_away_r155() {
     let mut bench = Bench::of(3);
     restart_without_third(&mut bench);
-    assert_eq!((call(&mut bench, &[1]), level(&bench)), (1, Level::OLDEST));
+    assert_eq!((register_servers(&mut bench, &[1]), level(&bench)), (1, Level::OLDEST));
     bench.start(2);
     bench.wait(SECOND);
     assert_eq!(level(&bench), Level::OWN);

@@ -30,7 +30,7 @@ fn lens(plan: &Plan) -> Vec<u64> {
 }
 
 #[test]
-fn each_primary_takes_its_share_of_the_excess_and_a_pool_without_victims_is_refused_r93() {
+fn each_primary_evicts_its_portion_and_writes_are_refused_if_nothing_is_evictable_r93() {
     for (len_max, policy, evicted, refused) in [
         (4000, Policy::AllkeysLru, &[][..], 0),
         (0, Policy::AllkeysLru, &[], 0),
@@ -53,7 +53,7 @@ fn an_empty_cache_is_watched_and_a_protected_database_is_not_r93() {
 }
 
 #[test]
-fn eviction_can_make_space_while_it_has_keys_and_is_not_paused_r93() {
+fn eviction_is_possible_only_with_evictable_keys_and_while_not_paused_r93() {
     let can_evict = |rules: &Rules, key_counts| {
         Planner::default().step(0, rules, report(1, key_counts), vec![], &[1]).can_evict
     };
@@ -65,7 +65,7 @@ fn eviction_can_make_space_while_it_has_keys_and_is_not_paused_r93() {
 }
 
 #[test]
-fn a_silent_server_counts_while_it_is_a_primary_and_a_pause_evicts_nothing_r93() {
+fn a_silent_primarys_data_still_counts_and_nothing_is_evicted_during_a_pause_r93() {
     let mut rules = rules(3600, Policy::AllkeysLru);
     let own = report(1, [0, 10]);
     let other = Report { surplus_ppm: MILLION / 2, ..report(2, [0, 30]) };
@@ -102,7 +102,7 @@ fn caches_get_a_part_of_the_disk_that_other_data_leaves_r93() {
 }
 
 #[test]
-fn a_report_of_other_slots_than_the_map_has_is_not_added_r93() {
+fn a_report_is_not_counted_if_its_slots_differ_from_the_map_r93() {
     let rules = rules(3600, Policy::AllkeysLru);
     let of_slots =
         |server, digest| Report { slots_digest: Some(digest), ..report(server, [0, 20]) };
@@ -152,8 +152,8 @@ fn a_report_lists_the_databases_up_to_the_highest_with_data_r120() {
 #[test]
 fn a_primary_keeps_hot_keys_while_another_has_colder_ones_but_not_for_ever_r94() {
     let rules = rules(150, Policy::AllkeysLru);
-    let round = |planner: &mut Planner, [own, other]: [u128; 2], coldness, told: ColdKeys| {
-        let others = vec![Report { coldest: Some(told), ..report(other, [0, 1]) }];
+    let round = |planner: &mut Planner, [own, other]: [u128; 2], coldness, reported: ColdKeys| {
+        let others = vec![Report { coldest: Some(reported), ..report(other, [0, 1]) }];
         let plan = planner.step(0, &rules, report(own, [0, 1]), others, &[1, 2]);
         let key =
             Sampled { key: vec![1].into(), lsn: Lsn(1), len: 100, lives_until_ms: 1, coldness };
@@ -161,12 +161,12 @@ fn a_primary_keeps_hot_keys_while_another_has_colder_ones_but_not_for_ever_r94()
     };
     let [hot, cold] = &mut [Planner::default(), Planner::default()];
     assert_eq!(round(cold, [2, 1], 9, ColdKeys::default()), 0);
-    let told = cold.coldest().clone();
+    let reported = cold.coldest().clone();
     for _ in 0..WAITED_COUNT_MAX {
-        assert_eq!(round(hot, [1, 2], 0, told.clone()), 0);
+        assert_eq!(round(hot, [1, 2], 0, reported.clone()), 0);
     }
     assert_eq!(round(cold, [2, 1], 9, hot.coldest().clone()), 1);
-    assert_eq!(round(hot, [1, 2], 0, told), 1);
+    assert_eq!(round(hot, [1, 2], 0, reported), 1);
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn a_refusal_lasts_for_two_seconds_while_a_primary_has_not_reported_r93() {
 }
 
 #[test]
-fn an_application_over_its_share_at_any_server_is_refused_or_evicted_r123() {
+fn an_application_over_its_quota_at_any_server_is_refused_or_evicted_r123() {
     let rules = rules(0, Policy::AllkeysLru);
     let own = report(1, [10, 10]);
     let with = |server, overruns| Report { overruns, ..report(server, [10, 10]) };

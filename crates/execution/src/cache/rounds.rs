@@ -157,7 +157,7 @@ impl Rounds {
         let rules = settings.rules(now_ms);
         let mut plan = self.planner.step(wall_clock::now_ms(), &rules, own, others, &primaries);
         let is_moving = self.moving != Databases::default();
-        if (plan.needs_eviction() || is_moving) && self.finds_new_move(&plan, stored) {
+        if (plan.needs_eviction() || is_moving) && self.finds_new_migration(&plan, stored) {
             plan.pause();
         }
         self.apply(&plan, disk);
@@ -186,7 +186,7 @@ impl Rounds {
 
     /// Looks for the checkpoints of migrations. Returns `true` if the plan may have overlooked a
     /// migration.
-    fn finds_new_move(&mut self, plan: &Plan, settings: &Settings) -> bool {
+    fn finds_new_migration(&mut self, plan: &Plan, settings: &Settings) -> bool {
         let has_keys = |database: &u8| plan.totals.of(Databases(1 << database)).key_count > 0;
         let mut moving = Databases::default();
         for database in Databases::ALL.iter().filter(has_keys) {

@@ -16,7 +16,7 @@ pub(super) fn sample(context: &ServerContext, node: &Arc<Node>, task: &Task) -> 
     fastrand::shuffle(&mut slots);
     let slots = slots.into_iter().map(|slot| (engine_slot(slot), fastrand::u64(..)));
     let mut sample = task.sample(&context.store, slots);
-    if task.pool.rule.policy.goes_by_use() && !node.is_standalone() {
+    if task.pool.rule.policy.ranks_by_use() && !node.is_standalone() {
         let names = sample.iter().map(|candidate| (candidate.slot, &*candidate.key.key));
         for answer in questions::ask_coldness(node, names) {
             for (candidate, coldness) in sample.iter_mut().zip(answer) {

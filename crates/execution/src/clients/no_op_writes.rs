@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_is_tried_ever_more_rarely_until_a_try_succeeds() {
+    fn a_command_backs_off_exponentially_until_a_try_succeeds() {
         let mut writes = NoOpWrites::default();
         let mut tried = Vec::new();
         for number in 0..258 {

@@ -273,10 +273,11 @@ impl net::Session for RespSession {
             replies.buffer().clear();
         }
         // Checking the socket for more input costs a system call, so skip it after a short read.
-        let may_go_on = input.len() >= PIPELINE_PART_LEN || connection.pipeline.has_failed();
+        let may_have_more_input =
+            input.len() >= PIPELINE_PART_LEN || connection.pipeline.has_failed();
         let was_input_over = std::mem::take(&mut connection.was_input_over);
-        let has_more_commands =
-            !rest.is_empty() || (may_go_on && !was_input_over && replies.has_more_input());
+        let has_more_commands = !rest.is_empty()
+            || (may_have_more_input && !was_input_over && replies.has_more_input());
         if !has_more_commands {
             connection.pipeline.end();
         } else if connection.pipeline.is_grouped() {

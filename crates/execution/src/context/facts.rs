@@ -73,7 +73,7 @@ impl ServerFacts {
 mod tests {
     use super::*;
 
-    fn about(address: &str, backup_dir: Option<&str>) -> ServerFacts {
+    fn facts_of(address: &str, backup_dir: Option<&str>) -> ServerFacts {
         ServerFacts {
             started_at: Instant::now(),
             address: address.parse().unwrap(),
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn backups_are_made_where_the_server_was_told_unless_only_this_machine_can_ask() {
+    fn backups_must_be_inside_the_backup_dir_and_need_one_unless_the_server_is_local() {
         for (address, backup_dir, folder, is_allowed) in [
             ("127.0.0.1:1", None, "/anywhere", true),
             ("192.0.2.1:1", None, "/anywhere", false),
@@ -100,7 +100,7 @@ mod tests {
             ("192.0.2.1:1", Some("/backups"), "/backups2/monday", false),
             ("127.0.0.1:1", Some("/backups"), "/anywhere", false),
         ] {
-            let outcome = about(address, backup_dir).may_hold_backups(Path::new(folder));
+            let outcome = facts_of(address, backup_dir).may_hold_backups(Path::new(folder));
             assert_eq!(outcome.is_ok(), is_allowed, "{address} {backup_dir:?} {folder}");
         }
     }

@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn many_keys_are_counted_once_a_second_and_few_each_time() {
+    fn large_key_counts_are_cached_for_a_second_and_small_ones_are_not() {
         const MANY: usize = CACHED_KEY_COUNT_MIN;
         let cache = KeyCountCache::default();
         let start = Instant::now();

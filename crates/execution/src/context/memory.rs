@@ -39,7 +39,7 @@ impl MemoryGauge {
     }
 
     /// Stores a new measurement.
-    pub fn set(&self, figures: MemoryMetrics) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = figures;
+    pub fn set(&self, metrics: MemoryMetrics) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = metrics;
     }
 }

@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_renewed_lease_is_passed_on_but_is_no_change_of_the_settings_r93() {
+    fn a_renewed_lease_is_stored_but_not_reported_as_a_change_of_the_settings_r93() {
         let delivery = SharedDelivery::default();
         for (read, is_change) in [
             (Some((1, 100)), true),

@@ -30,7 +30,7 @@ pub(super) fn hear(
         context.redis.hear(has_gap, hints, words)
     } else {
         let revision = stamp.confirmed.unwrap_or_default();
-        context.redis.hear_from_behind_fence(revision, has_gap, words)
+        context.redis.handle_broadcast_from_behind_fence(revision, has_gap, words)
     };
 
     // Only questions about the settings pass the fence.

@@ -56,7 +56,7 @@ enum Incoming<'a> {
     /// The reply to a request that needs no keys, or is invalid.
     Answered(Vec<u8>),
     /// The answer to a broadcast.
-    Heard(Vec<u8>),
+    ReceivedEvents(Vec<u8>),
     /// This server cannot answer the request now.
     NotReady,
 }
@@ -73,7 +73,7 @@ impl<'a> Incoming<'a> {
                 repeated_reply: job.request.repeated_reply(),
             },
             Self::Answered(reply) => Expected::Answered(reply),
-            Self::Heard(answer) => Expected::Heard(answer),
+            Self::ReceivedEvents(answer) => Expected::ReceivedEvents(answer),
             Self::NotReady => Expected::NotReady,
         }
     }
@@ -162,7 +162,7 @@ impl ForwardedSession {
             args.remove(0);
             return self.accept_command(tag, args, cx);
         }
-        Incoming::Heard(match Broadcast::read(&args) {
+        Incoming::ReceivedEvents(match Broadcast::read(&args) {
             Some(broadcast) => {
                 broadcasts::hear(&self.context, &self.node, &broadcast, self.stamp, self.has_pass)
             }
@@ -293,11 +293,11 @@ impl net::Session for ForwardedSession {
         // long for the locks of groups (R66). Plain writes wait only for a sync, which later
         // requests could not share anyway.
         let may_wait_for_locks = jobs().any(|(job, _)| job.route.may_run_long);
-        let may_read_on = (may_wait_for_locks || !self.in_flight.is_empty())
+        let may_keep_reading = (may_wait_for_locks || !self.in_flight.is_empty())
             && self.in_flight.len() + 1 < IN_FLIGHT_COUNT_MAX
             && next == Next::Continue;
         self.execute(arrivals);
-        self.answer(if may_read_on { Until::MoreInput } else { Until::AllAnswered }, replies);
+        self.answer(if may_keep_reading { Until::MoreInput } else { Until::AllAnswered }, replies);
         replies.keep_rest(input.len());
         next
     }

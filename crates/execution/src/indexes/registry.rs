@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_to_another_database_leaves_no_note_in_any_index_r175() {
+    fn a_write_to_another_database_is_not_recorded_by_any_index_r175() {
         let indexes = indexes_in(&[1; 256]);
         publish(&indexes, &record_names::of_key(2, b"sorted"));
         publish(&indexes, &PagesId(1).page(7));
@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_that_arrive_without_their_head_renew_its_entries_with_one_read_r175() {
+    fn pages_that_arrive_without_their_head_mark_their_key_with_one_anchor_read_r175() {
         let indexes = indexes_in(&[1, 1, 2]);
         (0..100).for_each(|number| publish(&indexes, &PagesId(1).page(number)));
         let mut anchors = Vec::new();
@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sibling_loses_its_index_before_a_larger_one_that_serves_r175() {
+    fn a_siblings_index_is_unloaded_before_a_larger_index_that_serves_clients_r175() {
         let indexes = indexes_in(&[1, 2]);
         publish(&indexes, &record_names::of_key(1, &[b'k'; 9000]));
         publish(&indexes, &record_names::of_key(2, &[b'k'; 1000]));

@@ -34,7 +34,7 @@ pub(super) fn back_up<'a>(
 ) -> Reply<'a> {
     let folder = Path::new(std::ffi::OsStr::from_bytes(path));
     log_request(folder, login);
-    match copy_alone(node, context, folder) {
+    match copy_without_cluster(node, context, folder) {
         Ok(bitcask::BackupReport { file_count, len }) => {
             Reply::BackupSuccess { path: path.into(), file_count: file_count as u64, len }
         }
@@ -45,7 +45,7 @@ pub(super) fn back_up<'a>(
 /// Copies this server's data without coordinating with other servers. Only a standalone server's
 /// copy is a complete backup, so only such a copy is verified and recorded as the last backup
 /// (R154).
-fn copy_alone(
+fn copy_without_cluster(
     node: &Node,
     context: &ServerContext,
     folder: &Path,

@@ -19,7 +19,7 @@ pub fn pairs(context: &ServerContext, more: Vec<InfoPair<'static>>) -> Vec<InfoP
     pairs.extend(more);
     pairs.extend(of_store(&context.store.stats()));
     pairs.push(pair("keys_expiring", context.store.expiring_count().to_string()));
-    pairs.extend(of_care(context));
+    pairs.extend(of_limits_and_alerts(context));
     let history = context.history.fields(node::wall_clock::now_ms());
     pairs.extend(history.into_iter().map(|(name, value)| pair(name, value.to_string())));
     pairs.push(pair("site_closed", if context.site.is_closed() { "yes" } else { "no" }));
@@ -81,7 +81,7 @@ fn of_server(context: &ServerContext) -> Vec<InfoPair<'static>> {
 
 /// Returns the limits, and the metrics that may need an operator's attention. Times are seconds
 /// since 1970.
-fn of_care(context: &ServerContext) -> [InfoPair<'static>; 9] {
+fn of_limits_and_alerts(context: &ServerContext) -> [InfoPair<'static>; 9] {
     let (refused, unknown) = failed_requests::counts();
     let time = |at_s: Option<u64>| at_s.map_or("none".to_owned(), |at_s| at_s.to_string());
     let expiry = context.security.certificate().map(|terms| terms.expires_at_s());

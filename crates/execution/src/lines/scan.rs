@@ -316,7 +316,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cursor_is_read_as_it_was_written() {
+    fn a_cursor_survives_formatting_and_parsing() {
         for key in [&b""[..], b"k", b"\x00\xff-end- "] {
             let cursor = Cursor { slot: SlotId::new(4095).unwrap(), epoch: 7, key: key.to_vec() };
             assert_eq!(Cursor::parse(cursor.to_string().as_bytes()), Some(cursor));
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_cursor_is_refused() {
+    fn a_malformed_cursor_is_refused() {
         for text in ["", "-", "1", "1-2", "4096-1-", "1-x-", "1-1-6", "1-1-6g", "1-1-+6", "a-1-66"]
         {
             assert_eq!(Cursor::parse(text.as_bytes()), None, "{text}");

@@ -251,12 +251,12 @@ impl LineSession {
             || self.pipeline.as_ref().is_some_and(|pipeline| pipeline.halt() != Halt::None);
         // Checking the socket costs a system call, so skip the check after a short read without
         // failures.
-        let may_go_on = has_failed || read_len >= PIPELINE_PART_LEN;
-        let goes_on = may_go_on && replies.has_more_input();
-        if !goes_on {
+        let may_continue = has_failed || read_len >= PIPELINE_PART_LEN;
+        let is_continued = may_continue && replies.has_more_input();
+        if !is_continued {
             self.write_failures.begin_next_pipeline();
         }
-        if !(goes_on && has_failed) {
+        if !(is_continued && has_failed) {
             self.pipeline = None;
         }
     }

@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn time_goes_back_only_with_a_clock_that_is_set_back_by_over_a_minute() {
+    fn time_goes_back_only_if_the_clock_is_set_back_by_over_a_minute() {
         let unused_us = SETBACK_US_MAX + 1;
         for (now_us, clock_us, expected_us) in [
             (unused_us + 1, unused_us + 1, unused_us + 1),

@@ -86,7 +86,7 @@ impl SearchRounds {
                 IndexAnswer::NotNow => {}
                 IndexAnswer::Building => is_building = true,
                 IndexAnswer::Failed(text) => return Next::GiveUp(SearchFailure::Failed(text)),
-                IndexAnswer::Given(slots, bytes) if self.lacks_all(&slots) => {
+                IndexAnswer::Given(slots, bytes) if self.are_all_unanswered(&slots) => {
                     self.answers.push(bytes);
                     self.unanswered.slots.remove_all(&slots);
                 }
@@ -111,7 +111,7 @@ impl SearchRounds {
         }
     }
 
-    fn lacks_all(&self, slots: &SlotSet) -> bool {
+    fn are_all_unanswered(&self, slots: &SlotSet) -> bool {
         let mut answered = slots.clone();
         answered.remove_all(&self.unanswered.slots);
         answered.is_empty()
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn each_slot_counts_once_however_the_primaries_overlap_r176() {
+    fn each_slot_counts_once_even_if_the_answers_overlap_r176() {
         let mut random = fastrand::Rng::with_seed(176);
         for _ in 0..500 {
             let mut rounds = SearchRounds::new(IndexTask::Whole, placement(false, 0..12));

@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn each_reply_travels_in_the_form_of_the_last_release() {
+    fn each_reply_is_encoded_as_in_the_last_release() {
         let why = cluster::execution_paths::Exit::Time;
         for (reply, text, outcome) in [
             (LinkReply::Refused(Refusal::FewCopies), "!REFUSED 4", refused(Refusal::FewCopies)),
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn the_error_of_a_script_never_passes_for_a_code() {
+    fn the_error_of_a_script_is_never_mistaken_for_a_code() {
         for text in
             ["", "ERR x", "!", "!!", "!AGAIN", "!GONE", "!LARGE 9", "!REFUSED 5", "!ERROR x"]
         {

@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn a_board_counted_move_by_move_is_the_board_counted_anew() {
+    fn holdings_updated_move_by_move_equal_holdings_computed_from_scratch() {
         let mut random = 1_u64;
         let mut draw = |below: usize| {
             random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);

@@ -33,7 +33,7 @@ pub(super) fn leave(draft: &mut Draft, arcs: &[Span], tokens: usize) {
     for _ in 0..PASS_COUNT {
         let mut is_changed = false;
         for arc in arcs {
-            is_changed |= share_out(draft, *arc, &score);
+            is_changed |= assign_slots(draft, *arc, &score);
         }
         if !is_changed {
             break;
@@ -41,7 +41,7 @@ pub(super) fn leave(draft: &mut Draft, arcs: &[Span], tokens: usize) {
     }
 }
 
-fn share_out(draft: &mut Draft, arc: Span, score: &Score) -> bool {
+fn assign_slots(draft: &mut Draft, arc: Span, score: &Score) -> bool {
     let mut is_changed = false;
     for _ in 0..MOVE_COUNT {
         match best_move(draft, arc, score).found() {

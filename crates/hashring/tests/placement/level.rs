@@ -43,7 +43,7 @@ impl Worst {
 }
 
 /// Runs one history per seed, with up to `server_count_max` servers.
-fn live(seeds: std::ops::Range<u64>, server_count_max: usize) -> Worst {
+fn run_histories(seeds: std::ops::Range<u64>, server_count_max: usize) -> Worst {
     let mut worst = Worst::default();
     for seed in seeds {
         let mut history = History::new(seed, uniform(4096));
@@ -61,15 +61,15 @@ fn live(seeds: std::ops::Range<u64>, server_count_max: usize) -> Worst {
 
 #[test]
 fn any_200_joins_and_leaves_leave_few_servers_level() {
-    live(one_of(0..4), 6);
-    live(one_of(10..12), 16);
+    run_histories(one_of(0..4), 6);
+    run_histories(one_of(10..12), 16);
 }
 
 #[test]
 fn any_200_joins_and_leaves_leave_many_servers_level() {
     match one_of(0..2).start {
-        0 => live(20..21, 64),
-        _ => live(30..31, 100),
+        0 => run_histories(20..21, 64),
+        _ => run_histories(30..31, 100),
     };
 }
 
@@ -88,7 +88,7 @@ fn growing_to_a_hundred_and_shrinking_to_one_keeps_shares_level() {
 }
 
 #[test]
-fn a_loss_spreads_over_several_heirs() {
+fn a_lost_servers_slots_go_to_several_successors() {
     let mut history = History::new(5, uniform(4096));
     history.grow(30);
     for server in history.servers.clone() {
@@ -168,7 +168,7 @@ fn a_rebalance_moves_little_more_than_what_lies_outside_of_the_band() {
 }
 
 #[test]
-fn shares_of_something_else_are_levelled_in_as_few_bytes_as_will_do() {
+fn shares_of_requests_are_levelled_by_moving_few_bytes() {
     let mut history = History::new(5, uniform(1024));
     history.grow(6);
     let (ring, busy) = (&history.ring, history.servers[0]);
@@ -195,7 +195,7 @@ fn shares_of_something_else_are_levelled_in_as_few_bytes_as_will_do() {
 }
 
 #[test]
-fn random_tokens_are_what_the_design_says_they_are_and_placed_ones_are_better() {
+fn random_tokens_give_the_documented_imbalance_and_placed_ones_give_less() {
     for (tokens, stated) in [(1, 2.95), (8, 1.60), (128, 1.14)] {
         let mut draw = Draw(tokens);
         let mut sum = 0.0;

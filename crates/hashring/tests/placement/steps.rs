@@ -9,7 +9,7 @@ use crate::history::{Change, History, Measured, moved, one_of, uniform, zipf};
 const SIZES: [(usize, usize); 7] = [(1, 3), (2, 3), (8, 4), (8, 12), (16, 7), (64, 9), (4096, 30)];
 
 /// Checks the invariants that hold for every ring.
-fn check_whole(ring: &Ring, note: &str) {
+fn check_ring(ring: &Ring, note: &str) {
     let servers = ring.servers();
     for slot in ring.slots() {
         let owner = ring.owner(slot).unwrap();
@@ -52,12 +52,12 @@ fn check_leave(before: &Ring, after: &Ring, leaver: ServerId, note: &str) {
     assert!(!after.contains(leaver), "{note}");
 }
 
-fn live(mut history: History, count_max: usize, step_count: usize, note: &str) {
+fn run_and_check_steps(mut history: History, count_max: usize, step_count: usize, note: &str) {
     for step in 0..step_count {
         let before = history.ring.clone();
         let change = history.step(count_max);
         let note = format!("{note}, step {step}");
-        check_whole(&history.ring, &note);
+        check_ring(&history.ring, &note);
         match change {
             Change::Join(server) => check_join(&before, &history.ring, server, &history, &note),
             Change::Leave(server) => check_leave(&before, &history.ring, server, &note),
@@ -76,15 +76,20 @@ fn a_join_moves_slots_only_to_the_joiner_and_a_leave_only_the_leavers() {
         let (seeds, step_count) = if slot_count > 64 { (one_of(0..2), 40) } else { (0..6, 120) };
         for seed in seeds {
             let note = format!("{slot_count} slots, seed {seed}");
-            live(History::new(seed, uniform(slot_count)), server_count, step_count, &note);
+            run_and_check_steps(
+                History::new(seed, uniform(slot_count)),
+                server_count,
+                step_count,
+                &note,
+            );
             let skewed = History::new(seed, zipf(slot_count, seed));
-            live(skewed, server_count, step_count, &format!("{note}, skewed"));
+            run_and_check_steps(skewed, server_count, step_count, &format!("{note}, skewed"));
         }
     }
 }
 
 #[test]
-fn any_number_of_tokens_is_kept_to() {
+fn the_limit_of_arcs_holds_for_any_number_of_tokens() {
     for tokens in [0, 1, 2, 3, 32] {
         let mut history = History::new(7, uniform(256));
         history.settings = Settings { tokens };
@@ -99,7 +104,7 @@ fn any_number_of_tokens_is_kept_to() {
 }
 
 #[test]
-fn who_is_on_the_ring_cannot_join_and_who_is_not_cannot_leave() {
+fn a_join_of_a_present_server_or_a_leave_of_an_absent_one_changes_nothing() {
     let mut history = History::new(1, uniform(16));
     history.grow(3);
     let (ring, loads, settings) = (&history.ring, &history.loads, history.settings);
@@ -137,6 +142,6 @@ fn empty_slots_count_so_that_a_ring_without_data_is_shared_out_too() {
 
 #[test]
 #[should_panic(expected = "one load for each slot")]
-fn loads_of_another_ring_are_a_bug() {
+fn a_wrong_number_of_loads_panics() {
     drop(placement::join(&Ring::new(8), ServerId(1), &[0; 9], Settings::default()));
 }

@@ -115,7 +115,7 @@ fn joins_in_any_order_leaves_and_levelling_keep_copies_spread_and_each_zone_leve
 }
 
 #[test]
-fn a_ring_that_grew_without_zones_is_level_after_one_rebalance_and_then_rests() {
+fn a_ring_that_grew_without_zones_is_level_and_stable_after_one_rebalance() {
     for (seed, (copy_count, sizes)) in (0..).zip(LAYOUTS) {
         let mut draw = Draw(seed);
         let servers = servers(&mut draw, sizes);

@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn frames_keep_their_stored_bytes() {
+    fn frames_are_written_and_read_in_the_released_format() {
         let stored = b"M\x02\0\0\0ab\x3a\x5a\x50\x23\0\0\0\0\x99\x40\x25\xc7";
         let bodies = [&b"ab"[..], b""];
         let mut written = b"M".to_vec();

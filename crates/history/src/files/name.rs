@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_sort_as_text_as_they_do_as_values_and_others_are_not_taken_for_them() {
+    fn names_sort_alike_as_text_and_as_values_and_foreign_names_are_rejected() {
         let time_ms = 1_799_071_370_123;
         let names = [
             (9, Kind::Incomplete { time_ms }),

@@ -48,7 +48,7 @@ mod tests {
     use crate::files::Kind;
 
     #[test]
-    fn news_are_read_only_whole_r206() {
+    fn a_truncated_news_file_is_rejected_r206() {
         let name = |number| FileName { chain: 1, number, kind: Kind::RestorePoint { time_ms: 2 } };
         let news = News([3, 4].map(name).into());
         let text = news.to_text();

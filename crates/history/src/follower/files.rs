@@ -182,14 +182,14 @@ impl Files {
             Some(progress) => route(Some(progress), later(), &self.fetched),
             None => Vec::new(),
         };
-        if self.should_begin_anew(&restore_points, due)
+        if self.should_rebuild(&restore_points, due)
             && let Some(base) = newest_base_for(later(), due)
         {
-            let anew = route(None, later().filter(|it| *it >= base), &self.fetched);
+            let rebuilt = route(None, later().filter(|it| *it >= base), &self.fetched);
             // The new base may turn out to lack keys that an older one has, so check that the route
             // uses it.
-            if anew.first().is_some_and(|it| it.base == base) || restore_points.is_empty() {
-                restore_points = anew;
+            if rebuilt.first().is_some_and(|it| it.base == base) || restore_points.is_empty() {
+                restore_points = rebuilt;
             }
         }
         let end = match goal {
@@ -211,7 +211,7 @@ impl Files {
 
     /// Returns whether the restore point at `due` should be rebuilt from its newest base, instead
     /// of applied to the existing store.
-    fn should_begin_anew(&self, restore_points: &[Progress], due: Option<FileName>) -> bool {
+    fn should_rebuild(&self, restore_points: &[Progress], due: Option<FileName>) -> bool {
         let Some(progress) = self.progress() else { return true };
         let Some(target) = restore_points.iter().rfind(|it| Some(it.last) <= due) else {
             return false;

@@ -253,7 +253,7 @@ impl<'f> Audit<'f> {
             _ if !faults.is_empty() => {
                 Search::Lost { faults, last_ms: found.map(FileName::time_ms) }
             }
-            Some(plan) if time_ms.is_none_or(|it| self.stands_for(plan.restore_point, it)) => {
+            Some(plan) if time_ms.is_none_or(|it| self.is_valid_for(plan.restore_point, it)) => {
                 Search::Found(plan)
             }
             _ => Search::Outside,
@@ -301,7 +301,7 @@ impl<'f> Audit<'f> {
 
     /// Returns whether `restore_point` is a valid answer for the later time `time_ms`: it is recent
     /// enough, and no new chain begins after it.
-    fn stands_for(&self, restore_point: RestorePoint, time_ms: u64) -> bool {
+    fn is_valid_for(&self, restore_point: RestorePoint, time_ms: u64) -> bool {
         let restore_points = self.catalog.newest_restore_points();
         let next = restore_points.iter().find(|it| it.increment > restore_point.increment);
         let is_chain_end =

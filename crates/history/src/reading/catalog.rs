@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use super::timeline::{recorded_ms, runs_on};
+use super::timeline::{is_without_jump, recorded_ms};
 use crate::files::{FileName, Folder, Kind, News};
 
 /// The longest time between two restore points that does not count as a gap. Even an idle source
@@ -192,7 +192,7 @@ impl Catalog {
             let increment_count = between.filter(|(name, _)| !name.is_base()).count() as u64;
             one.increment.chain == next.increment.chain
                 && one.increment.number + increment_count == next.increment.number
-                && runs_on(one.increment, next.increment)
+                && is_without_jump(one.increment, next.increment)
         };
         let span = |restore_points: &[RestorePoint]| {
             Some(Span {

@@ -30,7 +30,7 @@ pub(super) fn recorded_ms(earlier: FileName, later: FileName) -> i64 {
 }
 
 /// Returns whether time advances from one increment to the next without a jump.
-pub(super) fn runs_on(earlier: FileName, later: FileName) -> bool {
+pub(super) fn is_without_jump(earlier: FileName, later: FileName) -> bool {
     later.time_ms().checked_sub(earlier.time_ms()).is_some_and(|step_ms| step_ms <= GAP_MS)
 }
 
@@ -53,8 +53,10 @@ pub(crate) fn place_of(increments: &[FileName], time_ms: u64) -> Place {
     if let Some(exact) = increments.iter().find(|it| it.time_ms() == time_ms) {
         return Place::After(*exact);
     }
-    let stretches: Vec<Stretch<'_>> =
-        increments.chunk_by(|one, next| runs_on(*one, *next)).filter_map(Stretch::new).collect();
+    let stretches: Vec<Stretch<'_>> = increments
+        .chunk_by(|one, next| is_without_jump(*one, *next))
+        .filter_map(Stretch::new)
+        .collect();
     let steady = without_excursions(&stretches);
     let mut covering = steady.iter().enumerate().filter(|(_, it)| it.covers(time_ms));
     let Some((index, stretch)) = covering.next() else {
@@ -149,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_never_leads_to_a_later_instant_and_each_moment_can_be_named_r136() {
+    fn a_time_never_selects_a_later_instant_and_each_restore_point_can_be_named_r136() {
         let right = [DAY, DAY + 10, DAY + 500, DAY + 510];
         let ahead = [DAY, DAY + 10, 9 * DAY, DAY + 30, DAY + 40];
         let behind = [DAY, DAY + 10, 20, DAY + 30, DAY + 40];

@@ -25,7 +25,7 @@ struct Standby {
     table: Table,
     applied: Option<Applied>,
     store: Option<u128>,
-    is_rotten: bool,
+    is_corrupt: bool,
     /// This field and the next three are the state that is lost in a crash.
     follower: Follower,
     elapsed: Duration,
@@ -55,7 +55,7 @@ impl Standby {
             table: Table::new(),
             applied: None,
             store: None,
-            is_rotten: false,
+            is_corrupt: false,
             follower: Follower::new(goal, None, None, Vec::new()),
             elapsed: Duration::ZERO,
             jobs: Vec::new(),
@@ -137,7 +137,7 @@ impl Standby {
             }
             Job::Scrub => {
                 self.scrub_count += 1;
-                if !std::mem::take(&mut self.is_rotten) {
+                if !std::mem::take(&mut self.is_corrupt) {
                     return Event::Scrubbed;
                 }
                 self.applied = None;
@@ -301,7 +301,7 @@ fn follow_through_faults(seed: u64) -> Vec<String> {
 }
 
 #[test]
-fn the_store_equals_the_source_at_each_applied_moment_and_catches_up_after_all_faults_r205() {
+fn the_store_equals_the_source_at_each_restore_point_and_catches_up_after_faults_r205() {
     for seed in 0..100 {
         assert_eq!(follow_through_faults(seed), [""; 0], "seed {seed}");
     }
@@ -338,7 +338,7 @@ fn a_follower_lists_once_builds_once_and_keeps_few_files_however_long_the_histor
 }
 
 #[test]
-fn a_delay_holds_back_steps_and_no_fetch_so_any_later_moment_is_promoted_offline_r208() {
+fn a_delayed_follower_fetches_at_once_so_it_can_promote_a_later_point_offline_r208() {
     let mut world = World::new();
     let mut standby = Standby::new(1, Goal::Follow { delay: 30 * SECOND });
     standby.run(&mut world, 50);
@@ -363,14 +363,14 @@ fn a_scrub_runs_each_minute_while_the_history_answers_and_damage_leads_to_a_new_
     standby.run(&mut world, 100);
     assert_eq!((standby.scrub_count, standby.build_count), (2, 1));
 
-    standby.is_rotten = true;
+    standby.is_corrupt = true;
     standby.is_reachable = false;
     standby.run(&mut world, 70);
     assert!(standby.scrub_count == 2 && standby.applied.is_some());
 
     standby.is_reachable = true;
     standby.run(&mut world, 50);
-    assert!(!standby.is_rotten && standby.build_count > 1 && standby.age(&world) < 3 * SECOND);
+    assert!(!standby.is_corrupt && standby.build_count > 1 && standby.age(&world) < 3 * SECOND);
     assert_eq!(standby.violations, [""; 0]);
 }
 
@@ -398,7 +398,7 @@ fn a_follower_stays_with_its_store_and_fetches_no_base_of_another_r207() {
 }
 
 #[test]
-fn a_step_that_has_begun_is_ended_before_a_promotion_or_else_that_is_refused_r205() {
+fn a_promotion_completes_an_interrupted_step_or_is_refused_r205() {
     let promote = |loses_file: bool| {
         let mut world = World::new();
         let mut standby = Standby::new(1, NEWEST);
@@ -428,7 +428,7 @@ fn a_step_that_has_begun_is_ended_before_a_promotion_or_else_that_is_refused_r20
 }
 
 #[test]
-fn a_promotion_that_may_lack_a_later_moment_is_refused_unless_the_loss_is_accepted_r209() {
+fn a_promotion_that_may_miss_a_restore_point_is_refused_unless_loss_is_accepted_r209() {
     let until = |at_ms| Goal::Finish { at_ms, accepts_loss: false };
     let mut world = World::new();
     let mut standby = Standby::new(1, Goal::Follow { delay: 5 * SECOND });
@@ -446,7 +446,7 @@ fn a_promotion_that_may_lack_a_later_moment_is_refused_unless_the_loss_is_accept
 }
 
 #[test]
-fn a_promotion_is_refused_if_the_last_file_that_the_news_name_is_missing_r209() {
+fn a_promotion_is_refused_if_the_newest_announced_file_is_missing_r209() {
     let mut world = World::new();
     let mut standby = Standby::new(1, NEWEST);
     standby.run(&mut world, 10);
@@ -462,7 +462,7 @@ fn a_promotion_is_refused_if_the_last_file_that_the_news_name_is_missing_r209() 
 }
 
 #[test]
-fn a_promotion_lists_a_history_whose_news_are_old_r206() {
+fn a_promotion_lists_the_history_if_its_news_file_is_old_r206() {
     let mut world = World::new();
     let mut standby = Standby::new(1, NEWEST);
     standby.run(&mut world, 10);
@@ -473,11 +473,11 @@ fn a_promotion_lists_a_history_whose_news_are_old_r206() {
 }
 
 #[test]
-fn no_scrub_gives_up_the_store_of_a_history_that_has_become_empty_r205() {
+fn a_damaged_store_is_kept_unscrubbed_if_its_history_has_become_empty_r205() {
     let mut world = World::new();
     let mut standby = Standby::new(1, NEWEST);
     standby.run(&mut world, 10);
-    standby.is_rotten = true;
+    standby.is_corrupt = true;
     world.folder.files.clear();
     (0..3000).for_each(|_| standby.tick(&world));
     assert!(standby.scrub_count == 1 && standby.applied.is_some());

@@ -268,7 +268,7 @@ fn busy(world: &mut World) {
 fn idle(_: &mut World) {}
 
 #[test]
-fn each_moment_is_right_from_each_base_and_only_what_keep_needs_stays_r134() {
+fn each_restore_point_is_correct_from_each_base_and_obsolete_files_are_deleted_r134() {
     let mut world = World::new();
     (0..100).for_each(|_| busy(&mut world));
     for _ in 0..15 {
@@ -281,7 +281,7 @@ fn each_moment_is_right_from_each_base_and_only_what_keep_needs_stays_r134() {
 }
 
 #[test]
-fn a_key_that_is_overwritten_before_the_base_reads_it_is_in_each_moment_r134() {
+fn a_key_overwritten_before_the_base_reads_it_is_in_each_restore_point_r134() {
     let mut world = World::new();
     for _ in 0..12 {
         world.run(15, |world| {
@@ -295,7 +295,7 @@ fn a_key_that_is_overwritten_before_the_base_reads_it_is_in_each_moment_r134() {
 }
 
 #[test]
-fn a_recorder_that_crashes_at_any_step_goes_on_with_its_chain_r135() {
+fn a_recorder_that_crashes_at_any_step_continues_its_chain_r135() {
     let mut world = World::new();
     world.run(1, busy);
     for period in (3..120).step_by(7) {
@@ -315,7 +315,7 @@ fn a_recorder_that_crashes_at_any_step_goes_on_with_its_chain_r135() {
 }
 
 #[test]
-fn void_moments_and_a_silent_server_cost_no_chain_and_no_older_moment_r134() {
+fn incomplete_rounds_and_a_silent_server_keep_the_chain_and_its_restore_points_r134() {
     let mut world = World::new();
     world.run(5, busy);
     world.is_exact = false;
@@ -332,7 +332,7 @@ fn void_moments_and_a_silent_server_cost_no_chain_and_no_older_moment_r134() {
 }
 
 #[test]
-fn an_idle_source_gets_few_files_and_its_moments_are_still_reported_r135() {
+fn an_idle_source_gets_few_files_and_its_restore_points_are_still_reported_r135() {
     let mut world = World::new();
     world.write(b"k", Some("v"));
     world.run(18, idle);
@@ -345,7 +345,7 @@ fn an_idle_source_gets_few_files_and_its_moments_are_still_reported_r135() {
 }
 
 #[test]
-fn the_changes_of_a_committed_vote_are_in_its_moment_r129() {
+fn a_restore_point_includes_the_changes_of_a_committed_vote_r129() {
     let mut world = World::new();
     world.write(b"0", Some("old"));
     let value = Some(b"new"[..].into());
@@ -358,7 +358,7 @@ fn the_changes_of_a_committed_vote_are_in_its_moment_r129() {
 }
 
 #[test]
-fn a_full_disk_costs_no_older_moment_and_the_chain_goes_on_after_it_r134() {
+fn a_full_disk_loses_no_restore_point_and_the_chain_continues_afterwards_r134() {
     for free_len in [0, 150, 400, 3_000] {
         let mut world = World::new();
         world.run(5, busy);
@@ -402,7 +402,7 @@ fn a_restarted_source_ends_the_chain_and_the_time_between_the_chains_is_a_gap_r1
 }
 
 #[test]
-fn a_bad_file_is_named_with_the_last_moment_before_it_r135() {
+fn a_bad_file_is_reported_with_the_last_restore_point_before_it_r135() {
     let mut world = World::new();
     world.run(10, busy);
     let names = world.names();
@@ -427,7 +427,7 @@ fn a_bad_file_is_named_with_the_last_moment_before_it_r135() {
 }
 
 #[test]
-fn an_older_base_stands_in_for_a_damaged_one_r135() {
+fn an_older_base_is_used_if_the_newest_is_damaged_r135() {
     let mut world = World::new();
     world.run(30, busy);
     let newest = world.names().into_iter().rfind(|name| name.is_base()).unwrap();
@@ -456,7 +456,7 @@ fn a_lost_file_leads_to_a_new_base_and_a_damaged_last_one_to_a_new_chain_r135() 
 }
 
 #[test]
-fn no_moment_counts_until_a_new_base_has_a_database_that_is_no_longer_left_out_r131() {
+fn restore_points_are_incomplete_until_a_base_has_the_keys_of_a_former_cache_r131() {
     // With some of these key counts, the base ends while an increment is being read.
     for (key_count, restarts) in (0..60).flat_map(|count| [(count, false), (count, true)]) {
         let mut world = World::new();
@@ -481,7 +481,7 @@ fn no_moment_counts_until_a_new_base_has_a_database_that_is_no_longer_left_out_r
 }
 
 #[test]
-fn the_pause_follows_the_round_trip_and_not_a_void_moment_r128() {
+fn the_pause_limit_adapts_to_the_round_trip_but_not_to_incomplete_rounds_r128() {
     let mut world = World::new();
     for (round_trip_ms, pause_max_ms) in [(60, 120), (400, 800), (1, 50)] {
         world.round_trip_ms = round_trip_ms;
@@ -495,7 +495,7 @@ fn the_pause_follows_the_round_trip_and_not_a_void_moment_r128() {
 }
 
 #[test]
-fn another_store_is_recorded_only_when_it_is_named_also_after_a_restart_r133() {
+fn another_store_is_recorded_only_if_it_is_named_even_after_a_restart_r133() {
     let mut world = World::new();
     world.run(5, busy);
     world.restart();
@@ -520,7 +520,7 @@ fn another_store_is_recorded_only_when_it_is_named_also_after_a_restart_r133() {
 }
 
 #[test]
-fn a_refused_recorder_leaves_the_folder_alone_and_later_goes_on_from_its_newest_file_r132() {
+fn a_refused_recorder_changes_nothing_and_later_resumes_from_the_newest_file_r132() {
     let mut world = World::new();
     world.run(5, busy);
     let waiting = Recorder::open(config(), 2, &world.folder).unwrap();
@@ -538,7 +538,7 @@ fn a_refused_recorder_leaves_the_folder_alone_and_later_goes_on_from_its_newest_
 }
 
 #[test]
-fn a_clock_that_jumps_deletes_and_hides_no_moment_r134() {
+fn a_clock_jump_neither_deletes_nor_hides_a_restore_point_r134() {
     for ahead_ms in [8 * DAY_MS, -8 * DAY_MS, -5_025] {
         let mut world = World::new();
         world.run(35, busy);
@@ -551,21 +551,21 @@ fn a_clock_that_jumps_deletes_and_hides_no_moment_r134() {
         assert!(world.base_count() == 2 && recent.iter().all(|it| times_ms.contains(it)));
         let mut audit = Audit::begin(&world.folder).unwrap();
         let newest_ms = *times_ms.last().unwrap();
-        let wishes = times_ms.iter().map(|it| (*it, *it)).chain([(newest_ms + 1, newest_ms)]);
-        for (wish_ms, time_ms) in wishes {
-            match audit.search(Some(wish_ms)) {
+        let queries = times_ms.iter().map(|it| (*it, *it)).chain([(newest_ms + 1, newest_ms)]);
+        for (requested_ms, time_ms) in queries {
+            match audit.search(Some(requested_ms)) {
                 Search::Found(plan) => assert_eq!(plan.restore_point.time_ms(), time_ms),
-                Search::Doubtful(times_ms) if ahead_ms == -5_025 && wish_ms != time_ms => {
+                Search::Doubtful(times_ms) if ahead_ms == -5_025 && requested_ms != time_ms => {
                     assert!(times_ms.contains(&time_ms));
                 }
-                other => panic!("{ahead_ms}, {wish_ms}: {other:?}"),
+                other => panic!("{ahead_ms}, {requested_ms}: {other:?}"),
             }
         }
     }
 }
 
 #[test]
-fn chains_that_keep_ending_bring_four_bases_and_then_one_in_a_quarter_of_an_hour_r134() {
+fn chains_that_keep_ending_get_four_bases_and_then_one_every_15_minutes_r134() {
     let mut world = World::new();
     world.config = Config::new(vec!["a".to_owned()], SECOND, 100_000 * SECOND);
     world.restart();
@@ -578,7 +578,7 @@ fn chains_that_keep_ending_bring_four_bases_and_then_one_in_a_quarter_of_an_hour
 }
 
 #[test]
-fn each_database_that_is_no_cache_any_more_gets_a_base_at_once_r134() {
+fn a_database_that_stops_being_a_cache_gets_a_base_at_once_r134() {
     let mut world = World::new();
     world.config = Config::new(vec!["a".to_owned()], SECOND, 100_000 * SECOND);
     world.restart();
@@ -592,7 +592,7 @@ fn each_database_that_is_no_cache_any_more_gets_a_base_at_once_r134() {
 }
 
 #[test]
-fn a_clock_that_is_a_minute_behind_for_a_moment_deletes_no_file_r134() {
+fn a_clock_that_is_briefly_a_minute_behind_deletes_no_file_r134() {
     let mut world = World::new();
     world.config.keep = 55 * SECOND;
     world.restart();
@@ -607,7 +607,7 @@ fn a_clock_that_is_a_minute_behind_for_a_moment_deletes_no_file_r134() {
 }
 
 #[test]
-fn a_moment_that_is_meant_for_a_remote_is_reported_when_it_is_there_r167() {
+fn with_a_remote_a_restore_point_is_reported_only_after_it_is_uploaded_r167() {
     let mut world = World::new();
     world.config.has_remote = true;
     world.restart();
@@ -627,7 +627,7 @@ fn a_moment_that_is_meant_for_a_remote_is_reported_when_it_is_there_r167() {
 }
 
 #[test]
-fn a_chain_that_sorts_before_one_at_the_remote_is_followed_by_one_that_sorts_after_it_r167() {
+fn a_later_chain_at_the_remote_makes_the_recorder_begin_an_even_later_chain_r167() {
     let mut world = World::new();
     world.run(5, busy);
     let later = world.names().last().unwrap().chain + 1_000_000_000;
@@ -640,7 +640,7 @@ fn a_chain_that_sorts_before_one_at_the_remote_is_followed_by_one_that_sorts_aft
 }
 
 #[test]
-fn a_history_without_the_id_of_its_store_takes_no_store_unasked_r133() {
+fn a_history_without_a_store_id_records_a_store_only_if_it_is_named_r133() {
     let mut world = World::new();
     world.store = 0;
     world.run(5, busy);
@@ -658,10 +658,10 @@ fn a_history_without_the_id_of_its_store_takes_no_store_unasked_r133() {
 #[test]
 fn each_planted_defect_fails_one_of_these_tests() {
     let tests: [fn(); 4] = [
-        a_clock_that_jumps_deletes_and_hides_no_moment_r134,
-        a_key_that_is_overwritten_before_the_base_reads_it_is_in_each_moment_r134,
-        void_moments_and_a_silent_server_cost_no_chain_and_no_older_moment_r134,
-        a_bad_file_is_named_with_the_last_moment_before_it_r135,
+        a_clock_jump_neither_deletes_nor_hides_a_restore_point_r134,
+        a_key_overwritten_before_the_base_reads_it_is_in_each_restore_point_r134,
+        incomplete_rounds_and_a_silent_server_keep_the_chain_and_its_restore_points_r134,
+        a_bad_file_is_reported_with_the_last_restore_point_before_it_r135,
     ];
     let is_of_recorder = |(_, rule): &&(&str, &str)| ["R134", "R135"].contains(rule);
     for &(name, _) in cluster::HISTORY_MUTANTS.iter().filter(is_of_recorder) {

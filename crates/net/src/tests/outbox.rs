@@ -81,7 +81,7 @@ fn many_threads_completing_at_once_keep_the_order() {
 }
 
 #[test]
-fn a_slow_reader_does_not_hold_up_who_completes() {
+fn a_slow_reader_does_not_block_the_thread_that_completes_a_ticket() {
     let (outbox, mut reader, counters) = pair();
     let len = 32 * 1024 * 1024;
     let first = outbox.reserve(None);
@@ -163,7 +163,7 @@ fn a_ticket_dropped_without_a_reply_ends_the_connection() {
 }
 
 #[test]
-fn a_call_comes_when_all_replies_before_it_are_complete_and_not_if_the_connection_ended() {
+fn a_callback_runs_once_earlier_replies_are_complete_unless_the_connection_ended() {
     let (outbox, mut reader, _) = pair();
     let called = Arc::new(AtomicBool::new(false));
     let call = || {

@@ -30,7 +30,7 @@ use crate::storage::sweeper::{READ_PAUSE, awaits_sweep};
 use crate::{clock, wall_clock};
 
 /// The pause between two checks of the condition that a stage waits for.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How long the wait for commit points or floors may make no progress. This outlasts a failover,
 /// and several of a recorder's restore points.
@@ -117,13 +117,17 @@ impl Compaction<'_> {
         (self.stopped.recv_timeout(time) == Err(RecvTimeoutError::Timeout)).then_some(())
     }
 
-    /// Polls `look`, which returns how much is left to wait for, until the result is zero or has
+    /// Polls `left_count_of`, which returns how much is left to wait for, until the result is zero or has
     /// not fallen for `stall_max`. Returns the last result.
-    fn wait(&self, stall_max: Duration, mut look: impl FnMut() -> Option<usize>) -> Option<usize> {
+    fn wait(
+        &self,
+        stall_max: Duration,
+        mut left_count_of: impl FnMut() -> Option<usize>,
+    ) -> Option<usize> {
         let mut least_count = usize::MAX;
         let mut fallen_at = Instant::now();
         loop {
-            let left_count = look()?;
+            let left_count = left_count_of()?;
             if left_count < least_count {
                 least_count = left_count;
                 fallen_at = Instant::now();
@@ -131,7 +135,7 @@ impl Compaction<'_> {
             if left_count == 0 || fallen_at.elapsed() >= stall_max {
                 return Some(left_count);
             }
-            self.pause(LOOK_EVERY)?;
+            self.pause(CHECK_INTERVAL)?;
         }
     }
 
@@ -247,7 +251,7 @@ impl Compaction<'_> {
         let store = &self.node.store;
         store.begin_compaction();
         while store.compaction_status().is_running {
-            self.pause(LOOK_EVERY)?;
+            self.pause(CHECK_INTERVAL)?;
         }
         if let Some(error) = store.compaction_status().failure {
             let advice = if error.is_full() {

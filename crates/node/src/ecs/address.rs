@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn who_asks_is_told_where_it_was_reached_last() {
+    fn the_address_is_displayed_as_where_the_ecs_was_last_reached() {
         let address: EcsAddress = "ecs:5100".parse().unwrap();
         address.clone().note(SocketAddr::from(([127, 0, 0, 1], 5100)));
         assert_eq!(

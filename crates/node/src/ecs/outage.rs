@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reason_is_told_when_it_is_new_and_again_after_a_while() {
+    fn a_reason_is_logged_when_it_is_new_and_again_after_a_while() {
         let (outage, now) = (EcsOutage::default(), Instant::now());
         assert!(outage.must_log("a", "sleeps", now) && outage.must_log("b", "sleeps", now));
         assert!(!outage.must_log("a", "sleeps", now + REPEAT_AFTER - Duration::from_millis(1)));

@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_server_takes_the_cluster_that_most_nodes_name_r84() {
+    fn a_new_server_joins_the_cluster_that_most_nodes_name_r84() {
         let welcome = |cluster| Welcome { cluster, slot_count: 16, replica_count: 3 };
         for (later, chosen) in [(&[2, 2][..], 2), (&[2, 1], 1), (&[2], 1), (&[], 1)] {
             let (answer, answers) = bounded(2);

@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_accept_loop_is_given_up_after_a_second_without_a_turn_and_no_tick_before_r16() {
+    fn an_accept_loop_counts_as_stalled_after_exactly_one_idle_second_r16() {
         let mut accept_watch = AcceptWatch::new(Arc::default());
         for _ in 0..2 * STALLED_TICK_COUNT {
             assert_eq!(accept_watch.observe(0), None, "it has not begun");

@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_thread_that_comes_after_a_long_hold_does_not_use_up_the_turn_of_one_that_slept() {
+    fn a_latecomer_does_not_use_up_the_priority_of_a_thread_that_slept_through_a_hold() {
         let turns = Turns::default();
         turns.sleep_in(|| {
             turns.end_hold(Instant::now() + LONG_HOLD * 1000);
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_latecomer_goes_on_only_after_the_sleepers_with_priority_r108() {
+    fn a_latecomer_continues_only_after_the_sleepers_with_priority_r108() {
         let turns = Turns::default();
         let (paused, pauses) = crossbeam_channel::bounded(0);
         std::thread::scope(|scope| {

@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_folders_with_such_a_name_are_listed_the_oldest_first_and_up_to_the_limit() {
+    fn only_aside_folders_are_listed_oldest_first_and_up_to_the_limit() {
         let dir = tempfile::tempdir().unwrap();
         let path = |name: &str| dir.path().join(name);
         assert_eq!(list(dir.path()), "-");

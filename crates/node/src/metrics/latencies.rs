@@ -19,12 +19,12 @@ const BOUNDS_US: [u32; 16] = [
 const BUCKET_COUNT: usize = BOUNDS_US.len() + 1;
 
 /// The number of shards. A connection's number selects its shard.
-const SHARE_COUNT: usize = 16;
+const SHARD_COUNT: usize = 16;
 
 /// The histograms of all connections, sharded like the request counters.
 #[derive(Debug, Default)]
 pub struct Latencies {
-    shares: [Share; SHARE_COUNT],
+    shares: [Share; SHARD_COUNT],
 }
 
 /// One shard of the histograms, aligned to cache lines of its own.
@@ -42,7 +42,7 @@ impl Latencies {
     /// Records the requests from one read of connection number `session`: how many there were of
     /// each kind, and how long they took.
     pub fn add(&self, session: u64, counts: [u32; KIND_COUNT], took: Duration) {
-        let index = usize::try_from(session).unwrap_or_default() % SHARE_COUNT;
+        let index = usize::try_from(session).unwrap_or_default() % SHARD_COUNT;
         let Some(Share(histograms)) = self.shares.get(index) else { return };
         let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
         let bucket = BOUNDS_US.partition_point(|bound| nanos > u64::from(*bound) * 1000);
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_of_one_read_count_with_the_time_of_all() {
+    fn each_request_of_one_read_is_recorded_with_their_common_latency() {
         let latencies = Latencies::default();
         latencies.add(3, [2, 0, 1, 0], Duration::from_micros(250));
         latencies.add(4, [1, 0, 0, 0], Duration::from_micros(251));

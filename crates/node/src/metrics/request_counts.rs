@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 /// The number of shards. A connection's number selects its shard.
-const SHARE_COUNT: usize = 16;
+const SHARD_COUNT: usize = 16;
 
 /// The number of variants of [`Kind`].
 pub const KIND_COUNT: usize = 4;
@@ -56,7 +56,7 @@ impl Kind {
 /// The number of requests of each kind since the server's start.
 #[derive(Debug, Default)]
 pub struct Counts {
-    shares: [Share; SHARE_COUNT],
+    shares: [Share; SHARD_COUNT],
 }
 
 /// One shard of the counters, aligned to a cache line of its own.
@@ -88,7 +88,7 @@ impl Counts {
 
     /// Counts `count` requests of one kind with a single atomic addition.
     pub fn add_many(&self, session: u64, kind: Kind, count: u32) {
-        let index = usize::try_from(session).unwrap_or_default() % SHARE_COUNT;
+        let index = usize::try_from(session).unwrap_or_default() % SHARD_COUNT;
         if let Some(share) = self.shares.get(index) {
             share.of(kind).fetch_add(count.into(), Relaxed);
         }

@@ -117,7 +117,7 @@ mod tests {
     const PROBE: Cargo = Cargo { len: 10, has_messages: false };
 
     #[test]
-    fn a_gap_is_told_until_the_server_has_heard_of_it_r56() {
+    fn a_gap_is_reported_until_the_server_has_answered_r56() {
         let mut audience = Audience::default();
         for (cargo, has_gap, is_answered, is_probed) in [
             (PROBE, false, false, true),

@@ -70,12 +70,15 @@ impl Node {
     }
 
     /// Updates this server's stamp, and returns the revision of the settings that the server
-    /// confirms. `outlasted_by_none` returns the newest revision for which all revoked connections
+    /// confirms. `revision_without_revoked` returns the newest revision for which all revoked connections
     /// are closed. It is called under a lock, so that no thread stores an older result after a
     /// newer one.
-    pub fn confirm_settings(&self, outlasted_by_none: impl FnOnce() -> Option<u64>) -> Option<u64> {
+    pub fn confirm_settings(
+        &self,
+        revision_without_revoked: impl FnOnce() -> Option<u64>,
+    ) -> Option<u64> {
         let mut state = self.fence_state();
-        let revision = outlasted_by_none()?;
+        let revision = revision_without_revoked()?;
         if revision == state.revision {
             state.outdated.clear();
         }

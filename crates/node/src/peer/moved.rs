@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn after_a_failure_connections_go_where_the_name_leads_until_that_fails_too() {
+    fn after_a_failure_connections_use_the_resolved_address_until_that_fails_too() {
         let peers = MovedPeers::default();
         let server = ServerId(1);
         let [listed, other] = ["10.0.0.1:1", "10.0.0.2:1"];

@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_stays_out_of_reach_is_told_after_a_while_and_again_every_minute() {
+    fn an_unreachable_server_is_logged_after_a_while_and_again_every_minute() {
         let (peers, start, server) = (UnreachablePeers::default(), Instant::now(), ServerId(1));
         let told: Vec<u64> = (0..=130)
             .filter(|second| peers.must_log(server, start + Duration::from_secs(*second)))
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn failures_with_a_long_time_between_them_are_none_to_tell() {
+    fn failures_that_are_far_apart_are_not_logged() {
         let (peers, start) = (UnreachablePeers::default(), Instant::now());
         for minute in 0..10 {
             assert!(!peers.must_log(ServerId(1), start + minute * Duration::from_secs(60)));

@@ -102,7 +102,7 @@ mod tests {
     const DAY: Duration = Duration::from_secs(86_400);
 
     #[test]
-    fn a_pass_is_due_once_in_its_interval_however_often_the_server_starts_r82() {
+    fn a_pass_is_due_once_per_interval_however_often_the_server_starts_r82() {
         let mut schedule = Schedule::default();
         assert!(!schedule.is_due(5, FIRST_PASS_AFTER - Duration::from_secs(1), DAY));
         assert!(schedule.is_due(5, FIRST_PASS_AFTER, DAY));
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stored_pass_goes_on_with_its_next_file_and_a_damaged_note_begins_anew() {
+    fn a_stored_pass_resumes_at_its_next_file_and_a_damaged_schedule_is_reset() {
         let dir = tempfile::tempdir().unwrap();
         let mut schedule = Schedule::default();
         schedule.begin(7, 9);
@@ -133,11 +133,11 @@ mod tests {
         let guards: [(&str, fn()); 2] = [
             (
                 "a scrub timed from the last start",
-                a_pass_is_due_once_in_its_interval_however_often_the_server_starts_r82,
+                a_pass_is_due_once_per_interval_however_often_the_server_starts_r82,
             ),
             (
                 "a scrub forgets what it has read",
-                a_stored_pass_goes_on_with_its_next_file_and_a_damaged_note_begins_anew,
+                a_stored_pass_resumes_at_its_next_file_and_a_damaged_schedule_is_reset,
             ),
         ];
         for (name, guard) in guards {

@@ -169,10 +169,10 @@ impl Cutter {
         let backup = node.store.begin_backup();
         // Sync now, so that little is left to sync while votes are paused.
         node.store.sync().map_err(explained)?;
-        let standings = self.standings();
+        let copy_states = self.copy_states();
         let first_step = self.answer(CutProgress::Done);
         if first_step.starts_with(AT_STEP) || first_step.starts_with(COPIES_STEP) {
-            return self.copy_at_restore_point(&backup, target, first_step, standings, turn);
+            return self.copy_at_restore_point(&backup, target, first_step, copy_states, turn);
         }
         expect(&first_step, &["pause"])?;
         loop {
@@ -215,13 +215,13 @@ impl Cutter {
     }
 
     /// Seals the files for each snapshot that the client names, and links or holds the files of the
-    /// last snapshot. `standings` were read before the first snapshot.
+    /// last snapshot. `copy_states` were read before the first snapshot.
     fn copy_at_restore_point(
         &self,
         backup: &OpenBackup<'_>,
         target: Option<&Target>,
         mut step: Vec<u8>,
-        mut standings: Vec<Standing>,
+        mut copy_states: Vec<Standing>,
         turn: Turn,
     ) -> Answer {
         let last_step = last_step(target);
@@ -231,11 +231,11 @@ impl Cutter {
             let files = self.node.store.persist_commit_points().and_then(|()| backup.seal());
             let files = files.map_err(|error| error.to_string())?;
 
-            let earlier = std::mem::replace(&mut standings, self.standings());
+            let earlier = std::mem::replace(&mut copy_states, self.copy_states());
             let counts_replicas = step.starts_with(COPIES_STEP);
             restore_point.slots.retain(|point| {
                 let index = usize::from(point.slot.index());
-                let Some((before, after)) = earlier.get(index).zip(standings.get(index)) else {
+                let Some((before, after)) = earlier.get(index).zip(copy_states.get(index)) else {
                     return false;
                 };
                 // A slot that was dropped or created since the snapshot lacks the snapshot's
@@ -280,7 +280,7 @@ impl Cutter {
     }
 
     /// Returns the state of this server's copy of each slot, indexed by slot.
-    fn standings(&self) -> Vec<Standing> {
+    fn copy_states(&self) -> Vec<Standing> {
         let read_epochs: Vec<_> = self.node.inspect(|core| {
             let now = clock::now();
             let statuses = SlotId::all().map(|slot| core.machine().slot_status(now, slot));

@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_and_peers_come_before_clients_who_have_a_quarter_at_least() {
+    fn files_and_peers_get_descriptors_first_but_clients_keep_a_quarter() {
         for (limit, file_count, peer_count, expected) in [
             (4096, 0, 0, 3776),
             (4096, 10, 256, 3510),

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_database_keeps_its_ten_largest_and_the_sum_of_all() {
+    fn each_database_keeps_its_ten_largest_collections_and_its_total_size() {
         let mut sizes = PageSizes::default();
         for len in [5, 1, 11, 9, 2, 7, 3, 10, 8, 4, 6] {
             sizes.note(&record_names::of_key(3, len.to_string().as_bytes()), len);

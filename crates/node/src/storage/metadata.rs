@@ -481,7 +481,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_kept_is_there_in_the_next_incarnation() {
+    fn the_stored_map_and_welcome_are_read_back_after_a_restart() {
         let dir = tempfile::tempdir().unwrap();
         assert!(Metadata::open(dir.path()).unwrap().is_none());
         let map = metadata_with(dir.path(), 3).map().clone();
@@ -503,7 +503,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_cut_at_any_byte_gives_the_changes_that_are_whole_r9() {
+    fn a_log_truncated_at_any_byte_yields_its_complete_changes_r9() {
         let dir = tempfile::tempdir().unwrap();
         drop(metadata_with(dir.path(), 3));
         let log = dir.path().join("cluster/log");
@@ -534,7 +534,7 @@ mod tests {
     }
 
     #[test]
-    fn a_kill_at_any_step_of_keeping_leaves_the_old_map_or_the_new_one_r9() {
+    fn a_kill_at_any_step_of_storing_a_map_leaves_the_old_map_or_the_new_one_r9() {
         let dir = tempfile::tempdir().unwrap();
         let mut metadata = metadata_with(dir.path(), 3);
         let old = copied(dir.path());
@@ -571,7 +571,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flipped_byte_before_the_last_line_is_damage_with_its_file_and_line() {
+    fn a_flipped_byte_before_the_last_line_is_reported_with_its_file_and_line() {
         let dir = tempfile::tempdir().unwrap();
         drop(metadata_with(dir.path(), 3));
         let log = dir.path().join("cluster/log");
@@ -583,7 +583,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_log_gives_way_to_a_whole_map() {
+    fn a_long_log_is_replaced_by_a_snapshot_of_the_map() {
         let dir = tempfile::tempdir().unwrap();
         let mut metadata = metadata_with(dir.path(), 3);
         let options = journal::Options { log_len_max: metadata.journal.log_len(), ..JOURNAL };
@@ -595,7 +595,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_is_complete_unless_something_acknowledged_may_be_gone() {
+    fn a_copy_is_complete_unless_an_acknowledged_write_may_be_lost() {
         let dir = tempfile::tempdir().unwrap();
         let mut metadata = Metadata::create(dir.path(), &WELCOME).unwrap();
         assert!(metadata.is_complete(), "new");

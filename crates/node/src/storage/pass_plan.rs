@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn few_keys_take_one_pass_and_many_dead_records_a_limited_number() {
+    fn few_keys_need_one_pass_and_many_dead_records_at_most_32_passes() {
         assert_eq!(pass_lens(&[100; 4096], 409_600), [409_600]);
         assert_eq!(pass_lens(&[3200 * MIB], MIB), [100 * MIB; 32]);
         assert_eq!(pass_lens(&[0; 16], 0), [0; 0]);

@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_time_is_refused_with_the_reason() {
+    fn an_invalid_time_is_refused_with_the_reason() {
         let malformed = [
             "", " ", "s", "soon", "-1", "-1s", "NaN", "NaNs", "inf", "5x", "1h30", "1,000ms", "2ä",
         ];

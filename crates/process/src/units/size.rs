@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_size_is_refused_with_the_reason() {
+    fn an_invalid_size_is_refused_with_the_reason() {
         let malformed = [
             "", " ", "k", "GiB", "lots", "-1", "-1g", "NaN", "inf", "0.4", "1.5b", "3x", "2gg",
             "1,000", "1g2m", "2ä",

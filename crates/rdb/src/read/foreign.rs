@@ -27,7 +27,7 @@ pub(super) enum ModuleValue {
 pub(super) fn read_module_value(input: &mut Input<'_>) -> Result<ModuleValue> {
     let id = input.number()?;
     if !matches!(id, module::OLDER_DOCUMENT..=module::CBOR_DOCUMENT) {
-        return skip_behind(id, input).map(ModuleValue::Skipped);
+        return skip_data_after_id(id, input).map(ModuleValue::Skipped);
     }
     ensure(input.number()? == module::STRING, "a document")?;
     let bytes = input.string()?;
@@ -46,7 +46,7 @@ pub(super) fn read_module_value(input: &mut Input<'_>) -> Result<ModuleValue> {
 pub(super) fn read_module_state(input: &mut Input<'_>) -> Result<Item> {
     let id = input.number()?;
     if type_name(id) != INDEXES_TYPE {
-        return skip_behind(id, input).map(Item::ModuleState);
+        return skip_data_after_id(id, input).map(Item::ModuleState);
     }
     // Two numbers follow. The first is Redis's, and says whether the state precedes the keys. The
     // second is the module's count of indexes.
@@ -60,7 +60,7 @@ pub(super) fn read_module_state(input: &mut Input<'_>) -> Result<Item> {
 }
 
 /// Skips the data after a module's id, and returns the name of its type.
-fn skip_behind(id: u64, input: &mut Input<'_>) -> Result<String> {
+fn skip_data_after_id(id: u64, input: &mut Input<'_>) -> Result<String> {
     skip_module_data(input)?;
     Ok(type_name(id))
 }

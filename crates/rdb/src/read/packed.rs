@@ -50,12 +50,12 @@ impl Packed {
             let left_count = Some(take_length(rest, 4)?);
             return Some(Self { packing, index: len - rest.len(), bytes, width, left_count });
         }
-        let told_len = take_length(rest, 4)?;
+        let declared_len = take_length(rest, 4)?;
         if packing == Packing::Ziplist {
             take_length(rest, 4)?;
         }
         let count = take_length(rest, 2)?;
-        if told_len != len || rest.last() != Some(&END) {
+        if declared_len != len || rest.last() != Some(&END) {
             return None;
         }
         let index = len - rest.len();
@@ -155,11 +155,11 @@ fn take_from_listpack<'b>(rest: &mut &'b [u8]) -> Option<Word<'b>> {
     // The word's own length follows, 7 bits per byte, most significant first. Some lengths have a
     // leading zero.
     let len = len_before - rest.len();
-    let mut told_len = 0;
-    while told_len < len {
-        told_len = told_len << 7 | usize::from(rest.split_off_first()? & 0x7f);
+    let mut declared_len = 0;
+    while declared_len < len {
+        declared_len = declared_len << 7 | usize::from(rest.split_off_first()? & 0x7f);
     }
-    (told_len == len).then_some(word)
+    (declared_len == len).then_some(word)
 }
 
 /// Takes an unsigned little-endian number of `len` bytes.

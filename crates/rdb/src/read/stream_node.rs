@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_entry_has_a_limit_of_fields() {
+    fn the_number_of_fields_in_an_entry_is_limited() {
         assert_eq!(field_count(524_288).unwrap(), FIELD_COUNT_MAX);
         assert!(field_count(524_289).is_err());
         assert!(field_count(-1).is_err());

@@ -9,7 +9,7 @@ use crate::{SERVERS, corpus, dump_of, read};
 const COPY_COUNT: usize = 1000;
 
 #[test]
-fn a_cut_or_a_changed_bit_is_found_at_every_byte() {
+fn a_truncation_or_a_flipped_bit_is_detected_at_every_byte() {
     for server in SERVERS {
         let whole = dump_of(server);
         for index in 0..whole.len() {
@@ -22,7 +22,7 @@ fn a_cut_or_a_changed_bit_is_found_at_every_byte() {
 }
 
 #[test]
-fn the_corpus_passes_the_fuzzers_check_also_with_changed_bytes() {
+fn the_corpus_passes_the_fuzzers_check_even_with_changed_bytes() {
     for file in std::fs::read_dir(corpus()).unwrap() {
         let whole = std::fs::read(file.unwrap().path()).unwrap();
         let mut random = fastrand::Rng::with_seed(49);

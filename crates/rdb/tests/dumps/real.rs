@@ -73,7 +73,7 @@ fn all_encodings_give_the_same_elements() {
 }
 
 #[test]
-fn fields_keep_their_deadlines() {
+fn hash_fields_keep_their_expiry_times() {
     for server in ["redis-8.8", "valkey-9.1"] {
         let large = "expiring Hash a=1@4000000000007 b=2@4000000000000 c=3";
         assert_eq!(keys_of(server, 9), [large, "small-fields Hash a=1@4000000000000 b=2"]);
@@ -81,7 +81,7 @@ fn fields_keep_their_deadlines() {
 }
 
 #[test]
-fn what_only_redis_has_is_named() {
+fn unsupported_types_are_reported_by_name() {
     let [array, released, vectors] = &keys_of("redis-8.8", 10)[..] else { panic!("three keys") };
     assert_eq!([array, vectors], ["array array", "vectors vectorset"]);
     assert!(released.ends_with("workers=1-1 ann :1-1@0x1 producers"), "{released}");

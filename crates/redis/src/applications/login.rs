@@ -216,7 +216,7 @@ impl Session {
         let (Some(application), Some(numbering)) = (application, numbering) else {
             self.membership = None;
             self.login.lock_out();
-            self.begin_anew(Numbering::PLAIN);
+            self.reset_connection_state(Numbering::PLAIN);
             return Err(WRONG_PASSWORD.into());
         };
         if has_password && !self.is_sentinel {
@@ -224,7 +224,7 @@ impl Session {
         }
         self.registration.change(|info| info.user.clone_from(&application.name));
         if !is_inside {
-            self.begin_anew(numbering);
+            self.reset_connection_state(numbering);
         }
         self.follow_membership();
         match (is_inside, has_password) {
@@ -266,7 +266,7 @@ impl Session {
     pub(crate) fn leave_application(&mut self) {
         self.awaited_opening = None;
         if self.membership.is_some() {
-            self.begin_anew(Numbering::PLAIN);
+            self.reset_connection_state(Numbering::PLAIN);
             self.registration.change(|info| DEFAULT_USER.clone_into(&mut info.user));
             self.membership = None;
             self.selection = Selection::FIRST;
@@ -275,7 +275,7 @@ impl Session {
 
     /// Ends the connection's subscriptions, watches and tracking, and selects database 0 of
     /// `numbering`.
-    fn begin_anew(&mut self, numbering: Numbering) {
+    fn reset_connection_state(&mut self, numbering: Numbering) {
         self.end_listening();
         self.queue.end_watches();
         self.checked_catalog = None;

@@ -145,7 +145,7 @@ impl ClientBudget {
         let len_max = self.len_max();
         let grown = |held_len: usize| Some(held_len + len).filter(|sum| *sum <= len_max);
         if self.whole.held_len.try_update(Relaxed, Relaxed, grown).is_err() {
-            self.lessen_application(len);
+            self.release_from_application(len);
             return Err(Failure::from(NO_CLIENT_MEMORY));
         }
         SPARE.add(Pool::Sessions, len);
@@ -154,11 +154,11 @@ impl ClientBudget {
 
     fn give_back(&self, len: usize) {
         self.whole.held_len.fetch_sub(len, Relaxed);
-        self.lessen_application(len);
+        self.release_from_application(len);
         SPARE.remove(Pool::Sessions, len);
     }
 
-    fn lessen_application(&self, len: usize) {
+    fn release_from_application(&self, len: usize) {
         if let Some(own) = &self.application_len {
             own.fetch_sub(len, Relaxed);
         }
@@ -239,7 +239,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn claims_get_the_whole_budget_and_not_one_byte_more_while_small_ones_always_pass() {
+    fn large_claims_are_limited_to_the_budget_and_small_claims_always_succeed() {
         let budget = Arc::new(ClientBudget::new(100));
         let [mut large, mut small] = [Claim::default(), Claim::default()];
         assert!(large.grow(UNCOUNTED_LEN_MAX + 100, &budget).is_ok());

@@ -66,7 +66,7 @@ impl Call<'_> {
 
 /// Ends the request's run if blocked clients must be served before this change. Returns `true` if
 /// the run was ended.
-pub(crate) fn leaves_for_waiters(
+pub(crate) fn yields_to_waiters(
     request: &Request<'_>,
     name: &[u8],
     written: &Written,

@@ -222,7 +222,7 @@ fn pop_first<'k>(
     for from in present {
         match pop(from, connection) {
             // Stop at the timeout: each further key could take equally long to be refused.
-            Tried::Refused if is_over(ends_at, connection) => break,
+            Tried::Refused if is_timed_out(ends_at, connection) => break,
             Tried::Nothing | Tried::Refused => {}
             tried => return tried,
         }
@@ -237,7 +237,7 @@ struct Probed<'k> {
     absent: Vec<Awaited<'k>>,
 }
 
-fn is_over(ends_at: Option<Instant>, connection: &dyn Connection) -> bool {
+fn is_timed_out(ends_at: Option<Instant>, connection: &dyn Connection) -> bool {
     ends_at.is_some_and(|at| at <= connection.now())
 }
 
@@ -269,7 +269,7 @@ fn probe<'k>(
             connection.wait(&mut || {});
             // Stop at the client's timeout: each further round could take equally long to be
             // refused.
-            if is_over(ends_at, connection) {
+            if is_timed_out(ends_at, connection) {
                 break;
             }
         }

@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn floats_are_added_as_people_expect() {
+    fn floats_are_added_without_binary_rounding_errors() {
         for (left, right, sum) in [
             ("0.1", "0.2", "0.3"),
             ("10.50", "0.1", "10.6"),

@@ -188,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_is_cut_only_beyond_the_limit() {
+    fn a_command_is_truncated_only_if_it_exceeds_the_limit() {
         let long = vec![b'x'; SHOWN_LEN_MAX - 1];
         for (last, end) in [("y", r#"x" "y""#), ("yz", r#"x" "y" "... (1 more bytes)""#)] {
             let mut line = Vec::new();

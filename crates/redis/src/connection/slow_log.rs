@@ -224,7 +224,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_flood_pushes_out_only_its_own_oldest_entries() {
+    fn a_flood_from_one_owner_evicts_only_that_owners_oldest_entries() {
         let log = SlowLog::default();
         let push = |database, home| log.push(SlowEntry { database, home, ..SlowEntry::default() });
         push(3, None);

@@ -116,7 +116,7 @@ mod tests {
     const KIND: ErrorKind = ErrorKind { code: "ERR", command: None, lacking: None };
 
     #[test]
-    fn recent_errors_are_those_of_ten_seconds_and_a_forgotten_database_has_none() {
+    fn recent_errors_cover_ten_seconds_and_a_forgotten_database_has_none() {
         let errors = DatabaseErrors::default();
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn one_kind_too_many_replaces_the_one_that_has_rested_longest() {
+    fn a_new_kind_beyond_the_limit_replaces_the_least_recently_seen_kind() {
         const NAMES: &str = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJ";
         let errors = DatabaseErrors::default();
         let now = Instant::now();

@@ -87,7 +87,7 @@ mod tests {
     const ALL: Audience = Audience { counted: Databases::ALL, readable: Databases::ALL };
 
     #[test]
-    fn a_script_can_neither_break_the_lines_nor_add_many() {
+    fn error_codes_from_scripts_are_sanitized_and_limited_in_number() {
         let counts = ErrorCounts::default();
         for text in ["NOPERM no", "a:b c", "", "\u{e4}", &"X".repeat(33)] {
             counts.add(0, text.as_bytes());

@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_kind_has_no_word_of_a_client_and_only_expected_errors_are_probes_r165() {
+    fn a_kind_contains_no_client_text_and_only_expected_errors_are_probes_r165() {
         for (row, text, code, command, is_probe) in [
             (Some("get"), "WRONGTYPE Operation\r\n", "WRONGTYPE", Some("get"), false),
             (Some("eval"), "SECRET\r\n", "OTHER", Some("eval"), false),

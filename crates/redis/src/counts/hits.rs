@@ -72,7 +72,7 @@ thread_local! {
 
 /// The prefix of a reply with a tally.
 const MARK: &[u8] = b">2\r\n:";
-const MARK_WITH_COMMANDS: &[u8] = b">3\r\n:";
+const TALLY_PREFIX_WITH_COMMANDS: &[u8] = b">3\r\n:";
 
 /// Maximum length of an encoded tally: its prefix, and two numbers with their line ends.
 const HEAD_LEN_MAX: usize = 50;
@@ -141,7 +141,7 @@ impl Tally {
         let reply_len = reply.len();
         reply.reserve_exact(HEAD_LEN_MAX);
         let has_commands = self.scripted_count > 0;
-        reply.extend_from_slice(if has_commands { MARK_WITH_COMMANDS } else { MARK });
+        reply.extend_from_slice(if has_commands { TALLY_PREFIX_WITH_COMMANDS } else { MARK });
         resp::push_decimal(reply, self.lookups);
         if has_commands {
             reply.extend_from_slice(b"\r\n:");
@@ -161,7 +161,7 @@ impl Tally {
                 let (lookups, rest) = split_number(rest)?;
                 return Some((Self { lookups, ..Self::NONE }, rest));
             }
-            let (lookups, rest) = split_number(reply.strip_prefix(MARK_WITH_COMMANDS)?)?;
+            let (lookups, rest) = split_number(reply.strip_prefix(TALLY_PREFIX_WITH_COMMANDS)?)?;
             let (scripted_count, rest) = split_number(rest.strip_prefix(b":")?)?;
             Some((Self { lookups, scripted_count }, rest))
         };

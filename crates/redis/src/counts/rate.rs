@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_rate_is_that_of_the_last_two_seconds_and_zero_after_a_pause() {
+    fn the_rate_covers_the_last_two_seconds_and_is_zero_after_a_pause() {
         let (mut rate, start) = (Rate::default(), Instant::now());
         let at = |ms| start + Duration::from_millis(ms);
         for ms in 0..10_000 {

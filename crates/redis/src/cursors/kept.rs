@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cursor_moves_only_when_its_reader_has_claimed_the_page_r195() {
+    fn a_cursor_advances_only_if_its_reader_has_claimed_memory_for_the_page_r195() {
         let cursors = Cursors::default();
         let now = Instant::now();
         let id = open(&cursors, &["a", "b", "c"], 0, now).unwrap();
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_same_read_of_another_server_gets_a_page_again_r195() {
+    fn a_page_is_sent_again_only_for_a_read_with_the_same_nonce_r195() {
         let cursors = Cursors::default();
         let now = Instant::now();
         let id = open(&cursors, &["a", "b"], 0, now).unwrap();

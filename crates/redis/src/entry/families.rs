@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_command_has_one_row_and_is_found_in_any_case() {
+    fn each_command_has_one_row_and_its_lookup_ignores_case() {
         assert!(TABLE.all().is_sorted_by(|a, b| a.name < b.name));
         for command in TABLE.all() {
             let found = TABLE.find(command.name.to_uppercase().as_bytes());

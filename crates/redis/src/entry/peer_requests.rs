@@ -36,7 +36,7 @@ impl Shared {
     /// of the settings in time, and its connections may use settings as old as `revision` (R177).
     /// Its questions get empty answers. Its published messages are delivered, except to
     /// applications that have ended their connections since that revision.
-    pub fn hear_from_behind_fence(
+    pub fn handle_broadcast_from_behind_fence(
         &self,
         revision: u64,
         has_gap: bool,

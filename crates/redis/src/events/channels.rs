@@ -32,20 +32,20 @@ const COMMON_PREFIX: &[u8] = b"__key";
 const BATCH_COUNT: usize = 1024;
 
 /// Returns whether a subscription can match channels that begin with `prefix`.
-fn hears_prefix(kind: Kind, name: &[u8], prefix: &[u8]) -> bool {
+fn can_match_prefix(kind: Kind, name: &[u8], prefix: &[u8]) -> bool {
     let literal = kind.literal_part(name);
     let is_open = literal.len() < name.len();
     kind != Kind::Shard && (literal.starts_with(prefix) || is_open && prefix.starts_with(literal))
 }
 
 /// Returns whether a subscription can receive keyspace events.
-fn hears_events(kind: Kind, name: &[u8]) -> bool {
-    hears_prefix(kind, name, KEYSPACE_PREFIX) || hears_prefix(kind, name, KEYEVENT_PREFIX)
+fn can_receive_events(kind: Kind, name: &[u8]) -> bool {
+    can_match_prefix(kind, name, KEYSPACE_PREFIX) || can_match_prefix(kind, name, KEYEVENT_PREFIX)
 }
 
 /// Returns whether a subscription is meant for events, such as `__key*__:*`.
 pub(crate) fn is_for_events(kind: Kind, name: &[u8]) -> bool {
-    name.starts_with(COMMON_PREFIX) && hears_events(kind, name)
+    name.starts_with(COMMON_PREFIX) && can_receive_events(kind, name)
 }
 
 impl Shared {
@@ -62,8 +62,9 @@ impl Shared {
         while events.peek().is_some() {
             let names = self.subscriptions.read();
             let all_patterns = names.get(Kind::Pattern).iter();
-            let patterns: Vec<_> =
-                all_patterns.filter(|(pattern, _)| hears_events(Kind::Pattern, pattern)).collect();
+            let patterns: Vec<_> = all_patterns
+                .filter(|(pattern, _)| can_receive_events(Kind::Pattern, pattern))
+                .collect();
             let channels = names.get(Kind::Channel);
             let first = channels.range(COMMON_PREFIX.to_vec()..).next();
             if patterns.is_empty() && first.is_none_or(|(it, _)| !it.starts_with(COMMON_PREFIX)) {
@@ -116,7 +117,7 @@ impl Shared {
                 None => has_letter(letter),
             })
         };
-        let count = self.subscriptions.disconnect(hears_events, is_owed_events);
+        let count = self.subscriptions.disconnect(can_receive_events, is_owed_events);
         if count > 0 {
             log::warn!("disconnected {count} subscribers, because keyspace events may be lost");
         }
@@ -134,7 +135,7 @@ impl Shared {
         for (audience, letter) in audiences(&classes, database, has_letter, &applications) {
             let prefix = message_of(letter, audience.number, b"", b"", &mut buffer).channel;
             count += self.subscriptions.disconnect(
-                |kind, name| hears_prefix(kind, name, prefix),
+                |kind, name| can_match_prefix(kind, name, prefix),
                 |login| login.numbering().home() == audience.home,
             );
         }
@@ -169,7 +170,7 @@ impl Audience {
         if login.numbering().home() != self.home {
             Admission::Skips
         } else if login.may_read(key) && may_use_database {
-            Admission::Hears
+            Admission::Receives
         } else if login.check(Need::ReadSome).is_ok() {
             Admission::Skips
         } else {

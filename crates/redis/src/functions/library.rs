@@ -32,7 +32,7 @@ impl Library {
     }
 }
 
-fn shown(word: &[u8]) -> String {
+fn truncated(word: &[u8]) -> String {
     format!("{:.128}", String::from_utf8_lossy(word))
 }
 
@@ -52,7 +52,9 @@ fn name_in(source: &[u8]) -> Outcome<&[u8]> {
                 );
             }
             Some((start, given)) if start.eq_ignore_ascii_case(b"name=") => name = Some(given),
-            _ => return Err(format!("ERR Invalid metadata value given: {}", shown(word)).into()),
+            _ => {
+                return Err(format!("ERR Invalid metadata value given: {}", truncated(word)).into());
+            }
         }
     }
     let name = name.ok_or("ERR Library name was not given")?;
@@ -61,7 +63,7 @@ fn name_in(source: &[u8]) -> Outcome<&[u8]> {
         return Err("ERR Library names can only contain letters, numbers, or underscores(_) and must be at least one character long".into());
     }
     if !engine.eq_ignore_ascii_case(b"lua") {
-        return Err(format!("ERR Engine '{}' not found", shown(engine)).into());
+        return Err(format!("ERR Engine '{}' not found", truncated(engine)).into());
     }
     Ok(name)
 }

@@ -38,7 +38,7 @@ const ALL_CHANNELS: ChannelSpace = ChannelSpace { kind: Kind::Channel, databases
 const SPARE_PART: usize = 10;
 
 /// Returns whether a subscription receives announcements of a new master.
-pub(crate) fn hears_of_changes(kind: Kind, name: &[u8]) -> bool {
+pub(crate) fn receives_master_changes(kind: Kind, name: &[u8]) -> bool {
     kind != Kind::Shard
         && is_for_sentinels(name)
         && CHANNELS.iter().any(|it| glob::matches(name, it))

@@ -157,7 +157,7 @@ mod tests {
     use crate::pubsub::subscriptions::Kind;
 
     #[test]
-    fn an_envelope_gives_back_its_reply_with_counts_and_each_name_once() {
+    fn an_envelope_returns_its_reply_with_counts_and_without_duplicate_names() {
         let message = |count_offset| Notice::Message {
             space: ChannelSpace::everywhere(Kind::Shard),
             channel: b"c".to_vec(),

@@ -149,7 +149,7 @@ impl Subscriber {
 /// Whether a subscriber's permissions let it receive a message.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Admission {
-    Hears,
+    Receives,
     Skips,
     /// The subscriber is no longer allowed its subscription, and is disconnected.
     Goes,
@@ -222,7 +222,7 @@ impl Registry {
         // A subscriber without read permission is disconnected, except on Sentinel's channels. Any
         // user may subscribe to those, so there the client's message is only skipped.
         self.deliver_to(messages, own, is_allowed, |login, channel| match login.may_read(channel) {
-            true => Admission::Hears,
+            true => Admission::Receives,
             false if is_for_sentinels(channel) && !login.is_pending() => Admission::Skips,
             false => Admission::Goes,
         })
@@ -233,7 +233,7 @@ impl Registry {
     pub(crate) fn announce(&self, message: Message<'_>, is_chosen: impl Fn(&Login) -> bool) {
         let admit = |login: &Login, _: &[u8]| match (login.is_pending(), is_chosen(login)) {
             (true, _) => Admission::Goes,
-            (false, true) => Admission::Hears,
+            (false, true) => Admission::Receives,
             (false, false) => Admission::Skips,
         };
         self.deliver_to(&[message], OwnChannels::NONE, |_| true, admit);
@@ -335,7 +335,7 @@ pub(crate) fn queue<'s>(
     let (mut in_resp2, mut in_resp3, mut sum) = (None, None, 0);
     for (id, subscriber) in subscribers {
         let protocol = match subscriber.admission(admit) {
-            (protocol, Admission::Hears) => protocol,
+            (protocol, Admission::Receives) => protocol,
             (_, Admission::Skips) => continue,
             (_, Admission::Goes) => {
                 subscriber.outlet.close();

@@ -38,13 +38,13 @@ const TOO_MUCH: &str =
 
 /// The cache key for a call whose reply does not depend on the request's changes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Wording {
+pub(super) struct ReplyKey {
     args: Vec<Vec<u8>>,
     is_resp3: bool,
     database: u8,
 }
 
-impl Wording {
+impl ReplyKey {
     pub(super) fn of(call: &Call<'_>) -> Self {
         let args = call.args.iter().map(|arg| arg.to_vec()).collect();
         Self { args, is_resp3: call.protocol() == Protocol::Resp3, database: call.cx.database }
@@ -93,7 +93,7 @@ pub(super) struct Answers {
     pub(super) key_counts: BTreeMap<u8, usize>,
     pub(super) keys: BTreeMap<Filter, Vec<Vec<u8>>>,
     pub(super) listings: BTreeMap<Filter, Listing>,
-    pub(super) replies: BTreeMap<Wording, Outcome<Vec<u8>>>,
+    pub(super) replies: BTreeMap<ReplyKey, Outcome<Vec<u8>>>,
     /// The seed of `RANDOMKEY`, fixed at the first run.
     pub(super) seed: Option<u64>,
     /// The attempt of the request's transaction under whose locks the keys and counts were fetched.
@@ -134,7 +134,7 @@ impl Answers {
 
     /// Blocks the run while it fetches an answer that is not cached. An error from `ask` fails only
     /// the command, not the request.
-    pub(super) fn ask_anew<T>(
+    pub(super) fn ask_uncached<T>(
         &mut self,
         call: &Call<'_>,
         keyspace: &mut Keyspace<'_>,
@@ -179,14 +179,14 @@ impl Answers {
         call: &Call<'_>,
         cx: &Inquiry<'_>,
     ) -> Outcome<()> {
-        if self.replies.contains_key(&Wording::of(call)) {
+        if self.replies.contains_key(&ReplyKey::of(call)) {
             return Ok(());
         }
         self.footprint.take_question(call)?;
         let mut reply = Vec::new();
         let ran = describe(call, cx, &mut Writer::new(&mut reply, call.protocol()));
         self.footprint.take(reply.len())?;
-        self.replies.insert(Wording::of(call), ran.map(|()| reply));
+        self.replies.insert(ReplyKey::of(call), ran.map(|()| reply));
         Ok(())
     }
 
@@ -223,7 +223,7 @@ mod tests {
     use crate::call::CallContext;
 
     #[test]
-    fn a_request_may_ask_until_it_has_waited_for_its_limit_r88() {
+    fn a_request_may_query_the_servers_until_its_wait_limit_is_reached_r88() {
         let cx = CallContext::new(protocol::Limits::default());
         let call = Call::parse(vec![b"info"[..].into()], cx).unwrap();
         let may_ask = |waited| AnswerCost { len: 0, waited }.take_question(&call).is_ok();

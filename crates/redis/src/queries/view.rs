@@ -12,7 +12,7 @@ use record_names::cursors::{
 use resp::Writer;
 use search::{Overlay, Schema};
 
-use super::answers::{Answers, CachedAnswers, Wording};
+use super::answers::{Answers, CachedAnswers, ReplyKey};
 use super::inquiry::{Describe, Inquiry};
 use super::listing::{Filter, Placed};
 use super::own_index::OwnIndex;
@@ -258,7 +258,7 @@ impl<'a> RunView<'a> {
         keyspace: &mut Keyspace<'_>,
         ask: impl Fn(&Inquiry<'_>) -> Outcome<T>,
     ) -> Outcome<T> {
-        self.answers.ask_anew(call, keyspace, ask)
+        self.answers.ask_uncached(call, keyspace, ask)
     }
 
     /// Writes the reply that a call would get outside a request.
@@ -270,7 +270,7 @@ impl<'a> RunView<'a> {
         out: &mut Writer<'_>,
     ) -> Outcome<()> {
         self.answers.ask(keyspace, |answers, cx| answers.fetch_reply(describe, call, cx))?;
-        let Some(reply) = self.answers.replies.get(&Wording::of(call)) else {
+        let Some(reply) = self.answers.replies.get(&ReplyKey::of(call)) else {
             unreachable!("it was fetched")
         };
         out.raw(reply.as_ref().map_err(Failure::clone)?);
@@ -299,7 +299,7 @@ mod tests {
     use crate::call::CallContext;
 
     #[test]
-    fn a_search_reads_only_the_keys_that_its_run_has_written_since_the_last_one_r88() {
+    fn a_search_reads_only_the_keys_written_since_its_runs_previous_search_r88() {
         let order = CallContext::new(protocol::Limits::default()).scan_order;
         let schema = Arc::new(Schema::parse(&[b"SCHEMA", b"a", b"TAG"]).unwrap());
         let answers = CachedAnswers::default();

@@ -388,7 +388,7 @@ mod tests {
     use crate::script::cache::ScriptCache;
 
     #[test]
-    fn a_name_has_marks_only_for_the_databases_in_its_reach_r120() {
+    fn a_forwarded_name_lists_only_the_databases_that_its_command_can_use_r120() {
         let plain = CallContext::new(protocol::Limits::default());
         let numbering = Numbering::of_application(&[63, 16]).unwrap();
         let own = CallContext { numbering, settings_revision: 7, ..plain };
@@ -409,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn a_source_from_the_limit_on_travels_as_its_hash_once_it_was_forwarded_r107() {
+    fn a_long_source_is_sent_as_its_hash_after_it_was_forwarded_once_r107() {
         let cx = CallContext::new(protocol::Limits::default());
         for (len, is_hashed) in [(HASHED_SOURCE_LEN_MIN - 1, false), (HASHED_SOURCE_LEN_MIN, true)]
         {

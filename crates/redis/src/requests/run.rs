@@ -95,7 +95,7 @@ impl Request<'_> {
             records.stored.mark_as_drain();
         }
         if let Some(written) = written
-            && !holds::leaves_for_waiters(self, key, &written, time.now_ms, &mut records)?
+            && !holds::yields_to_waiters(self, key, &written, time.now_ms, &mut records)?
         {
             records.write(key, written);
         }
@@ -121,7 +121,7 @@ impl Request<'_> {
         }
         // A watched key that has changed fails the transaction.
         for (key, version) in self.watched() {
-            if !records.version(key, now_ms)?.is_still(version, now_ms) {
+            if !records.version(key, now_ms)?.is_unchanged_since(version, now_ms) {
                 Writer::new(out, protocol).null_array();
                 return Ok(());
             }
@@ -223,7 +223,7 @@ impl Request<'_> {
             {
                 return Err(OVER_LIMIT);
             }
-            if holds::leaves_for_waiters(self, name, written, *now_ms, records)? {
+            if holds::yields_to_waiters(self, name, written, *now_ms, records)? {
                 return Ok(true);
             }
         }

@@ -65,7 +65,7 @@ type Execute<'e> = &'e mut dyn FnMut(Vec<Request<'_>>) -> Vec<Vec<u8>>;
 impl Version {
     /// Returns whether nothing was written and nothing has expired since the key had the version
     /// `text`.
-    pub(super) fn is_still(self, text: &[u8], now_ms: u64) -> bool {
+    pub(super) fn is_unchanged_since(self, text: &[u8], now_ms: u64) -> bool {
         let number = |digits: &[u8]| str::from_utf8(digits).ok()?.parse::<u64>().ok();
         let mut parts = text.splitn(2, |byte| *byte == b'@');
         let version = parts.next().unwrap_or_default();

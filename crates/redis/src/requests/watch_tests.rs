@@ -50,11 +50,11 @@ fn commits(commands: &str, watch_ms: u64, exec_ms: u64, is_swept: bool) -> bool 
     }
     let newest = store.newest(SlotId::FIRST, b"k", exec_ms).unwrap();
     let present = newest.map(|Entry { lsn, is_live }| Version { number: lsn.0, is_live });
-    present.unwrap_or_default().is_still(&version, exec_ms)
+    present.unwrap_or_default().is_unchanged_since(&version, exec_ms)
 }
 
 /// Returns whether `EXEC` fails if and only if a key or field has expired since `WATCH`.
-fn goes_by_deadlines() -> bool {
+fn exec_fails_only_after_expiry() -> bool {
     let fields: Vec<_> = (0..=FIELD_COUNT_MAX).map(|number| format!("f{number}")).collect();
     let many = format!(
         "HSET k {} v stays v,HPEXPIREAT k 10 FIELDS {} {}",
@@ -79,10 +79,10 @@ fn goes_by_deadlines() -> bool {
 }
 
 #[test]
-fn a_watch_goes_by_deadlines_and_not_by_sweeps_r45() {
-    assert!(goes_by_deadlines());
+fn a_watch_fails_when_a_key_expires_and_not_when_it_is_swept_r45() {
+    assert!(exec_fails_only_after_expiry());
     for name in ["a watch that outlasts a field", "a watch that takes a sweep for a change"] {
         let _planted = mutant::Planted::new(name, [name]);
-        assert!(!goes_by_deadlines(), "{name:?} is not found");
+        assert!(!exec_fails_only_after_expiry(), "{name:?} is not found");
     }
 }

@@ -51,8 +51,8 @@ fn execute_one(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Vec<u8>) 
         let mut read = || keyspace.read_outline(key, &mut |current| _ = call.change(current, out));
         // An inspection such as `TTL` does not count as a use of its key, even among commands that
         // do (R94).
-        let is_look = call.command.is(Flag::NoTouch);
-        return if is_look { bitcask::counting_uses(false, read) } else { read() };
+        let is_inspection = call.command.is(Flag::NoTouch);
+        return if is_inspection { bitcask::counting_uses(false, read) } else { read() };
     }
     if !call.command.is(Flag::Blind) {
         return execute_on_value(call, key, keyspace, out);

@@ -36,7 +36,7 @@ impl RunMemory {
         if len > self.reserved_len {
             check_request(len).inspect_err(|_| {
                 if self.script_len > 0 && len <= lone_request_len_max() {
-                    script::note_crowded();
+                    script::note_memory_contention();
                 }
             })?;
             records.reserve(len).map_err(failure)?;

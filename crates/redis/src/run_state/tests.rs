@@ -129,7 +129,7 @@ fn a_script_with_large_changes_leaves_its_servers_lock_at_once_r69() {
 }
 
 #[test]
-fn a_large_value_that_is_looked_at_many_times_is_read_twice() {
+fn a_large_value_that_is_accessed_many_times_is_read_from_the_store_only_twice() {
     let mut store = Store::with_value(&vec![b'v'; VALUE_LEN]);
     let looks = ["strlen k", "getrange k 0 1", "ttl k", "persist k", "exists k", "setnx k v"];
     let mut replies = Vec::new();
@@ -147,7 +147,7 @@ fn a_large_value_that_is_looked_at_many_times_is_read_twice() {
 }
 
 #[test]
-fn what_follows_a_savepoint_is_undone_without_a_trace_or_kept_whole() {
+fn changes_after_a_savepoint_are_either_fully_undone_or_fully_kept() {
     let commands = [
         "append K tail",
         "append K tail",
@@ -196,7 +196,7 @@ fn what_follows_a_savepoint_is_undone_without_a_trace_or_kept_whole() {
 }
 
 #[test]
-fn a_script_whose_reply_would_pass_the_limit_is_undone() {
+fn a_script_whose_reply_would_exceed_the_limit_is_undone() {
     for (end, fits) in [
         ("return 'abc'", true),
         ("return 'abcd'", false),
@@ -240,7 +240,7 @@ fn reply_on_small_stack(source: &str) -> String {
 }
 
 #[test]
-fn the_deepest_recursion_of_every_kind_needs_none_of_the_threads_stack() {
+fn deep_recursion_in_a_script_does_not_use_the_threads_stack() {
     let overflows = [
         "('x'):gsub('x', f)",
         "('x'):gsub('x', setmetatable({}, {__index = f}))",
@@ -279,7 +279,7 @@ fn the_deepest_recursion_of_every_kind_needs_none_of_the_threads_stack() {
 }
 
 #[test]
-fn a_collection_that_begins_on_a_full_stack_leaves_the_state_usable_for_other_threads() {
+fn garbage_collection_on_a_full_stack_leaves_the_state_usable_by_other_threads() {
     // A table grows without starting a garbage collection, so a collection is due when `rep`
     // begins.
     let source = "
@@ -341,7 +341,7 @@ fn a_scripts_seed_decides_only_its_own_calls_of_math_random() {
 }
 
 #[test]
-fn a_collection_that_begins_on_a_full_list_of_calls_leaves_the_state_usable_for_other_threads() {
+fn garbage_collection_at_the_call_limit_leaves_the_state_usable_by_other_threads() {
     // `last` finds the depth at which Lua's stack overflows.
     let source = "
         local t, rep, last = {}, string.rep, 0
@@ -363,7 +363,7 @@ fn a_collection_that_begins_on_a_full_list_of_calls_leaves_the_state_usable_for_
 }
 
 #[test]
-fn a_scripts_command_gets_all_its_words_wherever_their_packing_ends() {
+fn a_scripts_command_gets_all_arguments_even_if_they_overflow_the_packing_buffer() {
     // The buffer for packed words holds 2,048 bytes, including two bytes for the length of each
     // word.
     let source = "
@@ -379,7 +379,7 @@ fn a_scripts_command_gets_all_its_words_wherever_their_packing_ends() {
 }
 
 #[test]
-fn whole_numbers_become_the_texts_that_c_writes_and_are_read_back() {
+fn whole_numbers_are_formatted_and_parsed_as_in_c() {
     let source = "
         for _, size in ipairs({0, 1, 9, 10, 1e9, 1e14 - 1, 1e14, 1e15 - 1, 1e15, 2^53, 1e18, 0.5}) do
             for _, number in ipairs({size, -size}) do

@@ -319,8 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn an_application_loads_its_share_and_not_one_byte_more_and_clients_without_an_application_the_rest_r123()
-     {
+    fn script_load_limits_an_application_to_its_quota_and_leaves_others_the_rest_r123() {
         // A space of 20,000 bytes leaves 16,000 bytes for `SCRIPT LOAD`.
         let plain = ScriptCache::within(20_000);
         let [first, second] = [(); 2].map(|()| plain.for_application());
@@ -333,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_of_sources_evicts_only_those_of_its_own_application_r123() {
+    fn a_flood_of_scripts_evicts_only_scripts_of_the_same_application_r123() {
         let sources = ForwardedSources::within(20_000);
         let [quiet, noisy] = [16, 17].map(|number| sources.of(Owner::of_home(number).unwrap()));
         quiet.add_evaluated(&source(0, 1000));

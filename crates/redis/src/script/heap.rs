@@ -80,12 +80,12 @@ pub(super) fn set_claim(claimed_len: usize) {
 /// Records that this thread's script was refused memory, whether or not it catches the error.
 pub(super) fn note_refusal() {
     if HEAP.get().was_restricted {
-        note_crowded();
+        note_memory_contention();
     }
 }
 
 /// Records that other clients held memory that this thread's script needed.
-pub(crate) fn note_crowded() {
+pub(crate) fn note_memory_contention() {
     let heap = HEAP.get();
     HEAP.set(Heap { needs_claim: !heap.is_claimed, ..heap });
 }
@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_heaps_together_keep_within_their_pool_and_what_the_others_leave_r78() {
+    fn all_heaps_together_stay_within_their_pool_and_the_free_memory_r78() {
         for (all_len, left_len, expected) in
             [(0, 120, 30), (0, 40, 10), (20, 90, 10), (18, 30, 3), (30, 90, 0), (31, 90, 0)]
         {

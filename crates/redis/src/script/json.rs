@@ -92,7 +92,7 @@ impl<'a> Tokens<'a> {
             self.offset += len;
             return token;
         }
-        match self.has_all_numbers && is_only_c(rest) {
+        match self.has_all_numbers && is_c_only_number(rest) {
             true => self.number("invalid number"),
             false => Token::Invalid("invalid token"),
         }
@@ -101,7 +101,7 @@ impl<'a> Tokens<'a> {
     fn number(&mut self, refusal: &'static str) -> Token<'a> {
         let rest = self.rest();
         match read_number(rest) {
-            Some((number, len)) if self.has_all_numbers || !is_only_c(rest) => {
+            Some((number, len)) if self.has_all_numbers || !is_c_only_number(rest) => {
                 self.offset += len;
                 Token::Number(number)
             }
@@ -177,7 +177,7 @@ fn read_unicode(text: &[u8]) -> Option<(char, usize)> {
 }
 
 /// Returns whether a text begins with a number that is valid in C but not in JSON.
-fn is_only_c(text: &[u8]) -> bool {
+fn is_c_only_number(text: &[u8]) -> bool {
     let digits = text.strip_prefix(b"-").unwrap_or(text);
     let word = digits.get(..3).unwrap_or_default();
     matches!(digits, [b'0', b'0'..=b'9' | b'x' | b'X', ..])

@@ -57,7 +57,7 @@ mod words;
 
 pub use deadline::TIME_MAX as SHORT_RUN_MAX;
 pub(crate) use deadline::{passed_short_limit, used_time, with_extension};
-pub(crate) use heap::note_crowded;
+pub(crate) use heap::note_memory_contention;
 pub(crate) use kill::{kill_all_long_runs, kill_long_runs_of};
 pub(crate) use limits::check_time;
 pub(crate) use overruns::with_time;

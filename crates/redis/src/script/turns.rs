@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn two_owners_have_a_long_turn_each_and_a_third_has_none_r123() {
+    fn two_owners_get_one_long_turn_each_and_a_third_owner_gets_none_r123() {
         static TURNS: Turns = Turns::new(LONG_COUNT_MAX);
         let first = TURNS.try_take(owner(16)).unwrap();
         assert!(TURNS.try_take(owner(16)).is_none());
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn an_owner_with_many_scripts_lets_a_waiting_one_go_first_r123() {
+    fn an_owner_with_many_scripts_lets_another_waiting_owner_go_first_r123() {
         static TURNS: Turns = Turns::new(1);
         let order = Mutex::new(Vec::new());
         let run = |number| {

@@ -400,7 +400,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_state_keeps_its_scripts_and_nothing_else_after_one_was_interrupted() {
+    fn a_state_keeps_only_its_compiled_scripts_after_an_interrupted_script() {
         let mut vm = Box::new(Vm::new().unwrap());
         let (kept, _) = vm.compiled(b"return 7", None, Origin::Script).unwrap();
         for source in [

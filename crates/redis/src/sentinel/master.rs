@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_client_gets_the_oldest_server_with_room_r72() {
+    fn a_new_client_is_sent_to_the_oldest_server_that_is_not_full_r72() {
         for (rooms, chosen) in [(["room"; 2], 1), (["full", "room"], 2), (["full"; 2], 1)] {
             let texts = [0, 1].map(|it| format!("{} [::1]:1 {it} a:1 b:2 {}", it + 1, rooms[it]));
             let all = texts.map(|text| Candidate::parse(&text).unwrap());

@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn one_server_is_the_master_also_if_sentinel_names_none_r163() {
+    fn a_shard_has_a_master_even_if_sentinel_names_none_r163() {
         for (servers, named_index, ids) in [
             ("10 20 30", Some(1), [2, 1, 3]),
             ("10 20 -", None, [3, 1, 2]),

@@ -268,7 +268,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_of_ipv6_has_no_brackets() {
+    fn an_ipv6_address_is_shown_without_brackets() {
         let address = HostPort { host: "::1".into(), port: 7000 };
         let node = Node { id: "a".into(), address, master_id: None };
         assert_eq!(node_line(&node, "a"), "a ::1:7000@0 myself,master - 0 0 1 connected 0-16383\n");

@@ -20,7 +20,7 @@ use crate::command::{Command, command};
 use crate::connection::permissions::{check_channel, check_own_channels};
 use crate::connection::session::Context;
 use crate::events::channels::is_for_events;
-use crate::peers::sentinel::hears_of_changes;
+use crate::peers::sentinel::receives_master_changes;
 use crate::pubsub::envelope::NO_COUNT;
 use crate::pubsub::subscriptions::Kind::{self, Channel, Pattern, Shard};
 use crate::pubsub::subscriptions::{Subscriptions, subscription_len};
@@ -136,7 +136,7 @@ fn subscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()> {
             format!("ERR a connection has at most {SUBSCRIPTION_COUNT_MAX} subscriptions").into()
         );
     }
-    if names.iter().any(|name| hears_of_changes(kind, name)) {
+    if names.iter().any(|name| receives_master_changes(kind, name)) {
         // Look up the current master now, so that later changes are announced.
         cx.servers().exchange().look_up_masters(&[]);
     }

@@ -197,7 +197,9 @@ impl Table {
             for id in ids {
                 let Some(tracker) = self.clients.get(id) else { continue };
                 let is_own = writer == Some(*id) && tracker.is_noloop();
-                if !is_own && tracker.may_hear_of(database, applications.home_of(database), key) {
+                if !is_own
+                    && tracker.may_be_notified_of(database, applications.home_of(database), key)
+                {
                     lists.entry(*id).or_default().insert(key.to_vec());
                 }
             }

@@ -95,7 +95,7 @@ impl Tracker {
 
     /// Returns whether the client's user may currently learn of a key. `home` is the stored
     /// database 0 of the application that owns the key's database.
-    pub(super) fn may_hear_of(&self, database: u8, home: Option<u8>, key: &[u8]) -> bool {
+    pub(super) fn may_be_notified_of(&self, database: u8, home: Option<u8>, key: &[u8]) -> bool {
         let login = &mut self.state().client.login;
         login.refresh();
         let may_use_database = match login.numbering().home() {

@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_worker_is_waited_for_until_it_blocks_again_or_its_time_is_over_r58() {
+    fn shutdown_waits_for_a_worker_until_it_blocks_again_or_times_out_r58() {
         let start = Instant::now();
         let pop = LastPop::default();
         let listed = pop.clone();

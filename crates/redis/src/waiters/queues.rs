@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hint_wakes_the_oldest_of_each_type_and_all_readers_of_a_stream() {
+    fn a_hint_wakes_the_oldest_client_of_each_queue_and_all_readers_of_a_stream() {
         let (mut waiters, now) = waiting(&[
             (List, "ab"),
             (List, "b"),
@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_leaves_passes_on_what_no_empty_try_has_followed_r57() {
+    fn a_leaving_client_passes_on_its_turn_unless_its_try_found_nothing_r57() {
         // Client 1 leaves before its try, during a try that gets an element, or after a try that
         // has found nothing.
         for (step_count, woken) in [(0, vec![2]), (1, vec![2]), (2, vec![])] {
@@ -385,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hint_wakes_one_consumer_of_each_group_and_their_number_grows_while_they_are_served() {
+    fn a_hint_wakes_one_consumer_per_group_and_served_consumers_wake_ever_more() {
         let consumers = b"gggggh".map(|group| (Group([group].into()), "s"));
         let (mut waiters, now) = waiting(&consumers);
         assert_eq!(waiters.hint(b"s"), [1, 6]);
@@ -398,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pop_wakes_a_client_for_each_element_that_is_left_in_whatever_order_clients_leave() {
+    fn a_pop_wakes_one_client_per_remaining_element_in_any_order_of_leaving() {
         let popped = |rest_count| Leaving::Popped { index: 0, rest_count };
         let (mut waiters, now) = waiting(&vec![(List, "a"); 9]);
         waiters.hint(b"a");
@@ -423,7 +423,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_first_of_a_queue_polls_and_it_wakes_the_next_if_it_finds_something() {
+    fn only_the_first_client_of_a_queue_polls_and_it_wakes_the_next_when_it_leaves() {
         let (mut waiters, now) = waiting(&[(List, "a"), (List, "ab"), (List, "a")]);
         let steps = [1, 2, 3].map(|client| waiters.step(now + POLL_EVERY, client));
         assert_eq!(steps, [WaitStep::Try([0].into()), WaitStep::Try([1].into()), ASLEEP]);
@@ -431,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_behind_one_that_is_stuck_tries_after_some_polls() {
+    fn a_client_behind_a_stuck_client_tries_after_some_polls() {
         let (mut waiters, now) = waiting(&[(List, "a"), (List, "a")]);
         let asleep =
             (1..99).take_while(|count| waiters.step(now + POLL_EVERY * *count, 2) == ASLEEP);
@@ -439,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wait_ends_at_its_time_or_when_it_is_told() {
+    fn a_wait_ends_at_its_timeout_or_when_it_is_unblocked() {
         let ((mut waiters, now), short) = (waiting(&[(List, "a")]), POLL_EVERY / 4);
         waiters.add(2, (List, vec![b"a".to_vec()]), (now, Some(now + short)));
         assert_eq!(waiters.step(now, 2), WaitStep::Sleep(short));

@@ -30,7 +30,7 @@ fn fill(name: char, random: &mut Rng) -> [Step; 2] {
 }
 
 #[test]
-fn large_results_are_those_of_redis_and_can_be_changed() {
+fn large_results_match_redis_and_can_be_edited() {
     let Some(mut reference) = Reference::start() else { return };
     for seed in 0..12 {
         let mut random = Rng::with_seed(seed);

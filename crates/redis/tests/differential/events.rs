@@ -19,12 +19,12 @@ type Events = BTreeMap<String, Vec<String>>;
 
 /// Collects Ringcask's events of the selected classes.
 #[derive(Clone)]
-pub(crate) struct Heard {
+pub(crate) struct ReceivedEvents {
     classes: Vec<u8>,
     events: Events,
 }
 
-impl Heard {
+impl ReceivedEvents {
     pub(crate) fn add(&mut self, KeyEvent { class, what, name }: KeyEvent<'_>) {
         if self.classes.contains(&class) {
             let (database, key) = record_names::key_in(name).unwrap();
@@ -37,7 +37,7 @@ impl Heard {
 impl Local {
     /// Executes a command, and returns the events of all its keys.
     pub(crate) fn events_of(&mut self, line: &str) -> Vec<String> {
-        self.heard = Some(Heard { classes: b"g$ht".into(), events: Events::new() });
+        self.heard = Some(ReceivedEvents { classes: b"g$ht".into(), events: Events::new() });
         self.ask(line);
         self.heard.take().unwrap().events.into_values().flatten().collect()
     }
@@ -78,7 +78,7 @@ fn compare(steps: &[Step], classes: Vec<u8>, reference: &mut Reference) -> (Vec<
     redis.say(&[b"CONFIG", b"SET", b"notify-keyspace-events", &[b"K", &classes[..]].concat()]);
     let mut subscriber = Resp::connect(reference.address);
     subscriber.say(&[b"PSUBSCRIBE", b"__keyspace@*"]);
-    let heard = Some(Heard { classes, events: Events::new() });
+    let heard = Some(ReceivedEvents { classes, events: Events::new() });
     let mut local = Local { heard, ..Local::new(64) };
     local.cx.chunk_len = 2;
     local.cx.plain_len_max = 4 * local.cx.chunk_len;

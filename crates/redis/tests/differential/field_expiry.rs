@@ -8,7 +8,7 @@ use redis::{FieldExpiry, Request};
 use super::compare::Side as _;
 use super::local::Local;
 
-fn stopped(leaf_len_max: usize) -> Local {
+fn with_stopped_clock(leaf_len_max: usize) -> Local {
     Local { is_clock_stopped: true, ..Local::new(leaf_len_max) }
 }
 
@@ -41,8 +41,8 @@ impl Local {
 fn every_command_sees_an_expired_field_as_deleted_r73() {
     for (seed, field_count) in [(0, 2), (1, 5), (2, 20), (3, 40)] {
         let mut random = fastrand::Rng::with_seed(seed);
-        let mut local = stopped(64);
-        let mut model = stopped(1024);
+        let mut local = with_stopped_clock(64);
+        let mut model = with_stopped_clock(1024);
         let mut deadlines = BTreeMap::new();
         for step in 0..1000 {
             let field = format!("f{}", random.u8(..field_count));
@@ -96,7 +96,7 @@ fn every_command_sees_an_expired_field_as_deleted_r73() {
 }
 
 #[test]
-fn a_hash_vanishes_with_its_last_field_and_keeps_its_own_expiry_r73() {
+fn a_hash_expires_with_its_last_field_and_keeps_its_own_expiry_r73() {
     // Each case lists the commands that run at time 10, when `a` has expired, then the expected
     // expiry of the key, and the expected expiry of its record.
     for (lines, own, end_ms) in [
@@ -115,7 +115,7 @@ fn a_hash_vanishes_with_its_last_field_and_keeps_its_own_expiry_r73() {
         ("HSET h b 1", ":-1", None),
         ("SET h v KEEPTTL", ":-1", None),
     ] {
-        let mut local = stopped(1024);
+        let mut local = with_stopped_clock(1024);
         for line in ["HSET h a 1 b 2", "HPEXPIRE h 10 FIELDS 1 a", "HPEXPIRE h 20 FIELDS 1 b"] {
             local.ask(line);
         }
@@ -135,8 +135,8 @@ fn a_hash_vanishes_with_its_last_field_and_keeps_its_own_expiry_r73() {
 }
 
 #[test]
-fn a_hash_that_loses_its_deadlines_has_the_bytes_of_one_that_never_had_any() {
-    let mut local = stopped(1024);
+fn removing_a_hashs_deadlines_restores_its_original_bytes() {
+    let mut local = with_stopped_clock(1024);
     local.ask("HSET h a 1");
     let before = local.records.clone();
     local.ask("HPEXPIRE h 10 FIELDS 1 a");
@@ -146,8 +146,8 @@ fn a_hash_that_loses_its_deadlines_has_the_bytes_of_one_that_never_had_any() {
 }
 
 #[test]
-fn no_command_pays_for_all_expired_fields_r73() {
-    let mut local = stopped(1024);
+fn a_commands_cost_does_not_grow_with_the_number_of_expired_fields_r73() {
+    let mut local = with_stopped_clock(1024);
     local.fill(5000, "a-value-of-some-length");
     local.cx.now_ms = 100;
     for (line, reply, write_count_max) in [
@@ -179,7 +179,7 @@ fn no_command_pays_for_all_expired_fields_r73() {
 #[test]
 fn a_removal_of_expired_fields_ends_after_256_kib() {
     for (len, left) in [(256 << 10, ":2\r\n"), ((256 << 10) - 1, ":1\r\n")] {
-        let mut local = stopped(1024);
+        let mut local = with_stopped_clock(1024);
         local.fill(3, &"v".repeat(len - "f0".len()));
         local.cx.now_ms = 100;
         assert_eq!(local.remove_expired(9), left);
@@ -188,7 +188,7 @@ fn a_removal_of_expired_fields_ends_after_256_kib() {
 
 #[test]
 fn a_scan_and_the_check_of_deadlines_notice_any_missing_page() {
-    let mut whole = stopped(64);
+    let mut whole = with_stopped_clock(64);
     whole.fill(20, "v");
     let id = record_names::PagesId::in_head(&whole.records[&b"h"[..]].0).unwrap();
     for page in whole.records.keys().filter(|it| record_names::is_page(it) && **it != id.anchor()) {
@@ -201,7 +201,7 @@ fn a_scan_and_the_check_of_deadlines_notice_any_missing_page() {
 
 #[test]
 fn a_piece_gives_each_field_the_deadline_of_its_last_row() {
-    let mut local = stopped(1024);
+    let mut local = with_stopped_clock(1024);
     local.cx.now_ms = 10;
     let rows = ["a 1 50", "b 1 50", "c 1 5", "d 1 5", "d 2", "e 1 "];
     let rows = rows.map(|row| row.split(' ').map(Vec::from).collect());
@@ -210,13 +210,13 @@ fn a_piece_gives_each_field_the_deadline_of_its_last_row() {
 }
 
 #[test]
-fn a_script_sees_the_version_of_redis_whose_fields_expire() {
-    assert!(stopped(1024).eval("return redis.REDIS_VERSION").contains("7.4."));
+fn a_script_sees_a_redis_version_that_supports_field_expiry() {
+    assert!(with_stopped_clock(1024).eval("return redis.REDIS_VERSION").contains("7.4."));
 }
 
 #[test]
-fn deletes_on_a_condition_announce_only_what_they_have_deleted() {
-    let mut local = stopped(1024);
+fn conditional_deletes_emit_events_only_for_what_they_delete() {
+    let mut local = with_stopped_clock(1024);
     for (line, events) in [
         ("SET k v IFNE w", "set"),
         ("DELEX k IFNE v", ""),
@@ -236,7 +236,7 @@ fn deletes_on_a_condition_announce_only_what_they_have_deleted() {
 
 #[test]
 fn commands_that_set_deadlines_announce_what_they_have_done() {
-    let mut local = stopped(1024);
+    let mut local = with_stopped_clock(1024);
     local.cx.now_ms = 10;
     for (line, events) in [
         ("HSETEX h FIELDS 4 a 1 b 2 c 3 d 4", "hset"),

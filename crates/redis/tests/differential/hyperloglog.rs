@@ -12,7 +12,7 @@ fn add(side: &mut dyn Side, numbers: std::ops::Range<usize>) -> [Value; 3] {
 }
 
 #[test]
-fn an_imported_value_counts_on_with_the_bytes_of_redis() {
+fn adding_to_an_imported_hyperloglog_gives_the_same_bytes_as_redis() {
     let Some(mut reference) = Reference::start() else { return };
     let redis = &mut reference.remote;
     let mut local = Local::new(1024);
@@ -30,7 +30,7 @@ fn an_imported_value_counts_on_with_the_bytes_of_redis() {
 }
 
 #[test]
-fn a_damaged_value_is_refused_and_stays() {
+fn a_damaged_hyperloglog_is_refused_and_left_unchanged() {
     let mut local = Local::new(1024);
     let too_many = b"\x7f\xff".repeat(200_000);
     for runs in [&b""[..], b"\x7f", b"\x7f\xfe", b"\x7f\xfe\x83", b"\x7f\xff\0", &too_many] {

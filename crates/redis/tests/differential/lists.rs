@@ -53,7 +53,7 @@ fn command(rng: &mut Rng, push_count: u8) -> String {
 }
 
 #[test]
-fn a_list_with_buffers_gives_the_replies_of_one_without_r97() {
+fn a_list_gives_the_same_replies_with_and_without_buffers_r97() {
     for seed in super::seeds(8) {
         let rng = &mut Rng::with_seed(seed);
         let mut buffered = Local::new(rng.choice([32, 64, 256]).unwrap());

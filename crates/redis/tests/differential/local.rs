@@ -15,7 +15,7 @@ use redis::{CallContext, Failure, PresentValue, Request};
 use resp::{Protocol, Writer};
 
 use super::compare::Side;
-use super::events::Heard;
+use super::events::ReceivedEvents;
 use super::remote::Value;
 
 const LIMITS: protocol::Limits = protocol::Limits { key_len_max: 1024, value_len_max: 16 << 20 };
@@ -34,7 +34,7 @@ pub(crate) struct Local {
     /// The resources that a run may use before it is aborted. With `None`, no run is aborted.
     pub(crate) allowance: Option<Allowance>,
     /// The keyspace events of the requests so far, if notifications are on.
-    pub(crate) heard: Option<Heard>,
+    pub(crate) heard: Option<ReceivedEvents>,
 }
 
 /// Counts the reads and writes that requests have made.

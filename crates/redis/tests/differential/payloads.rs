@@ -75,7 +75,7 @@ fn a_changed_payload_is_refused_or_gives_a_value_that_can_be_dumped() {
 }
 
 #[test]
-fn a_large_set_is_restored_whole_and_refused_with_a_member_twice() {
+fn a_large_set_is_restored_unless_it_has_a_duplicate_member() {
     // The members of the second set exceed the buffer in which members wait to be sorted.
     for (count, len) in [(600_u32, 4_u32), (600, 30_000)] {
         for last in [count, 0, count - 1] {

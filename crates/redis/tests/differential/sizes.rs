@@ -191,7 +191,7 @@ fn a_loop_over_ten_times_the_elements_has_at_most_fifteen_times_the_reads() {
 }
 
 #[test]
-fn a_command_for_a_whole_collection_announces_most_of_its_pages() {
+fn a_command_for_a_whole_collection_reads_most_of_its_pages_ahead() {
     let mut filled = filled(600);
     filled.is_counting_waits = true;
     for line in WHOLE {
@@ -234,7 +234,7 @@ fn large_list(count: usize) -> Local {
 
 #[test]
 #[ignore = "needs 600 MiB"]
-fn a_list_beyond_512_mib_is_searched_and_trimmed_in_little_memory_and_its_reply_is_not_built() {
+fn a_list_over_512_mib_is_searched_and_trimmed_in_little_memory_but_never_returned() {
     let mut local = large_list(520);
     local.memory_len_max = 20 * MIB;
     assert!(local.ask("lrange l 0 -1").starts_with("-ERR a reply or a result has at most 512 MiB"));
@@ -266,7 +266,7 @@ fn a_request_reserves_its_memory_as_it_grows_and_ends_when_that_is_refused() {
 }
 
 #[test]
-fn an_intersection_keeps_no_leaves_that_it_has_passed() {
+fn an_intersection_frees_the_leaves_that_it_has_already_read() {
     let mut local = filled(1200);
     // Each set has about 700 KiB.
     local.memory_len_max = MIB / 8;
@@ -274,7 +274,7 @@ fn an_intersection_keeps_no_leaves_that_it_has_passed() {
 }
 
 #[test]
-fn a_large_trim_cuts_pages_off_and_they_go_whatever_becomes_of_the_collection_r64() {
+fn a_large_trim_detaches_pages_which_are_swept_whatever_happens_to_the_key_r64() {
     let mut filled = filled(300);
     filled.cx.cut_count_min = 100;
     for (key, trim) in
@@ -292,7 +292,7 @@ fn a_large_trim_cuts_pages_off_and_they_go_whatever_becomes_of_the_collection_r6
 }
 
 #[test]
-fn a_trim_stays_in_place_below_its_threshold_r64() {
+fn a_trim_below_the_threshold_deletes_its_pages_itself_r64() {
     for (count, is_cut) in [(9, false), (10, true)] {
         let mut local = filled(20);
         local.cx.cut_count_min = 10;
@@ -303,7 +303,7 @@ fn a_trim_stays_in_place_below_its_threshold_r64() {
 }
 
 #[test]
-fn the_pages_of_a_collection_that_ends_with_its_request_are_not_written() {
+fn no_pages_are_written_for_a_collection_that_its_request_deletes() {
     let mut local = filled(100);
     for source in [
         "redis.call('copy', 'z', 'made') redis.call('del', 'made')",
@@ -316,7 +316,7 @@ fn the_pages_of_a_collection_that_ends_with_its_request_are_not_written() {
 }
 
 #[test]
-fn a_refused_script_goes_on_neither_after_a_garbage_collection_nor_in_another_coroutine() {
+fn a_refused_script_stays_stopped_after_garbage_collection_and_in_other_coroutines() {
     let mut local = Local::new(1024);
     // The script's second change aborts its run.
     local.allowance = Some(Allowance { changes_len: 0, ..Allowance::NOT_LONG });

@@ -7,10 +7,10 @@ use crate::arguments::Arguments;
 use crate::error::{Error, Result, shown};
 
 /// The default number of rows in a cursor's page, as in Redis.
-const USUAL_PAGE_COUNT: usize = 1000;
+const DEFAULT_PAGE_COUNT: usize = 1000;
 
 /// The number of rows that `SORTBY` keeps without `MAX` or `LIMIT`, as in Redis.
-const USUAL_SORTED_COUNT: usize = 10;
+const DEFAULT_SORTED_COUNT: usize = 10;
 
 /// The most arguments that a reducer takes, as in `FIRST_VALUE 4 @a BY @b DESC`.
 const REDUCER_ARG_COUNT_MAX: usize = 4;
@@ -92,7 +92,7 @@ fn check_count(count: usize, count_max: usize, what: &str) -> Result<()> {
 
 impl Arrangement<'_> {
     pub(super) fn count(&self) -> usize {
-        self.count.unwrap_or(USUAL_SORTED_COUNT)
+        self.count.unwrap_or(DEFAULT_SORTED_COUNT)
     }
 }
 
@@ -231,7 +231,7 @@ fn skip_search_option(option: &str, args: &mut Arguments<'_>) -> Result<bool> {
 }
 
 fn cursor_options(args: &mut Arguments<'_>) -> Result<CursorOptions> {
-    let mut options = CursorOptions { count: USUAL_PAGE_COUNT, idle_ms: CURSOR_IDLE_MS_MAX };
+    let mut options = CursorOptions { count: DEFAULT_PAGE_COUNT, idle_ms: CURSOR_IDLE_MS_MAX };
     loop {
         if args.take("COUNT") {
             options.count = args.count("COUNT", 1..=ROW_COUNT_MAX)?;

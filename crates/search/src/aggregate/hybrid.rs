@@ -26,10 +26,10 @@ use crate::words::is_in_word;
 
 /// Redis's defaults: the number of neighbours, the number of hits that each search contributes, and
 /// the parameters of the fusion methods.
-const USUAL_NEIGHBOUR_COUNT: usize = 10;
-const USUAL_WINDOW: usize = 20;
-const USUAL_CONSTANT: f64 = 60.0;
-const USUAL_WEIGHTS: [f64; 2] = [0.3, 0.7];
+const DEFAULT_NEIGHBOUR_COUNT: usize = 10;
+const DEFAULT_WINDOW: usize = 20;
+const DEFAULT_RRF_CONSTANT: f64 = 60.0;
+const DEFAULT_WEIGHTS: [f64; 2] = [0.3, 0.7];
 
 /// The most arguments of `KNN`, `RANGE` and `COMBINE`: enough for each parameter with its value,
 /// and some to spare.
@@ -147,8 +147,8 @@ impl<'a> Head<'a> {
 
     fn parse_combination(&mut self, args: &mut Arguments<'a>) -> Result<()> {
         let mut method = match &*args.choice("COMBINE")? {
-            "RRF" => Method::Rank { constant: USUAL_CONSTANT },
-            "LINEAR" => Method::Linear { weights: USUAL_WEIGHTS },
+            "RRF" => Method::Rank { constant: DEFAULT_RRF_CONSTANT },
+            "LINEAR" => Method::Linear { weights: DEFAULT_WEIGHTS },
             other => return Err(Error::Unsupported(format!("COMBINE {other}"))),
         };
         let list = &mut Arguments(args.list("COMBINE", PARAMETER_ARG_COUNT_MAX)?);
@@ -190,7 +190,8 @@ impl<'a> Head<'a> {
             let filter = filter.unwrap_or_default();
             return [&*field, range.as_bytes(), self.vector, name.as_bytes(), &filter].concat();
         }
-        let nearest = format!("=>[KNN {} ", self.neighbour_count.unwrap_or(USUAL_NEIGHBOUR_COUNT));
+        let nearest =
+            format!("=>[KNN {} ", self.neighbour_count.unwrap_or(DEFAULT_NEIGHBOUR_COUNT));
         let name = format!(" AS {DISTANCE}]");
         let filter = filter.as_deref().unwrap_or(b"*");
         [filter, nearest.as_bytes(), &field, b" ", self.vector, name.as_bytes()].concat()
@@ -252,12 +253,12 @@ impl<'a> Aggregation<'a> {
         let hidden = if shows_score { None } else { Some(combined) };
         let plan = planner.finish(clauses.pipeline, hidden)?;
 
-        let count = head.window.unwrap_or(USUAL_WINDOW);
+        let count = head.window.unwrap_or(DEFAULT_WINDOW);
         for (args, order) in searches.iter_mut().zip([None, Some((DISTANCE.as_bytes(), false))]) {
             let options = plan.loader.search_options(Some(Page { order, count }));
             args.extend(options.into_iter().map(Cow::Owned));
         }
-        let method = head.method.unwrap_or(Method::Rank { constant: USUAL_CONSTANT });
+        let method = head.method.unwrap_or(Method::Rank { constant: DEFAULT_RRF_CONSTANT });
         let fusion = Some(Fusion { method, metric, score_columns });
         Ok(Self { cursor: None, searches: searches.into(), fusion, plan, tallied: None })
     }

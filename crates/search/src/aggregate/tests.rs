@@ -30,7 +30,7 @@ fn run(words: &str, text: &str, total: u64, resources: Resources<'_>) -> Result<
     Aggregation::parse(&bytes_of(words), &schema())?.run(vec![answer], &schema(), 0, resources)
 }
 
-fn run_freely(words: &str, total: u64) -> Result<Table> {
+fn run_without_limits(words: &str, total: u64) -> Result<Table> {
     run(words, "a", total, Resources { is_late: &|| false, claim: &mut |_| true })
 }
 
@@ -53,22 +53,28 @@ fn each_limit_of_the_arguments_holds_exactly() {
         (TIME_FORMAT_LEN_MAX, |len| format!(" APPLY timefmt(0,'{}')", "a".repeat(len))),
     ];
     for (limit, words) in cases {
-        run_freely(&format!("*{}", words(limit)), 1).unwrap();
-        let error = run_freely(&format!("*{}", words(limit + 1)), 1).unwrap_err().to_string();
+        run_without_limits(&format!("*{}", words(limit)), 1).unwrap();
+        let error =
+            run_without_limits(&format!("*{}", words(limit + 1)), 1).unwrap_err().to_string();
         assert!(error.contains(&limit.to_string()) || error.contains("levels"), "{error}");
     }
 }
 
 #[test]
-fn a_long_row_of_operators_needs_no_deep_stack() {
-    let table = run_freely(&format!("* APPLY 0{} AS sum", "+1".repeat(60_000)), 1).unwrap();
+fn a_long_chain_of_operators_needs_no_deep_stack() {
+    let table = run_without_limits(&format!("* APPLY 0{} AS sum", "+1".repeat(60_000)), 1).unwrap();
     assert_eq!(table.properties(&table.rows[0]), [(&b"sum"[..], &Value::Number(60_000.0))]);
 }
 
 #[test]
-fn an_aggregation_that_lacks_some_of_its_hits_fails_r195() {
-    assert!(run_freely("* GROUPBY 1 @g", 2).unwrap_err().to_string().contains("at most 1000000"));
-    assert_eq!(run_freely("* LIMIT 0 1", 2).unwrap().total, 2);
+fn an_aggregation_fails_if_its_search_returns_only_some_of_the_hits_r195() {
+    assert!(
+        run_without_limits("* GROUPBY 1 @g", 2)
+            .unwrap_err()
+            .to_string()
+            .contains("at most 1000000")
+    );
+    assert_eq!(run_without_limits("* LIMIT 0 1", 2).unwrap().total, 2);
 }
 
 #[test]
@@ -86,7 +92,7 @@ fn a_search_returns_only_the_page_that_the_first_step_keeps() {
 }
 
 #[test]
-fn steps_that_multiply_their_input_end_at_the_limit_of_memory() {
+fn steps_that_multiply_their_input_are_stopped_by_the_memory_limit() {
     let items: Vec<_> = (0..100).map(|number| number.to_string()).collect();
     let lists = "LOAD 1 g APPLY split(@g) AS a APPLY @a AS b APPLY @a AS c APPLY @a AS d";
     for pipeline in [
@@ -101,7 +107,7 @@ fn steps_that_multiply_their_input_end_at_the_limit_of_memory() {
 }
 
 #[test]
-fn one_long_call_of_a_function_ends_at_the_limit_of_time() {
+fn one_long_function_call_is_stopped_by_the_time_limit() {
     let check_count = Cell::new(0);
     let is_late = || check_count.replace(check_count.get() + 1) >= 20;
     let resources = Resources { is_late: &is_late, claim: &mut |_| true };

@@ -264,10 +264,10 @@ impl Index {
     /// Removes a document, if the index has it.
     pub(crate) fn remove(&mut self, place: &Place) {
         let Self { ids, rows, hasher, .. } = self;
-        let is_it = |id: &DocumentId| {
+        let is_at_place = |id: &DocumentId| {
             rows.get(*id).is_some_and(|row| row.slot == place.slot && *row.name == place.name)
         };
-        let Ok(found) = ids.find_entry(hasher.hash_one(&*place.name), is_it) else { return };
+        let Ok(found) = ids.find_entry(hasher.hash_one(&*place.name), is_at_place) else { return };
         let (id, _) = found.remove();
         let row = self.rows.take(id);
         self.free_ids.push(id);

@@ -101,8 +101,8 @@ impl Terms {
 
     /// Returns the number of a term, if any document has it.
     pub(super) fn id_of(&self, text: &[u8]) -> Option<TermId> {
-        let is_it = |id: &TermId| self.terms.get(*id).is_some_and(|term| *term.text == *text);
-        self.ids.find(self.hasher.hash_one(text), is_it).copied()
+        let has_text = |id: &TermId| self.terms.get(*id).is_some_and(|term| *term.text == *text);
+        self.ids.find(self.hasher.hash_one(text), has_text).copied()
     }
 
     fn add_term(&mut self, text: &[u8]) -> TermId {

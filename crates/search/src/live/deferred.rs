@@ -161,7 +161,7 @@ mod tests {
     use crate::document::Body;
 
     #[test]
-    fn changes_are_deferred_again_when_the_names_of_a_former_form_are_gone_r176() {
+    fn changes_are_deferred_again_once_the_keys_of_the_old_placement_are_gone_r176() {
         let schema = &Arc::new(Schema::parse(&[b"SCHEMA", b"a", b"TAG"]).unwrap());
         let body = Body::Hash(Vec::new());
         let document = &Document { version: 1, expires_at_ms: None, changes_at_ms: None, body };

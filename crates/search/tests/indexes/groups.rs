@@ -80,7 +80,7 @@ fn rows(aggregation: &Aggregation<'_>, records: &Records, part_count: u16) -> Ve
 }
 
 #[test]
-fn groups_are_the_same_whether_or_not_the_primaries_begin_them_r195() {
+fn groups_are_the_same_with_and_without_pushdown_to_the_primaries_r195() {
     let rng = &mut Rng::with_seed(195);
     for is_json in [false, true] {
         let records = &records(is_json, rng);

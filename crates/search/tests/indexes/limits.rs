@@ -95,20 +95,20 @@ fn the_time_is_checked_within_one_long_document() {
     let words = "x ".repeat(200);
     for (query, options) in [(words.clone(), "NOCONTENT"), (format!("\"{words}y\""), "LIMIT 0 0")] {
         // The clock advances each time it is read.
-        let search_in = |word_count: usize, look_count_max: usize| {
+        let search_in = |word_count: usize, check_count_max: usize| {
             let records = Records::new(&words_of("SCHEMA t TEXT"));
             records.put("doc", hash_with(&format!("{}y", "x ".repeat(word_count))), None);
             let args = [vec![query.clone().into()], words_of(options)].concat();
             let request = records.request(&args).unwrap();
-            let look_count = Cell::new(0);
-            let is_late = &|| look_count.replace(look_count.get() + 1) >= look_count_max;
+            let check_count = Cell::new(0);
+            let is_late = &|| check_count.replace(check_count.get() + 1) >= check_count_max;
             let part = records.search(&Search { is_late, ..records.whole(&request) });
-            (part.map(|part| part.total), look_count.get())
+            (part.map(|part| part.total), check_count.get())
         };
-        let (total, look_count) = search_in(200, usize::MAX);
+        let (total, check_count) = search_in(200, usize::MAX);
         assert_eq!(total, Ok(1));
         assert_eq!(search_in(20_000, usize::MAX).0, Ok(1));
-        assert_eq!(search_in(20_000, look_count + 10).0, Err(Error::TimedOut), "{options}");
+        assert_eq!(search_in(20_000, check_count + 10).0, Err(Error::TimedOut), "{options}");
     }
 }
 

@@ -220,7 +220,7 @@ fn a_change_whose_note_does_not_fit_is_found_by_a_listing() {
 }
 
 #[test]
-fn a_search_ends_at_its_limits_of_time_and_memory() {
+fn a_search_is_stopped_by_its_time_limit_and_its_memory_limit() {
     let (records, request) = ten_numbers();
     let search = records.whole(&request);
     assert_eq!(records.search(&Search { is_late: &|| true, ..search }), Err(Error::TimedOut));
@@ -248,7 +248,7 @@ fn rewriting_and_expiry_leave_no_memory_behind() {
 }
 
 #[test]
-fn a_key_that_a_clock_has_expired_too_early_is_found_again_when_that_goes_back() {
+fn a_key_that_expired_by_a_fast_clock_is_found_again_when_the_clock_goes_back() {
     let mut records = Records::new(&words_of("SCHEMA t TAG"));
     let body = Body::Hash(vec![(b"t".to_vec(), b"a".to_vec())]);
     records.put("doc", body, Some(records.now_ms + 600));
@@ -303,7 +303,7 @@ fn during_slow_search(records: &Records, meanwhile: impl FnOnce()) {
 }
 
 #[test]
-fn searches_pass_a_slow_one_and_see_the_writes_since_its_beginning_r176() {
+fn searches_do_not_wait_for_a_slow_search_and_see_all_writes_since_it_began_r176() {
     for seed in [0, 7] {
         let mut world = World::new(seed);
         world.key_count = 500;
@@ -396,7 +396,7 @@ fn only_searches_of_an_added_field_wait_until_all_documents_are_read_again_r175(
 }
 
 #[test]
-fn a_new_index_waits_for_room_and_a_built_one_follows_its_records_without_any_r175() {
+fn a_new_index_waits_for_free_memory_but_a_built_index_is_always_updated_r175() {
     let mut records = Records::new(&words_of("SCHEMA n NUMERIC"));
     records.put("doc:1", numbered(1), None);
     records.has_room = false;

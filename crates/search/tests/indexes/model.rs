@@ -351,10 +351,11 @@ impl Question {
             || self.condition.scored_words().len() < 2;
         let is_close = |a: f64, b: f64| (a - b).abs() < 1e-9;
         for (found, expected) in page.iter().zip(&expected) {
-            let is_it =
+            let is_same_row =
                 |row: &Row| row.0 == found.0 && is_close(row.1, found.1) && row.2 == found.2;
-            let is_tie = !has_exact_ties && is_close(expected.1, found.1) && hits.iter().any(is_it);
-            assert!(is_it(expected) || is_tie, "{}", context());
+            let is_tie =
+                !has_exact_ties && is_close(expected.1, found.1) && hits.iter().any(is_same_row);
+            assert!(is_same_row(expected) || is_tie, "{}", context());
         }
     }
 }

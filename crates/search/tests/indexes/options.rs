@@ -61,7 +61,7 @@ fn a_document_stops_being_missing_or_empty_when_it_is_written() {
 }
 
 #[test]
-fn a_circle_has_exactly_the_places_within_its_radius_also_at_the_edges_of_the_map() {
+fn a_circle_matches_exactly_the_points_in_its_radius_even_at_the_edges_of_the_map() {
     let mut rng = fastrand::Rng::with_seed(124);
     let mut point = || {
         // Cluster the points near the poles and the date line.
@@ -196,7 +196,7 @@ fn each_type_of_number_has_its_precision_and_its_range() {
 }
 
 #[test]
-fn what_the_last_release_cannot_parse_is_named_r48() {
+fn features_that_the_last_release_cannot_parse_are_reported_r48() {
     for (field, expected) in [
         ("TAG SORTABLE", None),
         ("VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2", None),

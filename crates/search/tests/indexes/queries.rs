@@ -116,7 +116,7 @@ fn the_dialects_differ_in_precedence_and_the_first_is_the_default() {
 }
 
 #[test]
-fn slop_and_inorder_say_where_the_words_of_an_intersection_stand() {
+fn slop_and_inorder_constrain_the_positions_of_an_intersections_words() {
     let records = shop();
     for (query, options, expected) in [
         ("@name:(shoes red)", "SLOP 0", ""),
@@ -146,7 +146,7 @@ fn an_optional_word_adds_to_the_score_and_a_weight_multiplies_it() {
 }
 
 #[test]
-fn a_null_survives_the_bytes_of_a_part_and_is_left_out_for_older_servers() {
+fn a_null_survives_the_wire_format_and_is_left_out_for_older_servers() {
     let mut part = search(&shop(), "*", "RETURN 3 name $.more.x[1] $.more.x[0]").unwrap();
     let bytes_of = |part: &Part| {
         let mut bytes = Vec::new();
@@ -179,7 +179,7 @@ fn hits_are_sorted_by_the_first_value_of_an_array() {
 }
 
 #[test]
-fn a_hit_has_the_values_that_return_names() {
+fn a_hit_has_the_values_that_the_return_option_asks_for() {
     let records = shop();
     for (query, options, expected) in [
         ("@new:{true}", "RETURN 6 new size AS s id $.w", "new=1 s=[1,9] $.w=[2,0]"),
@@ -202,7 +202,7 @@ fn a_hit_has_the_values_that_return_names() {
 }
 
 #[test]
-fn a_wrong_or_unsupported_search_is_refused_with_its_place_or_name() {
+fn the_error_for_an_invalid_search_gives_the_offset_or_names_the_feature() {
     let records = shop();
     for (query, options, expected) in [
         ("red (hat", "", "Syntax error at offset 8: the query ends too early"),
@@ -259,7 +259,7 @@ fn a_query_may_reach_each_limit_but_not_pass_it() {
 }
 
 #[test]
-fn a_wrong_or_unsupported_definition_is_refused_by_name() {
+fn the_error_for_an_invalid_definition_names_the_problem() {
     for (definition, expected) in [
         ("ON HASH", "SCHEMA is missing"),
         ("SCHEMA", "SCHEMA needs a value"),

@@ -29,8 +29,8 @@ pub fn run(args: &Args) -> Outcome {
     let begun_at = now();
     let mut sum = Sum::default();
     let mut failure_left = args.failures;
-    let live = |seed: &u64| timed(|| live(*seed, args, mutant));
-    pool::each(&seeds, thread_count, live, |seed, (report, real)| {
+    let run_seed = |seed: &u64| timed(|| run_seed(*seed, args, mutant));
+    pool::each(&seeds, thread_count, run_seed, |seed, (report, real)| {
         bar.inc(1);
         sum.add(&report, real);
         bar.suspend(|| tell(*seed, &report, args));
@@ -187,10 +187,10 @@ fn seeds(args: &Args) -> Result<Vec<u64>, String> {
     Ok(seeds)
 }
 
-fn live(seed: u64, args: &Args, mutant: Option<&'static str>) -> Report {
+fn run_seed(seed: u64, args: &Args, mutant: Option<&'static str>) -> Report {
     let _planted = mutant.map(Planted::new);
     let is_traced = args.is_traced || args.operations.is_some();
-    run::run_told(&Plan { is_traced, ..plan(seed, args) })
+    run::run_and_trace_failure(&Plan { is_traced, ..plan(seed, args) })
 }
 
 /// Returns a progress bar that is shown only on a terminal.

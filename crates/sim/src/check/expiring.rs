@@ -66,7 +66,7 @@ mod tests {
 
     /// Returns the checker's verdict on `reads`, after a put that runs from time 1 to 2 and whose
     /// value expires at 50.
-    fn said(reads: &str) -> Result<(), String> {
+    fn verdict(reads: &str) -> Result<(), String> {
         let history = parse(&format!("0 m0-0 put a 1 2 ok stored 1.1\n{reads}"));
         let mut operations = history.operations().to_vec();
         operations[0].ends = Some(50);
@@ -74,14 +74,17 @@ mod tests {
     }
 
     #[test]
-    fn a_value_is_there_until_its_end_and_then_gone_for_good() {
-        assert_eq!(said("1 m0-0 get a 10 49 ok found 1.1\n1 m0-0 get - 50 60 ok absent -"), Ok(()));
-        assert_eq!(said("1 m0-0 get a 49 70 ok found 1.1"), Ok(()));
-        assert_eq!(said("1 m0-0 get - 49 50 ok absent -"), Ok(()));
+    fn a_value_is_present_until_it_expires_and_absent_afterwards() {
+        assert_eq!(
+            verdict("1 m0-0 get a 10 49 ok found 1.1\n1 m0-0 get - 50 60 ok absent -"),
+            Ok(())
+        );
+        assert_eq!(verdict("1 m0-0 get a 49 70 ok found 1.1"), Ok(()));
+        assert_eq!(verdict("1 m0-0 get - 49 50 ok absent -"), Ok(()));
     }
 
     #[test]
-    fn each_way_to_be_wrong_is_named() {
+    fn each_kind_of_violation_is_reported_by_name() {
         let cases = [
             ("1 m0-0 get - 10 49 ok absent -", "lost"),
             ("1 m0-0 get a 50 60 ok found 1.1", "unexpired"),
@@ -90,9 +93,9 @@ mod tests {
             ("1 m0-0 get - 30 48 ok absent -\n1 m0-0 get a 49 60 ok found 1.1", "lost"),
         ];
         for (reads, word) in cases {
-            let said = said(reads);
-            assert!(said.is_ok() == word.is_empty(), "{reads}: {said:?}");
-            assert!(said.err().is_none_or(|text| text.starts_with(word)), "{reads}");
+            let verdict = verdict(reads);
+            assert!(verdict.is_ok() == word.is_empty(), "{reads}: {verdict:?}");
+            assert!(verdict.err().is_none_or(|text| text.starts_with(word)), "{reads}");
         }
     }
 }

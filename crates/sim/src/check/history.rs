@@ -374,7 +374,7 @@ mod tests {
     const LINE: &str = r#"{"client":1,"key":"h1-0","op":"cas","value":"1.9","call":3000000,"ret":3800000,"status":"fail","if":"4.11","outcome":"condition","version":"4.12","has_id":true,"attempts":2}"#;
 
     #[test]
-    fn a_history_is_written_in_the_documented_form_and_read_again() {
+    fn a_history_is_written_in_the_documented_format_and_read_back() {
         let history = History::read(LINE.as_bytes()).unwrap();
         let operation = &history.operations()[0];
         assert_eq!(operation.condition, Some(If::Version(Lsn::new(4, 11))));
@@ -385,14 +385,14 @@ mod tests {
     }
 
     #[test]
-    fn the_seven_fields_are_enough() {
+    fn an_operation_with_only_the_first_seven_fields_is_accepted() {
         let line =
             r#"{"client":1,"key":"k","op":"get","value":null,"call":3,"ret":null,"status":"info"}"#;
         assert_eq!(History::read(line.as_bytes()).unwrap().counts().open, 1);
     }
 
     #[test]
-    fn nonsense_is_named_with_its_line() {
+    fn invalid_input_is_reported_with_its_line_number() {
         let line =
             r#"{"client":1,"key":"k","op":"get","value":null,"call":3,"ret":2,"status":"ok"}"#;
         assert!(History::read(line.as_bytes()).unwrap_err().starts_with("line 1: it returns"));

@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn a_history_is_cut_only_where_one_step_alone_shows_the_state() {
+    fn a_history_is_split_only_after_a_step_that_runs_alone_and_shows_the_value() {
         let set = |value| Step::Set(Before::Anything, value);
         let steps = [
             at(1, 2, set(1)),
@@ -354,14 +354,14 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_cut_while_a_write_without_an_end_is_under_way() {
+    fn a_history_is_not_split_after_the_call_of_a_write_that_never_returns() {
         let set = |value| Step::Set(Before::Anything, value);
         let steps = [at(1, 2, set(1)), at(3, NEVER, set(2)), at(5, 6, set(3)), at(7, 8, set(4))];
         assert_eq!(pieces(&steps).iter().map(|(_, p)| p.len()).collect::<Vec<_>>(), [1, 3]);
     }
 
     #[test]
-    fn a_search_without_end_is_undecided_and_not_a_pass() {
+    fn a_search_that_hits_its_limit_does_not_pass() {
         // Forty concurrent writes, and reads that fit only one order of them. The last read fits no
         // order.
         let mut steps: Vec<Timed> =

@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn every_bad_history_is_caught_and_told_with_its_operations() {
+    fn every_bad_history_is_caught_and_reported_with_its_operations() {
         for (name, lines, words) in BAD {
             let complaint = check(&history(lines)).expect_err(name);
             assert!(complaint.contains(words), "{name}: {complaint}");
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn the_search_alone_catches_what_the_cheap_checks_catch_by_values() {
+    fn the_search_alone_catches_every_violation_that_needs_no_versions() {
         for (name, lines, _) in BAD {
             let history = history(lines);
             let is_caught = by_key(&history).values().any(|key| linear::check(key).is_err());

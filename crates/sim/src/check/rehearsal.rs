@@ -253,7 +253,7 @@ fn rehearse(seed: u64, flaw: Flaw) -> (History, Result<Summary, String>) {
 }
 
 #[test]
-fn a_right_server_behind_a_bad_net_is_never_blamed() {
+fn a_correct_server_behind_a_faulty_network_passes_the_checks() {
     let mut info_count = 0;
     for seed in 0..60 {
         let (history, found) = rehearse(seed, Flaw::None);
@@ -266,7 +266,7 @@ fn a_right_server_behind_a_bad_net_is_never_blamed() {
 }
 
 #[test]
-fn a_server_that_is_rarely_wrong_is_found_out() {
+fn each_rare_flaw_of_a_server_is_detected() {
     for flaw in [
         Flaw::NoRequests,
         Flaw::Lost,

@@ -31,7 +31,7 @@ const IMAGE_COUNT_MAX: usize = 3;
 const COPY_IMAGE_ODDS: u8 = 6;
 
 /// How often the operator looks for copies that differ, once the faults have ended.
-const LOOK_EVERY: Nanos = 3 * SECOND;
+const CHECK_INTERVAL: Nanos = 3 * SECOND;
 
 /// A snapshot of a server's disk.
 #[derive(Clone, Debug)]
@@ -254,7 +254,7 @@ impl World {
     /// Makes the operator discard a random side of a dispute, without knowing which side is wrong.
     /// Schedules the next such inspection.
     pub fn settle_disputes(&mut self) {
-        self.queue.push(self.now + LOOK_EVERY, What::SettleDisputes);
+        self.queue.push(self.now + CHECK_INTERVAL, What::SettleDisputes);
         self.check_lasting_disputes();
         let mut sides = BTreeSet::new();
         for (_, slot) in self.ecs.map.slots().filter(|(_, slot)| slot.marks.is_disputed()) {

@@ -398,12 +398,12 @@ impl World {
         }
         self.phase(what, Active::Blocked(ways), 20 * MS, 6 * SECOND);
         for (a, b) in pairs {
-            self.doom(a, b);
+            self.schedule_timeouts(a, b);
         }
     }
 
     /// Schedules the timeout of each connection across a partition. Usually one end gives up first.
-    fn doom(&mut self, a: usize, b: usize) {
+    fn schedule_timeouts(&mut self, a: usize, b: usize) {
         for conn in self.net.between(a, b) {
             let after = self.faults.span(50 * MS, 3 * SECOND);
             let first = self.faults.rng.usize(0..2);
@@ -440,7 +440,7 @@ impl World {
     /// Makes a record on a server's disk unreadable, if another member has it. Only one record is
     /// damaged at a time, as in a cluster that scrubs its disks regularly.
     fn damage(&mut self, node: usize) {
-        if self.is_any_torn() {
+        if self.is_any_damaged() {
             return;
         }
         let id = self.servers[node].id;
@@ -458,7 +458,7 @@ impl World {
     }
 
     /// Returns whether any server has an unreadable record.
-    fn is_any_torn(&self) -> bool {
+    fn is_any_damaged(&self) -> bool {
         let is_torn = |host: &Host| self.ecs.map.slots().any(|(id, _)| host.disk.is_damaged(id));
         self.servers.iter().any(is_torn)
     }
@@ -496,7 +496,7 @@ impl World {
             || self.faults.lost_count + 1 >= copies
             || self.staying(id) < 2
             || map.slots().any(|(_, slot)| is_alone(slot))
-            || self.is_any_torn()
+            || self.is_any_damaged()
         {
             return;
         }

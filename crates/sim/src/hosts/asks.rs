@@ -267,7 +267,7 @@ impl World {
             tell!(self, "{owner:?} → s{}  op {attempt} key {key}: {ask:?}", node + 1);
         }
         self.servers[node].ops.insert(attempt);
-        if !is_get || !self.look_first(node, attempt) {
+        if !is_get || !self.try_read_by_permit(node, attempt) {
             self.ask_machine(node, attempt);
         }
         if !is_get {

@@ -148,7 +148,7 @@ impl World {
 
     /// Replaces the slot loads in a server's request with the plan's *tide*, a load that rises and
     /// falls, if the plan has one.
-    fn flooded(&self, event: Event) -> Event {
+    fn with_tide_loads(&self, event: Event) -> Event {
         match event {
             Event::Received(
                 connection,
@@ -185,7 +185,7 @@ impl World {
 
     /// Steps the coordinator and executes its actions.
     pub fn step_ecs(&mut self, event: Event) {
-        let event = self.flooded(event);
+        let event = self.with_tide_loads(event);
         let now = self.ecs.local(self.now);
         let mut actions = std::mem::take(&mut self.ecs.actions);
         let Some(machine) = self.ecs.machine.as_mut() else { return };

@@ -208,7 +208,7 @@ impl EngineStorage {
     }
 
     /// Returns whether the record with this name was reported as durable.
-    fn is_told(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> bool {
+    fn is_reported(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> bool {
         self.noted(slot, lsn, key)
             .is_none_or(|noted| noted.position <= self.told || noted.is_immediate)
     }
@@ -320,9 +320,9 @@ impl Disk for EngineStorage {
             // data is a commit point that has since been persisted.
             let at = self.world.op_count() + 1;
             self.world.fail(Fault::lasting(at, FaultKind::Eio));
-            let is_told = self.store().sync().is_err();
-            assert_eq!(is_told, self.world.op_count() >= at, "a failed sync must be noticed");
-            if !is_told {
+            let is_reported = self.store().sync().is_err();
+            assert_eq!(is_reported, self.world.op_count() >= at, "a failed sync must be noticed");
+            if !is_reported {
                 self.world.heal();
             }
         }
@@ -351,7 +351,7 @@ impl Disk for EngineStorage {
     }
 
     fn holds(&self, slot: SlotId, record: &Record, is_durable: bool) -> bool {
-        let good = |lsn, key: &[u8]| !is_durable || self.is_told(slot, lsn, key);
+        let good = |lsn, key: &[u8]| !is_durable || self.is_reported(slot, lsn, key);
         if self
             .clearing_of(slot, &record.key)
             .is_some_and(|it| it > record.lsn && good(it, CLEARING))

@@ -18,7 +18,7 @@ use crate::hosts::asks::Owner;
 use crate::plan::{FAULTS_FROM, Plan, Policy};
 use crate::queue::{MS, Nanos, SECOND, What};
 use crate::tell;
-use crate::workloads::transactions::caches::{CachedKey, letters_of};
+use crate::workloads::transactions::caches::{CachedKey, event_classes_of};
 use crate::world::World;
 
 const ROUND: Nanos = Feed::ROUND.as_nanos() as Nanos;
@@ -190,7 +190,7 @@ impl World {
         tell!(self, "s{} has a new subscriber", node + 1);
     }
 
-    pub fn happen_to_feed(&mut self, node: usize, happening: Happening) {
+    pub fn run_feed_event(&mut self, node: usize, happening: Happening) {
         match happening {
             Happening::Round { boot } if self.is_alive(node, boot) => {
                 self.queue.push(self.now + ROUND, What::Feed(node, happening));
@@ -246,7 +246,8 @@ impl World {
         if map.level() < cluster::Level::OLDEST {
             return;
         }
-        let setting = host.feed.setting().changed_to(letters_of(&self.plan), map, self.now / MS);
+        let setting =
+            host.feed.setting().changed_to(event_classes_of(&self.plan), map, self.now / MS);
         let holders: Vec<_> =
             host.holders.iter().chain([&node]).map(|it| self.servers[*it].id).collect();
         if setting.is_in_force(map, &holders) {

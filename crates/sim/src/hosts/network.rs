@@ -266,14 +266,14 @@ impl Network {
 
     /// Returns the open connections between two nodes.
     pub fn between(&self, a: usize, b: usize) -> Vec<usize> {
-        let is_between = |conn: &&usize| {
+        let is_between_messages = |conn: &&usize| {
             let nodes = self.conns[**conn].nodes;
             nodes == [a, b] || nodes == [b, a]
         };
-        self.live.iter().filter(is_between).copied().collect()
+        self.live.iter().filter(is_between_messages).copied().collect()
     }
 
-    fn bury(&mut self, conn: usize) -> bool {
+    fn mark_dead(&mut self, conn: usize) -> bool {
         let was_dead = std::mem::replace(&mut self.conns[conn].is_dead, true);
         self.live.retain(|live| *live != conn);
         !was_dead
@@ -282,7 +282,7 @@ impl Network {
     /// Breaks a connection. The end `first` learns of it soon, and the other end within `later`,
     /// which may be long.
     pub fn cut(&mut self, conn: usize, first: usize, later: Nanos, now: Nanos, queue: &mut Queue) {
-        if !self.bury(conn) {
+        if !self.mark_dead(conn) {
             return;
         }
         for end in 0..2 {
@@ -324,7 +324,7 @@ impl Network {
     /// other end learns of the close.
     pub fn close(&mut self, conn: usize, end: usize, now: Nanos, queue: &mut Queue) {
         self.conns[conn].is_closed[end] = true;
-        if !self.bury(conn) {
+        if !self.mark_dead(conn) {
             return;
         }
         let delay = self.delay();

@@ -71,7 +71,7 @@ impl World {
 
     /// Starts a read under a permit, if there is one, and returns whether it did. Now and then the
     /// host asks the state machine anyway.
-    pub fn look_first(&mut self, node: usize, attempt: usize) -> bool {
+    pub fn try_read_by_permit(&mut self, node: usize, attempt: usize) -> bool {
         let (slot, host) = (self.attempts[attempt].slot, &mut self.servers[node]);
         let Some(machine) = host.machine.as_ref().filter(|_| host.rng.u8(0..4) > 0) else {
             return false;
@@ -83,13 +83,13 @@ impl World {
         }
         let index = put(&mut host.reads.permitted, Permitted { attempt, look, found: None });
         let boot = host.boot;
-        self.go_on_with(node, boot, index);
+        self.schedule_read_step(node, boot, index);
         true
     }
 
     /// Schedules the next step of a read under a permit. The thread reads the value in one step,
     /// and replies in another.
-    fn go_on_with(&mut self, node: usize, boot: u32, index: usize) {
+    fn schedule_read_step(&mut self, node: usize, boot: u32, index: usize) {
         // The next step often follows at once, because the point is only to test that the two steps
         // are separate.
         let takes = match self.servers[node].rng.bool() {
@@ -117,7 +117,7 @@ impl World {
             }
             begun.found = Some(found);
             host.reads.permitted[index] = Some(begun);
-            return self.go_on_with(node, boot, index);
+            return self.schedule_read_step(node, boot, index);
         };
         let Permitted { attempt, look, .. } = begun;
         let permits = host.machine.as_ref().map(|machine| machine.permits());

@@ -355,7 +355,7 @@ mod tests {
 
     #[test]
     #[should_panic = "half a batch"]
-    fn a_defect_in_the_shipped_commit_of_a_batch_is_found_through_the_watch() {
+    fn a_defect_in_the_production_commit_of_a_batch_is_found_through_the_watch() {
         let _planted = Planted::new("a batch committed record by record");
         commit_and_cut_power();
     }

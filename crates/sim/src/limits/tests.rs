@@ -24,7 +24,7 @@ fn run_all(seeds: &[u64]) -> Counts {
 }
 
 #[test]
-fn no_key_goes_without_need_and_the_limit_holds_r93() {
+fn no_key_is_evicted_without_need_and_the_limit_holds_r93() {
     let sum = run_all(&Vec::from_iter(1..=100));
     assert!(
         sum.evicted_count > 1000 && sum.refused_count > 1000 && sum.move_count > 1000,
@@ -35,7 +35,7 @@ fn no_key_goes_without_need_and_the_limit_holds_r93() {
 /// `RINGCASK_SEEDS` sets how many seeds are tried.
 #[test]
 #[ignore = "heavy: seeds that nobody has tried"]
-fn the_limit_of_data_holds_with_new_seeds() {
+fn the_data_limit_holds_with_new_seeds() {
     let number = |name| std::env::var(name).ok().and_then(|text| text.parse().ok());
     let mut rng =
         number("RINGCASK_SEED_BASE").map_or_else(fastrand::Rng::new, fastrand::Rng::with_seed);
@@ -44,7 +44,7 @@ fn the_limit_of_data_holds_with_new_seeds() {
 }
 
 #[test]
-fn every_planted_defect_of_the_limit_of_data_breaks_its_promise_r93() {
+fn every_planted_defect_of_the_data_limit_is_found_r93() {
     for (name, promise) in [
         ("reports of different maps added", "without need"),
         ("no write refused over the limit", "does not hold"),

@@ -88,7 +88,7 @@ impl World {
     }
 
     /// Handles an event of the recorder.
-    pub fn happen_to_recorder(&mut self, happening: Happening) {
+    pub fn handle_recorder_event(&mut self, happening: Happening) {
         let host = &mut self.recording.host;
         match happening {
             Happening::Start => self.start_recorder(),
@@ -110,7 +110,7 @@ impl World {
                 }
                 self.step_recorder(Event::Answer(ticket, reply));
             }
-            Happening::Fault => self.strike_recorder(),
+            Happening::Fault => self.inject_recorder_fault(),
             Happening::Leave => {
                 host.is_away = true;
                 self.kill_recorder();
@@ -148,7 +148,7 @@ impl World {
 
     /// Starts a fault of the recorder, or changes which databases are caches, and schedules the
     /// next fault.
-    fn strike_recorder(&mut self) {
+    fn inject_recorder_fault(&mut self) {
         let recording = &mut self.recording;
         let Some(every) = recording.plan.fault_every.filter(|_| !self.faults.is_over) else {
             return;

@@ -49,13 +49,13 @@ impl World {
         let map = machine.map().clone();
         let primaries = Taker::primaries(&map);
         let mut links = BTreeMap::new();
-        let mut takes = 2 * self.history_delay();
+        let mut duration = 2 * self.history_delay();
         for (other, host) in self.servers.iter().enumerate() {
             if !primaries.contains(&host.id) {
                 continue;
             }
             if self.net.is_cut(node, other) {
-                takes = takes.max(self.recording.rng.u64(..SECOND));
+                duration = duration.max(self.recording.rng.u64(..SECOND));
             } else if host.machine.is_some() {
                 let link =
                     Link { node: other, boot: host.boot, last_request_at: 0, last_reply_at: 0 };
@@ -66,7 +66,7 @@ impl World {
         let taking =
             Taking { node, boot, asker, take, source, map, links, taker: None, deadline: Time(0) };
         self.recording.takings.insert(take.id.0, taking);
-        self.plan_work(self.now + takes, node, Work::BeginTaking(take.id.0));
+        self.plan_work(self.now + duration, node, Work::BeginTaking(take.id.0));
     }
 
     pub(super) fn begin_taking(&mut self, id: u64) {

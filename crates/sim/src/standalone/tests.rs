@@ -20,7 +20,7 @@ const RARE: &[(&str, u64)] = &[("an unreadable reply taken for none", 328)];
 const FOUND_BY_DRILL: &str = "a vote settled by its first part";
 
 /// The defect that shows only if the disk fills up between two updates of one turn.
-const FOUND_BY_HAND: &str = "an update built on a lost write";
+const FOUND_BY_UNIT_TEST: &str = "an update built on a lost write";
 
 /// Asserts that some seed fails with the defect and passes without it.
 fn assert_found(name: &'static str) {
@@ -33,7 +33,7 @@ fn assert_found(name: &'static str) {
 }
 
 #[test]
-fn a_standalone_server_is_strictly_serializable_and_keeps_what_it_has_told_r3() {
+fn a_standalone_server_is_strictly_serializable_and_keeps_acknowledged_writes_r3() {
     let mut executed_count = 0;
     for seed in 1..=25 {
         let report = run(&Plan::standalone(seed));
@@ -44,7 +44,7 @@ fn a_standalone_server_is_strictly_serializable_and_keeps_what_it_has_told_r3() 
 }
 
 #[test]
-fn no_update_takes_effect_that_has_read_a_write_which_found_no_room_r8() {
+fn an_update_that_has_read_a_write_lost_to_a_full_disk_takes_no_effect_r8() {
     let commits_after_loss = || {
         let world = SimWorld::new(1);
         let (store, _) =
@@ -64,7 +64,7 @@ fn no_update_takes_effect_that_has_read_a_write_which_found_no_room_r8() {
             .is_ok()
     };
     assert!(!commits_after_loss());
-    let _planted = Planted::new(FOUND_BY_HAND);
+    let _planted = Planted::new(FOUND_BY_UNIT_TEST);
     assert!(commits_after_loss());
 }
 
@@ -80,7 +80,7 @@ fn a_seed_gives_the_threads_the_same_turns_each_time() {
 
 #[test]
 fn every_planted_defect_of_a_standalone_server_is_found() {
-    let with_own_test = [FOUND_BY_HAND, FOUND_BY_DRILL];
+    let with_own_test = [FOUND_BY_UNIT_TEST, FOUND_BY_DRILL];
     for (name, _) in STANDALONE_MUTANTS.iter().filter(|(name, _)| !with_own_test.contains(name)) {
         assert_found(name);
     }

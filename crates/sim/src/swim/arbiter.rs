@@ -23,7 +23,7 @@ use super::world::id;
 /// The time between two rounds of the model servers.
 const ROUND: Duration = Duration::from_millis(200);
 
-struct Played {
+struct ArbiterServer {
     number: u64,
     is_up: bool,
 }
@@ -35,7 +35,7 @@ pub struct Arbiter {
     pub loads: Vec<u64>,
     /// Messages that the coordinator sent.
     pub sent_count: u64,
-    servers: BTreeMap<usize, Played>,
+    servers: BTreeMap<usize, ArbiterServer>,
     /// The bytes of each slot that each learner has copied.
     copied: BTreeMap<(SlotId, ServerId), u64>,
 }
@@ -90,7 +90,7 @@ impl Arbiter {
 
     /// Registers a server, which either waits in standby or joins the ring.
     pub fn register(&mut self, at: usize, is_standby: bool) {
-        self.servers.insert(at, Played { number: 0, is_up: true });
+        self.servers.insert(at, ArbiterServer { number: 0, is_up: true });
         self.step(Event::Connected(connection(at)));
         self.step(Event::Level(connection(at), cluster::Level::OWN));
         let said = ToEcs::Register {
@@ -155,9 +155,9 @@ impl Arbiter {
     pub fn round(&mut self, move_rate: u64) {
         self.now = self.now + ROUND;
         self.copy(move_rate);
-        let mut wishes = self.wishes();
+        let mut changes_toward_ideal = self.changes_toward_ideal();
         for at in self.servers.keys().copied().collect::<Vec<_>>() {
-            let changes = wishes.remove(&id(at)).unwrap_or_default();
+            let changes = changes_toward_ideal.remove(&id(at)).unwrap_or_default();
             self.ask(at, changes, Vec::new());
         }
         self.step(Event::Tick);
@@ -192,14 +192,14 @@ impl Arbiter {
 
     /// Returns the changes that each primary requests to bring its slots closer to their ideal
     /// members.
-    fn wishes(&self) -> BTreeMap<ServerId, Vec<Change>> {
+    fn changes_toward_ideal(&self) -> BTreeMap<ServerId, Vec<Change>> {
         let map = self.map();
-        let mut wishes: BTreeMap<ServerId, Vec<Change>> = BTreeMap::new();
+        let mut changes_toward_ideal: BTreeMap<ServerId, Vec<Change>> = BTreeMap::new();
         for (slot, at) in map.slots().filter(|(slot, _)| !map.is_ideal(*slot)) {
             let (Some(primary), epoch, ideal) = (at.primary_id(), at.epoch, map.ideal(slot)) else {
                 continue;
             };
-            let wish = if let Some(learner) = at.learner {
+            let change = if let Some(learner) = at.learner {
                 let copied = self.copied.get(&(slot, learner.0)).copied().unwrap_or(0);
                 let is_level = copied >= self.loads[usize::from(slot.index())];
                 is_level.then_some(Change::Promote { slot, epoch, learner })
@@ -211,9 +211,9 @@ impl Arbiter {
                 let surplus = at.members().find(|member| !ideal.contains(member));
                 surplus.map(|member| Change::Remove { slot, epoch, member })
             };
-            wishes.entry(primary).or_default().extend(wish);
+            changes_toward_ideal.entry(primary).or_default().extend(change);
         }
-        wishes
+        changes_toward_ideal
     }
 
     /// Stops a server permanently, and makes the others ask the coordinator to remove it from its

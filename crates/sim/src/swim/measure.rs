@@ -15,7 +15,7 @@ pub const TOLD_COUNT: usize = 3;
 const WARM_UP: Duration = Duration::from_secs(20);
 
 /// The time between two samples of the servers' views.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Random pauses, which hit each server independently.
 #[derive(Clone, Copy, Debug)]
@@ -147,7 +147,7 @@ pub fn wrong(
         }
     }
     let (suspicion_count, death_count) =
-        (world.false_talk.suspicions.len(), world.false_talk.deaths.len());
+        (world.false_positives.suspicions.len(), world.false_positives.deaths.len());
     Wrong { suspicion_count, death_count }
 }
 
@@ -177,7 +177,7 @@ pub fn slow(count: usize, time: Duration, seed: u64) -> Slow {
     let of = |all: &std::collections::BTreeSet<(usize, u64, u32)>, is_slow: bool| {
         all.iter().filter(|(at, ..)| (*at == 0) == is_slow).count()
     };
-    let talk = &world.false_talk;
+    let talk = &world.false_positives;
     Slow {
         healthy_deaths: of(&talk.deaths, false),
         healthy_suspicions: of(&talk.suspicions, false),
@@ -196,15 +196,15 @@ pub fn death(count: usize, lost_permille: u64, seed: u64) -> (Duration, Duration
     let begin = world.now;
     // Sample at intervals. Asking a thousand servers after each message would take longer than the
     // rest of the simulation.
-    let look = |world: &mut World, seen: Seen, wanted: usize| loop {
-        world.run(LOOK_EVERY);
+    let time_until_seen = |world: &mut World, seen: Seen, wanted: usize| loop {
+        world.run(CHECK_INTERVAL);
         let sees = (1..count).filter(|by| world.seen(*by, 0) == Some(seen)).count();
         if sees >= wanted {
             return world.now - begin;
         }
         assert!(world.now - begin < nanos(Duration::from_secs(120)), "a death is found out");
     };
-    let suspected = look(&mut world, Seen::Suspect, 1);
-    let dead = look(&mut world, Seen::Dead, count - 1);
+    let suspected = time_until_seen(&mut world, Seen::Suspect, 1);
+    let dead = time_until_seen(&mut world, Seen::Dead, count - 1);
     (Duration::from_nanos(suspected), Duration::from_nanos(dead))
 }

@@ -51,7 +51,7 @@ pub struct Traffic {
 
 /// The false positives: claims about servers that were running the whole time.
 #[derive(Clone, Debug, Default)]
-pub struct Falsehoods {
+pub struct FalsePositives {
     /// Incarnations that some server suspected.
     pub suspicions: BTreeSet<(usize, u64, u32)>,
     /// Incarnations that some server declared dead.
@@ -95,7 +95,7 @@ pub struct Node {
     pub map: Arc<Map>,
     pub is_up: bool,
     /// The end of the server's pause. Events that are due earlier wait until then.
-    pub stands_until: u64,
+    pub pause_ends_at: u64,
     /// The side of a partition that the server is on.
     pub side: u8,
     pub incarnation: u64,
@@ -108,7 +108,7 @@ pub struct World {
     pub nodes: Vec<Node>,
     pub network: Network,
     pub traffic: Traffic,
-    pub false_talk: Falsehoods,
+    pub false_positives: FalsePositives,
     /// Whether the receiver parses each line from its text, instead of getting the sender's value.
     pub is_read: bool,
     /// The newest map.
@@ -164,7 +164,7 @@ impl World {
             nodes: Vec::new(),
             network: Network::default(),
             traffic: Traffic::default(),
-            false_talk: Falsehoods::default(),
+            false_positives: FalsePositives::default(),
             is_read: false,
             map: Arc::new(map),
             with_newest: 0,
@@ -190,7 +190,7 @@ impl World {
             address: Arc::from(info(at, 1, Standing::Serving, Version(0)).address),
         };
         let gossip = Gossip::new(self.settings.clone(), me, self.rng.u64(..));
-        Node { gossip, map, is_up: true, stands_until: 0, side: 0, incarnation, wake: (0, 0) }
+        Node { gossip, map, is_up: true, pause_ends_at: 0, side: 0, incarnation, wake: (0, 0) }
     }
 
     fn begin(&mut self, at: usize) {
@@ -234,7 +234,7 @@ impl World {
     }
 
     /// Starts a new incarnation of a server, which is registered and has the newest map.
-    pub fn begin_again(&mut self, at: usize) {
+    pub fn start_new_incarnation(&mut self, at: usize) {
         let incarnation = self.nodes.get(at).map_or(1, |node| node.incarnation + 1);
         self.change_server(at, incarnation, Standing::Serving);
         let node = self.node(at, incarnation, Arc::clone(&self.map));
@@ -253,7 +253,7 @@ impl World {
     pub fn pause(&mut self, at: usize, time: Duration) {
         let until = self.now + nanos(time);
         let node = &mut self.nodes[at];
-        node.stands_until = node.stands_until.max(until);
+        node.pause_ends_at = node.pause_ends_at.max(until);
     }
 
     pub fn seen(&self, by: usize, at: usize) -> Option<Seen> {
@@ -269,11 +269,11 @@ impl World {
         self.now = end;
     }
 
-    /// Lets time pass until `is_so` holds. Returns how long that took, or `None` if it does not
+    /// Lets time pass until `condition` holds. Returns how long that took, or `None` if it does not
     /// hold within `time`.
-    pub fn until(&mut self, time: Duration, is_so: impl Fn(&Self) -> bool) -> Option<Duration> {
+    pub fn until(&mut self, time: Duration, condition: impl Fn(&Self) -> bool) -> Option<Duration> {
         let (begin, end) = (self.now, self.now + nanos(time));
-        while !is_so(self) {
+        while !condition(self) {
             if self.queue.peek().is_none_or(|item| item.0.at > end) {
                 self.now = end;
                 return None;
@@ -291,8 +291,8 @@ impl World {
         if !node.is_up {
             return;
         }
-        if node.stands_until > self.now {
-            let at = node.stands_until;
+        if node.pause_ends_at > self.now {
+            let at = node.pause_ends_at;
             return self.push(at, to, what);
         }
         match what {
@@ -353,7 +353,9 @@ impl World {
                     self.send(at, index(from), GossipLine::Pull { version });
                 }
                 Action::UnanimousSuspects(_) => {}
-                Action::Changed { server, after, .. } => self.judge(at, index(server), after),
+                Action::Changed { server, after, .. } => {
+                    self.note_false_positive(at, index(server), after)
+                }
             }
         }
         let due = nanos(Duration::from_nanos(self.nodes[at].gossip.wake_at().0)).max(self.now);
@@ -366,15 +368,15 @@ impl World {
         }
     }
 
-    fn judge(&mut self, by: usize, of: usize, after: Option<Seen>) {
+    fn note_false_positive(&mut self, by: usize, of: usize, after: Option<Seen>) {
         if !self.nodes[of].is_up || self.nodes[of].side != self.nodes[by].side {
             return;
         }
         let Some(view) = self.nodes[by].gossip.view(Time(self.now), id(of)) else { return };
         let life = (of, view.life.incarnation.0, view.life.refutation);
         match after {
-            Some(Seen::Suspect) => drop(self.false_talk.suspicions.insert(life)),
-            Some(Seen::Dead) => drop(self.false_talk.deaths.insert(life)),
+            Some(Seen::Suspect) => drop(self.false_positives.suspicions.insert(life)),
+            Some(Seen::Dead) => drop(self.false_positives.deaths.insert(life)),
             Some(Seen::Alive | Seen::Left) | None => {}
         }
     }

@@ -202,7 +202,7 @@ impl Client {
         if self.running.is_none() {
             self.begin(now, history);
         }
-        self.go_on(now, history, actions);
+        self.act_on_deadlines(now, history, actions);
         self.ask_to_be_woken(now, actions);
     }
 
@@ -362,7 +362,12 @@ impl Client {
     }
 
     /// Acts on expired deadlines: gives up the operation, stops waiting, or sends the next attempt.
-    fn go_on(&mut self, now: u64, history: &mut History, actions: &mut Vec<ClientAction>) {
+    fn act_on_deadlines(
+        &mut self,
+        now: u64,
+        history: &mut History,
+        actions: &mut Vec<ClientAction>,
+    ) {
         let operation_max = if self.is_stopped { LAST_OPERATION_MAX } else { OPERATION_MAX };
         let Some(running) = &self.running else { return };
         if now >= running.called_at + operation_max {
@@ -482,13 +487,13 @@ mod tests {
     use crate::check::history::Counts;
 
     /// A test fixture: a client that already has its map. The test plays the network.
-    struct Hands {
+    struct Fixture {
         client: Client,
         history: History,
         now: u64,
     }
 
-    impl Hands {
+    impl Fixture {
         /// Returns a client that sends one `ask` as its first attempt, number 1.
         fn new(ask: Ask) -> Self {
             let servers = vec![ServerId(1)];
@@ -506,9 +511,9 @@ mod tests {
             client.is_stopped = true;
             let mut history = History::new();
             client.call(0, Bytes::from(*b"k"), ask, &mut history);
-            let mut hands = Self { client, history, now: 0 };
-            assert_eq!(hands.tell(ClientEvent::Wake), [1]);
-            hands
+            let mut fixture = Self { client, history, now: 0 };
+            assert_eq!(fixture.tell(ClientEvent::Wake), [1]);
+            fixture
         }
 
         /// Gives the client an event. Returns the attempts that it sends.
@@ -562,38 +567,38 @@ mod tests {
 
     #[test]
     fn a_late_refusal_of_the_open_attempt_makes_the_failure_definite() {
-        let mut hands = Hands::new(put(Some(Condition::Absent), Some((0, 1))));
-        hands.now += ATTEMPT_MAX;
-        hands.tell(ClientEvent::Wake);
-        let second = hands.until_sent();
-        hands.reply(1, REFUSED);
-        hands.reply(second, Reply::ConditionFailed(None));
-        assert_eq!(hands.end(), (Status::Fail, Told::Condition));
+        let mut fixture = Fixture::new(put(Some(Condition::Absent), Some((0, 1))));
+        fixture.now += ATTEMPT_MAX;
+        fixture.tell(ClientEvent::Wake);
+        let second = fixture.until_sent();
+        fixture.reply(1, REFUSED);
+        fixture.reply(second, Reply::ConditionFailed(None));
+        assert_eq!(fixture.end(), (Status::Fail, Told::Condition));
     }
 
     #[test]
-    fn a_late_success_of_an_earlier_attempt_is_the_operations() {
-        let mut hands = Hands::new(put(None, Some((0, 1))));
-        hands.tell(lost(1));
-        hands.until_sent();
-        hands.reply(1, Reply::Stored(Lsn(7)));
-        assert_eq!(hands.end(), (Status::Ok, Told::Stored));
-        hands.reply(2, REFUSED);
-        assert_eq!(hands.history.counts(), Counts { ok: 1, ..Counts::default() });
+    fn a_late_success_of_an_earlier_attempt_completes_the_operation() {
+        let mut fixture = Fixture::new(put(None, Some((0, 1))));
+        fixture.tell(lost(1));
+        fixture.until_sent();
+        fixture.reply(1, Reply::Stored(Lsn(7)));
+        assert_eq!(fixture.end(), (Status::Ok, Told::Stored));
+        fixture.reply(2, REFUSED);
+        assert_eq!(fixture.history.counts(), Counts { ok: 1, ..Counts::default() });
     }
 
     #[test]
-    fn a_read_is_sent_again_after_silence_and_never_unknown() {
-        let mut hands = Hands::new(Ask::Get);
-        hands.now += ATTEMPT_MAX - 1;
-        hands.tell(ClientEvent::Wake);
-        assert_eq!(hands.client.running.as_ref().unwrap().waits, Waits::Reply(1, ATTEMPT_MAX));
-        hands.now += 1;
-        hands.tell(ClientEvent::Wake);
-        hands.until_sent();
-        hands.now = LAST_OPERATION_MAX;
-        hands.tell(ClientEvent::Wake);
-        assert_eq!(hands.end(), (Status::Fail, Told::Refused));
+    fn a_read_is_sent_again_after_a_timeout_and_never_ends_as_unknown() {
+        let mut fixture = Fixture::new(Ask::Get);
+        fixture.now += ATTEMPT_MAX - 1;
+        fixture.tell(ClientEvent::Wake);
+        assert_eq!(fixture.client.running.as_ref().unwrap().waits, Waits::Reply(1, ATTEMPT_MAX));
+        fixture.now += 1;
+        fixture.tell(ClientEvent::Wake);
+        fixture.until_sent();
+        fixture.now = LAST_OPERATION_MAX;
+        fixture.tell(ClientEvent::Wake);
+        assert_eq!(fixture.end(), (Status::Fail, Told::Refused));
     }
 
     #[test]

@@ -63,7 +63,7 @@ pub enum Choice {
 impl Mix {
     /// Removes expiring values from the mix, for runs whose storage does not use the simulator's
     /// clock.
-    pub fn without_ends(mut self) -> Self {
+    pub fn without_expiry(mut self) -> Self {
         let expiring = self.weights.iter_mut().filter(|(choice, _)| *choice == Choice::PutExpiring);
         expiring.for_each(|(_, weight)| *weight = 0);
         self

@@ -33,7 +33,7 @@ const CONNECTION_COUNT: usize = 2;
 /// The number of keys in use at a time, and how long each key is used. Replacing the keys keeps the
 /// lists short.
 const KEY_COUNT: usize = 3;
-const KEYS_LAST: Nanos = 6 * SECOND;
+const KEY_LIFETIME: Nanos = 6 * SECOND;
 
 /// This workload's client ids begin here, above those of all other workloads.
 const CLIENT_FIRST: u64 = 1 << 40;
@@ -148,7 +148,7 @@ impl Pipelines {
             if self.rng.bool() {
                 key = self.rng.usize(..KEY_COUNT);
             }
-            let key = Bytes::from(format!("list{}-{key}", now / KEYS_LAST).into_bytes());
+            let key = Bytes::from(format!("list{}-{key}", now / KEY_LIFETIME).into_bytes());
             let slot = slot_of(&key, slot_count);
             if commands.last().is_some_and(|last| last.slot != slot) {
                 after = self.sent.len();

@@ -131,7 +131,7 @@ impl World {
             return;
         }
         self.queue.push(self.now + self.net_rng.u64(0..PAUSE_MAX), What::Visit);
-        self.go_on_scanning();
+        self.continue_pinned_scan();
         let placement = self.present_placement();
         match self.net_rng.u8(0..10) {
             0 | 1 => {

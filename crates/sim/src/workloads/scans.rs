@@ -29,7 +29,7 @@ pub struct Scan {
 
 impl World {
     /// Changes a key now and then, and reads the next page at any member of the slot.
-    pub(super) fn go_on_scanning(&mut self) {
+    pub(super) fn continue_pinned_scan(&mut self) {
         let database = self.plan.scanned_database();
         let name_of = |key: u8| Bytes::from(&*Pinned::from_iter([database]).name(database, &[key]));
         let has_parts = self.plan.storage == crate::plan::Under::Engine;

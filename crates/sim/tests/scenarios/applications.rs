@@ -22,7 +22,7 @@ const FOUND: &[(&str, u64, &[&str])] = &[
 
 /// A defect that seeds find too rarely. The tests in `tests/machine` of the crate `cluster` find it
 /// instead.
-const FOUND_BY_HAND: &str = "a learner that has not read the settings again";
+const FOUND_BY_UNIT_TEST: &str = "a learner that has not read the settings again";
 
 /// The rules that a request can break after its application has been removed or closed.
 const STRAY_REQUEST: &[&str] = &["R126", "R157", "R158", "R159"];
@@ -32,10 +32,10 @@ const STRAY_REQUEST: &[&str] = &["R126", "R157", "R158", "R159"];
 const SEED_COUNT: u64 = 300;
 
 #[test]
-fn applications_keep_their_data_and_meet_no_other_r126_r156_to_r162() {
+fn applications_keep_their_data_and_stay_isolated_r126_r156_to_r162() {
     let mut sum = Report::default();
     for seed in 1..=20 {
-        let report = run::run_told(&Plan::with_applications(seed));
+        let report = run::run_and_trace_failure(&Plan::with_applications(seed));
         assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
         sum.add(&report);
     }
@@ -55,7 +55,7 @@ fn applications_keep_their_data_and_meet_no_other_r126_r156_to_r162() {
 
 #[test]
 fn every_planted_defect_of_applications_is_found() {
-    let names = FOUND.iter().map(|it| it.0).chain([FOUND_BY_HAND]);
+    let names = FOUND.iter().map(|it| it.0).chain([FOUND_BY_UNIT_TEST]);
     assert!(names.eq(APPLICATION_MUTANTS.iter().map(|it| it.0)));
     for (name, first, rules) in FOUND {
         let planted = Planted::new(name);

@@ -3,7 +3,7 @@
 
 use cluster::{CACHE_MUTANTS, Planted};
 use sim::plan::Plan;
-use sim::run::{run, run_told};
+use sim::run::{run, run_and_trace_failure};
 
 /// Each defect, with the first seed that finds it.
 const FOUND: &[(&str, u64)] = &[
@@ -15,10 +15,10 @@ const FOUND: &[(&str, u64)] = &[
 ];
 
 #[test]
-fn after_any_fault_protected_keys_are_there_and_caches_are_right_r93_r95() {
+fn protected_keys_survive_and_caches_stay_fresh_under_any_fault_r93_r95() {
     let mut eviction_count = 0;
     for seed in 1..=30 {
-        let report = run_told(&Plan::with_caches(seed));
+        let report = run_and_trace_failure(&Plan::with_caches(seed));
         assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
         eviction_count += report.evictions;
     }

@@ -9,7 +9,7 @@ const SEED_COUNT: u64 = 12;
 #[test]
 fn cleared_keys_never_come_back_and_later_ones_stay_whatever_fails_r50() {
     for seed in 1..=SEED_COUNT {
-        let report = run::run_told(&Plan::with_clearings(seed));
+        let report = run::run_and_trace_failure(&Plan::with_clearings(seed));
         assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
     }
 }

@@ -10,7 +10,7 @@ use sim::queue::SECOND;
 use sim::report::Violation;
 use sim::run;
 
-use crate::promises::assert_whole;
+use crate::promises::assert_no_violation;
 
 /// The number of seeds to run.
 const SEED_COUNT: u64 = 10;
@@ -29,9 +29,13 @@ fn found(seed: u64) -> Option<Violation> {
 }
 
 #[test]
-fn no_write_is_acknowledged_on_fewer_copies_than_it_must_be_on() {
+fn no_write_is_acknowledged_with_fewer_copies_than_required() {
     for seed in 1..=SEED_COUNT {
-        assert!(found(seed).is_none(), "seed {seed}: {:?}", run::run_told(&plan(seed)).violation);
+        assert!(
+            found(seed).is_none(),
+            "seed {seed}: {:?}",
+            run::run_and_trace_failure(&plan(seed)).violation
+        );
     }
     let _planted = Planted::new("acknowledged on fewer copies than a write must be on");
     let violations: Vec<_> = (1..=SEED_COUNT).filter_map(found).collect();
@@ -52,8 +56,8 @@ fn shrinking(seed: u64) -> Plan {
 fn signals_and_failures_leave_no_write_on_one_disk_r149_r150() {
     let mut stay_count = 0;
     for seed in 1..=2 * SEED_COUNT {
-        let report = run::run_told(&shrinking(seed));
-        assert_whole(&report);
+        let report = run::run_and_trace_failure(&shrinking(seed));
+        assert_no_violation(&report);
         stay_count += report.faults.iter().filter(|it| it.contains("without leaving")).count();
     }
     assert!(stay_count > 0);

@@ -22,7 +22,7 @@ const SEED_COUNT: u64 = 10;
 /// How a server is isolated from its peers. It can always talk to the coordinator in both
 /// directions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Ill {
+enum Isolation {
     /// The server hears no other server.
     Deaf,
     /// No other server hears the server.
@@ -44,24 +44,24 @@ struct Found {
     held: usize,
 }
 
-fn live_with(seed: u64, ill: Ill) -> Found {
+fn run_with(seed: u64, isolation: Isolation) -> Found {
     let mut world = World::new(&Plan::calm(seed));
     world.begin();
-    world.live_until(DEAF_FROM);
+    world.run_events_until(DEAF_FROM);
     let deaf = usize::try_from(seed).unwrap() % world.servers.len();
     for other in (0..world.servers.len()).filter(|other| *other != deaf) {
-        if ill != Ill::Mute {
+        if isolation != Isolation::Mute {
             world.net.block(other, deaf);
         }
-        if ill != Ill::Deaf {
+        if isolation != Isolation::Deaf {
             world.net.block(deaf, other);
         }
     }
-    world.live_until(DEAF_FROM + REMOVED_AFTER);
+    world.run_events_until(DEAF_FROM + REMOVED_AFTER);
     let id = world.servers[deaf].id;
     let is_held = |slot: &cluster::Slot| slot.primary_id() != Some(id) && slot.is_member(id);
     let held_late = world.ecs.map.slots().filter(|(_, slot)| is_held(slot)).count();
-    world.live_until(DEAF_FROM + DEAF_FOR);
+    world.run_events_until(DEAF_FROM + DEAF_FOR);
     assert_eq!(world.violation.map(|violation| violation.to_string()), None, "seed {seed}");
     let (deaf, map) = (world.servers[deaf].id, &world.ecs.map);
     let mut found = Found { held: held_late, ..Found::default() };
@@ -78,12 +78,15 @@ fn live_with(seed: u64, ill: Ill) -> Found {
 
 impl Found {
     /// Returns the sum over all seeds.
-    fn of_all_seeds(ill: Ill) -> Self {
-        (1..=SEED_COUNT).map(|seed| live_with(seed, ill)).fold(Self::default(), |sum, found| Self {
-            all: sum.all + found.all,
-            lost: sum.lost + found.lost,
-            held: sum.held + found.held,
-        })
+    fn of_all_seeds(isolation: Isolation) -> Self {
+        (1..=SEED_COUNT).map(|seed| run_with(seed, isolation)).fold(
+            Self::default(),
+            |sum, found| Self {
+                all: sum.all + found.all,
+                lost: sum.lost + found.lost,
+                held: sum.held + found.held,
+            },
+        )
     }
 
     /// Returns whether the other servers kept nearly all their memberships, and no slot waits for
@@ -94,10 +97,10 @@ impl Found {
 }
 
 #[test]
-fn who_hears_nobody_or_is_heard_by_nobody_takes_hardly_anything_and_holds_up_nobody_r15() {
-    for ill in [Ill::Deaf, Ill::Mute, Ill::CutOff] {
-        let found = Found::of_all_seeds(ill);
-        assert!(found.is_well(), "{ill:?}: {found:?}");
+fn an_isolated_server_removes_few_healthy_members_and_blocks_no_slot_r15() {
+    for isolation in [Isolation::Deaf, Isolation::Mute, Isolation::CutOff] {
+        let found = Found::of_all_seeds(isolation);
+        assert!(found.is_well(), "{isolation:?}: {found:?}");
     }
     for name in [
         "an accuser believed whom everybody doubts",
@@ -105,7 +108,7 @@ fn who_hears_nobody_or_is_heard_by_nobody_takes_hardly_anything_and_holds_up_nob
         "a deaf backup kept",
     ] {
         let _planted = Planted::new(name);
-        let found = Found::of_all_seeds(Ill::Deaf);
+        let found = Found::of_all_seeds(Isolation::Deaf);
         assert!(!found.is_well(), "{name}: {found:?}");
     }
 }

@@ -46,7 +46,7 @@ fn remains(world: &World) -> SurvivingCopies {
 }
 
 /// Resets a slot's ground truth to what survives of it.
-fn take_for_truth(world: &mut World, slot: SlotId) {
+fn reset_truth(world: &mut World, slot: SlotId) {
     let hosts = world.servers.iter().filter(|host| host.machine.is_some());
     let (mut upto, mut left, mut requests) = (Lsn(0), Vec::new(), BTreeSet::new());
     for disk in hosts.map(|host| &host.disk).filter(|disk| disk.has(slot)) {
@@ -74,7 +74,7 @@ fn recover(world: &mut World) -> (usize, usize) {
     let slots: Vec<_> = runs.flat_map(|(first, last)| *first..=*last).collect();
     assert_eq!(slots.len(), shown.slots);
     for index in slots {
-        take_for_truth(world, SlotId::new(index).unwrap());
+        reset_truth(world, SlotId::new(index).unwrap());
     }
     world.step_ecs(Event::Recover(Ticket(0), remains, shown.number));
     assert_eq!(world.ecs.answer, Some(Answer::Done));
@@ -98,9 +98,9 @@ fn live_until_moving(world: &mut World, rng: &mut fastrand::Rng) {
     let is_moving = |world: &World| world.ecs.map.slots().any(|(_, slot)| slot.learner.is_some());
     let until = world.now + SEEN_AFTER;
     while !is_moving(world) && world.now < until {
-        world.live_until(world.now + 10 * MS);
+        world.run_events_until(world.now + 10 * MS);
     }
-    world.live_until(world.now + rng.u64(0..250) * MS);
+    world.run_events_until(world.now + rng.u64(0..250) * MS);
 }
 
 /// Destroys all members of a slot, preferably one that is being copied.
@@ -120,7 +120,7 @@ fn lose_disks_of_slot(world: &mut World, rng: &mut fastrand::Rng) {
     }
 }
 
-fn go(world: &mut World, way: Way, rng: &mut fastrand::Rng) {
+fn cause_loss(world: &mut World, way: Way, rng: &mut fastrand::Rng) {
     match way {
         Way::Joining => {
             world.join(world.servers.len() - 1);
@@ -146,7 +146,7 @@ fn go(world: &mut World, way: Way, rng: &mut fastrand::Rng) {
 ///
 /// # Errors
 /// The first violation.
-fn live(seed: u64, way: Way, recorder: Option<RecorderPlan>) -> Result<(usize, usize), String> {
+fn run_seed(seed: u64, way: Way, recorder: Option<RecorderPlan>) -> Result<(usize, usize), String> {
     let policy = match way {
         // The loss must reach back beyond the recorder's last restore point.
         Way::Dark if recorder.is_some() => Policy::Never,
@@ -156,9 +156,9 @@ fn live(seed: u64, way: Way, recorder: Option<RecorderPlan>) -> Result<(usize, u
     let mut world = World::new(&Plan { policy, recorder, ..Plan::with_disk_loss(seed) });
     let mut rng = world.plan.rng(9);
     world.begin();
-    world.live_until(FORMED_AT);
-    go(&mut world, way, &mut rng);
-    world.live_until(world.now + SEEN_AFTER);
+    world.run_events_until(FORMED_AT);
+    cause_loss(&mut world, way, &mut rng);
+    world.run_events_until(world.now + SEEN_AFTER);
     let recovered = recover(&mut world);
     world.stop_clients();
     let begun = world.now;
@@ -166,18 +166,18 @@ fn live(seed: u64, way: Way, recorder: Option<RecorderPlan>) -> Result<(usize, u
         && let Some(missing) = world.unfinished().or_else(|| world.missing_restore_point())
     {
         assert!(world.now < begun + WHOLE_AFTER, "seed {seed}: {missing}");
-        world.live_until(world.now + SECOND);
+        world.run_events_until(world.now + SECOND);
     }
     world.check_end();
     world.violation.map_or(Ok(recovered), |it| Err(format!("{way:?}, seed {seed}: {it}")))
 }
 
 #[test]
-fn what_any_disk_still_has_is_served_again_after_all_members_were_lost() {
+fn surviving_copies_are_served_again_after_all_members_were_lost() {
     for way in [Way::Returning, Way::Dark, Way::Joining] {
         let (mut slots, mut found) = (0, 0);
         for seed in 0..SEED_COUNT {
-            let recovered = live(seed, way, None).unwrap();
+            let recovered = run_seed(seed, way, None).unwrap();
             slots += recovered.0;
             found += recovered.1;
         }
@@ -191,7 +191,7 @@ fn a_history_keeps_no_write_that_a_recovered_slot_has_lost_r133() {
         (Way::Returning, "a chain that goes on after a forced recovery"),
         (Way::Dark, "a chain that goes on after a loss"),
     ] {
-        let outcomes = || (0..4).map(|seed| live(seed, way, Some(RecorderPlan::hasty())));
+        let outcomes = || (0..4).map(|seed| run_seed(seed, way, Some(RecorderPlan::hasty())));
         assert_eq!(outcomes().find_map(Result::err), None);
         let _planted = Planted::new(defect);
         assert!(outcomes().any(|it| it.is_err_and(|text| text.contains("R130"))), "{defect}");

@@ -24,7 +24,7 @@ fn a_crash_at_any_step_of_a_staged_change_leaves_the_old_or_the_new_list_r63() {
 
 /// Returns whether a cluster with `full_count` full disks refuses a push, accepts all of a worker's
 /// pops and moves, and sends no disk more than it can store.
-fn is_worked_off(full_count: usize) -> bool {
+fn is_queue_emptied(full_count: usize) -> bool {
     let mut commands = VecDeque::from([
         ("RPUSH", vec![0], Drill::elements(0..8)),
         ("LPUSH", vec![0], Drill::elements(8..9)),
@@ -45,14 +45,14 @@ fn is_worked_off(full_count: usize) -> bool {
 }
 
 #[test]
-fn a_queue_on_full_disks_is_worked_off_at_the_pace_of_merges_r65() {
-    assert!((1..=3).all(is_worked_off));
+fn a_queue_on_full_disks_is_emptied_at_the_pace_of_merges_r65() {
+    assert!((1..=3).all(is_queue_emptied));
     for name in [
         "a push taken for a drain",
         "a drain ignores the disks of replicas",
         "a drain refused at once",
     ] {
         let _planted = Planted::new(name);
-        assert!(!(1..=3).all(is_worked_off), "{name}");
+        assert!(!(1..=3).all(is_queue_emptied), "{name}");
     }
 }

@@ -27,7 +27,7 @@ const FOUND_BY: &[(&str, u64)] = &[
 const SEED_COUNT: u64 = 100;
 
 /// The defects that the tests of `consensus` find.
-const FOUND_BY_HAND: &[&str] = &[
+const FOUND_BY_UNIT_TEST: &[&str] = &[
     "the coordinator's memory not replicated",
     "connections outlive a leadership",
     "an operator answered without proof",
@@ -55,7 +55,8 @@ fn a_learner_that_is_killed_before_its_promotion_has_a_finished_copy_r20() {
 
 #[test]
 fn every_planted_defect_of_the_ecs_is_found_by_a_seed_that_passes_without_it() {
-    for (name, rule) in GROUP_MUTANTS.iter().filter(|(name, _)| !FOUND_BY_HAND.contains(name)) {
+    for (name, rule) in GROUP_MUTANTS.iter().filter(|(name, _)| !FOUND_BY_UNIT_TEST.contains(name))
+    {
         let &(_, first) = FOUND_BY.iter().find(|(found, _)| found == name).expect(name);
         let planted = Planted::new(name);
         let seed = (first..first + SEED_COUNT).find(|seed| violation(*seed).is_some());
@@ -68,7 +69,7 @@ fn every_planted_defect_of_the_ecs_is_found_by_a_seed_that_passes_without_it() {
 }
 
 #[test]
-fn a_seed_with_a_replicated_ecs_tells_the_same_story_each_time() {
+fn a_seed_with_a_replicated_ecs_gives_the_same_trace_each_time() {
     for seed in 1..=5 {
         let story = || run::run(&Plan { is_traced: true, ..Plan::with_group(seed) }).trace;
         assert!(story() == story(), "seed {seed}");

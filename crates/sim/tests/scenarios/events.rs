@@ -2,7 +2,7 @@
 
 use cluster::{FEED_MUTANTS, Planted};
 use sim::plan::Plan;
-use sim::run::{run, run_told};
+use sim::run::{run, run_and_trace_failure};
 
 /// Each defect, with the first seed that finds it.
 const FOUND: &[(&str, u64)] = &[
@@ -20,7 +20,7 @@ const FOUND: &[(&str, u64)] = &[
 fn after_any_fault_a_subscriber_has_every_event_or_was_disconnected_r70() {
     let mut event_count = 0;
     for seed in 1..=30 {
-        let report = run_told(&Plan::with_events(seed));
+        let report = run_and_trace_failure(&Plan::with_events(seed));
         assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
         event_count += report.events;
     }

@@ -16,10 +16,10 @@ use sim::run;
 use sim::world::World;
 
 #[test]
-fn each_moment_has_what_was_committed_at_its_instant_r128() {
+fn each_restore_point_contains_what_was_committed_at_its_instant_r128() {
     let mut sum = Report::default();
     for seed in 1..=30 {
-        let report = run::run_told(&Plan::with_history(seed));
+        let report = run::run_and_trace_failure(&Plan::with_history(seed));
         assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
         sum.add(&report);
     }
@@ -106,7 +106,7 @@ fn keep_moving(world: &mut World) {
 
 /// The recorder has its production settings. Syncs take 9 ms, so that hand-overs take a while.
 #[test]
-fn the_newest_moment_is_at_most_20_seconds_old_through_a_rebalance_that_never_ends_r128() {
+fn the_newest_restore_point_is_at_most_20_seconds_old_during_an_endless_rebalance_r128() {
     let calm = Plan::calm(3);
     let settings = Settings { slot_count: 64, ..calm.settings };
     let recorder = Some(RecorderPlan::default());
@@ -114,10 +114,10 @@ fn the_newest_moment_is_at_most_20_seconds_old_through_a_rebalance_that_never_en
     plan.strain.syncs = [9 * MS; 3];
     let mut world = World::new(&plan);
     world.begin();
-    world.live_until(15 * SECOND);
+    world.run_events_until(15 * SECOND);
     while world.now < 75 * SECOND {
         keep_moving(&mut world);
-        world.live_until(world.now + 5 * MS);
+        world.run_events_until(world.now + 5 * MS);
         let age = world.now - world.recording.restorable_at().unwrap();
         assert!(age <= 20 * SECOND, "{} ms", age / MS);
     }
@@ -136,10 +136,10 @@ fn serve_from_image_after_witness_fails(seed: u64) -> Option<String> {
     let plan = Plan { servers: 3, clients: 4, has_images: true, settings, recorder, ..calm };
     let mut world = World::new(&plan);
     world.begin();
-    world.live_until(3 * SECOND);
+    world.run_events_until(3 * SECOND);
     let mut image = world.servers[1].disk.model().unwrap().clone();
     image.crash(Crash::Power);
-    world.live_until(6 * SECOND);
+    world.run_events_until(6 * SECOND);
 
     // Keep the two servers apart. Only the slots that they share then have no member with all
     // records.
@@ -149,17 +149,17 @@ fn serve_from_image_after_witness_fails(seed: u64) -> Option<String> {
     world.servers[1].disk = Box::new(image);
     world.servers[1].seen = Seen::new(plan.slots);
     world.note_restore(1);
-    world.live_until(world.now + 50 * MS);
+    world.run_events_until(world.now + 50 * MS);
     world.crash(0, Crash::Power, None);
 
-    world.live_until(15 * SECOND);
+    world.run_events_until(15 * SECOND);
     let is_recorded = world.recording.restorable_at() > Some(14 * SECOND);
     assert!(world.violation.is_some() || is_recorded && world.tally.forks > 0, "seed {seed}");
     world.violation.map(|violation| violation.what)
 }
 
 #[test]
-fn a_chain_ends_when_an_old_image_serves_that_no_member_has_met_r133() {
+fn a_chain_ends_when_an_old_image_serves_without_having_met_another_member_r133() {
     let violations = || (1..=3).filter_map(serve_from_image_after_witness_fails);
     assert_eq!(violations().next(), None);
     let _planted = Planted::new("a chain that goes on with an unconfirmed only member");

@@ -24,7 +24,7 @@ const SEED_COUNT: u64 = 100;
 fn requests_that_list_keys_are_strictly_serializable_whatever_fails_r193() {
     let mut count = 0;
     for seed in 1..=20 {
-        let report = run::run_told(&Plan::with_listings(seed));
+        let report = run::run_and_trace_failure(&Plan::with_listings(seed));
         assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
         count += report.transactions;
     }

@@ -75,7 +75,7 @@ impl Site {
     }
 
     fn live_for(&mut self, span: u64) {
-        self.world.live_until(self.world.now + span);
+        self.world.run_events_until(self.world.now + span);
         assert_eq!(self.world.violation.as_ref().map(|it| &it.what), None);
     }
 
@@ -197,7 +197,7 @@ fn join_while_full() {
 }
 
 #[test]
-fn a_full_cluster_refuses_puts_loses_nobody_and_resumes_after_deletes_r78() {
+fn a_full_cluster_refuses_puts_removes_no_server_and_resumes_after_deletes_r78() {
     fill_drain_and_empty();
 }
 
@@ -214,7 +214,7 @@ fn a_full_server_regains_the_slots_that_it_held_r79() {
 }
 
 #[test]
-fn a_full_server_gets_no_new_slots_until_it_has_room_r79() {
+fn a_full_server_gets_no_new_slots_until_it_has_free_memory_r79() {
     join_while_full();
 }
 

@@ -56,7 +56,7 @@ fn no_pop_is_executed_twice_in_a_longer_outage_r24() {
 /// The worker's own server is the paused replica, so the reply to the worker's only try waits
 /// there.
 #[test]
-fn a_worker_gets_its_job_after_its_own_server_has_stood_still_for_two_minutes_r57() {
+fn a_worker_gets_its_job_after_its_own_server_was_paused_for_two_minutes_r57() {
     // Search for such a seed. Every fifth seed pauses a replica, and in one in fifty of those the
     // replica has such a worker.
     let has_served = |seed| run([seed], 122 * SECOND).unwrap().served_count >= 1;

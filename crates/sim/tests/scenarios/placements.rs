@@ -5,10 +5,10 @@ use sim::plan::Plan;
 use sim::run;
 
 #[test]
-fn no_key_is_left_under_a_name_of_the_other_form_r106() {
+fn no_key_is_left_under_the_name_of_its_former_placement_r106() {
     let mut change_count = 0;
     for seed in 1..=12 {
-        let report = run::run_told(&Plan::with_placements(seed));
+        let report = run::run_and_trace_failure(&Plan::with_placements(seed));
         assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
         change_count += report.placement_changes;
     }
@@ -19,7 +19,7 @@ fn no_key_is_left_under_a_name_of_the_other_form_r106() {
 fn transactions_lists_crowds_caches_and_scans_are_right_in_a_pinned_database_r105() {
     let mut scan_count = 0;
     for seed in 1..=8 {
-        let report = run::run_told(&Plan::with_pinned(seed));
+        let report = run::run_and_trace_failure(&Plan::with_pinned(seed));
         assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
         scan_count += report.scans;
     }
@@ -27,13 +27,13 @@ fn transactions_lists_crowds_caches_and_scans_are_right_in_a_pinned_database_r10
 }
 
 #[test]
-fn databases_above_15_are_pinned_scanned_and_change_their_form_like_the_others_r120() {
+fn databases_above_15_are_pinned_scanned_and_change_placement_like_the_others_r120() {
     for first in [128, 256, 384] {
         let mut sum = sim::report::Report::default();
         for seed in [1, 2, 4, 6, 22].map(|it| first + it) {
             let plan = Plan::with_pinned(seed);
             assert!(plan.settings.pinned.iter().any(|database| database > 15));
-            let report = run::run_told(&plan);
+            let report = run::run_and_trace_failure(&plan);
             assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
             sum.add(&report);
         }
@@ -87,13 +87,13 @@ fn every_planted_defect_of_changes_of_placement_is_found() {
 }
 
 #[test]
-fn a_primary_has_the_copies_of_an_absent_server_forgotten_when_that_is_told_to_leave_r101() {
+fn the_copies_of_an_absent_server_are_forgotten_when_it_is_told_to_leave_r101() {
     let violation = run::run(&Plan::with_placements(2_388_941_429_012_614_256)).violation;
     assert!(violation.is_none(), "{violation:?}");
 }
 
 #[test]
-fn a_key_whose_record_cannot_be_read_keeps_its_database_from_changing_its_form_r106() {
+fn an_unreadable_key_keeps_its_database_from_changing_its_placement_r106() {
     let violation = run::run(&Plan::with_placements(2_652_981_265_977_030_004)).violation;
     assert!(violation.is_none(), "{violation:?}");
 }

@@ -76,7 +76,7 @@ const FOUND_BY: &[(&str, u64)] = &[
 ];
 
 /// The defects that `tests/machine` or other tests here find.
-const FOUND_BY_HAND: &[&str] = &[
+const FOUND_BY_UNIT_TEST: &[&str] = &[
     "a stop without a hand-over",
     "a stop that waits for the ECS",
     "a stop below --min-copies",
@@ -170,7 +170,7 @@ const TESTED_APART: [&str; 2] = ["R20", "R22"];
 
 fn assert_found(is_wanted: impl Fn(&str) -> bool) {
     let by_seed =
-        MUTANTS.iter().filter(|(name, rule)| is_wanted(rule) && !FOUND_BY_HAND.contains(name));
+        MUTANTS.iter().filter(|(name, rule)| is_wanted(rule) && !FOUND_BY_UNIT_TEST.contains(name));
     assert!(by_seed.clone().count() > 0);
     let complaints: Vec<_> = by_seed.filter_map(|(name, rule)| complaint(name, rule)).collect();
     assert!(complaints.is_empty(), "\n  {}\n", complaints.join("\n  "));

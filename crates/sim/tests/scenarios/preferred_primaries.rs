@@ -24,7 +24,7 @@ impl Site {
         plan.settings.pinned = [PINNED_DATABASE].into_iter().collect();
         let mut site = Self { world: World::new(&plan), nodes: Vec::new() };
         site.world.begin();
-        site.world.live_until(5 * SECOND);
+        site.world.run_events_until(5 * SECOND);
         let members: Vec<ServerId> = site.slot().members().collect();
         let place =
             |node: &usize| members.iter().position(|id| *id == site.world.servers[*node].id);
@@ -53,7 +53,7 @@ impl Site {
             for (node, percent) in self.nodes.iter().zip(percents) {
                 self.world.count_writes(*node, WRITE_COUNT * percent / 100);
             }
-            self.world.live_until(self.world.now + COUNT_EVERY);
+            self.world.run_events_until(self.world.now + COUNT_EVERY);
             change_count += usize::from(self.primary() != before);
         }
         assert!(self.world.violation.is_none(), "{:?}", self.world.violation);
@@ -99,7 +99,7 @@ fn primaries_follow_their_writes_under_all_faults_r196() {
     for first in [0, 8, 16] {
         let pinned = [3, 5].map(|seed| Plan::with_pinned(first + seed));
         for plan in pinned.into_iter().chain([Plan::with_applications(first + 6)]) {
-            let report = run::run_told(&plan);
+            let report = run::run_and_trace_failure(&plan);
             assert!(report.violation.is_none(), "seed {}: {:?}", plan.seed, report.violation);
             sum.add(&report);
         }

@@ -19,7 +19,7 @@ const PAIR_SEED_COUNT: u64 = 30;
 const ENGINE_SEED_COUNT: u64 = 5;
 
 /// Panics if the run had a violation, and shows the seed, its faults and the end of its trace.
-pub(crate) fn assert_whole(report: &Report) {
+pub(crate) fn assert_no_violation(report: &Report) {
     let Some(violation) = &report.violation else { return };
     panic!(
         "seed {}: {violation}\n  {}\n{}\n",
@@ -32,7 +32,7 @@ pub(crate) fn assert_whole(report: &Report) {
 #[test]
 fn clusters_keep_their_promises_through_drawn_faults() {
     for seed in 1..=SEED_COUNT {
-        assert_whole(&run::run_told(&Plan::new(seed)));
+        assert_no_violation(&run::run_and_trace_failure(&Plan::new(seed)));
     }
 }
 
@@ -40,8 +40,8 @@ fn clusters_keep_their_promises_through_drawn_faults() {
 fn clusters_that_grow_and_shrink_by_themselves_keep_their_promises() {
     let mut decided_count = 0;
     for seed in 1..=ELASTIC_SEED_COUNT {
-        let report = run::run_told(&Plan::elastic(seed));
-        assert_whole(&report);
+        let report = run::run_and_trace_failure(&Plan::elastic(seed));
+        assert_no_violation(&report);
         decided_count += report.elastic;
     }
     assert!(decided_count >= ELASTIC_SEED_COUNT, "{decided_count} decisions");
@@ -50,11 +50,18 @@ fn clusters_that_grow_and_shrink_by_themselves_keep_their_promises() {
 #[test]
 fn keys_that_change_together_do_so_everywhere_whatever_fails_r25() {
     for seed in 1..=PAIR_SEED_COUNT {
-        assert_whole(&run::run_told(&Plan { has_pairs: true, ..Plan::new(seed) }));
+        assert_no_violation(&run::run_and_trace_failure(&Plan {
+            has_pairs: true,
+            ..Plan::new(seed)
+        }));
     }
     let storage = Under::Engine;
     for seed in 1..=ENGINE_SEED_COUNT {
-        assert_whole(&run::run_told(&Plan { has_pairs: true, storage, ..Plan::new(seed) }));
+        assert_no_violation(&run::run_and_trace_failure(&Plan {
+            has_pairs: true,
+            storage,
+            ..Plan::new(seed)
+        }));
     }
 }
 
@@ -63,8 +70,12 @@ fn forwarded_pipelines_take_effect_in_order_and_once_whatever_fails_r30() {
     let mut routed_count = 0;
     for (storage, count) in [(Under::Model, SEED_COUNT), (Under::Engine, ENGINE_SEED_COUNT)] {
         for seed in 1..=count {
-            let report = run::run_told(&Plan { has_pipelines: true, storage, ..Plan::new(seed) });
-            assert_whole(&report);
+            let report = run::run_and_trace_failure(&Plan {
+                has_pipelines: true,
+                storage,
+                ..Plan::new(seed)
+            });
+            assert_no_violation(&report);
             routed_count += report.routed;
         }
     }
@@ -74,14 +85,17 @@ fn forwarded_pipelines_take_effect_in_order_and_once_whatever_fails_r30() {
 #[test]
 fn clusters_on_the_engine_itself_keep_their_promises() {
     for seed in 1..=ENGINE_SEED_COUNT {
-        assert_whole(&run::run_told(&Plan { storage: Under::Engine, ..Plan::new(seed) }));
+        assert_no_violation(&run::run_and_trace_failure(&Plan {
+            storage: Under::Engine,
+            ..Plan::new(seed)
+        }));
     }
 }
 
 /// Servers are lost, others leave, and none is taken off the ring in time, so fewer than half of
 /// the ring's servers remain.
 #[test]
-fn servers_that_never_come_back_are_taken_off_by_the_operator_where_the_cluster_waits_for_that() {
+fn the_operator_removes_lost_servers_that_the_cluster_does_not_remove_itself() {
     let mut taken_off_count = 0;
     for seed in 1..=20 {
         let plan = Plan::new(seed);
@@ -91,8 +105,8 @@ fn servers_that_never_come_back_are_taken_off_by_the_operator_where_the_cluster_
         let (servers, standbys, policy) = (4, 0, Policy::Always);
         let faulty_for = 20 * SECOND;
         let plan = Plan { settings, kinds, servers, standbys, policy, faulty_for, ..plan };
-        let report = run::run_told(&plan);
-        assert_whole(&report);
+        let report = run::run_and_trace_failure(&plan);
+        assert_no_violation(&report);
         taken_off_count +=
             report.faults.iter().filter(|what| what.contains("never comes back")).count();
     }

@@ -61,7 +61,7 @@ fn sweep_on_a_full_disk() -> Result<(u64, u64), Error> {
 }
 
 #[test]
-fn a_sweep_leaves_merges_the_room_that_they_need_r54() {
+fn a_sweep_leaves_enough_free_space_for_merges_r54() {
     let (full_len, left_len) = sweep_on_a_full_disk().unwrap();
     assert!(left_len < full_len * 2 / 3, "{left_len} of {full_len} bytes are left");
     let _planted = Planted::new("a sweep that takes the whole reserve");
@@ -125,7 +125,7 @@ impl Backlog {
 
 /// Returns whether the whole queue can be popped, and puts are then accepted again. The pops write
 /// twice as much as the reserve holds.
-fn is_backlog_worked_off() -> bool {
+fn is_backlog_emptied() -> bool {
     let mut backlog = Backlog::new();
     let is_popped = (0..backlog.page_count).all(|number| {
         (0..4).all(|_| backlog.drain("head"))
@@ -135,11 +135,11 @@ fn is_backlog_worked_off() -> bool {
 }
 
 #[test]
-fn merges_win_back_what_drains_write_and_free_r65() {
-    assert!(is_backlog_worked_off());
+fn merges_reclaim_the_space_that_drains_write_and_free_r65() {
+    assert!(is_backlog_emptied());
     for name in ["long files on a full disk", "merges wait for their trigger on a full disk"] {
         let _planted = Planted::new(name);
-        assert!(!is_backlog_worked_off(), "{name}");
+        assert!(!is_backlog_emptied(), "{name}");
     }
 }
 
@@ -154,7 +154,7 @@ fn do_deletes_help_after_drains() -> bool {
 }
 
 #[test]
-fn drains_leave_deletes_and_merges_the_room_that_they_need_r65() {
+fn drains_leave_enough_free_space_for_deletes_and_merges_r65() {
     assert!(do_deletes_help_after_drains());
     let _planted = Planted::new("drains take the whole reserve");
     assert!(!do_deletes_help_after_drains());

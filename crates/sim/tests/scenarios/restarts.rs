@@ -2,9 +2,9 @@
 
 use cluster::Planted;
 use sim::plan::Plan;
-use sim::run::{run, run_told};
+use sim::run::{run, run_and_trace_failure};
 
-use crate::promises::assert_whole;
+use crate::promises::assert_no_violation;
 
 fn plans() -> impl Iterator<Item = Plan> {
     (1..=24).flat_map(|seed| [Plan::restarted(seed), Plan::new(seed).with_restarts()])
@@ -13,8 +13,8 @@ fn plans() -> impl Iterator<Item = Plan> {
 #[test]
 fn a_restart_harms_no_other_server_and_no_client_r58() {
     for plan in plans() {
-        let report = run_told(&plan);
-        assert_whole(&report);
+        let report = run_and_trace_failure(&plan);
+        assert_no_violation(&report);
         let has_restart = report.faults.iter().any(|what| what.contains("SIGTERM"));
         assert!(has_restart || !plan.has_only_restarts(), "seed {}", plan.seed);
     }

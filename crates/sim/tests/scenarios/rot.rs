@@ -50,7 +50,7 @@ fn a_primary_that_loses_a_tombstone_and_its_floor_in_one_crash_makes_whole_copie
 }
 
 #[test]
-fn a_comparison_ends_an_uncommitted_value_whose_tombstone_is_lost_r81() {
+fn a_comparison_deletes_an_uncommitted_value_whose_tombstone_is_lost_r81() {
     let violation = run::run(&Plan::with_rot(1_436_528_359_884_574_711)).violation;
     assert!(violation.is_none(), "{violation:?}");
 }

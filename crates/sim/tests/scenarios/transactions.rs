@@ -33,7 +33,8 @@ fn transactions_are_strictly_serializable_and_happen_once_whatever_fails_r40() {
     let mut count = 0;
     for (storage, seeds) in [(Under::Model, 1..=30), (Under::Engine, 1..=3)] {
         for seed in seeds {
-            let report = run::run_told(&Plan { storage, ..Plan::with_transactions(seed) });
+            let report =
+                run::run_and_trace_failure(&Plan { storage, ..Plan::with_transactions(seed) });
             assert!(report.violation.is_none(), "seed {seed}, {storage:?}: {:?}", report.violation);
             count += report.transactions;
         }
@@ -102,7 +103,7 @@ fn lists_keep_each_element_once_and_leave_no_garbage_whatever_fails_r52() {
     let mut count = 0;
     for (storage, seeds) in [(Under::Model, 1..=20), (Under::Engine, 1..=2)] {
         for seed in seeds {
-            let report = run::run_told(&Plan { storage, ..Plan::with_lists(seed) });
+            let report = run::run_and_trace_failure(&Plan { storage, ..Plan::with_lists(seed) });
             assert!(report.violation.is_none(), "seed {seed}, {storage:?}: {:?}", report.violation);
             count += report.transactions;
         }
@@ -115,7 +116,7 @@ fn lists_that_drain_full_disks_keep_each_element_once_whatever_else_fails_r65() 
     for seed in 1..=6 {
         let mut plan = Plan { has_reserves: true, ..Plan::with_lists(seed) };
         plan.kinds.push((Kind::FullDisk, plan.kinds.iter().map(|(_, weight)| weight).sum()));
-        let report = run::run_told(&plan);
+        let report = run::run_and_trace_failure(&plan);
         assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
     }
 }
@@ -124,12 +125,13 @@ fn lists_that_drain_full_disks_keep_each_element_once_whatever_else_fails_r65() 
 fn strings_keep_their_values_through_new_deadlines_unless_a_defect_is_planted_r91() {
     for index in 0..8 {
         let storage = if index == 0 { Under::Engine } else { Under::Model };
-        let report = run::run_told(&Plan { storage, ..Plan::with_strings(index) });
+        let report = run::run_and_trace_failure(&Plan { storage, ..Plan::with_strings(index) });
         assert!(report.violation.is_none(), "plan {index}: {:?}", report.violation);
     }
     // With tiny thresholds, moving a string into a page must not make its command run after later
     // commands of its pipeline.
-    let report = run::run_told(&Plan { has_lists: true, ..Plan::standalone(1_000_063) });
+    let report =
+        run::run_and_trace_failure(&Plan { has_lists: true, ..Plan::standalone(1_000_063) });
     assert!(report.violation.is_none(), "{:?}", report.violation);
     for (name, first) in FOUND_BY_STRINGS {
         assert_found(name, *first, Plan::with_strings);
@@ -189,7 +191,7 @@ fn each_member_of_a_group_is_strictly_serializable_and_happens_once_whatever_fai
     let standalone = (1..=5).map(|seed| Plan { has_crowds: true, ..Plan::standalone(seed) });
     let (mut count, mut shared_count) = (0, 0);
     for plan in of_clusters.chain(standalone) {
-        let report = run::run_told(&plan);
+        let report = run::run_and_trace_failure(&plan);
         assert!(report.violation.is_none(), "seed {}: {:?}", plan.seed, report.violation);
         count += report.members;
         shared_count += report.shared_writes;

@@ -32,7 +32,7 @@ const ONE_SERVER: &str =
 
 /// Timeout for requests to the ECS and to the primary. It is longer than an election, but short
 /// enough for commands that also work without the ECS.
-const LOOK_UP_MAX: Duration = Duration::from_secs(2);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The addresses for an application's clients.
 #[derive(Debug)]
@@ -68,7 +68,7 @@ impl Addresses {
         let (own, sentinels) = admin.ask(&["ADDRESSES"], |reply| {
             let Reply::Array(rows) = reply else { return None };
             let (servers, sentinels): (Vec<_>, Vec<_>) =
-                rows.iter().map(row_in).collect::<Option<_>>()?;
+                rows.iter().map(parse_row).collect::<Option<_>>()?;
             Some((servers.into_iter().next()?, sentinels))
         })?;
         let used = admin.client.server().unwrap_or_default().to_owned();
@@ -129,7 +129,7 @@ impl Addresses {
 /// Connects to the primary of an application's database 0. Returns `None` if `client` is already
 /// connected to that primary, or if the primary is stopping or cannot be found.
 fn other_primary(client: &mut Client, application: &Description) -> Option<Client> {
-    let config = Config { timeout: LOOK_UP_MAX, ..client.config().clone() };
+    let config = Config { timeout: LOOKUP_TIMEOUT, ..client.config().clone() };
     let nodes = ecs_of(client).ok()?.nodes().join(",");
     let status: coordinator::Status =
         request_json(&mut Coordinator::new(nodes, config.clone()), "status").ok()?;
@@ -168,12 +168,12 @@ fn has_certificate_for(host: &str, server: &str, tls: &Tls, config: &Config) -> 
 }
 
 /// Parses a server's addresses for Redis clients and for Sentinel clients.
-fn row_in(row: &Reply<'_>) -> Option<(Told, Told)> {
-    let told = |host: &Reply<'_>, port: &Reply<'_>| {
+fn parse_row(row: &Reply<'_>) -> Option<(Told, Told)> {
+    let host_and_port = |host: &Reply<'_>, port: &Reply<'_>| {
         let (Reply::Bulk(host), Reply::Integer(port)) = (host, port) else { return None };
         Some((printable(&String::from_utf8_lossy(host)), u16::try_from(*port).ok()?))
     };
     let Reply::Array(row) = row else { return None };
     let [host, port, sentinel_host, sentinel_port] = &row[..] else { return None };
-    told(host, port).zip(told(sentinel_host, sentinel_port))
+    host_and_port(host, port).zip(host_and_port(sentinel_host, sentinel_port))
 }

@@ -37,7 +37,7 @@ pub fn unsigned(reply: &Reply<'_>) -> Option<u64> {
     if let Reply::Integer(number) = reply { (*number).try_into().ok() } else { None }
 }
 
-fn pool_in(row: &Reply<'_>) -> Option<Pool> {
+fn parse_pool(row: &Reply<'_>) -> Option<Pool> {
     let Reply::Array(row) = row else { return None };
     let [database, len_max, Reply::Bulk(policy), len, key_count] = &row[..] else { return None };
     Some(Pool {
@@ -56,7 +56,7 @@ pub fn read_status(connection: &mut RedisConnection) -> io::Result<CacheStatus> 
         Some(CacheStatus {
             is_paused: unsigned(is_paused)? == 1,
             evicted_count: unsigned(evicted_count)?,
-            pools: pools.iter().map(pool_in).collect::<Option<_>>()?,
+            pools: pools.iter().map(parse_pool).collect::<Option<_>>()?,
         })
     })
 }

@@ -26,9 +26,13 @@ fn is_forecast(quota: &QuotaStatus) -> bool {
     [MEMORY_FOR_COPY, DISK_FOR_COPY].contains(&quota.of.as_str())
 }
 
-/// Checks that the copy for a change of placement will fit. `other_way` is inserted into the error
+/// Checks that the copy for a change of placement will fit. `other_remedy` is inserted into the error
 /// message as an alternative remedy; it is empty or ends with "or ".
-pub fn check_copy(admin: &mut Admin<'_>, worker: &Worker, other_way: &str) -> Result<(), Answer> {
+pub fn check_copy(
+    admin: &mut Admin<'_>,
+    worker: &Worker,
+    other_remedy: &str,
+) -> Result<(), Answer> {
     let sibling = &worker.target().name;
     let began_at = Instant::now();
     let mut quotas = quotas_of(admin, sibling)?;
@@ -42,7 +46,7 @@ pub fn check_copy(admin: &mut Admin<'_>, worker: &Worker, other_way: &str) -> Re
         return Ok(());
     };
     Err(refused(format!(
-        "a copy of {} needs {} of the {} at {}, where it may take {}; {other_way}first delete keys, or give the servers more",
+        "a copy of {} needs {} of the {} at {}, where it may take {}; {other_remedy}first delete keys, or give the servers more",
         worker.progress.application.name,
         size(quota.used),
         if quota.of == MEMORY_FOR_COPY { "memory" } else { "disk" },

@@ -64,7 +64,7 @@ pub fn prepare(
         _ => options.adopted.as_ref(),
     };
     if let Some((databases, is_pinned)) = in_use.zip(wanted_placement(present, options)) {
-        for (number, database) in changing(databases, &pinned, is_pinned) {
+        for (number, database) in databases_to_change(databases, &pinned, is_pinned) {
             check_empty(admin.client, present, number, database)?;
         }
     }
@@ -76,7 +76,7 @@ pub fn prepare(
     let held = [&entry.databases[..], &entry.reserved].concat();
     let keeps_placements = entry.stage == Stage::Ready && new_placement.is_none();
     let kept_count = if keeps_placements { entry.databases.len() } else { 0 };
-    for (number, database) in changing(&held, &pinned_databases(&mut ecs)?, is_pinned) {
+    for (number, database) in databases_to_change(&held, &pinned_databases(&mut ecs)?, is_pinned) {
         if number >= kept_count {
             set_placement(admin, &mut ecs, database, is_pinned).map_err(|answer| {
                 refused(format!("database {number} of {name}: {}", answer.lines.concat()))
@@ -108,7 +108,7 @@ pub fn placement_of_copy(
         return Ok(None);
     }
     let pinned = pinned_databases(&mut ecs_of(admin.client)?)?;
-    for (number, _) in changing(&present.databases, &pinned, is_pinned) {
+    for (number, _) in databases_to_change(&present.databases, &pinned, is_pinned) {
         if key_count(admin.client, &present.clone().into(), number)? > 0 {
             return Ok(Some(is_pinned));
         }
@@ -203,7 +203,7 @@ fn needs_placements(present: &Description, options: &Options) -> bool {
 ///
 /// Adopted databases change their placement only if database 0 does. So database 0 comes last,
 /// which lets a repeated command still find the adopted databases that are left.
-fn changing(databases: &[u8], pinned: &[u8], is_pinned: bool) -> Vec<(usize, u8)> {
+fn databases_to_change(databases: &[u8], pinned: &[u8], is_pinned: bool) -> Vec<(usize, u8)> {
     let differs = |database: &u8| pinned.contains(database) != is_pinned;
     let includes_adopted = databases.first().is_some_and(differs);
     let must_change = |(_, database): &(usize, u8)| {
@@ -298,7 +298,7 @@ mod tests {
             (&[3, 4], &[], Kind::Queue, &[(1, 4), (0, 3)]),
         ] {
             assert_eq!(
-                changing(databases, pinned, kind.is_pinned()),
+                databases_to_change(databases, pinned, kind.is_pinned()),
                 expected,
                 "{databases:?} {pinned:?}"
             );

@@ -47,7 +47,7 @@ pub fn is_packed(path: &Path) -> bool {
 }
 
 /// Returns a file's extension with its digits removed, because they may belong to a date.
-fn ending_of(path: &Path) -> String {
+fn extension_of(path: &Path) -> String {
     path.extension()
         .unwrap_or_default()
         .to_string_lossy()
@@ -74,7 +74,7 @@ fn add(shelf: &mut Shelf, path: &Path, new: &Path) {
         Err(_) if may_be_backup => shelf.add_owner(&file.name, UNKNOWN_STORE, None),
         Err(_) => {}
     }
-    let is_alike = may_be_backup && ending_of(path) == ending_of(new);
+    let is_alike = may_be_backup && extension_of(path) == extension_of(new);
     if is_alike || path == new || stem_of(&file.name).is_some() {
         shelf.backups.push(file.clone());
     }

@@ -37,7 +37,7 @@ const RETRY_COUNT: usize = 2;
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
 /// How often `pause` checks for a signal.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// When the servers are told that a backup is saved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -114,11 +114,11 @@ pub struct Pulled {
 /// `RETRY_COUNT` times.
 pub fn with_retries<T>(
     client: &mut Client,
-    is_passing: impl Fn(&io::Error) -> bool,
+    is_transient: impl Fn(&io::Error) -> bool,
     attempt: impl Fn(&mut Client) -> io::Result<T>,
 ) -> io::Result<T> {
     let mut error = match attempt(client) {
-        Err(error) if is_passing(&error) => error,
+        Err(error) if is_transient(&error) => error,
         pulled => return pulled,
     };
     for _ in 0..RETRY_COUNT {
@@ -141,7 +141,7 @@ fn pause(interrupt: Option<&Interrupt>) -> bool {
         if begun_at.elapsed() >= RETRY_AFTER {
             return true;
         }
-        thread::sleep(LOOK_EVERY);
+        thread::sleep(CHECK_INTERVAL);
     }
     false
 }

@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_backup_is_in_doubt_if_it_is_much_smaller_or_of_the_future() {
+    fn the_newest_backup_is_suspect_if_it_is_much_smaller_or_dated_in_the_future() {
         let backup = |day: u8, len| Listed { name: format!("2027010{day}T030000Z.backup"), len };
         let older = [&backup(3, 10), &backup(2, 20)];
         for (newest, cause) in [

@@ -59,12 +59,12 @@ fn millis(time: Duration) -> i64 {
 
 fn read_time_ms(connection: &mut RedisConnection) -> io::Result<Option<i64>> {
     let number = |digits: &[u8]| str::from_utf8(digits).ok()?.parse::<i64>().ok();
-    let told = connection.call(&[b"TIME"], |reply| {
+    let reported = connection.call(&[b"TIME"], |reply| {
         let Reply::Array(parts) = reply else { return None };
         let [Reply::Bulk(seconds), Reply::Bulk(micros)] = parts.as_slice() else { return None };
         number(seconds)?.checked_mul(1000)?.checked_add(number(micros)? / 1000)
     });
-    if let Some(time_ms) = unless_refused(told)? {
+    if let Some(time_ms) = unless_refused(reported)? {
         return Ok(Some(time_ms));
     }
     // Fall back to `INFO`: a user with the permissions `+@read +info` may not call `TIME`.

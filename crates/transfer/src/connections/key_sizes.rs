@@ -8,7 +8,7 @@ use super::redis_connection::{RedisConnection, knows};
 
 /// The command that is used to ask a server for the size of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Gauge {
+pub(crate) enum SizeCommand {
     /// `MEMORY USAGE`, which estimates a collection's size from five of its elements.
     MemoryUsage,
     /// `STRLEN`, for hosting providers that have removed `MEMORY`. The sizes of collections stay
@@ -16,7 +16,7 @@ pub(crate) enum Gauge {
     StringLength,
 }
 
-impl Gauge {
+impl SizeCommand {
     pub(crate) fn of(connection: &mut RedisConnection) -> Self {
         let is_known = knows(connection, &[b"MEMORY", b"USAGE", b"-"]);
         if is_known { Self::MemoryUsage } else { Self::StringLength }

@@ -21,7 +21,7 @@ const PORT: u16 = 6379;
 const PASSWORD: &str = "REDISCLI_AUTH";
 
 /// The files in which Debian and Red Hat keep the system's trusted CA certificates.
-const AUTHORITIES: [&str; 2] =
+const SYSTEM_CA_FILES: [&str; 2] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
 
 /// The options for a Redis. The certificates of `--tls-ca` are for the Ringcask servers.
@@ -51,7 +51,7 @@ impl RedisOptions {
     }
 
     fn load_tls(&self) -> io::Result<Tls> {
-        let of_system = || AUTHORITIES.iter().map(PathBuf::from).find(|path| path.exists());
+        let of_system = || SYSTEM_CA_FILES.iter().map(PathBuf::from).find(|path| path.exists());
         let named =
             self.redis_tls_ca.clone().or_else(|| std::env::var_os("SSL_CERT_FILE").map(Into::into));
         let missing =

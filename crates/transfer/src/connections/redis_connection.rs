@@ -271,10 +271,10 @@ impl RedisConnection {
         if !self.has_application_password {
             return Ok(self.entered_count.unwrap_or(DATABASE_COUNT));
         }
-        let told = self.call(&[b"CONFIG", b"GET", b"databases"], |reply| {
+        let reported = self.call(&[b"CONFIG", b"GET", b"databases"], |reply| {
             str::from_utf8(names_in(reply)?.last()?).ok()?.parse::<u8>().ok()
         });
-        Ok(unless_refused(told)?.map_or(DATABASE_COUNT, |count| count.min(DATABASE_COUNT)))
+        Ok(unless_refused(reported)?.map_or(DATABASE_COUNT, |count| count.min(DATABASE_COUNT)))
     }
 
     /// Returns databases 0 to 15 with their numbers of keys, up to the first that cannot be selected.

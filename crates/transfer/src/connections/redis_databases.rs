@@ -40,7 +40,7 @@ impl DatabaseMap {
     /// databases.
     pub(crate) fn within(self, scope: &Scope) -> Result<Self, String> {
         match self.chosen.values().max().filter(|target| **target >= scope.database_count()) {
-            Some(target) => Err(scope.lack_of((*target).into())),
+            Some(target) => Err(scope.missing_database_message((*target).into())),
             None => Ok(Self { scope: scope.clone(), ..self }),
         }
     }
@@ -114,7 +114,7 @@ impl DatabaseMap {
         }
         match u8::try_from(source) {
             Ok(number) if number < self.scope.database_count() => Ok(Some(number)),
-            _ => Err(self.scope.lack_of(source)),
+            _ => Err(self.scope.missing_database_message(source)),
         }
     }
 }
@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_map_joins_no_databases_and_stays_within_those_of_ringcask() {
+    fn a_map_refuses_duplicate_databases_and_targets_that_ringcask_lacks() {
         assert_eq!("20:15,0:1".parse::<DatabaseMap>().unwrap().pairs(), [(0, 1), (20, 15)]);
         for text in ["", "1", "1:16", "1:2,1:3", "1:2,3:2", "-1:0"] {
             assert!(text.parse::<DatabaseMap>().is_err(), "{text}");

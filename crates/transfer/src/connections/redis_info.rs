@@ -28,7 +28,7 @@ impl Info {
     }
 
     /// Returns how many keys of a database never expire, or 0 if the server does not report that.
-    pub(crate) fn lasting_key_count(&self, database: u32) -> u64 {
+    pub(crate) fn persistent_key_count(&self, database: u32) -> u64 {
         let count = |name: &str| {
             let mut pairs = self.field(&format!("db{database}"))?.split(',');
             pairs.find_map(|pair| pair.strip_prefix(name)?.parse::<u64>().ok())
@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_save_in_between_is_never_taken_for_a_quiet_redis() {
+    fn a_save_between_two_replies_is_never_mistaken_for_an_absence_of_writes() {
         let info = |count: u8, saved_at: u8| {
             Info(format!(
                 "rdb_changes_since_last_save:{count}\nrdb_last_save_time:{saved_at}\nrdb_bgsave_in_progress:0"

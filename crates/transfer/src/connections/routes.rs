@@ -66,7 +66,7 @@ impl Routes {
     }
 
     /// Returns whether the routes lead to all shared databases, and to no others.
-    pub(crate) fn are_all_plain(&self) -> bool {
+    pub(crate) fn cover_exactly_the_shared_databases(&self) -> bool {
         self.0.len() == usize::from(DATABASE_COUNT) && self.scopes() == [Scope::PLAIN]
     }
 }

@@ -88,7 +88,7 @@ impl Scope {
     }
 
     /// Returns a message that says that the scope lacks `database`, and what to do about it.
-    pub fn lack_of(&self, database: u32) -> String {
+    pub fn missing_database_message(&self, database: u32) -> String {
         match self.name() {
             Some(name) if database < DATABASE_COUNT.into() => format!(
                 "the application {name} has no database {database}; `kvclient app set {name} --databases {}` adds it",

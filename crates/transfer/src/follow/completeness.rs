@@ -6,7 +6,7 @@ use terminal::exit_status::complain;
 use super::libraries;
 use crate::inventory::Inventory;
 use crate::inventory::gaps::{Gap, Kind};
-use crate::inventory::present::{Brought, Present};
+use crate::inventory::present::{OwnedByMigration, Present};
 use crate::migrations::stop::Stop;
 use crate::writer::target::Target;
 
@@ -24,8 +24,8 @@ impl<'a> Completeness<'a> {
         let present = target.retry(|connection| Present::read(connection, inventory))?;
         let events = target.checkpoint.as_ref().and_then(|stored| stored.events.as_ref());
         let indexes = events.map(|state| state.indexes.clone()).unwrap_or_default();
-        let gaps =
-            inventory.gaps(&present, &Brought { libraries: libraries::own(target), indexes });
+        let gaps = inventory
+            .gaps(&present, &OwnedByMigration { libraries: libraries::own(target), indexes });
         Ok(Self { inventory, present, gaps })
     }
 
@@ -58,7 +58,7 @@ impl<'a> Completeness<'a> {
 
     /// Copies the source's keyspace event setting to the target, or fails. Used by a migration by
     /// replication.
-    pub(super) fn settle_events(&self, target: &mut Target) -> Result<(), Stop> {
+    pub(super) fn copy_event_setting(&self, target: &mut Target) -> Result<(), Stop> {
         self.inventory.without.refuse(self.inventory.event_gap(&self.present).as_slice())?;
         target.retry(|connection| self.inventory.copy_events(&self.present, connection))
     }

@@ -50,7 +50,7 @@ pub fn follow(client: &mut Client, redis: &Redis, options: &Options) -> Result<(
         preflight::before_copy(client, &inventory, way).map_err(|error| error.to_string())?;
     // Risks never stop a migration that has already begun.
     risks.report(begun.is_some() || options.accept_risks, TO_BOTH)?;
-    match follow_either_way(&inventory, &mut target, options) {
+    match follow_by_either_method(&inventory, &mut target, options) {
         Err(Stop::Superseded(None)) => {
             say("stopped: the migration is finished, or its checkpoint was deleted");
         }
@@ -62,7 +62,7 @@ pub fn follow(client: &mut Client, redis: &Redis, options: &Options) -> Result<(
     Ok(())
 }
 
-fn follow_either_way(
+fn follow_by_either_method(
     inventory: &Inventory,
     target: &mut Target,
     options: &Options,
@@ -79,9 +79,9 @@ fn follow_either_way(
     } else if options.by_events {
         "--by-events is given".to_owned()
     } else {
-        let can_change_way = stored.is_none_or(|stored| stored.phase == Phase::Copying);
+        let can_change_method = stored.is_none_or(|stored| stored.phase == Phase::Copying);
         match replica::follow(inventory, target, options) {
-            Err(Stop::NoReplication(reason)) if can_change_way => reason,
+            Err(Stop::NoReplication(reason)) if can_change_method => reason,
             Err(Stop::Failed(why) | Stop::Refused { why, .. }) if is_about_key(&why) => {
                 return Err(format!("{why}. {BY_EVENTS}").into());
             }

@@ -101,7 +101,7 @@ impl SavedApplication {
             ref work,
         } = *entry;
         let rule = settings.merged_rule(databases);
-        let is_closed_for_a_while = settings
+        let is_closed_by_task = settings
             .work_with(name)
             .is_some_and(|(_, work)| work.closed.iter().any(|it| it == name));
         Self {
@@ -118,7 +118,7 @@ impl SavedApplication {
                 pinning,
                 denied: denied.clone(),
                 read_only_digest: read_only_password.clone(),
-                is_closed: is_closed && !is_closed_for_a_while,
+                is_closed: is_closed && !is_closed_by_task,
                 is_half_restored: work.as_ref().is_some_and(Work::may_lack_keys),
                 sibling_of: sibling_of.clone(),
             },
@@ -237,7 +237,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_ready_applications_are_saved_and_the_keys_of_a_removal_go_with_it_r127() {
+    fn only_ready_applications_are_saved_and_databases_being_removed_are_omitted_r127() {
         let entry = |stage: &str, databases: &str| {
             format!(
                 r#"{{"id":1,"stage":"{stage}","kind":"store","databases":{databases},"rule":null,"passwords":["0f0f"]}}"#

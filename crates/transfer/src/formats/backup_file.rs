@@ -499,7 +499,7 @@ mod tests {
     }
 
     #[test]
-    fn indexes_have_their_own_place_from_level_10_on_and_are_read_from_both_r174() {
+    fn indexes_have_their_own_encoding_from_level_10_on_and_both_encodings_are_read_r174() {
         let args = vec![b"SCHEMA".into(), b"\xff".into(), b"TAG".into()];
         let index =
             SavedIndex { database: 1, name: b"books".into(), aliases: [b"b".into()].into(), args };

@@ -139,12 +139,12 @@ impl Manifest {
             ));
         };
         let clusters: BTreeSet<_> = labelled.iter().map(|(_, label)| &label.cluster).collect();
-        let has_strangers =
+        let has_other_clusters =
             clusters.len() > 1 || labelled.len() > 1 && clusters.iter().any(|id| id.is_empty());
         // All copies of one snapshot carry exactly the snapshot's time.
         let is_snapshot = labelled.iter().any(|(_, label)| label.committed_at_moment.is_some());
         let spread_max_ms = if is_snapshot { 0 } else { SPREAD_MAX_MS };
-        if has_strangers || last - first > spread_max_ms {
+        if has_other_clusters || last - first > spread_max_ms {
             return Err(format!(
                 "the copies in {shown} are of different clusters or times; put only those of one backup there"
             ));
@@ -239,7 +239,7 @@ mod tests {
     use hashring::{Arc, SlotId, Token};
 
     #[test]
-    fn slots_are_those_of_all_arcs_of_a_server() {
+    fn a_server_holds_the_slots_of_all_its_arcs() {
         let token = |slot: u16| SlotId::new(slot).unwrap();
         let range = |first: Token, last: Token, server: &str| Range {
             arc: Arc { first, last },

@@ -77,8 +77,8 @@ fn is_guarded(part: &str) -> bool {
 
 /// Decodes a cell into its original bytes.
 pub(crate) fn read(name: &str, cell: &[u8], written_as: &str) -> Result<Vec<u8>, String> {
-    let placements = written_as.split_ascii_whitespace().rev();
-    let mut own = placements.filter_map(|form| form.strip_prefix(name)?.strip_prefix(':'));
+    let encodings = written_as.split_ascii_whitespace().rev();
+    let mut own = encodings.filter_map(|form| form.strip_prefix(name)?.strip_prefix(':'));
     let lost =
         || format!("the {name} has lost the apostrophe that its column {WRITTEN_AS} tells of");
     own.try_fold(cell.to_vec(), |cell, form| match form {
@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cell_is_no_formula_and_reads_back_exactly() {
+    fn a_cell_is_never_a_formula_and_reads_back_exactly() {
         for (bytes, cell, form) in [
             (&b"plain, \"text\"\r\n"[..], "plain, \"text\"\r\n", ""),
             (b"", "", ""),
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cell_that_is_not_as_announced_is_refused() {
+    fn a_cell_that_does_not_match_its_declared_encoding_is_refused() {
         assert!(read("value", b"=1", "value:apostrophe").unwrap_err().contains("lost"));
         assert!(read("value", b"=1", "value:base64").unwrap_err().contains("not Base64"));
         assert!(check("utf-8").unwrap_err().contains("rename it"));

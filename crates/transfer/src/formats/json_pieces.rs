@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn objects_are_read_as_pairs_and_elements_that_are_no_strings_as_their_text() {
+    fn objects_are_read_as_pairs_and_non_string_elements_as_their_json_text() {
         for (part, text, meant) in [
             (Part::Hash, r#"{"z":"Ann","a":[1]}"#, r#"[["z","Ann"],["a","[1]"]]"#),
             (Part::SortedSet, r#"{"m":1.5}"#, r#"[["m",1.5]]"#),
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_row_is_named_with_what_was_expected() {
+    fn the_error_for_an_invalid_row_says_what_was_expected() {
         for (part, text, said) in [
             (Part::List, r#""a""#, "list is no array"),
             (Part::Document, "[1e999]", "json: invalid JSON: number out of range"),

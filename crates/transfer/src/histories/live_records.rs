@@ -19,7 +19,7 @@ use cluster::{Lsn, Record, SlotId};
 const PARTITION_COUNT: u64 = 128;
 
 /// Collects the names and versions of records, to find out which records are live.
-pub(super) struct Sieve {
+pub(super) struct LiveRecordFinder {
     /// Values that expire by this time are not live.
     time_ms: u64,
     hasher: RandomState,
@@ -68,7 +68,7 @@ fn bit_of(index: u64) -> u64 {
     1 << (index % u64::from(u64::BITS))
 }
 
-impl Sieve {
+impl LiveRecordFinder {
     /// Returns a sieve for which values that expire by `time_ms` are not live.
     pub(super) fn new(time_ms: u64) -> Self {
         Self {
@@ -185,7 +185,7 @@ mod tests {
             (SlotId::FIRST, put(9, b"expired", Some(100)), false),
             (SlotId::FIRST, put(10, b"expiring", Some(101)), true),
         ];
-        let mut sieve = Sieve::new(100);
+        let mut sieve = LiveRecordFinder::new(100);
         for (slot, record, _) in &records {
             sieve.add(*slot, record).unwrap();
         }
@@ -196,9 +196,9 @@ mod tests {
     }
 
     #[test]
-    fn memory_holds_a_small_part_of_the_names_of_one_slot_r136() {
+    fn the_names_of_one_slot_are_spread_over_small_partitions_r136() {
         const NAME_COUNT: u64 = 100 * PARTITION_COUNT;
-        let mut sieve = Sieve::new(0);
+        let mut sieve = LiveRecordFinder::new(0);
         for lsn in 0..NAME_COUNT {
             sieve.add(SlotId::FIRST, &delete(lsn, &lsn.to_ne_bytes())).unwrap();
         }

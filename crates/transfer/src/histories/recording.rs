@@ -28,7 +28,7 @@ use crate::connections::redis_connection::RedisConnection;
 use crate::connections::stated_requests;
 
 /// How often the loop checks for a signal.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long a restore point waits for the list of the cache databases, which the history omits.
 /// After a timeout, the previous list stays in effect.
@@ -171,7 +171,7 @@ impl Recording {
 
     /// Waits for an answer, but not beyond the recorder's deadline.
     fn wait(&self) -> Option<Answered> {
-        let pause = self.recorder.deadline().since(self.now()).min(LOOK_EVERY);
+        let pause = self.recorder.deadline().since(self.now()).min(CHECK_INTERVAL);
         self.answers.1.recv_timeout(pause).ok()
     }
 
@@ -212,7 +212,7 @@ impl Recording {
 }
 
 fn ask(ticket: Ticket, mut link: Coordinator, request: &Request) -> Answered {
-    let (reply, is_hopeless) = match stated_requests::ask(&mut link, &request.to_line()) {
+    let (reply, is_permanent) = match stated_requests::ask(&mut link, &request.to_line()) {
         Ok(answer) => match Reply::from_line(answer.as_bytes()) {
             Some(reply) => (Ok(reply), false),
             None => (Err(explain_answer(link.address(), &answer)), answer.starts_with("error")),
@@ -224,7 +224,7 @@ fn ask(ticket: Ticket, mut link: Coordinator, request: &Request) -> Answered {
     };
     let refusal = match &reply {
         Ok(Reply::Refused(refusal @ Refusal::OtherRecorder)) => Some(refusal.to_string()),
-        Err(why) if is_hopeless => Some(why.clone()),
+        Err(why) if is_permanent => Some(why.clone()),
         _ => None,
     };
     Answered { ticket, reply, refusal, left_out: None, link }

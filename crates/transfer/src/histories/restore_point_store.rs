@@ -17,7 +17,7 @@ use record_names::SYSTEM_DATABASE;
 
 use tempfile::TempDir;
 
-use super::live_records::Sieve;
+use super::live_records::LiveRecordFinder;
 use crate::formats::backup_contents::Contents;
 use crate::sources::cluster::{saved_applications, stored};
 
@@ -133,7 +133,7 @@ pub(super) fn build_live_at(
         })
     };
 
-    let mut sieve = Sieve::new(time_ms);
+    let mut sieve = LiveRecordFinder::new(time_ms);
     for item in replay() {
         let (slot, records) = item?;
         for record in &records {

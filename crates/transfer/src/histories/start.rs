@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_ends_the_start_only_when_all_servers_are_tried() {
+    fn a_refused_recorder_gives_up_only_after_trying_all_servers() {
         let mut start = Start::new(4);
         let tries = [None, None, None, None, Some("no".to_owned()), None, None, None];
         let verdicts = tries.map(|refusal| start.note_failure(refusal));

@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_is_read_as_people_type_it_and_shown_so_that_it_can_be_typed_r136() {
+    fn usual_time_formats_are_parsed_and_a_shown_time_parses_back_r136() {
         let now = in_berlin("2027-01-04T14:10:00+01:00");
         for (typed, meant) in [
             ("14:02", "2027-01-04T14:02:00.000+01:00"),
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_that_means_no_time_or_two_is_refused_with_the_reason_r136() {
+    fn an_invalid_or_ambiguous_time_is_refused_with_the_reason_r136() {
         let now = in_berlin("2027-01-04T14:10:00+01:00");
         for (typed, reason) in [
             ("2026-10-25 02:30", "Write 2026-10-25T02:30:00+02:00 or 2026-10-25T02:30:00+01:00"),

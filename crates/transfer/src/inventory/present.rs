@@ -29,7 +29,7 @@ pub struct Present {
 /// The libraries and indexes that an unfinished migration has stored at the target, and may
 /// therefore replace.
 #[derive(Debug, Default)]
-pub struct Brought {
+pub struct OwnedByMigration {
     pub(crate) libraries: BTreeSet<String>,
     pub(crate) indexes: BTreeSet<IndexName>,
 }

@@ -7,12 +7,12 @@ use redis::indexes::SavedIndex;
 
 use super::Inventory;
 use super::gaps::{Gap, Kind, index_clash, library_clash};
-use super::present::{Brought, Present};
+use super::present::{OwnedByMigration, Present};
 use crate::connections::redis_indexes::{IndexName, UNLOADED};
 
 impl Inventory {
     /// Returns what a copy would leave behind, apart from the [setting of events](super::events).
-    pub fn gaps(&self, present: &Present, brought: &Brought) -> Vec<Gap> {
+    pub fn gaps(&self, present: &Present, brought: &OwnedByMigration) -> Vec<Gap> {
         let mut gaps = self.unreadable(present);
         if !self.redis.databases.fills_application() {
             gaps.extend(self.clashes(present, brought));
@@ -23,7 +23,7 @@ impl Inventory {
     }
 
     /// Returns gaps for the libraries and indexes that would replace those of another program.
-    fn clashes(&self, present: &Present, brought: &Brought) -> Vec<Gap> {
+    fn clashes(&self, present: &Present, brought: &OwnedByMigration) -> Vec<Gap> {
         let mut gaps = Vec::new();
         for source in self.libraries() {
             if !brought.libraries.contains(&rdb::library_name(source)) {

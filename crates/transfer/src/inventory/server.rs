@@ -72,8 +72,9 @@ impl ServerInventory {
             server.list_moves()?;
         }
         // A user who has chosen specific databases does not want the applications.
-        let is_plain_ringcask = server.info.is_ringcask() && !connection.has_application_password;
-        if is_plain_ringcask && !server.redis.databases.is_chosen() {
+        let is_ringcask_without_application =
+            server.info.is_ringcask() && !connection.has_application_password;
+        if is_ringcask_without_application && !server.redis.databases.is_chosen() {
             server.list_applications(connection)?;
         }
         if without.wants(Kind::Functions) {
@@ -261,7 +262,7 @@ impl ServerInventory {
         scanned_count: u64,
     ) -> io::Result<Option<String>> {
         let count_before = self.key_counts.get(&database).copied().unwrap_or(0);
-        let count_before = count_before.min(self.info.lasting_key_count(database));
+        let count_before = count_before.min(self.info.persistent_key_count(database));
         if scanned_count >= count_before || self.may_hide_keys || self.info.is_kvrocks() {
             return Ok(None);
         }

@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn memory_has_one_piece_and_all_come_back_in_order() {
+    fn only_one_piece_stays_in_memory_and_all_pieces_are_returned_in_order() {
         let count = 3 * ROW_COUNT_MAX + 1;
         let rows: Vec<Row> = (0..count).map(|index| vec![format!("{index:700}").into()]).collect();
         let mut held = HeldKey::new(1, b"k".into(), Some(End(7)), Limits::default());
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn one_element_beyond_the_limit_refuses_the_key() {
+    fn a_key_is_refused_if_one_element_exceeds_the_limit() {
         let limits = Limits { value_len_max: 3, ..Limits::default() };
         for (element, is_taken) in [("abc", true), ("abcd", false)] {
             let mut held = HeldKey::new(0, b"k".into(), None, limits);

@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn a_far_deadline_stays_and_no_deadline_overflows() {
+    fn a_far_expiry_time_is_unchanged_and_no_expiry_time_overflows() {
         let End(far_ms) = End::FAR;
         let latest_ms = i64::MAX.unsigned_abs();
         for (skew_ms, at_ms, expected_ms) in [

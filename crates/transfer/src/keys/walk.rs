@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_last_piece_is_marked_also_if_the_list_ends_with_a_reply() {
+    fn only_the_last_piece_is_marked_last_even_if_the_list_exactly_fills_a_reply() {
         assert_eq!(read(|first, last| range(first, last, 0)), []);
         assert_eq!(read(|first, last| range(first, last, 100)), [Ok((100, true))]);
         let pieces = [Ok((100, false)), Ok((1000, false)), Ok((1, true))];
@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn a_field_loses_its_deadline_only_if_the_server_has_none() {
+    fn field_expiry_times_are_skipped_only_if_the_server_lacks_the_command() {
         let scan = Reply::Array(b"a1b2c3".chunks(1).map(Reply::Bulk).collect());
         let scan = Reply::Array(vec![Reply::Bulk(b"0"), scan]);
         for (deadlines, expected) in [

@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_deadline_comes_back_exactly_and_only_once() {
+    fn a_shifted_expiry_time_is_restored_exactly_and_only_once() {
         for at_ms in [0, SHIFT_MS - 1, 2 * SHIFT_MS, u64::MAX] {
             let stored_ms = shift(at_ms).unwrap();
             assert!(stored_ms >= SHIFT_MS);

@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_doubt_ends_when_the_data_of_every_lost_primary_is_proven_to_be_there() {
+    fn a_source_is_trusted_again_once_it_provably_has_every_lost_primarys_data() {
         let mut state = EventMigration { source_ids: ids("ab"), ..EventMigration::default() };
         for (inherited, is_in_doubt) in [("", true), ("a", true), ("", true), ("b", false)] {
             state.meet(sighting("cd", inherited), false);

@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_databases_of_a_move_get_real_deadlines_wherever_its_checkpoint_lies_r86() {
+    fn only_migrated_databases_get_real_expiry_times_wherever_the_checkpoint_lies_r86() {
         let shifted_ms = shift(7_000).unwrap();
         let databases = "0:0,1:2".parse().unwrap();
         let text = serde_json::to_vec(&Checkpoint { databases, ..Checkpoint::default() }).unwrap();

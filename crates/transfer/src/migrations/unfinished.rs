@@ -39,22 +39,22 @@ pub struct Unfinished {
 impl Unfinished {
     /// Reads the checkpoints in all databases of a scope, as far as the user's permissions allow.
     pub fn find(client: &mut Client, scope: &Scope) -> Self {
-        let mut moves = Self::default();
+        let mut migrations = Self::default();
         if let Err(error) =
-            scope.beside(client).and_then(|own| moves.read(own, scope, scope.database_count()))
+            scope.beside(client).and_then(|own| migrations.read(own, scope, scope.database_count()))
         {
-            moves.doubt = Some(error.to_string());
+            migrations.doubt = Some(error.to_string());
         }
-        moves
+        migrations
     }
 
     /// Reads the checkpoints of a Ringcask source, with the database numbers that `connection`
     /// uses.
     pub(crate) fn at_source(mut connection: RedisConnection) -> io::Result<Self> {
-        let mut moves = Self::default();
+        let mut migrations = Self::default();
         let database_count = connection.database_count()?;
-        moves.read(connection, &Scope::PLAIN, database_count)?;
-        Ok(moves)
+        migrations.read(connection, &Scope::PLAIN, database_count)?;
+        Ok(migrations)
     }
 
     /// Returns whether a migration is filling this database.

@@ -140,8 +140,9 @@ impl Admission {
 
     /// Returns whether the keys of these databases must fit under the pool's limit.
     fn must_fit(&self, sources: &[u8], pool: &Pool) -> bool {
-        let may_go = pool.policy.evicts() && sources.iter().all(|it| self.caches.contains(it));
-        pool.len_max.is_some() && !may_go
+        let may_be_evicted =
+            pool.policy.evicts() && sources.iter().all(|it| self.caches.contains(it));
+        pool.len_max.is_some() && !may_be_evicted
     }
 
     /// Returns whether the decision depends on [`measure`](Self::measure).

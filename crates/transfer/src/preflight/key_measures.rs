@@ -10,7 +10,7 @@ use std::io;
 use resp::Reply;
 
 use super::stored_size::{Entries, head_len};
-use crate::connections::key_sizes::Gauge;
+use crate::connections::key_sizes::SizeCommand;
 use crate::connections::redis_connection::{RedisConnection, integer};
 use crate::keys::piece::{Part, Row};
 
@@ -55,14 +55,14 @@ struct Collection<'k> {
 
 /// Measures the keys of the selected database of one server.
 pub(super) struct Meter {
-    gauge: Gauge,
+    gauge: SizeCommand,
     /// Whether the server is Ringcask, which limits the memory of its replies by itself.
     is_ringcask: bool,
 }
 
 impl Meter {
     pub(super) fn of(connection: &mut RedisConnection, is_ringcask: bool) -> Self {
-        Self { gauge: Gauge::of(connection), is_ringcask }
+        Self { gauge: SizeCommand::of(connection), is_ringcask }
     }
 
     /// Returns a measure for each key.
@@ -71,17 +71,19 @@ impl Meter {
         connection: &mut RedisConnection,
         keys: &[Vec<u8>],
     ) -> io::Result<Vec<Measure>> {
-        let told = |(key, len): (&Vec<u8>, Option<usize>)| {
+        let reported = |(key, len): (&Vec<u8>, Option<usize>)| {
             let told_len = len.map(|len| match self.gauge {
                 _ if len == 0 => 0,
-                Gauge::StringLength => (len + key.len()) as u64,
-                Gauge::MemoryUsage if self.is_ringcask => len as u64,
-                Gauge::MemoryUsage => len.saturating_sub(REDIS_KEY_OVERHEAD_LEN).max(1) as u64,
+                SizeCommand::StringLength => (len + key.len()) as u64,
+                SizeCommand::MemoryUsage if self.is_ringcask => len as u64,
+                SizeCommand::MemoryUsage => {
+                    len.saturating_sub(REDIS_KEY_OVERHEAD_LEN).max(1) as u64
+                }
             });
             Measure { told_len, ..Measure::default() }
         };
         let lens = self.gauge.measure(connection, keys)?;
-        let mut measures: Vec<Measure> = keys.iter().zip(lens).map(told).collect();
+        let mut measures: Vec<Measure> = keys.iter().zip(lens).map(reported).collect();
         let collections = find_collections(connection, keys, &measures)?;
         for flight in collections.chunks(FLIGHT_KEY_COUNT) {
             for (collection, entries) in flight.iter().zip(self.sample(connection, flight)?) {
@@ -157,7 +159,7 @@ impl Collection<'_> {
         if !rows.is_empty() {
             return Entries::of(self.part, rows).scaled(self.element_count, rows.len() as u64);
         }
-        Entries::of_unseen(self.part, self.mean_len()).scaled(self.element_count, 1)
+        Entries::of_size(self.part, self.mean_len()).scaled(self.element_count, 1)
     }
 }
 

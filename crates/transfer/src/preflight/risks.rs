@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_policy_is_a_loss_if_it_evicts_more_or_refuses_what_the_source_has_evicted_r113() {
+    fn a_policy_is_a_loss_if_it_evicts_more_or_refuses_writes_where_the_source_evicts_r113() {
         for (theirs, has_evicted, ours, len_max, counts, remedy) in [
             (Some("noeviction"), false, "volatile-ttl", None, (1, 0), "--policy noeviction`"),
             (Some("volatile-lrm"), false, "allkeys-lfu", None, (1, 0), "--policy volatile-lru`"),
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_fits_up_to_the_limit_and_keys_that_are_there_count_once_r113() {
+    fn a_copy_fits_up_to_the_limit_and_keys_already_copied_count_once_r113() {
         for (len, copied_count, fits) in
             [(40, 0, true), (41, 0, false), (80, 5, true), (82, 5, false)]
         {
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_needs_space_for_the_share_of_its_slots_r113() {
+    fn a_server_needs_free_space_in_proportion_to_its_slots_r113() {
         for (memory_len, disk_len, said) in
             [(175, 500, None), (174, 500, Some("memory for keys")), (175, 499, Some("of disk"))]
         {

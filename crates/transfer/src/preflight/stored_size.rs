@@ -49,7 +49,7 @@ impl Entries {
     }
 
     /// Estimates the entries of one element of which only the size is known.
-    pub(super) fn of_unseen(part: Part, len: u64) -> Self {
+    pub(super) fn of_size(part: Part, len: u64) -> Self {
         let empty = Self::of_row(part, &Row::new());
         Self { len: empty.len.saturating_add(len.saturating_mul(empty.count)), ..empty }
     }

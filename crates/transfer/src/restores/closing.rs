@@ -17,7 +17,7 @@ use crate::connections::scope::Scope;
 /// Checks that no other command is working on an application that will receive keys. An unfinished
 /// restore of the same restore point is taken over if it had the same options, or if this restore
 /// replaces all keys.
-pub(super) fn check_are_free(
+pub(super) fn check_not_busy(
     plan: &Plan,
     restore_point: &RestorePoint,
     selection: &Selection,

@@ -86,14 +86,14 @@ impl Plan {
             return Ok(plan);
         }
         let named = selection.named_databases();
-        named.iter().try_for_each(|(database, _)| check_is_plain(&contents, *database))?;
+        named.iter().try_for_each(|(database, _)| check_is_shared(&contents, *database))?;
         match (&selection.new_name, selection.database) {
             (Some(name), Some(database)) => plan.route_to_adopter(database, name, present)?,
             (Some(_), None) if named.is_empty() => {
                 return Err("--as needs --app or --database".to_owned());
             }
             (Some(name), None) => plan.route_into(name, &named, present)?,
-            (None, _) => plan.route_plain(&contents, selection, present),
+            (None, _) => plan.route_shared(&contents, selection, present),
         }
         plan.is_whole = !selection.is_partial();
         if plan.is_whole {
@@ -150,7 +150,12 @@ impl Plan {
             || self.wanted.iter().any(|it| selection.among(&it.saved.databases).has(stored))
     }
 
-    fn route_plain(&mut self, contents: &Contents, selection: &Selection, present: &[Description]) {
+    fn route_shared(
+        &mut self,
+        contents: &Contents,
+        selection: &Selection,
+        present: &[Description],
+    ) {
         for &source in &contents.plain {
             let Some(database) = selection.target_of(source) else { continue };
             match present.iter().find(|application| application.databases.contains(&database)) {
@@ -182,7 +187,7 @@ impl Plan {
         let scope = Scope::from(found.cloned().ok_or(format!("there is no application {name}"))?);
         for &(source, database) in pairs {
             if database >= scope.database_count() {
-                return Err(scope.lack_of(database.into()));
+                return Err(scope.missing_database_message(database.into()));
             }
             self.routes.add(source, Route { scope: scope.clone(), database });
         }
@@ -211,7 +216,7 @@ impl Plan {
     }
 
     /// Returns the scope that receives the libraries and indexes of the backup's shared databases.
-    pub(super) fn plain_scope(&self) -> Scope {
+    pub(super) fn shared_databases_scope(&self) -> Scope {
         self.heir.clone().unwrap_or(Scope::PLAIN)
     }
 
@@ -259,7 +264,7 @@ impl Plan {
             if database < scope.database_count() {
                 self.routes.add(stored, Route { scope: scope.clone(), database });
             } else {
-                let lack = scope.lack_of(database.into());
+                let lack = scope.missing_database_message(database.into());
                 self.refusals.insert(stored, format!("of {} in the backup: {lack}", saved.name));
             }
         }
@@ -315,7 +320,7 @@ fn find_saved<'c>(
 
 /// Checks that a database that the user named by number is shared, and not part of an application
 /// in the backup.
-fn check_is_plain(contents: &Contents, stored: u8) -> Result<(), String> {
+fn check_is_shared(contents: &Contents, stored: u8) -> Result<(), String> {
     for SavedApplication { name, databases, .. } in &contents.applications {
         if let Some(database) = databases.iter().position(|it| *it == stored) {
             return Err(format!(

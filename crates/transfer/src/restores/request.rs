@@ -244,17 +244,17 @@ fn first_part(copies: &[Chosen]) -> u64 {
 /// that no copy covers.
 fn choose(folder: &Path, manifest: &Manifest) -> (Vec<Chosen>, Slots) {
     let copies = manifest.copies.iter().enumerate();
-    let mut there: Vec<Chosen> = copies
+    let mut candidates: Vec<Chosen> = copies
         .map(|(index, copy)| Chosen { index, folder: folder.join(&copy.name), slots: copy.slots() })
         .filter(|copy| copy.folder.is_dir())
         .collect();
     let (mut chosen, mut left) = (Vec::new(), backup_manifest::all_slots());
     while !left.is_empty() {
-        there.iter_mut().for_each(|copy| copy.slots.retain(|slot| left.contains(slot)));
+        candidates.iter_mut().for_each(|copy| copy.slots.retain(|slot| left.contains(slot)));
         // Break ties by index, so that another run chooses the same copies.
-        there.sort_by_key(|copy| (copy.slots.len(), std::cmp::Reverse(copy.index)));
-        let Some(best) = there.pop().filter(|copy| !copy.slots.is_empty()) else { break };
-        if is_whole(&best.folder) && is_settled(&best.folder) {
+        candidates.sort_by_key(|copy| (copy.slots.len(), std::cmp::Reverse(copy.index)));
+        let Some(best) = candidates.pop().filter(|copy| !copy.slots.is_empty()) else { break };
+        if is_intact(&best.folder) && has_no_open_votes(&best.folder) {
             left.retain(|slot| !best.slots.contains(slot));
             chosen.push(best);
         }
@@ -264,7 +264,7 @@ fn choose(folder: &Path, manifest: &Manifest) -> (Vec<Chosen>, Slots) {
 }
 
 /// Checks every checksum of a copy, and reports damage.
-fn is_whole(folder: &Path) -> bool {
+fn is_intact(folder: &Path) -> bool {
     let why = match checks::check_folder(folder) {
         Ok(report) if report.is_clean() => return true,
         Ok(_) => "it is damaged; `kvclient verify` says where".to_owned(),
@@ -276,7 +276,7 @@ fn is_whole(folder: &Path) -> bool {
 
 /// Returns whether a copy is free of open votes, and reports what it finds. A copy made with a
 /// consistent cut (R49) needs no check, because it does not list slots with open votes as complete.
-fn is_settled(folder: &Path) -> bool {
+fn has_no_open_votes(folder: &Path) -> bool {
     let may_split = backup_manifest::label_of(folder).map(|label| label.may_split_transactions);
     let found =
         if may_split == Some(false) { Ok(false) } else { backup_source::has_open_vote(folder) };

@@ -162,7 +162,7 @@ pub(super) struct Selected {
     /// Whether the function libraries of clients without an application are restored.
     has_libraries: bool,
     /// The scope that receives the indexes of the backup's shared databases.
-    plain_scope: Scope,
+    shared_databases_scope: Scope,
 }
 
 impl Selected {
@@ -175,7 +175,7 @@ impl Selected {
             routes: plan.routes.clone(),
             refused: refused.collect(),
             has_libraries: plan.is_whole,
-            plain_scope: plan.plain_scope(),
+            shared_databases_scope: plan.shared_databases_scope(),
         }
     }
 
@@ -207,7 +207,7 @@ impl Selected {
     /// adopted a database brings its own indexes.
     fn target_of(&self, index: &SavedIndex) -> Option<u8> {
         let route = self.routes.get(index.database)?;
-        (route.scope == self.plain_scope).then_some(route.database)
+        (route.scope == self.shared_databases_scope).then_some(route.database)
     }
 }
 

@@ -48,12 +48,12 @@ impl SharedSettingsRestore {
 
     /// Drops the settings of adopted databases, which follow their application's settings.
     fn leave_out_adopted(&mut self, applications: &[Description]) {
-        let is_plain =
+        let is_shared =
             |database: &u8| applications.iter().all(|it| !it.databases.contains(database));
         let saved = &mut self.saved;
-        saved.databases.retain(|database, _| is_plain(database));
+        saved.databases.retain(|database, _| is_shared(database));
         for databases in [&mut saved.own_channels, &mut saved.relaxed, &mut saved.pinned] {
-            databases.retain(is_plain);
+            databases.retain(is_shared);
         }
     }
 

@@ -100,13 +100,13 @@ impl Restore<'_> {
         let contents = backup.contents.clone();
         let mut plan = Plan::new(contents, application, selection, &present).map_err(nothing)?;
         let restore_point = request.restore_point_of(&backup);
-        closing::check_are_free(&plan, &restore_point, selection).map_err(nothing)?;
+        closing::check_not_busy(&plan, &restore_point, selection).map_err(nothing)?;
 
         let must_be_empty = selection.needs_empty_cluster() && from_part <= 1;
         let is_continued = selection.needs_empty_cluster()
             && (from_part > 1 || closing::is_repetition(&plan, &restore_point));
         let is_into_empty_store =
-            plan.is_whole && (is_continued || !has_plain_keys(client, must_be_empty)?);
+            plan.is_whole && (is_continued || !has_shared_database_keys(client, must_be_empty)?);
         let empty = closing::find_empty(client, &plan, must_be_empty)?;
         completeness::check(client, request, &mut backup, &plan, self.signals)?;
         let to_close = self.with_saved_keys(client, &mut backup, &plan, empty)?;
@@ -131,7 +131,7 @@ impl Restore<'_> {
         plan.notes.iter().for_each(|note| complain(note));
 
         let rules = Rules {
-            scope: plan.plain_scope(),
+            scope: plan.shared_databases_scope(),
             routes: plan.routes.clone(),
             libraries,
             library_rule: LibraryRule {
@@ -167,7 +167,7 @@ impl Restore<'_> {
         if unseen.is_empty() {
             return Ok(empty);
         }
-        let look = || {
+        let find_keys = || {
             let mut source = (backup.read)(Pass::Measuring)?;
             source.set_target_time(End::now_on(Clock::beside(client)));
             while !unseen.is_empty() {
@@ -184,7 +184,7 @@ impl Restore<'_> {
         };
         // Handle signals here: a history's restore point is built in temporary stores, which must
         // be removed after an interruption.
-        self.signals.finish(look).map_err(|error| self.request.unreadable(&error))?;
+        self.signals.finish(find_keys).map_err(|error| self.request.unreadable(&error))?;
         empty.retain(|name| unseen.iter().all(|(unseen, _)| *unseen != name));
         Ok(empty)
     }
@@ -259,7 +259,7 @@ pub(super) fn applications_of(client: &mut Client) -> Result<Vec<Description>, S
 ///
 /// # Errors
 /// These databases may hold keys, and `must_be_empty` is set.
-fn has_plain_keys(client: &mut Client, must_be_empty: bool) -> Result<bool, String> {
+fn has_shared_database_keys(client: &mut Client, must_be_empty: bool) -> Result<bool, String> {
     match check_empty(client) {
         Err(why) if must_be_empty => Err(why),
         checked => Ok(checked.is_err()),

@@ -15,7 +15,7 @@ use std::{io, thread};
 
 use terminal::exit_status::complain;
 
-use crate::connections::key_sizes::Gauge;
+use crate::connections::key_sizes::SizeCommand;
 use crate::connections::redis_connection::{RedisConnection, unless_refused};
 use crate::connections::redis_info::Info;
 
@@ -91,7 +91,7 @@ impl Headroom {
 /// Plans the flights of one connection. The default value is for Ringcask.
 #[derive(Debug, Default)]
 pub(crate) struct Flights {
-    gauge: Option<Gauge>,
+    gauge: Option<SizeCommand>,
     /// The measured keys that wait for the next flights.
     measured: VecDeque<Measured>,
     headroom: Headroom,
@@ -107,7 +107,7 @@ impl Flights {
         if info.as_ref().is_some_and(Info::is_ringcask) {
             return Ok(Self::default());
         }
-        let mut flights = Self { gauge: Some(Gauge::of(connection)), ..Self::default() };
+        let mut flights = Self { gauge: Some(SizeCommand::of(connection)), ..Self::default() };
         if let Some(info) = info {
             flights.headroom.note(&info);
             flights.informed_at = Some(Instant::now());

@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_units_before_a_refused_one_commit_in_few_tries() {
+    fn halving_commits_all_units_before_a_refused_one_in_few_tries() {
         let unit = |number: u16| Unit::of(0, &[&number.to_be_bytes()]);
         for refused in [0, 1, 499, 998, 999] {
             let mut batches = Batches::default();

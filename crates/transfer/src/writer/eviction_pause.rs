@@ -33,7 +33,7 @@ pub(crate) struct EvictionPause {
 
 /// The databases in which eviction is paused.
 #[derive(Clone, Debug)]
-struct Spared {
+struct PausedDatabases {
     /// The databases' stored numbers, as command arguments. An empty list means all shared
     /// databases.
     words: Vec<String>,
@@ -41,9 +41,13 @@ struct Spared {
     are_plain: bool,
 }
 
-impl Spared {
+impl PausedDatabases {
     fn of(routes: &Routes) -> Self {
-        let listed = if routes.are_all_plain() { Vec::new() } else { routes.stored_databases() };
+        let listed = if routes.cover_exactly_the_shared_databases() {
+            Vec::new()
+        } else {
+            routes.stored_databases()
+        };
         Self {
             are_plain: listed.iter().all(|database| *database < DATABASE_COUNT),
             words: listed.iter().map(u8::to_string).collect(),
@@ -71,7 +75,7 @@ impl Spared {
 /// Pauses eviction briefly in the link's scope. By the end of the pause, the servers have seen the
 /// migration's checkpoint, and spare only the migration's databases.
 pub(crate) fn pause_until_checkpoint_is_seen(link: &Link) {
-    Spared::of(&Routes::within(link.scope())).pause_or_warn(link, CHECKPOINT_PAUSE_MS);
+    PausedDatabases::of(&Routes::within(link.scope())).pause_or_warn(link, CHECKPOINT_PAUSE_MS);
 }
 
 /// Returns whether the server reports an evicting policy for the link's scope.
@@ -85,7 +89,7 @@ impl EvictionPause {
     /// warns.
     pub(crate) fn begin(link: &Link, routes: &Routes) -> Self {
         let (stop, stopped) = channel();
-        let spared = Spared::of(routes);
+        let spared = PausedDatabases::of(routes);
         if routes.scopes().is_empty() || !spared.pause_or_warn(link, PAUSE_MS) {
             return Self { _stop: stop };
         }

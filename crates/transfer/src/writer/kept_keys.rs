@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_counted_whole_although_it_is_kept_in_the_batch_of_its_first_piece() {
+    fn a_kept_key_that_spans_batches_is_reported_with_all_its_elements() {
         let piece = Piece { rows: vec![vec![]; 2], ..Piece::new(0, b"k".into(), None, Part::List) };
         let mut kept = KeptKeys::default();
         kept.send(&Piece { is_last: false, ..piece.clone() });

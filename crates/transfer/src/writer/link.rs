@@ -126,8 +126,8 @@ impl Link {
             if error.to_string().starts_with("OOM") && self.scope.keeps_clients_waiting() {
                 time_limit = time_limit.min(CLOSED_SPACE_WAIT_MAX);
             }
-            let may_go_on = !is_interrupted && begun_at.elapsed() < time_limit;
-            let Some(pause) = retries.pause_after(&error).filter(|_| may_go_on) else {
+            let may_retry = !is_interrupted && begun_at.elapsed() < time_limit;
+            let Some(pause) = retries.pause_after(&error).filter(|_| may_retry) else {
                 return Err(error);
             };
             if is_first_failure {

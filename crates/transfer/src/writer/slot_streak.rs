@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_streak_is_long_past_its_limit_and_until_another_slot_follows() {
+    fn a_streak_counts_as_long_above_its_limit_until_a_key_of_another_slot_follows() {
         let keys = (0_u32..).map(u32::to_be_bytes);
         let is_in_first_slot = |key: &[u8; 4]| SlotId::of_key(key).index() == 0;
         let mut streak = SlotStreak::default();

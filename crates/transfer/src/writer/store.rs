@@ -444,7 +444,7 @@ impl Import<'_> {
         }
         let checked = match self.routes.get(piece.database) {
             Some(_) => piece.check(self.limits),
-            None => Err(self.scope.lack_of(piece.database.into())),
+            None => Err(self.scope.missing_database_message(piece.database.into())),
         };
         if let Some(why) = checked.err().filter(|_| !self.is_key_dropped) {
             self.is_key_dropped = true;

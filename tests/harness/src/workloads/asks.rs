@@ -21,7 +21,7 @@ use sim::check::history::{If, Kind, Operation, Status, Told, Version};
 use sim::workloads::key_workload::count_of;
 
 /// How long puts may still be refused after a full disk has free space again.
-const ROOM_TOLD: Duration = Duration::from_secs(2);
+const FREE_SPACE_DELAY_MAX: Duration = Duration::from_secs(2);
 
 /// The number of keys that all clients share in a round.
 pub const SHARED_COUNT: u32 = 240;
@@ -96,7 +96,7 @@ impl Asker {
     /// Puts a key that no other client writes.
     pub fn put_last(&mut self, index: u32) {
         let key = format!("h{}-last-{index}", self.round);
-        let until = Instant::now() + ROOM_TOLD;
+        let until = Instant::now() + FREE_SPACE_DELAY_MAX;
         self.put(&key, None);
         // Retry for a while. A server checks its free space four times a second, and reports it
         // only with its next lease renewal.

@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lock_with_two_owners_or_another_one_is_found() {
+    fn a_lock_with_two_owners_or_the_wrong_owner_is_detected() {
         let grab = |client, is_told| Grab { lock: 7, client, is_told };
         let judge = |grabs, owner| Tallies { counts: Vec::new(), grabs }.check(|_| 0, |_| owner);
         judge(vec![grab(1, true), grab(2, false)], Some(1)).unwrap();

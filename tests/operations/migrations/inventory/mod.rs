@@ -19,7 +19,7 @@ use harness::run;
 use self::places::{Origin, STORE, Store};
 use self::routes::{ROUTES, Way};
 use self::things::{APPLICATION, all_things};
-use self::trip::Trip;
+use self::trip::ReadFailure;
 use super::{Redis, ask, kvclient, standalone};
 
 /// The categories of commands that store nothing of their own.
@@ -34,7 +34,7 @@ fn take_routes(is_chosen: fn(Way) -> bool, start_store: fn() -> Store) {
         let Some(origin) = Origin::start(routes[0].0, start_store) else { continue };
         for (source, way, refused) in routes {
             println!("from {source:?} by {way:?}");
-            Trip::new(&origin, start_store().server()).take(*way, *refused);
+            ReadFailure::new(&origin, start_store().server()).take(*way, *refused);
         }
     }
 }
@@ -85,7 +85,7 @@ fn the_table_has_each_category_of_commands_and_each_value_of_without() {
 }
 
 #[test]
-fn an_application_keeps_its_own_events_and_a_setting_that_changes_is_checked_at_the_finish() {
+fn an_application_keeps_its_own_event_setting_and_a_changed_setting_is_checked_at_finish() {
     let Some(mut redis) = Redis::start("--notify-keyspace-events Ex") else { return };
     let server = standalone();
     let target = server.address();

@@ -50,13 +50,13 @@ fn set_of(parts: &str) -> BTreeSet<&str> {
 }
 
 /// A source with things, an empty store, and an operator's folder.
-pub(super) struct Trip<'a> {
+pub(super) struct ReadFailure<'a> {
     origin: &'a Origin,
     target: &'a Server,
     site: Site,
 }
 
-impl<'a> Trip<'a> {
+impl<'a> ReadFailure<'a> {
     pub(super) fn new(origin: &'a Origin, target: &'a Server) -> Self {
         Self { origin, target, site: Site::new() }
     }

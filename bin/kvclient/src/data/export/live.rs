@@ -66,11 +66,11 @@ pub(super) fn write(
         sink,
         form,
     };
-    let is_plain = form.scope.name().is_none();
-    if is_plain && databases.contains(&0) {
+    let is_shared = form.scope.name().is_none();
+    if is_shared && databases.contains(&0) {
         export.write_strings()?;
     }
-    if !is_plain || form.wants(Kind::OtherKeys) {
+    if !is_shared || form.wants(Kind::OtherKeys) {
         export.write_other_keys(&databases)?;
     }
     export.unread.extend(export.moves.unread_deadlines());
@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pages_grow_step_by_step_to_the_goal_and_shrink_at_once() {
+    fn pages_grow_gradually_to_the_target_size_and_shrink_at_once() {
         assert_eq!(next_count(16, 16, 16 * 100), 64);
         assert_eq!(next_count(10_000, 10_000, 10_000 * 10), PAGE_COUNT_MAX);
         assert_eq!(next_count(10_000, 100, 100 * PAGE_LEN_GOAL), 1);

@@ -49,16 +49,16 @@ pub(super) fn show(local: &Local, binaries: &Path) -> Result<()> {
 
     tell("values are written: the ring grows");
     let written = while_writing(local, || {
-        let pouring = pour(local, true);
+        let bulk_client = spawn_bulk_client(local, true);
         watch_until(local, 6, began_at)?;
-        say(&format!("{} of {VALUE_COUNT} values were written", done(pouring)?));
+        say(&format!("{} of {VALUE_COUNT} values were written", done(bulk_client)?));
 
         tell(
             "they are deleted again: the ring shrinks, and servers that have handed over wait on standby",
         );
-        let pouring = pour(local, false);
+        let bulk_client = spawn_bulk_client(local, false);
         watch_until(local, 3, began_at)?;
-        say(&format!("{} of {VALUE_COUNT} values were deleted", done(pouring)?));
+        say(&format!("{} of {VALUE_COUNT} values were deleted", done(bulk_client)?));
         Ok(())
     })?;
     read_back(local, "live", written)?;
@@ -73,7 +73,7 @@ pub(super) fn show(local: &Local, binaries: &Path) -> Result<()> {
 
 /// Starts a thread that writes or deletes the large values. The thread returns how many of its
 /// requests succeeded.
-fn pour(local: &Local, is_put: bool) -> JoinHandle<usize> {
+fn spawn_bulk_client(local: &Local, is_put: bool) -> JoinHandle<usize> {
     let (mut client, value) = (client(local), vec![b'x'; VALUE_LEN]);
     thread::spawn(move || {
         let keys = (1..=VALUE_COUNT).map(|number| format!("large-{number}"));
@@ -85,8 +85,8 @@ fn pour(local: &Local, is_put: bool) -> JoinHandle<usize> {
     })
 }
 
-fn done(pouring: JoinHandle<usize>) -> Result<usize> {
-    pouring.join().ok().ok_or_else(|| Failure::Refused("a client has failed".to_owned()))
+fn done(bulk_client: JoinHandle<usize>) -> Result<usize> {
+    bulk_client.join().ok().ok_or_else(|| Failure::Refused("a client has failed".to_owned()))
 }
 
 /// Waits until `count` servers are on the ring, and draws the servers' bars whenever their number

@@ -90,7 +90,7 @@ mod tests {
     use crate::load::{Values, key};
 
     #[test]
-    fn every_engine_gives_back_the_newest_value_and_says_when_there_is_none() {
+    fn every_engine_returns_the_newest_value_or_none() {
         let values = Values::new();
         for name in names() {
             let folder = tempfile::tempdir().unwrap();
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn an_engine_that_was_not_built_in_is_named_with_those_that_were() {
+    fn the_error_for_an_unknown_engine_lists_the_known_engines() {
         let error = open("none", Path::new("")).err().unwrap().to_string();
         assert!(error.contains("`none`") && error.contains(OURS), "{error}");
     }

@@ -34,7 +34,7 @@ fn images(mode: CrashMode, scenario: impl Fn(&SimDisk)) -> Vec<Option<Vec<u8>>> 
 }
 
 #[test]
-fn what_a_killed_process_left_unsynced_can_still_be_lost() {
+fn unsynced_bytes_of_a_killed_process_can_still_be_lost_in_a_power_cut() {
     let disk = SimDisk::new(1);
     synced_file(&disk, "file", b"kept").write_at(b" tail", 4).unwrap();
     disk.world().crash(CrashMode::Kept);
@@ -80,7 +80,7 @@ fn a_later_page_may_survive_an_earlier_one_that_is_lost() {
 }
 
 #[test]
-fn a_rename_is_old_or_new_and_never_neither() {
+fn a_crash_after_a_rename_leaves_the_old_or_the_new_file() {
     let found = images(CrashMode::Any, |disk| {
         drop(synced_file(disk, "file", b"old"));
         drop(synced_file(disk, "temp", b"new"));
@@ -91,7 +91,7 @@ fn a_rename_is_old_or_new_and_never_neither() {
 }
 
 #[test]
-fn steps_on_names_survive_in_any_combination() {
+fn unsynced_removals_and_creations_survive_in_any_combination() {
     let found = images(CrashMode::Reordered, |disk| {
         drop(synced_file(disk, "file", b"1"));
         disk.remove("file").unwrap();
@@ -119,7 +119,7 @@ fn a_hard_link_shares_the_bytes_and_outlives_the_first_name() {
 }
 
 #[test]
-fn a_folder_is_made_only_where_nothing_is() {
+fn creating_a_folder_fails_if_it_exists_and_is_not_empty() {
     let disk = SimDisk::new(1);
     let path = Path::new("/copy");
     disk.create_folder(path).unwrap().create("file").unwrap();
@@ -127,7 +127,7 @@ fn a_folder_is_made_only_where_nothing_is() {
 }
 
 #[test]
-fn handles_of_the_life_before_a_crash_are_dead() {
+fn handles_from_before_a_crash_return_errors() {
     let disk = SimDisk::new(1);
     let file = synced_file(&disk, "file", b"abc");
     disk.world().crash(CrashMode::Kept);
@@ -140,7 +140,7 @@ fn handles_of_the_life_before_a_crash_are_dead() {
 }
 
 #[test]
-fn after_the_power_goes_nothing_happens_until_the_crash() {
+fn after_a_power_cut_every_operation_fails_until_the_machine_restarts() {
     let disk = SimDisk::new(3);
     let file = synced_file(&disk, "file", b"abc");
     disk.world().crash_at(disk.world().op_count() + 1);
@@ -166,7 +166,7 @@ fn a_lasting_fault_lets_reads_through() {
 }
 
 #[test]
-fn a_full_disk_takes_what_fits_and_says_so() {
+fn a_full_disk_accepts_the_bytes_that_fit_and_reports_no_space() {
     let disk = SimDisk::new(1);
     let file = disk.create("file").unwrap();
     disk.world().set_capacity(Some(5));
@@ -184,7 +184,7 @@ fn a_full_disk_takes_what_fits_and_says_so() {
 }
 
 #[test]
-fn damage_by_hand_is_on_the_disk_too() {
+fn injected_damage_survives_a_crash() {
     let disk = SimDisk::new(1);
     drop(synced_file(&disk, "file", b"abcdef"));
     disk.flip("file", 0, 0b11);
@@ -217,7 +217,7 @@ fn the_same_seed_gives_the_same_world() {
 }
 
 #[test]
-fn names_that_lead_elsewhere_are_refused() {
+fn names_that_lead_out_of_the_folder_are_refused() {
     let disk = SimDisk::new(1);
     for name in ["", ".", "..", "a/b"] {
         assert_eq!(disk.create(name).unwrap_err().kind(), io::ErrorKind::InvalidInput);

@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_comes_back_from_its_edits() {
+    fn a_state_is_rebuilt_from_its_edits() {
         let (state, bytes) = sample();
         assert_eq!(state.files, [FileId(2), FileId(3), FileId(4)].into());
         assert_eq!(state.growing, [FileId(2), FileId(4)].into());
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_manifest_is_the_state_before_the_torn_edit() {
+    fn a_truncated_manifest_parses_as_the_state_before_the_torn_edit() {
         let (_, bytes) = sample();
         for len in HEADER_LEN..bytes.len() {
             let parsed = parse(&bytes[..len]).unwrap();
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_before_the_last_edit_is_an_error_with_its_place() {
+    fn damage_before_the_last_edit_is_reported_with_its_offset() {
         let (_, bytes) = sample();
         let last_edit_len = EDIT_HEADER_LEN + 17;
         for at in 0..bytes.len() {

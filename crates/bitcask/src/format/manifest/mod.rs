@@ -95,7 +95,9 @@ impl Manifest {
             Parsed { store_id: new_store_id, state: State::default(), tail_len: 0 }
         };
         let (file, len) = match write_new(folder, parsed.store_id, &parsed.state) {
-            Err(error) if error.is_passing() && is_there => write_again(folder, parsed.tail_len)?,
+            Err(error) if error.is_passing() && is_there => {
+                rewrite_in_place(folder, parsed.tail_len)?
+            }
             written => written?,
         };
         let folder = Arc::clone(folder);
@@ -238,7 +240,7 @@ pub(crate) fn write_new(
 /// Rewrites the complete edits of the folder's manifest in place, and truncates the last `tail_len`
 /// bytes. Returns the file, and the offset for its next edit. A power cut at any point leaves the
 /// same edits.
-fn write_again(folder: &Arc<dyn Disk>, tail_len: usize) -> Result<(Arc<dyn DiskFile>, u64)> {
+fn rewrite_in_place(folder: &Arc<dyn Disk>, tail_len: usize) -> Result<(Arc<dyn DiskFile>, u64)> {
     let file = folder.open(NAME).context("open", || path(folder))?;
     let len = file.file_len().context("read the length of", || path(folder))?;
     let mut bytes = vec![0; to_usize(len).saturating_sub(tail_len)];

@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn an_order_at_its_limit_ends_with_a_whole_lsn() {
+    fn an_order_at_its_limit_keeps_all_entries_of_its_last_lsn() {
         let (mut table, hasher) = (Table::default(), SeedableRandomState::default());
         for index in (0..90_u64).rev() {
             publish(&mut table, &hasher, &index.to_le_bytes(), &entry(1 + index / 3, false));
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn readers_at_different_places_prepare_few_parts_at_a_time_and_do_not_undo_each_other_r108() {
+    fn readers_at_different_lsns_sort_few_parts_at_a_time_and_keep_their_own_orders_r108() {
         let (mut table, hasher) = (Table::default(), SeedableRandomState::default());
         for lsn in 1..=600_000_u64 {
             publish_in_parts(&mut table, &hasher, &lsn.to_le_bytes(), &entry(lsn, false), 16_384);

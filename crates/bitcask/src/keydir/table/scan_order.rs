@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_scan_hashes_each_key_once_and_frees_its_order_at_the_end_or_when_it_is_given_up_r108() {
+    fn a_scan_hashes_each_key_once_and_frees_its_order_when_finished_or_abandoned_r108() {
         let mut table = Table::default();
         let hasher = SeedableRandomState::default();
         let mut lsns = 1_u64..;

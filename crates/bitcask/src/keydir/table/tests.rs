@@ -47,7 +47,7 @@ pub(super) fn all_entries(table: &Table) -> BTreeMap<Vec<u8>, Entry> {
 }
 
 #[test]
-fn room_made_in_advance_is_used_and_given_back_where_it_was_too_much() {
+fn reserved_capacity_is_used_and_any_excess_is_freed() {
     let hasher = SeedableRandomState::default();
     let mut table = Table::default();
     table.reserve(1_000, 1_000 * (ENTRY_LEN + 4), &hasher);
@@ -86,7 +86,7 @@ pub(super) fn sweep(table: &mut Table, hasher: &SeedableRandomState, floor: u64)
 }
 
 #[test]
-fn a_tombstone_goes_only_below_the_floor_and_with_no_older_value_left_r5() {
+fn a_tombstone_is_swept_only_below_the_floor_and_with_no_older_value_left_r5() {
     let hasher = SeedableRandomState::default();
     let hash = hasher.hash_one(&b"k"[..]);
     let mut table = Table::default();
@@ -115,7 +115,7 @@ fn older_tombstones_are_not_counted_because_they_may_have_been_swept() {
 }
 
 #[test]
-fn a_table_from_which_all_went_holds_no_memory() {
+fn an_emptied_table_holds_no_memory() {
     let hasher = SeedableRandomState::default();
     let mut table = Table::default();
     for lsn in 1..1_000_u64 {
@@ -127,7 +127,7 @@ fn a_table_from_which_all_went_holds_no_memory() {
 }
 
 #[test]
-fn a_count_of_stale_records_that_reached_its_top_stays_there() {
+fn a_saturated_count_of_older_values_never_falls() {
     let hasher = SeedableRandomState::default();
     let hash = hasher.hash_one(&b"k"[..]);
     let mut table = Table::default();
@@ -205,7 +205,7 @@ fn a_part_splits_one_entry_past_its_limit_and_a_clearing_visits_no_entry_r108() 
 }
 
 #[test]
-fn a_scan_meets_each_lasting_key_once_over_splits_joins_and_other_copies_r108() {
+fn a_scan_returns_each_stable_key_once_across_splits_joins_and_slot_copies_r108() {
     let hasher = SeedableRandomState::default();
     let mut random = fastrand::Rng::with_seed(1);
     let mut copies = [usize::MAX, 64, 8].map(|part_count_max| (Table::default(), part_count_max));

@@ -46,10 +46,10 @@ const COUNT_FACTOR: u32 = 10;
 
 /// Sampling examines up to this many entries per requested key, because many entries are
 /// tombstones, pages or keys of other databases.
-const LOOKS_PER_KEY: usize = 256;
+const PROBES_PER_KEY: usize = 256;
 
 /// The most entries that one sample examines, which takes a few milliseconds.
-const LOOK_COUNT_MAX: usize = 1 << 16;
+const CHECK_COUNT_MAX: usize = 1 << 16;
 
 /// A key of a random sample.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -219,12 +219,12 @@ impl Table {
     ) -> Vec<Sampled> {
         // Begin at a random bucket of a random part.
         let parts = self.parts.all();
-        let look_count = count.saturating_mul(LOOKS_PER_KEY).min(LOOK_COUNT_MAX);
+        let probe_count = count.saturating_mul(PROBES_PER_KEY).min(CHECK_COUNT_MAX);
         let first = to_usize((random >> u32::BITS) % parts.len() as u64);
         let turned = parts.iter().cycle().skip(first).take(parts.len());
         let places =
             turned.flat_map(|part| part.shuffled(random).map(move |at| (part, at as usize)));
-        let mut places = places.take(look_count);
+        let mut places = places.take(probe_count);
 
         // Each entry is a CPU cache miss, so prefetch several together.
         let fetched = std::iter::from_fn(move || {
@@ -241,8 +241,8 @@ impl Table {
 
         // The pages of a large collection can outnumber the slot's few keys, so that sampling
         // misses them. Add the collections' owners from the ledger.
-        if sample.len() < count && look_count < self.value_count() + self.sums.tombstone_count {
-            let keys = self.sums.ledger.iter().flat_map(|it| it.owner_keys()).take(look_count);
+        if sample.len() < count && probe_count < self.value_count() + self.sums.tombstone_count {
+            let keys = self.sums.ledger.iter().flat_map(|it| it.owner_keys()).take(probe_count);
             let owners = keys.filter_map(|key| {
                 let part = self.parts.of(key);
                 sampled_at((part, part.place(hasher.hash_one(key), key)?))

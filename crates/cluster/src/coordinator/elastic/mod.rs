@@ -695,7 +695,7 @@ impl Kind {
 pub struct StepTimer {
     cool_down: Duration,
     /// When the ring last changed, or the ECS started.
-    rested_from: Time,
+    cool_down_from: Time,
     /// The kind of step that is needed, and since when.
     wish: Option<(Kind, Time)>,
 }
@@ -705,19 +705,19 @@ impl StepTimer {
     /// know when the ring last changed.
     #[must_use]
     pub fn new(now: Time, cool_down: Duration) -> Self {
-        Self { cool_down, rested_from: now, wish: None }
+        Self { cool_down, cool_down_from: now, wish: None }
     }
 
     /// Records that the ring changed.
     pub fn ring_changed(&mut self, now: Time) {
         self.wish = None;
-        self.rested_from = scaling::cools_down_from(self.rested_from, now);
+        self.cool_down_from = scaling::cools_down_from(self.cool_down_from, now);
     }
 
     /// Records that `step` is needed now, and returns how long to wait before taking it. Zero means
     /// now.
     pub fn wait(&mut self, now: Time, step: &Step) -> Duration {
-        if self.wish.is_none_or(|(wished, _)| wished != step.kind()) {
+        if self.wish.is_none_or(|(needed_kind, _)| needed_kind != step.kind()) {
             self.wish = Some((step.kind(), now));
         }
         self.wait_of(now, step)
@@ -727,8 +727,11 @@ impl StepTimer {
     #[must_use]
     pub fn wait_of(&self, now: Time, step: &Step) -> Duration {
         let kind = step.kind();
-        let since = self.wish.filter(|(wished, _)| *wished == kind).map_or(now, |(_, since)| since);
-        let until = (since + kind.hold(self.cool_down)).max(self.rested_from + self.cool_down);
+        let since = self
+            .wish
+            .filter(|(needed_kind, _)| *needed_kind == kind)
+            .map_or(now, |(_, since)| since);
+        let until = (since + kind.hold(self.cool_down)).max(self.cool_down_from + self.cool_down);
         until.since(now)
     }
 

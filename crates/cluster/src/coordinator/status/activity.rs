@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_is_named_from_four_fifths_of_its_connections_on() {
+    fn a_warning_begins_when_a_server_uses_80_percent_of_its_connections() {
         let warning = |connections, is_refusing| {
             ServerUse { connections, max_connections: 100, is_refusing, ..ServerUse::default() }
                 .warning("a:1")

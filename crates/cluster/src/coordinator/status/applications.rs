@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_are_added_by_name_and_the_fullest_share_stands_for_all() {
+    fn parts_are_summed_by_name_and_the_highest_quota_use_is_reported() {
         let total = Activity { requests: 5, ..Activity::default() };
         let parts = [
             ApplicationStatus { bytes: 1, max_bytes: 9, total, quotas: quota("a", 7), ..shop() },

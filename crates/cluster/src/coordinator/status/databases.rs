@@ -8,7 +8,7 @@ use super::indexes::IndexStatus;
 
 /// The fewest writes after which the status suggests pinning a spread database because its writes
 /// need votes.
-const JUDGED_WRITE_COUNT_MIN: u64 = 1000;
+const HINT_WRITE_COUNT_MIN: u64 = 1000;
 
 /// The status of a database. Each server reports its own part with the same type.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -105,7 +105,7 @@ impl DatabaseStatus {
         if self.application.is_some() {
             return None;
         }
-        if self.is_pinned || writes < JUDGED_WRITE_COUNT_MIN || voted_writes <= writes / 2 {
+        if self.is_pinned || writes < HINT_WRITE_COUNT_MIN || voted_writes <= writes / 2 {
             return None;
         }
         Some(format!(
@@ -153,14 +153,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_share_of_a_released_server_is_still_read() {
+    fn a_report_from_an_older_release_is_still_parsed() {
         let json = r#"{"database":1,"is_pinned":false,"keys":2,"bytes":3,"policy":"noeviction","writes":4,"voted_writes":0}"#;
         let share: DatabaseStatus = serde_json::from_str(json).unwrap();
         assert_eq!((share.keys, share.total), (2, Activity::default()));
     }
 
     #[test]
-    fn a_spread_database_is_named_when_over_half_of_a_thousand_writes_need_votes() {
+    fn pinning_is_suggested_when_over_half_of_a_thousand_writes_need_votes() {
         for (is_pinned, writes, voted_writes, is_named) in [
             (false, 1000, 501, true),
             (false, 1000, 500, false),

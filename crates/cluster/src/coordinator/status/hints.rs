@@ -127,7 +127,7 @@ impl Coordinator {
             .filter(|(id, server)| server.is_on_ring_or_away() && !self.is_seen(now, *id))
             .map(|(id, _)| self.name_for_commands(now, id))
             .collect();
-        let ways_out = if absent.is_empty() {
+        let remedies = if absent.is_empty() {
             "They go on when a second copy is made. Run `kvclient cluster leave` for each server that will never work again".to_owned()
         } else {
             format!(
@@ -136,7 +136,7 @@ impl Coordinator {
             )
         };
         format!(
-            "writes to {count} slots are refused, because they would depend on one disk. {ways_out}. With `ecs --min-copies 1` one copy is enough"
+            "writes to {count} slots are refused, because they would depend on one disk. {remedies}. With `ecs --min-copies 1` one copy is enough"
         )
     }
 

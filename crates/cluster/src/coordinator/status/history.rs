@@ -13,7 +13,7 @@ use super::Status;
 const AGE_MAX_S: u64 = 5 * 60;
 
 /// How long the end of a chain stays in the status.
-const CHAIN_END_SHOWN_S: u64 = 60 * 60;
+const CHAIN_END_REPORTED_FOR_S: u64 = 60 * 60;
 
 /// The state of a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,7 +69,7 @@ impl HistoryStatus {
     /// Returns a clause about the end of a chain, if a chain ended recently.
     #[must_use]
     pub fn recent_chain_end(self) -> Option<String> {
-        let ago_s = self.chain_ended_ago_s.filter(|ago_s| *ago_s < CHAIN_END_SHOWN_S)?;
+        let ago_s = self.chain_ended_ago_s.filter(|ago_s| *ago_s < CHAIN_END_REPORTED_FOR_S)?;
         Some(format!("a chain of the history ended {} ago", rounded(ago_s)))
     }
 }

@@ -124,7 +124,7 @@ impl Server {
 
     /// Returns whether a non-member's copy must stay unchanged until the files are set aside. If
     /// so, the slot becomes due, so that `execute_verdicts` sets them aside.
-    pub(crate) fn awaits_folder_aside(&mut self, slot: SlotId, cx: &Context<'_>) -> bool {
+    pub(crate) fn awaits_set_aside(&mut self, slot: SlotId, cx: &Context<'_>) -> bool {
         if !self.map.slot(slot).marks.concern_copies()
             || self.verdict_of_copy(slot, cx) != Verdict::SetAside
         {

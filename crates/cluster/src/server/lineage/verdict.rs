@@ -53,7 +53,7 @@ pub(super) enum Others {
     /// The slot has no other member.
     None,
     /// This member hears from at least one other member.
-    Heard,
+    ReceivedEvents,
     /// All other members are silent, and at least one may return.
     Missed,
     /// All other members are silent, and an operator has told all of them to leave.
@@ -203,9 +203,9 @@ pub(super) fn verdict(facts: Facts) -> Verdict {
         Facts::Primary(member, _) | Facts::Replica(member, _) if member.is_outdated() => {
             Verdict::Outdated
         }
-        Facts::Primary(member, primary) => of_primary(member, primary),
-        Facts::Replica(member, compared) => of_replica(member, compared),
-        Facts::Outsider(outsider) => of_outsider(outsider),
+        Facts::Primary(member, primary) => verdict_for_primary(member, primary),
+        Facts::Replica(member, compared) => verdict_for_replica(member, compared),
+        Facts::Outsider(outsider) => verdict_for_outsider(outsider),
     }
 }
 
@@ -266,7 +266,7 @@ impl Member {
     }
 }
 
-fn of_replica(member: Member, compared: Compared) -> Verdict {
+fn verdict_for_replica(member: Member, compared: Compared) -> Verdict {
     match (member.mark, compared) {
         (Marked::Wrong, _) => Verdict::Resign,
         (Marked::No, Compared::Differs) if !mutant!("a difference not reported") => {
@@ -277,7 +277,7 @@ fn of_replica(member: Member, compared: Compared) -> Verdict {
     }
 }
 
-fn of_primary(member: Member, primary: Primary) -> Verdict {
+fn verdict_for_primary(member: Member, primary: Primary) -> Verdict {
     let is_unfinished = member.is_unfinished && !mutant!("an unfinished image serves");
     let is_in_grace =
         member.is_in_rejoin_grace && !mutant!("a restarted only member serves at once");
@@ -292,7 +292,7 @@ fn of_primary(member: Member, primary: Primary) -> Verdict {
         return Verdict::GiveWay;
     }
     if member.is_confirmed {
-        return on_tails(member, primary.tails).unwrap_or(Verdict::Serve);
+        return answer_to_tails(member, primary.tails).unwrap_or(Verdict::Serve);
     }
     if !primary.is_reconciled {
         return member.wait_for_members().map_or(Verdict::Keep, Verdict::Wait);
@@ -300,7 +300,7 @@ fn of_primary(member: Member, primary: Primary) -> Verdict {
     if primary.has_copies_to_check && !mutant!("absent copies not checked") {
         return Verdict::AskForChecks;
     }
-    if let Some(verdict) = on_tails(member, primary.tails) {
+    if let Some(verdict) = answer_to_tails(member, primary.tails) {
         return verdict;
     }
     // An unverified primary can give way only after its comparison, which begins with its term. So
@@ -319,7 +319,7 @@ fn of_primary(member: Member, primary: Primary) -> Verdict {
 ///
 /// The primary gives way only if it is the slot's only member. A successor begins without replicas,
 /// and most tails come from ordinary crashes, so a tail is not worth losing the other members.
-fn on_tails(member: Member, tails: Tails) -> Option<Verdict> {
+fn answer_to_tails(member: Member, tails: Tails) -> Option<Verdict> {
     let knows_its_log = !member.is_unfinished && !member.is_unverified;
     match tails {
         Tails::None => None,
@@ -342,12 +342,12 @@ fn must_give_way(member: Member, primary: Primary) -> bool {
     member.mark == Marked::Wrong || is_covered && knows_its_writes
 }
 
-fn of_outsider(copy: Outsider) -> Verdict {
+fn verdict_for_outsider(copy: Outsider) -> Verdict {
     let has_lost = copy.position == Position::Beyond
         || copy.is_replaced && !mutant!("a replaced copy dropped before it is set aside");
     match copy.mark {
         Marked::ToCheck => match report_on(copy) {
-            CopyReport::Behind if copy.has_pending_beyond => of_copy_with_tail(copy),
+            CopyReport::Behind if copy.has_pending_beyond => verdict_for_tail(copy),
             report => Verdict::Report(report),
         },
         Marked::Ahead | Marked::Differs => Verdict::Keep,
@@ -365,7 +365,7 @@ fn of_outsider(copy: Outsider) -> Verdict {
 /// Returns the verdict on a copy whose records beyond the primary's log are all pending. Those
 /// records were acknowledged if the primary's disk is an old image, and nothing on any disk shows
 /// whether it is one. So the copy is always set aside first.
-fn of_copy_with_tail(copy: Outsider) -> Verdict {
+fn verdict_for_tail(copy: Outsider) -> Verdict {
     if !copy.is_set_aside && !mutant!("a tail overwritten before it is set aside") {
         return Verdict::SetAside;
     }

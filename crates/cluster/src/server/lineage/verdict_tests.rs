@@ -43,7 +43,12 @@ fn member(digits: &mut Digits) -> Member {
         is_unfinished: digits.flag(),
         is_unverified: digits.flag(),
         position: digits.one_of(POSITIONS),
-        others: digits.one_of([Others::None, Others::Heard, Others::Missed, Others::Leaving]),
+        others: digits.one_of([
+            Others::None,
+            Others::ReceivedEvents,
+            Others::Missed,
+            Others::Leaving,
+        ]),
         has_met_member: digits.flag(),
         is_in_rejoin_grace: digits.flag(),
     }
@@ -107,7 +112,7 @@ fn every_combination_of_facts_is_tried() {
 }
 
 #[test]
-fn a_copy_that_is_ahead_or_has_lost_is_dropped_only_after_it_was_set_aside_r103() {
+fn a_copy_that_is_ahead_or_was_replaced_is_dropped_only_after_it_was_set_aside_r103() {
     assert_always(
         |facts, verdict| {
             let may_go = matches!(
@@ -145,7 +150,7 @@ fn a_tail_is_given_up_or_offered_only_after_it_was_set_aside_r180() {
 }
 
 #[test]
-fn a_copy_that_has_not_lost_sets_nothing_aside_r103() {
+fn only_a_wrong_replaced_or_ahead_copy_or_a_tail_is_set_aside_r103() {
     assert_always(
         |facts, verdict| match facts {
             Facts::Outsider(copy) if verdict == Verdict::SetAside => {
@@ -162,7 +167,7 @@ fn a_copy_that_has_not_lost_sets_nothing_aside_r103() {
 }
 
 #[test]
-fn a_copy_with_known_holes_never_takes_over_unasked_r101() {
+fn a_copy_with_known_holes_never_takes_over_without_an_operator_r101() {
     assert_always(
         |facts, verdict| match facts {
             // The ECS gives a slot only to a copy that has made one of these reports.
@@ -216,7 +221,7 @@ fn a_primary_with_new_writes_gives_way_only_on_an_operator_s_command_r101() {
 }
 
 #[test]
-fn no_copy_waits_without_a_line_in_the_status_r100() {
+fn every_waiting_copy_is_reported_in_the_status_r100() {
     assert_always(
         |facts, verdict| {
             let is_held_up = match (facts, verdict) {

@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_grant_shortens_nothing_r12() {
+    fn a_late_grant_does_not_shorten_a_lease_r12() {
         let mut lease = Lease::default();
         lease.add_grant(grant(ms(1000), 5), Version(5), ms(0), LEASE);
         lease.add_grant(grant(ms(900), 5), Version(5), ms(0), LEASE);
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_counts_only_for_slots_that_both_know_alike_r9() {
+    fn a_grant_counts_only_if_both_servers_know_the_slot_s_newest_change_r9() {
         let mut lease = Lease::default();
         lease.add_grant(grant(ms(1000), 5), Version(5), ms(0), LEASE);
         assert!(!is_primary(&lease, ms(1001), 6, 6), "the slot changed since");
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_run_out_is_forgotten_and_what_lasts_is_kept() {
+    fn expired_grants_are_forgotten_and_valid_grants_are_kept() {
         let mut lease = Lease::default();
         for sent in 0..100 {
             let sent_at = ms(1000 + 20 * sent);
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn the_grant_before_lasts_while_a_newer_map_is_on_its_way() {
+    fn an_older_grant_stays_valid_until_the_newer_grant_s_map_arrives() {
         let mut lease = Lease::default();
         lease.add_grant(grant(ms(1000), 5), Version(5), ms(0), LEASE);
         lease.add_grant(grant(ms(1100), 6), Version(6), ms(0), LEASE);
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn a_holder_that_lags_many_maps_keeps_the_newest_grant_of_its_own() {
+    fn a_holder_that_lags_many_maps_keeps_the_newest_grant_for_its_own_map() {
         let mut lease = Lease::default();
         lease.add_grant(grant(ms(900), 5), Version(5), ms(0), LEASE);
         lease.add_grant(grant(ms(1000), 5), Version(5), ms(0), LEASE);
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_reads_only_if_its_primary_held_the_lease_of_every_backup_r14() {
+    fn a_replica_reads_only_if_its_primary_held_the_lease_of_every_replica_r14() {
         let one = ServerId(1);
         let two = ServerId(2);
         let mut lease = Lease::default();
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_lease_is_over_when_what_it_answered_is_old_enough_r21() {
+    fn a_granted_read_lease_ends_a_lease_and_a_margin_after_the_renewal_arrived_r21() {
         let mut lease = Lease::default();
         let margin = Duration::from_millis(200);
         assert!(lease.is_read_over(ms(0), margin), "none was given");

@@ -36,7 +36,7 @@ const MEASURE_ALL_EVERY: Duration = Duration::from_secs(30);
 /// short.
 const CHANGED_COUNT_MAX: usize = 256;
 /// How many unchanged slots one request repeats.
-const AGAIN_COUNT: usize = 8;
+const REPEATED_COUNT: usize = 8;
 /// Stored bytes are reported again when they have changed by more than `1 / LEN_CHANGE_PART`.
 const LEN_CHANGE_PART: u64 = 32;
 /// Operations are reported again when they have changed by more than `1 / RATE_CHANGE_PART`. They
@@ -100,7 +100,7 @@ impl Loads {
         // report begins.
         let in_turn =
             self.next_slot.into_iter().flat_map(|from| led.iter_from(from)).chain(led.iter());
-        let idle = in_turn.filter(|slot| !slots.contains(*slot)).take(AGAIN_COUNT + 1).collect();
+        let idle = in_turn.filter(|slot| !slots.contains(*slot)).take(REPEATED_COUNT + 1).collect();
         slots.add_all(&idle);
         self.forget_others(led);
         slots
@@ -133,7 +133,7 @@ impl Loads {
             } else if is_changed {
                 left_over.get_or_insert(id);
                 self.used.insert(id);
-            } else if again.len() < AGAIN_COUNT {
+            } else if again.len() < REPEATED_COUNT {
                 again.push((id, load));
             } else {
                 next.get_or_insert(id);
@@ -218,18 +218,18 @@ mod tests {
     }
 
     #[test]
-    fn what_was_never_told_is_told_at_once_and_what_changed_in_turn() {
+    fn new_slots_are_reported_at_once_and_changed_slots_in_turn() {
         let mut loads = Loads::default();
         assert_eq!(
             loads.next_report(&all(0)),
             all(0),
             "a move of slots of unknown size takes long"
         );
-        assert_eq!(loads.next_report(&all(0)).len(), AGAIN_COUNT);
+        assert_eq!(loads.next_report(&all(0)).len(), REPEATED_COUNT);
         let rounds = all(7).len().div_ceil(CHANGED_COUNT_MAX);
         for _ in 0..rounds {
             let reported = loads.next_report(&all(7));
-            assert!(reported.len() <= CHANGED_COUNT_MAX + AGAIN_COUNT);
+            assert!(reported.len() <= CHANGED_COUNT_MAX + REPEATED_COUNT);
         }
         assert_eq!(loads.reported, vec![Some(SlotLoad::of_len(7)); all(7).len()]);
         loads.slots_to_measure(SlotId::all().collect(), Time(0));

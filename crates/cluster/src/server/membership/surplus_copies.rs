@@ -54,7 +54,7 @@ impl Server {
             if !self.is_surplus(slot) {
                 continue;
             }
-            if self.awaits_folder_aside(slot, cx) {
+            if self.awaits_set_aside(slot, cx) {
                 self.membership.surplus.insert(slot);
                 continue;
             }

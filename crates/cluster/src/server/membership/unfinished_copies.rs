@@ -35,7 +35,7 @@ impl Server {
             });
             if is_unfinished
                 && self.map.slot(slot).can_spare_unfinished_copy(self.me())
-                && !self.awaits_folder_aside(slot, cx)
+                && !self.awaits_set_aside(slot, cx)
                 && let Some(local) = self.local_slot_mut(slot)
             {
                 local.note_dropped();

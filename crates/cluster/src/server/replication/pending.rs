@@ -371,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_that_comes_twice_is_one() {
+    fn a_record_that_is_inserted_twice_is_kept_once() {
         let mut pending = empty();
         pending.insert(info(3, "a", None), Position(1));
         pending.insert(info(3, "a", None), Position(2));
@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn many_records_are_found_as_few_are() {
+    fn lookups_give_the_same_results_with_and_without_the_index() {
         let keys = ["a", "b", "c"];
         for count in [FEW_COUNT_MAX, FEW_COUNT_MAX + 1, 3 * FEW_COUNT_MAX] {
             let mut pending = empty();
@@ -410,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hot_key_with_a_long_backlog_is_taken_in_order_at_once() {
+    fn a_long_backlog_of_one_key_is_published_in_order_and_quickly() {
         const COUNT: u64 = 200_000;
         let mut pending = empty();
         for lsn in 1..=COUNT {

@@ -61,7 +61,7 @@ impl Server {
         let is_new_learner = matches!(body, SlotMessage::Open { is_learner: true, .. });
         if !is_taken
             || self.is_outdated(slot, cx)
-            || is_new_learner && self.awaits_folder_aside(slot, cx)
+            || is_new_learner && self.awaits_set_aside(slot, cx)
             || is_new_learner && self.awaits_settings(slot, epoch, cx.now)
         {
             return self.answer_primary(from, at, SlotMessage::Refused { known }, cx);

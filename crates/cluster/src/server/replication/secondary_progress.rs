@@ -58,7 +58,7 @@ pub(crate) struct Secondary {
     /// How many chunks of a learner's copy have been sent but not acknowledged.
     pub(super) unstored_chunk_count: u64,
     /// When the progress of a learner's transfer was last reported to the ECS.
-    pub(super) progress_told_at: Option<Time>,
+    pub(super) progress_reported_at: Option<Time>,
 }
 
 /// How far a secondary has been brought up to date.
@@ -270,7 +270,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn secondaries_stand_in_the_order_of_their_ids_and_each_once() {
+    fn secondaries_are_sorted_by_id_without_duplicates() {
         let secondary = |serial| Secondary { serial, ..Secondary::default() };
         let ids = [5, 2, 9, 2].map(ServerId);
         let mut secondaries: Secondaries = ids.into_iter().zip((1..).map(secondary)).collect();

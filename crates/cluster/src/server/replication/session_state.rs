@@ -276,7 +276,7 @@ mod tests {
     use crate::types::{Bytes, Epoch, Record};
 
     #[test]
-    fn a_position_is_acknowledged_when_all_appended_before_it_is_durable() {
+    fn a_message_is_acknowledged_when_all_records_appended_before_it_are_durable() {
         let mut inward = Inward::new(Session::default());
         inward.queue_ack(1, Position(10));
         inward.queue_ack(2, Position(10));
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_wait_up_to_their_count_and_not_one_past() {
+    fn the_number_of_blocked_messages_is_limited_exactly() {
         let mut inward = Inward::new(Session::default());
         for position in 0..BLOCKED_COUNT_MAX as u64 {
             assert!(inward.block(position, waiting(0)));
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_wait_up_to_their_bytes_and_not_one_past() {
+    fn the_bytes_of_blocked_messages_are_limited_exactly() {
         let mut inward = Inward::new(Session::default());
         let head_len = waiting(0).byte_len();
         assert!(inward.block(1, waiting(BLOCKED_LEN_MAX / 2 - head_len)));

@@ -197,8 +197,9 @@ impl Server {
         let server = self.me();
         let epoch = self.map.slot(slot).epoch;
         let Some(secondary) = self.secondary_mut(slot, id) else { return };
-        if secondary.progress_told_at.is_none_or(|at| cx.now.since(at) >= REPORT_PROGRESS_EVERY) {
-            secondary.progress_told_at = Some(cx.now);
+        if secondary.progress_reported_at.is_none_or(|at| cx.now.since(at) >= REPORT_PROGRESS_EVERY)
+        {
+            secondary.progress_reported_at = Some(cx.now);
             cx.actions.push(Action::ToEcs(ToEcs::Copying { server, slot, epoch }));
         }
     }

@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn writes_wait_up_to_their_count_and_their_bytes_and_not_one_past() {
+    fn the_count_and_the_bytes_of_waiting_writes_are_limited_exactly() {
         for (len, count) in [(1, COUNT_MAX), (LEN_MAX / 512, 512)] {
             let mut queue = CreditQueue::default();
             let value = Bytes::from(vec![0; len]);

@@ -7,7 +7,7 @@
 
 use super::ledger_records::{place_record, place_tombstone};
 use super::lock_table::{Committed, Holder};
-use super::overdue::{TELL_EVERY, time_to_tell};
+use super::overdue::{TELL_EVERY, announcement_delay};
 use super::steps::{Outcome, reply_with_record, reply_without_record};
 use crate::event::{Refusal, Reply, WriteOutcome};
 use crate::request_id::RequestId;
@@ -181,7 +181,7 @@ impl Server {
         first.request = request.map(|request| WriteOutcome::Replaced.request(request));
         let lsn = self.write_step(slot, proposals, cx)?;
         if let Some(place) = place {
-            let due_at = cx.now + time_to_tell(&others);
+            let due_at = cx.now + announcement_delay(&others);
             let table = self.transactions.tables.get_or_add(slot);
             table.commits.fill(place, Committed { name, others, lsn, due_at });
             table.tidy_at = cx.now + TELL_EVERY;

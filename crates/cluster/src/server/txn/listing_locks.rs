@@ -100,13 +100,13 @@ impl Server {
         let Candidate { lock, listing: Some(request), .. } = candidate else {
             unreachable!("it asks for a listing")
         };
-        let may_go_on = self.wound(&self.rivals_of_listing(request), lock, now)?;
+        let may_continue = self.wound(&self.rivals_of_listing(request), lock, now)?;
         match request {
-            ListingRequest::InForce(_) if may_go_on => {
+            ListingRequest::InForce(_) if may_continue => {
                 Ok(Some(Answer::Found(Vec::new(), self.transactions.age_max)))
             }
             ListingRequest::InForce(_) => Ok(None),
-            ListingRequest::Asked { yielding_since, .. } if !may_go_on => {
+            ListingRequest::Asked { yielding_since, .. } if !may_continue => {
                 *yielding_since = None;
                 Ok(None)
             }

@@ -46,7 +46,7 @@ impl Server {
                 self.local_slots.get(usize::from(slot.index())).map(LocalSlot::commit_point);
             table.resolving.retain(|vote| Some(vote.lsn) > commit_point);
             end_abandoned_locks(table, cx.now);
-            tell_of_commits(slot, commit_point, table, cx);
+            announce_commits(slot, commit_point, table, cx);
             // Check the waiting requests again, because the locks that they wait for may have
             // expired.
             if !table.candidates.is_empty() {
@@ -86,7 +86,7 @@ impl Server {
 
 /// Returns how long a home slot waits before it sends a commit to all voters at once. The wait
 /// grows with their number, so that many voters have time to ask by themselves, a few at a time.
-pub(super) fn time_to_tell(voters: &[SlotId]) -> Duration {
+pub(super) fn announcement_delay(voters: &[SlotId]) -> Duration {
     TELL_EVERY * u32::try_from(1 + voters.len() / ASKED_COUNT_MAX).unwrap_or(1)
 }
 
@@ -104,7 +104,7 @@ fn end_abandoned_locks(table: &mut LockTable, now: Time) {
 }
 
 /// Asks the other slots to resolve their votes for the commits that are due.
-fn tell_of_commits(
+fn announce_commits(
     home: SlotId,
     commit_point: Option<Lsn>,
     table: &mut LockTable,
@@ -116,7 +116,7 @@ fn tell_of_commits(
         let is_decided =
             Some(commit.lsn) <= commit_point || mutant!("a pending commit told to the others");
         if is_decided && commit.due_at <= cx.now {
-            commit.due_at = cx.now + time_to_tell(&commit.others);
+            commit.due_at = cx.now + announcement_delay(&commit.others);
             cx.actions.push(Action::Settle(Settlement::Resolve {
                 name: commit.name,
                 slots: commit.others.clone(),

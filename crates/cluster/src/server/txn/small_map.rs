@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_behaves_like_a_tree_with_none_one_and_several_entries() {
+    fn a_small_map_behaves_like_a_btree_map_with_zero_one_and_several_entries() {
         let mut rng = fastrand::Rng::with_seed(1);
         let mut map = SmallMap::default();
         let mut model = BTreeMap::new();

@@ -43,7 +43,7 @@ fn a_sync_begins_25_ms_after_the_oldest_relaxed_record_and_later_ones_wait_for_t
 }
 
 #[test]
-fn a_synced_write_ends_the_delay_until_it_is_acknowledged_r170() {
+fn a_synced_write_suspends_the_sync_delay_until_it_is_acknowledged_r170() {
     assert_caught(&["a synced write behind a delayed sync"], || {
         let (mut host, link) = unsynced();
         write(&mut host);
@@ -61,7 +61,7 @@ fn a_synced_write_ends_the_delay_until_it_is_acknowledged_r170() {
 }
 
 #[test]
-fn whatever_waits_for_a_commit_or_for_credit_ends_the_delay_at_all_members_r170() {
+fn any_wait_for_a_commit_or_for_credit_ends_the_sync_delay_at_all_members_r170() {
     let causes: [fn(&mut Host); 3] = [
         |host| {
             host.machine.hurry_syncs();

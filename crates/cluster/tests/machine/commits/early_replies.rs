@@ -5,7 +5,7 @@ use cluster::txn::Step;
 use cluster::{Action, Ask, Bytes, Durability, Event, Link, Message, OpId, Reply, Storage as _};
 use sim::hosts::disk::Disk as _;
 
-use crate::heard::{Heard, assert_caught};
+use crate::heard::{ReceivedEvents, assert_caught};
 use crate::host::{B, C, Host, put, slot};
 use crate::moves::state;
 use crate::reads::ms;
@@ -53,7 +53,7 @@ pub fn ask(host: &mut Host, request: Request) -> HistoryReply {
 }
 
 #[test]
-fn an_answer_on_an_earlier_connection_proves_no_write_r139() {
+fn a_written_report_on_an_earlier_connection_allows_no_early_reply_r139() {
     assert_caught(&["a write reported on an earlier connection"], || {
         let (mut host, old) = unsynced();
         let op = write(&mut host);
@@ -70,7 +70,7 @@ fn an_answer_on_an_earlier_connection_proves_no_write_r139() {
 }
 
 #[test]
-fn a_get_of_an_answered_value_that_has_expired_waits_for_a_pending_vote_r76() {
+fn a_get_of_an_expired_relaxed_value_waits_for_a_pending_vote_r76() {
     assert_caught(&["an expiry told before a pending vote"], || {
         let (mut host, link) = unsynced();
         let value = Bytes::from(*b"old");
@@ -109,7 +109,7 @@ fn a_learner_joins_only_when_it_has_every_write_that_was_answered_r142() {
         let mut is_counted = false;
         // The learner has every committed record, but never the last write that was answered.
         let after = promoted_after(&mut host, |host| {
-            Heard::of(C).both(host);
+            ReceivedEvents::of(C).both(host);
             if is_counted {
                 return;
             }
@@ -157,7 +157,7 @@ fn early_replies_stop_while_a_replica_s_acknowledgement_is_200_ms_late_r143() {
 }
 
 #[test]
-fn a_slot_does_not_count_for_a_moment_that_lacks_an_answered_write_r146() {
+fn a_slot_is_not_exact_in_a_restore_point_that_lacks_an_answered_write_r146() {
     assert_caught(&["a moment before the reply points"], || {
         let (mut host, link) = unsynced();
         assert!(is_answered_early(&mut host, link));
@@ -168,7 +168,7 @@ fn a_slot_does_not_count_for_a_moment_that_lacks_an_answered_write_r146() {
 }
 
 #[test]
-fn a_moment_stops_early_replies_until_its_release_and_waits_for_their_commit_r146() {
+fn a_restore_point_suspends_early_replies_and_waits_until_the_answered_writes_commit_r146() {
     let (mut host, link) = unsynced();
     assert!(is_answered_early(&mut host, link));
     assert_eq!(ask(&mut host, Request::HoldReplies(TAKE.id)), HistoryReply::Uncommitted);

@@ -58,7 +58,7 @@ fn a_hurried_floor_passes_the_last_write_unless_a_copy_is_missing_r188() {
 }
 
 #[test]
-fn a_hurried_floor_waits_for_a_recorder_as_long_as_ever_r188() {
+fn a_hurried_floor_still_waits_for_a_history_recorder_r188() {
     const CLUSTER: u128 = 5;
     let mut host = only_member();
     host.machine.limit_history(Limits { full_hold_max: Duration::ZERO, ..Limits::default() });

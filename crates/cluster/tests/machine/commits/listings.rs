@@ -45,7 +45,7 @@ fn a_write_of_a_matching_key_waits_until_the_listing_ends_or_expires_r193() {
 }
 
 #[test]
-fn the_older_of_a_listing_and_a_rival_wins_whichever_comes_first_r193() {
+fn the_older_of_a_listing_and_a_conflicting_lock_wins_in_either_order_r193() {
     let defects = ["a key locked under a listing", "a listing that passes the locks of keys"];
     let rivals = [|number| lock(number, "lock:1"), |number| lock_listing(number, "lock:", 1)];
     assert_caught(&defects, || {
@@ -88,7 +88,7 @@ fn a_write_that_waits_runs_between_two_listings_with_different_patterns_r193() {
 }
 
 #[test]
-fn a_locked_listing_waits_for_the_pending_writes_of_its_keys_alone_r193() {
+fn a_locked_listing_waits_only_for_pending_writes_of_matching_keys_r193() {
     assert_caught(&["a locked listing passes pending records"], || {
         let states = ["lock:1", "other"].map(|key| {
             let mut host = replicated();
@@ -116,7 +116,7 @@ fn a_listing_ends_with_the_term_of_any_of_its_slots_r193() {
 }
 
 #[test]
-fn a_home_that_has_voted_commits_only_until_it_has_said_no_or_lost_its_term_r193() {
+fn a_home_slot_that_has_voted_cannot_commit_after_an_abort_or_a_new_term_r193() {
     let commits_after = |event: fn(&mut Host)| {
         let mut host = alone();
         take(&mut host, [lock(1, "k"), Step::Vote(name(1), slot(0), Vec::new())]);

@@ -24,7 +24,7 @@ fn point(index: u16, epoch: u32, counter: u64) -> CommitPoint {
 
 /// Returns the commit points that the primary has sent: first those sent for single slots, then
 /// those sent together. Discards all other messages.
-fn told(host: &mut Host) -> (Vec<SlotId>, Vec<Vec<CommitPoint>>) {
+fn sent_commit_points(host: &mut Host) -> (Vec<SlotId>, Vec<Vec<CommitPoint>>) {
     let (mut single, mut together) = (Vec::new(), Vec::new());
     for action in std::mem::take(&mut host.actions) {
         match action {
@@ -39,7 +39,7 @@ fn told(host: &mut Host) -> (Vec<SlotId>, Vec<Vec<CommitPoint>>) {
 }
 
 #[test]
-fn a_backup_is_told_the_commit_points_of_many_slots_with_one_message() {
+fn a_replica_gets_the_commit_points_of_many_slots_in_one_message() {
     let slots = [0, 1, 2].map(|index| (slot(index), held(1, ME, &[B], None)));
     let mut host = Host::new(slots.to_vec());
     host.connect_all();
@@ -52,7 +52,11 @@ fn a_backup_is_told_the_commit_points_of_many_slots_with_one_message() {
     }
     host.ack(link);
     host.wait(Duration::from_millis(10));
-    assert_eq!(told(&mut host), (vec![slot(0), slot(1), slot(2)], vec![]), "all that goes with it");
+    assert_eq!(
+        sent_commit_points(&mut host),
+        (vec![slot(0), slot(1), slot(2)], vec![]),
+        "all that goes with it"
+    );
     for index in 0..3 {
         let (op, key, ask) = (OpId(index.into()), (*b"k").into(), put(b"v"));
         host.step(Event::Client { op, slot: slot(index), key, ask });
@@ -60,9 +64,9 @@ fn a_backup_is_told_the_commit_points_of_many_slots_with_one_message() {
     host.ack(link);
     host.wait(Duration::from_millis(10));
     let points = [0, 1, 2].map(|index| point(index, 1, 1));
-    assert_eq!(told(&mut host), (vec![], vec![points.to_vec()]));
+    assert_eq!(sent_commit_points(&mut host), (vec![], vec![points.to_vec()]));
     host.wait(Duration::from_millis(50));
-    assert_eq!(told(&mut host), (vec![], vec![]), "nothing has moved");
+    assert_eq!(sent_commit_points(&mut host), (vec![], vec![]), "nothing has moved");
 }
 
 #[test]
@@ -98,12 +102,12 @@ fn commit_points_do_not_overtake_the_records_that_wait_for_a_map_r9() {
 /// Commits one record in a slot with these replicas, and waits `age_count` times the minimum age of
 /// tombstones. Returns the highest tombstone floor (the lsn below which tombstones may be dropped)
 /// that the replicas were sent.
-fn floor_told(backups: &[ServerId], age_count: u32) -> Lsn {
-    floor_told_after(backups, age_count, |_| {})
+fn floor_sent(backups: &[ServerId], age_count: u32) -> Lsn {
+    floor_sent_after(backups, age_count, |_| {})
 }
 
-/// Like `floor_told`, but calls `then` after the commit.
-fn floor_told_after(backups: &[ServerId], age_count: u32, then: fn(&mut Host)) -> Lsn {
+/// Like `floor_sent`, but calls `then` after the commit.
+fn floor_sent_after(backups: &[ServerId], age_count: u32, then: fn(&mut Host)) -> Lsn {
     let age = Duration::from_secs(60);
     let config = Config { tombstone_age: age, ..Config::default() };
     let mut host =
@@ -120,29 +124,29 @@ fn floor_told_after(backups: &[ServerId], age_count: u32, then: fn(&mut Host)) -
     then(&mut host);
     let peers: Vec<_> = backups.iter().map(|backup| host.greet(*backup)).collect();
     let end = host.now + age * age_count + age / 2;
-    let mut floor_told = Lsn(0);
+    let mut floor_sent = Lsn(0);
     while host.now < end {
         peers.iter().for_each(|peer| host.beacon(*peer));
         host.wait(Duration::from_millis(100));
         links.iter().for_each(|link| host.ack(*link));
         for sent in host.sent() {
             if let SlotMessage::Commit { floor, .. } = sent {
-                floor_told = floor_told.max(floor);
+                floor_sent = floor_sent.max(floor);
             }
         }
     }
-    floor_told
+    floor_sent
 }
 
 #[test]
-fn a_tombstone_floor_rises_though_nothing_is_written_and_waits_for_a_missing_copy_r5() {
-    assert_eq!(floor_told(&[B, C], 3), Epoch(1).lsn(1));
-    assert_eq!(floor_told(&[B], 10), Lsn(0), "one copy is missing");
-    assert_eq!(floor_told(&[B], 13), Epoch(1).lsn(1), "it does not wait for ever");
+fn the_tombstone_floor_rises_without_writes_but_waits_for_a_missing_copy_r5() {
+    assert_eq!(floor_sent(&[B, C], 3), Epoch(1).lsn(1));
+    assert_eq!(floor_sent(&[B], 10), Lsn(0), "one copy is missing");
+    assert_eq!(floor_sent(&[B], 13), Epoch(1).lsn(1), "it does not wait for ever");
 }
 
 #[test]
 fn the_floor_of_a_full_server_passes_the_last_write_with_one_filler_r79() {
-    let floor = floor_told_after(&[B, C], 1, |host| host.storage.is_low = true);
+    let floor = floor_sent_after(&[B, C], 1, |host| host.storage.is_low = true);
     assert_eq!(floor, Epoch(1).lsn(2));
 }

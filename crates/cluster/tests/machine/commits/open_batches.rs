@@ -148,7 +148,7 @@ fn a_watch_fails_after_a_change_that_is_still_open_r197() {
 }
 
 #[test]
-fn a_write_that_shows_its_version_has_an_lsn_of_its_own_r198() {
+fn a_write_that_returns_its_version_gets_an_lsn_of_its_own_r198() {
     let mut host = replicated();
     let asks = [blind_put(b"1", None), put(b"2"), blind_put(b"3", None), blind_put(b"4", None)];
     let ops = asks.map(|ask| host.send(slot(0), b"n", ask));
@@ -177,7 +177,7 @@ fn each_client_of_a_batch_is_remembered_although_all_write_one_key_r197() {
 }
 
 #[test]
-fn a_lock_is_granted_on_the_changes_of_the_open_batch_r198() {
+fn a_lock_grant_includes_the_changes_of_the_open_batch_r198() {
     assert_caught(&["a lock granted beside an open batch"], || {
         let mut host = replicated();
         ask(&mut host, lock(1, "n"));
@@ -228,7 +228,7 @@ fn a_synced_write_shares_no_batch_with_a_relaxed_one_r138() {
 }
 
 #[test]
-fn a_batch_that_cannot_be_appended_is_refused_with_the_rest_of_its_rounds_r197() {
+fn a_batch_that_cannot_be_appended_is_refused_along_with_its_clients_later_writes_r197() {
     let mut host = replicated();
     let ops = [1, 2].map(|client| send(&mut host, Shared::Add(1), Some((client, 1))));
     host.storage.room = 0;
@@ -242,7 +242,7 @@ fn a_batch_that_cannot_be_appended_is_refused_with_the_rest_of_its_rounds_r197()
 }
 
 #[test]
-fn a_new_map_and_a_tick_find_no_batch_open_r198() {
+fn a_new_map_or_a_tick_seals_the_open_batch_r198() {
     let mut host = replicated();
     send(&mut host, Shared::Add(1), None);
     host.step(Event::Tick);

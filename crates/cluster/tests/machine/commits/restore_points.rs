@@ -51,7 +51,7 @@ fn stored(recorder: u64, lsn: Lsn) -> Request {
 }
 
 #[test]
-fn a_write_waits_for_the_release_and_is_not_in_the_moment_r128() {
+fn a_write_during_the_pause_waits_for_the_release_and_is_not_in_the_restore_point_r128() {
     for is_durable_when_written in [false, true] {
         let mut host = alone(Config { is_durable_when_written, ..Config::default() });
         assert!(host.ask("before", put(b"v")).is_some());
@@ -66,7 +66,7 @@ fn a_write_waits_for_the_release_and_is_not_in_the_moment_r128() {
 }
 
 #[test]
-fn a_primary_goes_on_by_itself_and_a_slot_that_then_commits_does_not_count_r128() {
+fn an_unreleased_pause_times_out_and_a_slot_that_then_commits_is_not_exact_r128() {
     for is_written in [false, true] {
         let mut host = alone(Config::default());
         ask(&mut host, Request::Pause(TAKE));
@@ -90,7 +90,7 @@ fn with_replica() -> Host {
 }
 
 #[test]
-fn a_slot_counts_only_with_the_leases_of_its_replicas_r128() {
+fn a_slot_is_exact_in_a_restore_point_only_with_leases_from_its_replicas_r128() {
     fn counts(host: &mut Host) -> bool {
         ask(host, Request::Pause(TAKE));
         release(host).is_exact
@@ -105,7 +105,7 @@ fn a_slot_counts_only_with_the_leases_of_its_replicas_r128() {
 }
 
 #[test]
-fn moves_wait_a_second_after_a_try_of_a_moment_and_further_tries_do_not_prolong_that_r128() {
+fn moves_wait_one_second_after_a_restore_point_attempt_even_if_more_attempts_follow_r128() {
     assert_holds_unless_planted("moves that go on between the tries of a moment", || {
         let mut host = with_replica();
         let link = host.greet(B);
@@ -171,7 +171,7 @@ fn a_second_recorder_is_refused_r132() {
 }
 
 #[test]
-fn the_floor_waits_for_a_position_that_does_not_advance_only_for_a_time_r132() {
+fn the_floor_waits_only_a_limited_time_for_a_recorder_that_does_not_advance_r132() {
     let mut host = alone(Config { tombstone_age: ms(100), ..Config::default() });
     host.machine.limit_history(Limits { hold_max: ms(1000), ..Limits::default() });
     for _ in 0..5 {
@@ -240,7 +240,7 @@ fn a_position_beyond_the_log_of_a_restarted_primary_is_refused_r133() {
 }
 
 #[test]
-fn nobody_is_released_before_all_have_paused_and_a_late_primary_does_not_count_r128() {
+fn the_release_waits_until_all_primaries_have_paused_and_a_late_primary_is_not_exact_r128() {
     let slots = vec![(slot(0), held(1, ME, &[], None)), (slot(1), held(1, B, &[], None))];
     let host = Host::new(slots);
     let map = host.machine.map();

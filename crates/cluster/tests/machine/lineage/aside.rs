@@ -34,7 +34,7 @@ fn replica_of_three() -> Host {
 }
 
 #[test]
-fn a_replaced_copy_begins_anew_only_after_it_was_set_aside_r103() {
+fn a_replaced_copy_starts_from_scratch_only_after_it_was_set_aside_r103() {
     assert_holds_unless_planted("a replaced copy dropped before it is set aside", || {
         let (mut host, _) = replica(held(1, B, &[ME], None));
         host.change(vec![], vec![(slot(0), replaced(held(4, C, &[], Some(ME))))]);
@@ -86,7 +86,7 @@ fn the_slots_of_one_incident_share_a_folder_for_ten_minutes_r103() {
 }
 
 #[test]
-fn a_copy_that_has_taken_a_write_since_the_folder_or_is_discarded_gets_a_new_one_r103() {
+fn a_copy_written_since_the_last_set_aside_or_discarded_gets_a_new_folder_r103() {
     let mut host = replica_of_three();
     host.change(vec![], vec![(slot(1), replaced(held(3, C, &[], None)))]);
     host.step(Event::SetAside(true));

@@ -42,7 +42,7 @@ fn has_deposed(host: &Host) -> bool {
 }
 
 #[test]
-fn a_restarted_replica_replaces_its_last_other_member_only_after_the_rejoin_grace_r100() {
+fn a_restarted_replica_deposes_its_last_other_member_only_after_the_rejoin_timeout_r100() {
     assert_holds_unless_planted("a restarted server removes the last other member", || {
         let mut host = restarted_replica();
         host.step(Event::FromEcs(FromEcs::RejoinGrace(Duration::from_secs(20))));
@@ -79,7 +79,7 @@ fn keeps_surplus_copy(state: CopyState) -> bool {
 }
 
 #[test]
-fn a_marked_copy_stays_although_the_ring_does_not_ask_for_it_r101() {
+fn a_marked_copy_is_kept_although_the_ring_does_not_assign_it_r101() {
     let defect = "a marked copy dropped as surplus";
     assert_holds_unless_planted(defect, || keeps_surplus_copy(CopyState::Ahead));
     assert_holds_unless_planted(defect, || keeps_surplus_copy(CopyState::Absent));
@@ -87,7 +87,7 @@ fn a_marked_copy_stays_although_the_ring_does_not_ask_for_it_r101() {
 
 /// Returns whether `B` must start from scratch as a learner, after a history was replaced in
 /// epoch 3.
-fn begins_anew(copies: Vec<Mark>, state: State) -> bool {
+fn starts_from_scratch(copies: Vec<Mark>, state: State) -> bool {
     let (mut host, _) = replica(held(1, B, &[ME], None));
     let marks = Marks { copies, replaced_in: Epoch(3), ..Marks::NONE };
     let listed = Slot { term: Epoch(3), marks, ..held(4, ME, &[], Some(B)) };
@@ -100,20 +100,23 @@ fn begins_anew(copies: Vec<Mark>, state: State) -> bool {
 }
 
 #[test]
-fn a_learner_whose_history_was_replaced_begins_anew_r101() {
+fn a_learner_whose_history_was_replaced_starts_from_scratch_r101() {
     assert_holds_unless_planted("a copy of another history continued", || {
         // `B` has served from an empty disk image in epoch 2.
-        begins_anew(vec![], State { commit: Epoch(2).lsn(0), is_empty: true, ..State::default() })
+        starts_from_scratch(
+            vec![],
+            State { commit: Epoch(2).lsn(0), is_empty: true, ..State::default() },
+        )
     });
 }
 
 #[test]
-fn a_copy_that_was_made_from_the_replaced_history_begins_anew_r101() {
+fn a_copy_made_from_the_replaced_history_starts_from_scratch_r101() {
     let unfinished = State { commit: Lsn(0), is_empty: false, ..State::default() };
-    assert!(begins_anew(vec![], unfinished));
+    assert!(starts_from_scratch(vec![], unfinished));
     let mark = Mark { checked_in: Epoch(3), ..Mark::new(B, CopyState::Absent) };
     let finished = State { commit: Epoch(2).lsn(0), is_empty: false, ..State::default() };
-    assert!(begins_anew(vec![mark], finished));
+    assert!(starts_from_scratch(vec![mark], finished));
 }
 
 #[test]
@@ -188,7 +191,7 @@ fn an_image_of_a_server_that_was_catching_up_waits_for_the_good_copy_and_gives_w
 }
 
 #[test]
-fn an_unfinished_image_logs_its_wait_also_if_the_rejoin_grace_is_short_r101() {
+fn an_unfinished_image_logs_its_wait_even_if_the_rejoin_timeout_is_short_r101() {
     let mut host = catching_up();
     let alone = checked(held(5, ME, &[], None), Mark::new(B, CopyState::Unchecked));
     host.restart_as_image(vec![(slot(0), alone)]);
@@ -334,7 +337,7 @@ fn lose_power(host: &mut Host) {
 }
 
 #[test]
-fn an_unverified_old_image_knows_after_a_restart_that_its_records_are_no_log_r100() {
+fn an_unverified_old_image_still_knows_after_a_restart_that_its_log_has_gaps_r100() {
     assert_holds_unless_planted("an unverified copy takes committed records for a log", || {
         let mut host = unverified(held(1, B, &[ME, C], None));
         let link = host.greet(B);
@@ -401,7 +404,7 @@ fn pending_records_beyond_the_log_of_a_copy_that_has_taken_over_are_ahead_r101()
 }
 
 #[test]
-fn a_primary_whose_members_were_all_cut_has_absent_copies_checked_below_its_last_record_r101() {
+fn if_all_members_lost_their_log_ends_absent_copies_are_checked_below_the_last_record_r101() {
     fn asks_below_last_record() -> bool {
         let mut host = unverified(held(1, B, &[ME], None));
         host.storage.inner.has_damaged_end = true;
@@ -477,8 +480,7 @@ fn a_restarted_primary_gives_way_only_when_its_members_have_reported_r101() {
 }
 
 #[test]
-fn a_primary_that_has_dropped_tombstones_names_its_last_record_whatever_a_member_has_pending_r100()
-{
+fn a_primary_that_has_dropped_tombstones_reports_its_last_record_as_committed_r100() {
     assert_holds_unless_planted("a member's last pending record proves its log", || {
         let (mut host, _) = replica(held(1, B, &[ME], None));
         let last = record(1, 2, "b", 9);

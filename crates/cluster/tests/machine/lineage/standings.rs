@@ -98,7 +98,7 @@ fn a_learners_copy_needs_the_proof_of_its_log_only_in_a_folder_of_level_8_or_lat
 }
 
 #[test]
-fn a_learner_that_was_promoted_without_hearing_of_it_serves_after_the_rejoin_grace_r101() {
+fn a_learner_that_never_heard_of_its_promotion_serves_after_the_rejoin_timeout_r101() {
     assert_holds_unless_planted("a finished copy looks unfinished", || {
         let (mut host, _) = replica(held(1, B, &[ME], None));
         learn(&mut host, Some(Epoch(1).lsn(2)));
@@ -129,7 +129,7 @@ fn the_pending_records_of_a_server_that_its_folder_lists_as_a_learner_prove_noth
 }
 
 #[test]
-fn the_rejoin_grace_ends_when_the_other_members_are_told_to_leave_r100() {
+fn the_rejoin_timeout_ends_early_when_the_other_members_are_told_to_leave_r100() {
     let mut host = restarted_replica();
     host.step(Event::FromEcs(FromEcs::RejoinGrace(Duration::from_secs(600))));
     host.change(vec![], vec![(slot(0), Slot { term: Epoch(1), ..held(2, B, &[ME, C], None) })]);

@@ -69,7 +69,7 @@ fn only_a_closed_site_waits_for_the_requests_of_a_server_without_applications_r2
 }
 
 #[test]
-fn a_closed_site_admits_only_servers_that_have_read_the_mark_r213() {
+fn a_closed_site_admits_only_servers_that_know_it_is_closed_r213() {
     let host = alone();
     let mut running = Fence::default();
     running.note_read(SettingsRead {
@@ -100,7 +100,7 @@ fn a_server_that_has_not_read_the_settings_takes_the_fence_from_a_member_r177() 
 }
 
 #[test]
-fn a_commit_from_behind_the_fence_has_no_effect_and_its_repetition_gets_the_truth_r177() {
+fn a_commit_from_behind_the_fence_has_no_effect_but_a_repeated_one_gets_its_real_outcome_r177() {
     let mut host = alone();
     take(&mut host, [lock(1, "k"), commit(1), lock(2, "k")]);
     let [repeated, first] = [1, 2].map(|it| ask(&mut host, commit(it).behind_fence().unwrap()));

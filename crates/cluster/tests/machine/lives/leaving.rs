@@ -41,7 +41,7 @@ fn wait_answered(host: &mut Host, ms: u64) {
 }
 
 #[test]
-fn a_server_stays_at_once_if_it_knows_that_it_must() {
+fn a_server_that_knows_it_cannot_leave_does_not_ask_to() {
     for (replica_count, event, expected) in
         [(3, None, LeaveObstacle::TooFewServers), (2, Some(Event::EcsClosed), LeaveObstacle::NoEcs)]
     {
@@ -58,7 +58,7 @@ fn a_server_stays_at_once_if_it_knows_that_it_must() {
 }
 
 #[test]
-fn a_server_asks_for_five_seconds_and_then_stays() {
+fn a_server_asks_to_leave_for_five_seconds_and_then_stays() {
     let mut host = one_of_three(2);
     host.step(Event::Leave);
     wait_answered(&mut host, 4990);
@@ -71,7 +71,7 @@ fn a_server_asks_for_five_seconds_and_then_stays() {
 }
 
 #[test]
-fn a_granted_leave_is_given_up_when_another_server_stops_and_an_operators_goes_on() {
+fn when_another_server_stops_a_requested_leave_is_abandoned_but_an_operators_continues() {
     for is_own_request in [true, false] {
         let mut host = one_of_three(2);
         if is_own_request {

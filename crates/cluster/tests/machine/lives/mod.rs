@@ -15,7 +15,7 @@ use crate::host::{B, C, Host, ME, held, info, put, slot};
 use crate::lineage::wait_with_ecs;
 
 #[test]
-fn a_server_that_leaves_ends_when_it_holds_nothing_whoever_asked_for_it() {
+fn a_leaving_server_stops_once_it_holds_no_slots() {
     let mut host =
         Host::with(Default::default(), Standing::Leaving, vec![(slot(0), held(1, B, &[ME], None))]);
     host.wait(Duration::from_millis(100));
@@ -26,7 +26,7 @@ fn a_server_that_leaves_ends_when_it_holds_nothing_whoever_asked_for_it() {
 }
 
 #[test]
-fn one_that_waits_to_be_asked_onto_the_ring_does_not_end() {
+fn a_standby_server_keeps_running_until_it_is_told_to_leave() {
     let mut host = Host::with(Default::default(), Standing::Standby, vec![]);
     host.change(vec![(B, info(B, Standing::Serving, 1))], vec![]);
     host.wait(Duration::from_millis(100));
@@ -40,7 +40,7 @@ fn one_that_waits_to_be_asked_onto_the_ring_does_not_end() {
 }
 
 #[test]
-fn a_connection_to_the_coordinator_on_which_nothing_comes_back_is_given_up_for_another() {
+fn a_silent_connection_to_the_coordinator_is_closed_and_replaced() {
     let mut host = Host::new(vec![(slot(0), held(1, ME, &[B], None))]);
     let is_given_up = |host: &Host| host.actions.contains(&Action::CloseEcs);
     for _ in 0..5 {
@@ -62,7 +62,7 @@ fn a_connection_to_the_coordinator_on_which_nothing_comes_back_is_given_up_for_a
 }
 
 #[test]
-fn a_server_says_that_it_lives_each_second_and_of_a_thousand_each_ten() {
+fn keep_alives_go_out_each_second_or_each_ten_seconds_among_a_thousand_servers() {
     for (server_count, sign_count) in [(3, 100), (100, 100), (300, 34), (1000, 10)] {
         let mut host = Host::among(server_count);
         host.actions.clear();
@@ -87,7 +87,7 @@ fn connections(host: &mut Host) -> (Vec<String>, usize) {
 }
 
 #[test]
-fn a_session_is_opened_anew_when_the_peer_s_life_or_address_is_another() {
+fn a_session_is_reopened_when_the_peers_incarnation_or_address_changes() {
     let mut host = Host::new(vec![(slot(0), held(1, ME, &[B], None))]);
     host.connect_all();
     host.actions.clear();
@@ -101,7 +101,7 @@ fn a_session_is_opened_anew_when_the_peer_s_life_or_address_is_another() {
 }
 
 #[test]
-fn nothing_is_kept_for_one_that_the_map_does_not_know() {
+fn no_state_is_kept_for_a_server_that_is_not_in_the_map() {
     let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
     for id in 100..200 {
         let session = Session { incarnation: Incarnation(1), number: 1 };
@@ -140,7 +140,7 @@ fn loads(host: &mut Host) -> Vec<Vec<(SlotId, SlotLoad)>> {
 }
 
 #[test]
-fn the_bytes_of_slots_led_here_are_told_once_a_second_and_all_of_them_to_a_new_coordinator() {
+fn slot_sizes_are_reported_once_a_second_and_in_full_to_a_new_coordinator() {
     let second = Duration::from_secs(1);
     let led = |index| (slot(index), held(1, ME, &[B], None));
     let mut host = Host::new(vec![led(0), led(1), (slot(2), held(1, B, &[ME], None))]);
@@ -163,7 +163,7 @@ fn the_bytes_of_slots_led_here_are_told_once_a_second_and_all_of_them_to_a_new_c
 }
 
 #[test]
-fn the_operations_of_slots_led_here_are_told_for_about_a_minute() {
+fn the_reported_operation_rate_covers_about_a_minute() {
     let second = Duration::from_secs(1);
     let mut host =
         Host::new(vec![(slot(0), held(1, ME, &[], None)), (slot(1), held(1, B, &[ME], None))]);
@@ -188,7 +188,7 @@ fn the_operations_of_slots_led_here_are_told_for_about_a_minute() {
 }
 
 #[test]
-fn the_newest_map_heard_of_has_what_the_disk_has_not_taken_r9() {
+fn the_newest_known_map_includes_changes_that_are_not_yet_on_disk_r9() {
     let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
     let before = host.machine.map().version();
     host.keeps = false;
@@ -213,7 +213,7 @@ fn take_reports(host: &mut Host) -> Vec<Vec<Wait>> {
 }
 
 #[test]
-fn a_wait_is_reported_once_on_each_connection_and_its_end_too_r114() {
+fn a_wait_and_its_end_are_each_reported_once_per_connection_r114() {
     // The restarted replica does not hear from its primary.
     let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
     host.restart();

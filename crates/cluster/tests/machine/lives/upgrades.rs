@@ -68,7 +68,7 @@ fn a_server_that_is_not_answered_serves_nothing_and_keeps_registering_r155() {
 }
 
 #[test]
-fn copies_with_unnamed_damage_can_be_verified_only_in_a_folder_of_level_6_or_later_r81() {
+fn copies_with_damage_to_unknown_keys_can_be_verified_only_from_folder_level_6_r81() {
     for (level, replicas, can_verify) in [
         (Level(5), &[B][..], false),
         (Level::REPAIRS, &[B], true),

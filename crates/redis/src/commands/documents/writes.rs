@@ -210,9 +210,9 @@ pub(super) fn mset(
                 Some(old) if !write.path.is_root() && !is_separate => {
                     set_many(&old, (first, write), &mut rest, call, documents)?
                 }
-                old => {
-                    write.apply(old.as_ref(), documents)?.ok_or_else(|| no_place(call, first))?
-                }
+                old => write
+                    .apply(old.as_ref(), documents)?
+                    .ok_or_else(|| no_target_error(call, first))?,
             };
             changed_len += new.text().len();
             changed.insert(key, new);
@@ -247,7 +247,7 @@ fn set_many<'a>(
     let (mut key_index, mut write) = first;
     loop {
         if !write.edit(&mut root, documents)? {
-            return Err(no_place(call, key_index));
+            return Err(no_target_error(call, key_index));
         }
         text_len += write.text_len;
         if documents.memory_len() - begin_len > EDITS_MEMORY_FACTOR * root_len {
@@ -261,7 +261,7 @@ fn set_many<'a>(
 }
 
 /// Returns the error for a write of `JSON.MSET` that does not apply.
-fn no_place(call: &Call<'_>, key_index: usize) -> Failure {
+fn no_target_error(call: &Call<'_>, key_index: usize) -> Failure {
     let path = call.arg(key_index + 1).escape_ascii();
     format!("ERR the path {path} matches no value, and no object that could get it").into()
 }

@@ -28,7 +28,7 @@ impl Store {
 }
 
 #[test]
-fn the_stored_bytes_stay_as_they_are() {
+fn the_stored_format_of_hashes_and_sets_is_stable() {
     // The expected bytes contain 0cc175b9c0f1, which is the start of the MD5 of `a`.
     let long = "v".repeat(65);
     let cases: [(&str, &[u8]); 5] = [
@@ -79,7 +79,7 @@ fn a_collection_is_compact_up_to_its_limits() {
 }
 
 #[test]
-fn a_scan_returns_each_member_that_stays_once() {
+fn a_scan_returns_each_member_exactly_once_if_it_is_present_throughout() {
     let (mut store, mut cursor, mut seen) = (Store::default(), "0".to_owned(), Vec::new());
     store.fill("sadd k", 300, |it| format!("stays{it}"));
     store.fill("sadd k", 300, |it| format!("goes{it}"));
@@ -107,7 +107,7 @@ fn members_with_equal_orders_are_in_one_reply_of_a_scan() {
 }
 
 #[test]
-fn random_members_differ_unless_the_count_is_negative_and_any_can_come_first() {
+fn random_members_are_distinct_for_a_positive_count_and_any_member_can_be_first() {
     crate::script::seed_random(1);
     let (mut store, mut firsts) = (Store::default(), BTreeSet::new());
     store.fill("sadd k", 9, |it| it.to_string());
@@ -174,7 +174,7 @@ fn commands_use_few_pages_of_a_large_collection() {
 }
 
 #[test]
-fn a_command_that_misses_pages_fails_and_changes_nothing() {
+fn a_command_fails_and_changes_nothing_if_pages_are_missing() {
     let mut store = large();
     store.fill("hset compact", 400, |it| format!("{it} v"));
     store.records.retain(|name, _| !record_names::is_page(name));

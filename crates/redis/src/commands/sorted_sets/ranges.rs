@@ -119,7 +119,7 @@ impl Bounds {
     fn ranks_in(&self, set: &Collection<'_>, order: Order) -> Range<usize> {
         match self {
             Self::Ranks(start, stop) => {
-                seen_from(order, 0..set.len(), positions(*start, *stop, set.len()))
+                directed_subrange(order, 0..set.len(), positions(*start, *stop, set.len()))
             }
             Self::Cuts(min, max) => {
                 let start = min.rank_in(set);
@@ -130,7 +130,11 @@ impl Bounds {
 }
 
 /// Returns the subrange `part` of the ranks `all`, where `part` counts in the direction of `order`.
-pub(super) fn seen_from(order: Order, all: Range<usize>, part: Range<usize>) -> Range<usize> {
+pub(super) fn directed_subrange(
+    order: Order,
+    all: Range<usize>,
+    part: Range<usize>,
+) -> Range<usize> {
     let (start, end) = (part.start.min(all.len()), part.end.min(all.len()));
     match order {
         Order::Ascending => all.start + start..all.start + end,
@@ -205,8 +209,11 @@ fn select<'d>(
     let set = db.open(call.arg(key_index), Kind::SortedSet)?;
     // A negative offset skips all members, and a negative limit means unlimited.
     let [offset, limit] = [offset, limit].map(|it| usize::try_from(it).unwrap_or(usize::MAX));
-    let ranks =
-        seen_from(order, bounds.ranks_in(&set, order), offset..offset.saturating_add(limit));
+    let ranks = directed_subrange(
+        order,
+        bounds.ranks_in(&set, order),
+        offset..offset.saturating_add(limit),
+    );
     Ok(Selection { set, ranks, order, has_scores })
 }
 
@@ -286,7 +293,7 @@ pub(super) fn zrank(
     let member = call.arg(2);
     let position = |score| {
         let rank = set.rank_of(member, score);
-        count(seen_from(order, 0..set.len(), rank..rank + 1).start)
+        count(directed_subrange(order, 0..set.len(), rank..rank + 1).start)
     };
     match set.score_of(member) {
         Some(score) if has_score => {

@@ -6,7 +6,7 @@ use collections::tree::Order;
 use resp::Writer;
 use smallvec::SmallVec;
 
-use super::ranges::{remove_and_save, seen_from, write_ranks};
+use super::ranges::{directed_subrange, remove_and_save, write_ranks};
 use crate::base::digits::count;
 use crate::base::failure::{Failure, Outcome};
 use crate::call::Call;
@@ -139,7 +139,7 @@ fn take(
     (order, count, layout): (Order, usize, Layout),
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
-    let ranks = seen_from(order, 0..set.len(), 0..count);
+    let ranks = directed_subrange(order, 0..set.len(), 0..count);
     write_ranks(&set, (ranks.clone(), order), layout, out);
     remove_and_save(db, (key, set), ranks)
 }

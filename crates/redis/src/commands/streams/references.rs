@@ -132,7 +132,7 @@ fn ids_at(call: &Call<'_>, positions: Range<usize>) -> Outcome<Vec<Id>> {
     parse_ids(call.args.get(positions).unwrap_or_default())
 }
 
-fn write_fates(fates: impl ExactSizeIterator<Item = Fate>, out: &mut Writer<'_>) {
+fn write_outcomes(fates: impl ExactSizeIterator<Item = Fate>, out: &mut Writer<'_>) {
     out.array(fates.len());
     for fate in fates {
         out.integer(fate as i64);
@@ -143,12 +143,12 @@ pub(super) fn xdelex(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -
     let mut stream = Stream::open(db, call.key())?;
     let (references, positions) = parse_options(call, 2)?;
     if !stream.exists {
-        write_fates(positions.map(|_| Fate::Unknown), out);
+        write_outcomes(positions.map(|_| Fate::Unknown), out);
         return Ok(());
     }
     let groups = references.groups_of(&stream);
     let ids = ids_at(call, positions)?;
-    write_fates(ids.into_iter().map(|id| references.delete(&mut stream, &groups, id)), out);
+    write_outcomes(ids.into_iter().map(|id| references.delete(&mut stream, &groups, id)), out);
     stream.save(db)
 }
 
@@ -156,7 +156,7 @@ pub(super) fn xackdel(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) 
     let mut stream = Stream::open(db, call.key())?;
     let (references, positions) = parse_options(call, 3)?;
     let Some(group) = stream.group(call.arg(2)) else {
-        write_fates(positions.map(|_| Fate::Unknown), out);
+        write_outcomes(positions.map(|_| Fate::Unknown), out);
         return Ok(());
     };
     let groups = references.groups_of(&stream);
@@ -171,6 +171,6 @@ pub(super) fn xackdel(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) 
             Fate::Deleted | Fate::Unknown => Fate::Deleted,
         }
     };
-    write_fates(ids_at(call, positions)?.into_iter().map(acknowledge), out);
+    write_outcomes(ids_at(call, positions)?.into_iter().map(acknowledge), out);
     stream.save(db)
 }

@@ -21,7 +21,7 @@ fn entries_of(tree: &Tree<'_>) -> Vec<(Vec<u8>, Vec<u8>)> {
 }
 
 #[test]
-fn a_stream_keeps_its_bytes() {
+fn the_stored_format_of_a_stream_is_stable() {
     let mut store = with_a_pending_entry();
     let (cx, id) = (store.cx(), &b"\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x02"[..]);
     let entry = |key: &[&[u8]], value: &[&[u8]]| (key.concat(), value.concat());
@@ -44,7 +44,7 @@ fn a_stream_keeps_its_bytes() {
 }
 
 #[test]
-fn a_consumer_that_polls_in_vain_writes_nothing() {
+fn a_poll_that_finds_no_entry_writes_nothing() {
     let mut store = with_a_pending_entry();
     store.now_ms = 50;
     for (line, reply) in [
@@ -58,7 +58,7 @@ fn a_consumer_that_polls_in_vain_writes_nothing() {
 }
 
 #[test]
-fn ids_follow_the_clock_and_rise_when_it_goes_back() {
+fn ids_follow_the_clock_and_keep_rising_if_the_clock_goes_back() {
     let mut store = Store::default();
     for (now_ms, id) in [(5, "5-0"), (5, "5-1"), (3, "5-2"), (6, "6-0")] {
         store.now_ms = now_ms;
@@ -67,7 +67,7 @@ fn ids_follow_the_clock_and_rise_when_it_goes_back() {
 }
 
 #[test]
-fn a_wait_must_end_at_a_time_that_has_63_bits() {
+fn a_timeout_whose_deadline_overflows_63_bits_is_refused() {
     let mut store = Store { now_ms: 9, ..Store::default() };
     for (ms, reply) in [(i64::MAX - 9, "*-1"), (i64::MAX - 8, "-ERR timeout is out of range")] {
         assert_eq!(store.ask(&format!("xread block {ms} streams x 0")), reply);
@@ -75,7 +75,7 @@ fn a_wait_must_end_at_a_time_that_has_63_bits() {
 }
 
 #[test]
-fn rough_trimming_goes_in_steps_and_keeps_its_limit() {
+fn approximate_trimming_removes_whole_steps_and_respects_its_limit() {
     let mut store = Store::default();
     (1..=450).for_each(|ms| drop(store.ask(&format!("xadd x {ms} f v"))));
     for (options, removed) in [

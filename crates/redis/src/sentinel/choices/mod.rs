@@ -199,8 +199,8 @@ impl Choices {
         let key = name.key();
         let answers = &self.answers;
         let own = self.held.get(key).map(|held| &held.choice);
-        let told = answers.iter().flat_map(|it| &it.choices).filter(|choice| choice.key == key);
-        let known = told.chain(own);
+        let reported = answers.iter().flat_map(|it| &it.choices).filter(|choice| choice.key == key);
+        let known = reported.chain(own);
         let alive = known.clone().filter(|choice| choice.master.find_in(answers).is_some());
         let best = alive.max_by_key(|choice| choice.rank());
 

@@ -130,7 +130,7 @@ enum Client {
 }
 
 #[test]
-fn the_master_stays_when_the_old_one_returns_and_is_the_primary_again_r125() {
+fn the_master_stays_even_if_the_former_master_returns_as_the_primary_r125() {
     let mut site = Site::new(3, 2);
     site.assert_all_name(2);
     site.servers[2].ready_since_ms = None;
@@ -146,7 +146,7 @@ fn the_master_stays_when_the_old_one_returns_and_is_the_primary_again_r125() {
 }
 
 #[test]
-fn a_choice_outlives_all_servers_but_its_master_r125() {
+fn a_choice_survives_the_restart_of_all_servers_except_its_master_r125() {
     let mut site = Site::new(3, 1);
     assert_eq!(site.ask(0), Some(1));
     site.tick();
@@ -221,7 +221,7 @@ fn the_last_running_server_keeps_its_clients_when_the_others_return_r125() {
 }
 
 #[test]
-fn two_choices_that_were_made_at_once_become_one_r125() {
+fn servers_that_choose_different_masters_concurrently_agree_afterwards_r125() {
     let mut site = Site::new(3, 2);
     let early = site.answers_at(0);
     site.primary = 1;
@@ -243,7 +243,7 @@ fn a_slow_look_up_does_not_bring_back_a_failed_master_r125() {
 }
 
 #[test]
-fn through_any_restarts_and_moves_the_answer_changes_only_with_its_servers_failure_r125() {
+fn despite_random_restarts_and_moves_the_master_changes_only_if_it_fails_r125() {
     for seed in 0..200 {
         let mut random = fastrand::Rng::with_seed(seed);
         let count = random.usize(2..7);

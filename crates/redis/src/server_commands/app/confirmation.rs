@@ -51,7 +51,7 @@ pub(super) fn confirm(
     for step in steps {
         match *step {
             Confirmation::Await(needed) => {
-                if let Some(addresses) = lacking_servers(revision, needed, cx) {
+                if let Some(addresses) = unconfirmed_servers(revision, needed, cx) {
                     return Ok(Some(addresses));
                 }
             }
@@ -69,7 +69,7 @@ pub(super) fn confirm(
 }
 
 /// Waits until the needed servers confirm a revision. Returns the addresses of those that do not.
-fn lacking_servers(revision: u64, needed: Needed, cx: &mut Context<'_>) -> Option<String> {
+fn unconfirmed_servers(revision: u64, needed: Needed, cx: &mut Context<'_>) -> Option<String> {
     let begun_at = cx.connection.now();
     let mut pause = PAUSE_MIN;
     loop {

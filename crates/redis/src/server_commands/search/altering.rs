@@ -33,7 +33,7 @@ const UNKNOWN_INDEX: &str = "Unknown index name";
 const ALIAS_EXISTS: &str = "Alias already exists";
 
 /// Logs a change, and replies.
-fn conclude(act: Act, call: &Call<'_>, cx: &Context<'_>, out: &mut Writer<'_>) {
+fn log_and_reply(act: Act, call: &Call<'_>, cx: &Context<'_>, out: &mut Writer<'_>) {
     cx.session.login.log(act.then(format_args!("in database {}", call.cx.database)));
     out.simple("OK");
 }
@@ -69,12 +69,12 @@ pub(super) fn alter(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>)
         Ok(())
     })?;
     if is_unloaded_soon(&new, cx) {
-        take_back(&old, &new, call, cx)?;
+        revert_fields(&old, &new, call, cx)?;
         let name = new.name.escape_ascii();
         let problem = "needs more memory than --max-memory leaves, so no field was added";
         return Err(format!("OOM the index {name} {problem}; it is built again").into());
     }
-    conclude(Act::new("FT.ALTER").quoting(&new.name), call, cx, out);
+    log_and_reply(Act::new("FT.ALTER").quoting(&new.name), call, cx, out);
     Ok(())
 }
 
@@ -100,7 +100,7 @@ fn is_unloaded_soon(definition: &Definition, cx: &mut Context<'_>) -> bool {
 
 /// Reverts an index to its `old` fields, since it would otherwise stay unloaded forever. The
 /// reverted index gets a new id, because the revision of an id never decreases.
-fn take_back(
+fn revert_fields(
     old: &Definition,
     new: &Definition,
     call: &Call<'_>,
@@ -169,7 +169,7 @@ pub(super) fn add_alias(
         return Err(ALIAS_EXISTS.into());
     }
     set_alias(call, cx, Taken::Refuse)?;
-    conclude(Act::new("FT.ALIASADD").quoting(call.arg(1)).quoting(call.arg(2)), call, cx, out);
+    log_and_reply(Act::new("FT.ALIASADD").quoting(call.arg(1)).quoting(call.arg(2)), call, cx, out);
     Ok(())
 }
 
@@ -181,7 +181,12 @@ pub(super) fn update_alias(
 ) -> Outcome<()> {
     check_level(Some("FT.ALIASUPDATE"), &cx.inquiry())?;
     set_alias(call, cx, Taken::Move)?;
-    conclude(Act::new("FT.ALIASUPDATE").quoting(call.arg(1)).quoting(call.arg(2)), call, cx, out);
+    log_and_reply(
+        Act::new("FT.ALIASUPDATE").quoting(call.arg(1)).quoting(call.arg(2)),
+        call,
+        cx,
+        out,
+    );
     Ok(())
 }
 
@@ -200,6 +205,6 @@ pub(super) fn delete_alias(
         }
         Ok(())
     })?;
-    conclude(Act::new("FT.ALIASDEL").quoting(call.arg(1)), call, cx, out);
+    log_and_reply(Act::new("FT.ALIASDEL").quoting(call.arg(1)), call, cx, out);
     Ok(())
 }

@@ -53,9 +53,9 @@ fn getkeys(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
             false => "ERR Invalid command specified",
         }
     })?;
-    let is_whole =
+    let has_declared_keys =
         |declared| usize::try_from(declared).is_ok_and(|it| it <= given.args_from(3).len());
-    let has_keys = !given.runs_script() || given.integer(2).is_ok_and(is_whole);
+    let has_keys = !given.runs_script() || given.integer(2).is_ok_and(has_declared_keys);
     let keys: Vec<_> = given.named_keys().filter(|_| has_keys).collect();
     if keys.is_empty() && !given.runs_script() {
         return Err("ERR The command has no key arguments".into());

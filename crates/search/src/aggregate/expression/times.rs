@@ -12,7 +12,7 @@ use crate::aggregate::value::Value;
 use crate::error::{Error, Result};
 
 /// The default format, ISO 8601.
-const USUAL_FORMAT: &str = "%FT%TZ";
+const DEFAULT_TIME_FORMAT: &str = "%FT%TZ";
 
 fn timestamp(seconds: f64) -> Option<Timestamp> {
     if seconds.is_nan() {
@@ -48,7 +48,7 @@ pub(super) fn start_of_month(time: DateTime) -> f64 {
 }
 
 fn format_in(args: &[Value]) -> Result<&[u8]> {
-    let format = text_or(args, 1, USUAL_FORMAT)?;
+    let format = text_or(args, 1, DEFAULT_TIME_FORMAT)?;
     if format.len() > TIME_FORMAT_LEN_MAX {
         return Err(Error::Argument(format!("a format has at most {TIME_FORMAT_LEN_MAX} bytes")));
     }

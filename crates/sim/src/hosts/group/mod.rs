@@ -212,7 +212,7 @@ impl World {
         }
     }
 
-    pub fn happen_in_group(&mut self, happening: Happening) {
+    pub fn run_group_event(&mut self, happening: Happening) {
         match happening {
             Happening::Start { machine } => self.start_node(machine),
             Happening::Tick { machine, boot } if self.group().machines[machine].boot == boot => {

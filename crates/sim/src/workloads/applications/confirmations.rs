@@ -49,7 +49,7 @@ impl World {
     }
 
     /// Now and then pauses a server other than `node`, and makes it read the settings late.
-    pub(super) fn risk_absence(&mut self, node: usize) {
+    pub(super) fn maybe_pause_other_server(&mut self, node: usize) {
         let rng = &mut self.applications.rng.fork();
         let other = rng.usize(..self.servers.len());
         let are_all_there = (0..self.servers.len()).all(|it| self.answers(node, it));

@@ -196,7 +196,7 @@ impl World {
             Outcome::Done(next) => {
                 operation.steps.pop_front();
                 next.into_iter().rev().for_each(|step| operation.steps.push_front(step));
-                self.risk_death(&mut operation);
+                self.maybe_kill_operator(&mut operation);
             }
             Outcome::Failed => {
                 tell!(self, "{}: {:?} fails", operation.name, operation.steps[0]);
@@ -220,7 +220,7 @@ impl World {
         Some(Operation { name, steps: steps.into(), ..Operation::default() })
     }
 
-    fn risk_death(&mut self, operation: &mut Operation) {
+    fn maybe_kill_operator(&mut self, operation: &mut Operation) {
         let Some(next) = operation.steps.front() else { return };
         let is_end = matches!(next, Step::Work(work::Step::End));
         let every = if is_end { DEATH_BEFORE_END_EVERY } else { DEATH_EVERY };
@@ -282,7 +282,7 @@ impl World {
                 Outcome::Done(steps.into_iter().flat_map(steps_of_removal).collect())
             }
             Step::PlanWork => {
-                self.risk_absence(node);
+                self.maybe_pause_other_server(node);
                 operation.progress = Progress::of(&operation.name, &operation.settings);
                 let steps = work::steps(&operation.progress.as_ref().unwrap().work);
                 Outcome::Done(steps.iter().copied().map(Step::Work).collect())

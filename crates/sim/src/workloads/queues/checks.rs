@@ -114,7 +114,7 @@ impl Log {
         self.violation.get_or_insert(what);
     }
 
-    pub fn note_wish(&mut self, client: usize, keys: Vec<&'static str>) {
+    pub fn note_awaited_data(&mut self, client: usize, keys: Vec<&'static str>) {
         self.wishes.insert(client, Wish { keys, entry_count: None, is_asleep: false, since: None });
     }
 

@@ -70,7 +70,7 @@ impl Connection<'_> {
     }
 
     /// Sends a command, and repeats it as long as it is refused with `TRYAGAIN`.
-    fn insist(&mut self, words: &[impl AsRef<[u8]>]) -> Vec<u8> {
+    fn retry_until_done(&mut self, words: &[impl AsRef<[u8]>]) -> Vec<u8> {
         std::iter::repeat_with(|| self.ask(words)).find(|it| !it.starts_with(b"-TRYAGAIN")).unwrap()
     }
 
@@ -81,7 +81,7 @@ impl Connection<'_> {
         keys: &[&'static str],
         words: &[&str],
     ) -> (Vec<String>, Option<usize>) {
-        self.host.state().log.note_wish(self.host.number, keys.to_vec());
+        self.host.state().log.note_awaited_data(self.host.number, keys.to_vec());
         let reply = self.ask(words);
         let wish = self.host.state().log.wishes.remove(&self.host.number).unwrap();
         (texts_in(&reply), wish.entry_count)
@@ -158,7 +158,7 @@ pub(super) fn take_entry(client: &mut Connection<'_>, group: &'static str, time_
 fn consume(client: &mut Connection<'_>) {
     client.host.pause(BEGIN_AT);
     let group = GROUPS[usize::from(client.draw(4) == 0)];
-    client.insist(&["XGROUP", "CREATE", STREAM, group, "0", "MKSTREAM"]);
+    client.retry_until_done(&["XGROUP", "CREATE", STREAM, group, "0", "MKSTREAM"]);
     while client.rest(SECOND) {
         let time_out_ms = ["0", "0", "3", "200"][client.draw(4) as usize];
         take_entry(client, group, time_out_ms);
@@ -209,7 +209,7 @@ fn scan(client: &mut Connection<'_>) {
     let all: Vec<_> =
         (0..MEMBER_COUNT).map(|it| format!("{it:0>len$}", len = [65, 8][it.min(1)])).collect();
     let pairs = all.iter().flat_map(|member| ["1", member]);
-    client.insist(&["ZADD", "ranks"].into_iter().chain(pairs).collect::<Vec<_>>());
+    client.retry_until_done(&["ZADD", "ranks"].into_iter().chain(pairs).collect::<Vec<_>>());
     let member = &all[client.draw(MEMBER_COUNT as u64) as usize];
     let page_count = {
         let store = &mut client.host.state().store;
@@ -221,9 +221,10 @@ fn scan(client: &mut Connection<'_>) {
     }
     let (mut cursor, mut seen) = ("0".to_owned(), BTreeSet::new());
     loop {
-        let mut reply = texts_in(&client.insist(&["ZSCAN", "ranks", &cursor, "COUNT", "30"]));
+        let mut reply =
+            texts_in(&client.retry_until_done(&["ZSCAN", "ranks", &cursor, "COUNT", "30"]));
         cursor = reply.remove(0);
-        client.insist(&["ZREM", "ranks", &reply[0]]);
+        client.retry_until_done(&["ZREM", "ranks", &reply[0]]);
         seen.extend(reply.into_iter().step_by(2));
         if cursor == "0" {
             break;
@@ -238,15 +239,15 @@ fn scan(client: &mut Connection<'_>) {
 /// neither does harm.
 fn forge(client: &mut Connection<'_>) {
     client.host.pause(BEGIN_AT);
-    client.insist(&["RPUSH", "victim", &"x".repeat(100), &"y".repeat(100)]);
+    client.retry_until_done(&["RPUSH", "victim", &"x".repeat(100), &"y".repeat(100)]);
     let head = client.host.state().store.records[&b"victim"[..]].clone();
     let page = record_names::PagesId::in_head(&head).unwrap().page(1);
-    client.insist(&[&b"SET"[..], b"string", &head]);
-    client.insist(&[&b"SET"[..], &page, b"value"]);
-    if client.insist(&["TYPE", "string"]) != b"+none\r\n" {
+    client.retry_until_done(&[&b"SET"[..], b"string", &head]);
+    client.retry_until_done(&[&b"SET"[..], &page, b"value"]);
+    if client.retry_until_done(&["TYPE", "string"]) != b"+none\r\n" {
         client.fail("R51: a string is taken for a head".into());
     }
-    if texts_in(&client.insist(&["LRANGE", "victim", "0", "-1"])).len() != 2 {
+    if texts_in(&client.retry_until_done(&["LRANGE", "victim", "0", "-1"])).len() != 2 {
         client.fail("R51: a client has damaged a collection".into());
     }
 }
@@ -264,7 +265,7 @@ fn restore(client: &mut Connection<'_>) {
         !is_error(&reply) && client.draw(6) > 0
     };
     while !rows.chunks(4).enumerate().all(&mut store) {}
-    let found = texts_in(&client.insist(&["LRANGE", "restored", "0", "-1"]));
+    let found = texts_in(&client.retry_until_done(&["LRANGE", "restored", "0", "-1"]));
     if found != all {
         client.fail(format!("R51: a restored list has {} elements", found.len()));
     }

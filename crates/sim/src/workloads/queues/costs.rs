@@ -49,7 +49,7 @@ fn push(client: &mut Connection<'_>, count: usize) {
 }
 
 #[test]
-fn an_entry_wakes_one_consumer_of_each_group_at_each_server_and_the_one_behind_the_winner() {
+fn an_entry_wakes_one_consumer_per_group_and_server_plus_the_next_after_the_winner() {
     run_beside(consume_once, |client| {
         settle(client);
         for entry_count in 1..=3 {

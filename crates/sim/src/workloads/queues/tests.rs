@@ -34,7 +34,7 @@ const FOUND: &[(&str, u64, &str)] = &[
 const SEED_COUNT: u64 = 300;
 
 #[test]
-fn no_job_is_lost_or_left_beside_a_worker_and_no_subscriber_waits_in_vain_r57() {
+fn no_job_is_lost_or_left_while_a_worker_waits_and_no_message_is_missed_r57() {
     let (mut job_count, mut message_count) = (0, 0);
     for seed in 1..=100 {
         let counts = run(seed).unwrap_or_else(|what| panic!("seed {seed}: {what}"));

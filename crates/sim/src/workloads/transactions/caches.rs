@@ -228,7 +228,7 @@ impl World {
 }
 
 /// Returns the classes of keyspace events that the operator switches on.
-pub fn letters_of(plan: &Plan) -> Classes {
+pub fn event_classes_of(plan: &Plan) -> Classes {
     match (plan.has_notifications(), plan.has_caches) {
         (true, false) => Classes::of(*b"Eg$x"),
         (true, true) => Classes::of(*b"Eg$xeT"),

@@ -347,7 +347,7 @@ impl World {
     }
 
     /// Executes an event of this workload.
-    pub fn happen_to_transactions(&mut self, happening: Happening) {
+    pub fn run_transactions_event(&mut self, happening: Happening) {
         match happening {
             Happening::Wake(index) => self.tick_connection(index),
             Happening::Sweep(node) => self.begin_sweeps(node),

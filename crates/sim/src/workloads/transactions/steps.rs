@@ -136,8 +136,8 @@ impl World {
                 self.note_validation(run, &keys, reply.answer());
                 self.hand_over(&to, OperationOutcome::Replied(reply));
             }
-            (Waiter::Settlement(number), reply) => self.go_on_settling(number, reply),
-            (Waiter::Sweep(number), reply) => self.go_on_sweeping(number, &reply),
+            (Waiter::Settlement(number), reply) => self.continue_settlement(number, reply),
+            (Waiter::Sweep(number), reply) => self.continue_sweep(number, &reply),
         }
     }
 
@@ -442,12 +442,12 @@ impl World {
                 .and_then(|it| it.map().slot(slot).primary_id())
             {
                 Some(to) => self.send_step(node, to, (slot, step), Waiter::Settlement(number)),
-                None => self.go_on_settling(number, Reply::Refused(Refusal::Stopped)),
+                None => self.continue_settlement(number, Reply::Refused(Refusal::Stopped)),
             }
         }
     }
 
-    fn go_on_settling(&mut self, number: usize, reply: Reply) {
+    fn continue_settlement(&mut self, number: usize, reply: Reply) {
         let settling = self.transactions.settlements.get_mut(&number).unwrap();
         settling.replies.push(reply);
         if settling.replies.len() < settling.step_count {

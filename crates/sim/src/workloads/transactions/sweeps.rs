@@ -38,12 +38,12 @@ pub struct Sweeping {
 
 /// A sweep with a planted defect: it uses the anchor as it was listed, and does not read it again.
 #[derive(Debug)]
-struct Hasty(Sweep, Record);
+struct StaleAnchorSweep(Sweep, Record);
 
-/// The records as a [`Hasty`] sees them, with the outdated anchor.
+/// The records as a [`StaleAnchorSweep`] sees them, with the outdated anchor.
 struct Outdated<'a>(&'a mut dyn Records, &'a Record);
 
-impl Compute for Hasty {
+impl Compute for StaleAnchorSweep {
     fn byte_len(&self) -> usize {
         self.0.byte_len()
     }
@@ -128,7 +128,7 @@ impl World {
         let sweep = Sweep { id, pages, is_last, now_ms: self.now / MS };
         let update = match cluster::is_planted("a sweep that trusts its listing") {
             _ if sweeping.is_cut => Update(Arc::new(CutSweep { id, count_max: count.div_ceil(6) })),
-            true => Update(Arc::new(Hasty(sweep, anchor.clone()))),
+            true => Update(Arc::new(StaleAnchorSweep(sweep, anchor.clone()))),
             false => Update(Arc::new(sweep)),
         };
         if !is_last {
@@ -146,7 +146,7 @@ impl World {
         );
     }
 
-    pub(super) fn go_on_sweeping(&mut self, number: usize, reply: &Reply) {
+    pub(super) fn continue_sweep(&mut self, number: usize, reply: &Reply) {
         let mut sweeping = self.transactions.sweeps.remove(&number).unwrap();
         let Sweeping { node, boot, slot, epoch, ref anchor, .. } = sweeping;
         let is_own = self.is_alive(node, boot) && self.own_epoch(node, slot) == Some(epoch);

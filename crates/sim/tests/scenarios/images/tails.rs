@@ -41,7 +41,7 @@ fn restore_without_last_write(seed: u64, min_copies: Option<usize>) -> Outcome {
         Plan { servers: 3, slots: 4, storage: Under::Model, has_images: true, settings, ..calm };
     let mut world = World::new(&plan);
     world.begin();
-    world.live_until(3 * SECOND);
+    world.run_events_until(3 * SECOND);
     let mut image = world.servers[0].disk.model().unwrap().clone();
     image.crash(Crash::Kill);
     let (slot, record) = loop {
@@ -49,7 +49,7 @@ fn restore_without_last_write(seed: u64, min_copies: Option<usize>) -> Outcome {
             break missed;
         }
         assert!(world.now < 10 * SECOND, "seed {seed} has no write");
-        world.live_until(world.now);
+        world.run_events_until(world.now);
     };
 
     world.crash(0, Crash::Kill, Some(MS));
@@ -58,14 +58,14 @@ fn restore_without_last_write(seed: u64, min_copies: Option<usize>) -> Outcome {
     world.servers[0].disk = Box::new(image);
     world.servers[0].seen = Seen::new(plan.slots);
     world.note_restore(0);
-    world.live_until(world.now + 3_900 * MS);
+    world.run_events_until(world.now + 3_900 * MS);
     assert!(world.forks.is_forked(slot), "seed {seed}: the image serves alone");
 
     // Clients keep writing, so the write's fate is visible only at the instant of the takeover.
     let mut is_kept = false;
     let end = world.now + 4 * SECOND;
     while world.now < end {
-        world.live_until(world.now);
+        world.run_events_until(world.now);
         let primary = world.ecs.map.slot(slot).primary_id();
         is_kept |= world.servers[1..]
             .iter()
@@ -111,12 +111,12 @@ fn crash_with_unknown_writes(seed: u64) -> World {
     let mut world =
         World::new(&Plan { servers: 3, slots: 4, clients: 6, faulty_for, settings, ..calm });
     world.begin();
-    world.live_until(3 * SECOND);
+    world.run_events_until(3 * SECOND);
     let ways = [(1, 0), (2, 0)];
     for (from, to) in ways {
         world.net.block(from, to);
     }
-    world.live_until(world.now + 200 * MS);
+    world.run_events_until(world.now + 200 * MS);
     for (node, seconds) in [(0, 1), (1, 4), (2, 4 + seed % 4)] {
         world.crash(node, Crash::Power, Some(seconds * SECOND));
     }
@@ -124,7 +124,7 @@ fn crash_with_unknown_writes(seed: u64) -> World {
         world.net.unblock(from, to, world.now, &mut world.queue);
     }
     while !world.is_done && world.violation.is_none() {
-        world.live_until(world.now + 100 * MS);
+        world.run_events_until(world.now + 100 * MS);
     }
     world
 }

@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_resting_key_holds_up_no_other_and_is_not_forgotten() {
+    fn a_rate_limited_key_delays_no_other_key_and_is_copied_later() {
         let start = Instant::now();
         let mut backlog = Backlog::default();
         backlog.note_copied(key("large"), 1_000_000, start);

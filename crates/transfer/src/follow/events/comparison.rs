@@ -10,7 +10,7 @@ use terminal::{progress, show};
 
 use super::backlog::{Cause, Round, SourceKey};
 use super::copier::{self, state_of};
-use super::fault::{Fault, passing_cause};
+use super::fault::{Fault, transient_cause};
 use super::origin::{Origin, Page};
 use crate::compare::summary::{Summary, difference, summarize};
 use crate::connections::redis_connection::integer;
@@ -32,7 +32,7 @@ const ROUND_COUNT: usize = 20_000;
 
 /// The result of comparing and repairing all keys.
 #[derive(Default)]
-pub(super) struct Mended {
+pub(super) struct Repaired {
     pub(super) copied_count: usize,
     /// The *witnesses*, with their expiry times: keys that are compared again at the end, to detect
     /// a change that emits no event. They are each stream with consumer groups, and the
@@ -58,7 +58,7 @@ impl Summaries {
     }
 
     /// Returns whether a key differs in a way that expiry does not explain.
-    fn differ_for_good(&self, name: &[u8]) -> bool {
+    fn differ_beyond_expiry(&self, name: &[u8]) -> bool {
         let either = self.source.get(name).or(self.target.get(name));
         self.differ(name) && either.is_some_and(|summary| !summary.has_deadline_before(self.soon))
     }
@@ -103,7 +103,8 @@ impl Comparison<'_> {
         let mut scan = self.origin.begin_scan();
         while let Some(page) = self.origin.scan(&mut scan)? {
             let summaries = self.summarize(&page)?;
-            if let Some(name) = page.names.iter().find(|name| summaries.differ_for_good(name)) {
+            if let Some(name) = page.names.iter().find(|name| summaries.differ_beyond_expiry(name))
+            {
                 let database = self.databases.target_of(page.database)?.unwrap_or_default();
                 return Err(complaint(&shown_key(database, name)).into());
             }
@@ -135,9 +136,9 @@ impl Comparison<'_> {
     }
 
     /// Copies each key of the source that differs in the target.
-    pub(super) fn mend_all(&mut self, target: &mut Target) -> Result<Mended, Fault> {
+    pub(super) fn repair_all(&mut self, target: &mut Target) -> Result<Repaired, Fault> {
         let bar = progress::bar(progress::RECORDS, "comparing", Some(self.origin.key_count()));
-        let mut mended = Mended::default();
+        let mut repaired = Repaired::default();
         let mut longest_lived = BTreeMap::<(usize, u32), (End, SourceKey)>::new();
         let mut round = Round::new();
         let mut scan = self.origin.begin_scan();
@@ -152,7 +153,7 @@ impl Comparison<'_> {
                 let has_groups = source.is_some_and(|source| source.has_groups);
                 let key = SourceKey { database: page.database, name };
                 if has_groups {
-                    mended.witnesses.insert(key.clone(), end);
+                    repaired.witnesses.insert(key.clone(), end);
                 }
                 if has_groups || summaries.differ(&key.name) {
                     round.insert(key.clone(), Cause::Change);
@@ -163,13 +164,13 @@ impl Comparison<'_> {
                 }
             }
             if round.len() >= ROUND_COUNT {
-                mended.copied_count += self.copy(target, &mut round)?;
+                repaired.copied_count += self.copy(target, &mut round)?;
             }
         }
-        mended.copied_count += self.copy(target, &mut round)?;
-        mended.witnesses.extend(longest_lived.into_values().map(|(end, key)| (key, end)));
+        repaired.copied_count += self.copy(target, &mut round)?;
+        repaired.witnesses.extend(longest_lived.into_values().map(|(end, key)| (key, end)));
         bar.finish_and_clear();
-        Ok(mended)
+        Ok(repaired)
     }
 
     /// Copies a round's keys and clears the round. Returns the number of keys.
@@ -181,20 +182,20 @@ impl Comparison<'_> {
     /// Fails if a witness key differs again, or has vanished from the source before its expiry.
     pub(super) fn check_witnesses(
         &mut self,
-        mended: &Mended,
+        repaired: &Repaired,
         evicted: &Round,
     ) -> Result<(), Fault> {
-        let witnesses = mended.witnesses.keys().filter(|key| !evicted.contains_key(key));
+        let witnesses = repaired.witnesses.keys().filter(|key| !evicted.contains_key(key));
         for page in self.origin.pages_of(witnesses)? {
             let summaries = self.summarize(&page)?;
             for name in page.names {
                 let key = SourceKey { database: page.database, name };
                 let is_lasting =
-                    mended.witnesses.get(&key).is_some_and(|end| *end > summaries.soon);
+                    repaired.witnesses.get(&key).is_some_and(|end| *end > summaries.soon);
                 // Comparing both sides is not enough: a key that has vanished from the source may
                 // since have been deleted from the target as an extra key.
                 let has_vanished = is_lasting && !summaries.source.contains_key(&key.name);
-                if has_vanished || summaries.differ_for_good(&key.name) {
+                if has_vanished || summaries.differ_beyond_expiry(&key.name) {
                     let key = show::key(&key.name);
                     return Err(format!("a client still changes the source (key {key})").into());
                 }
@@ -220,7 +221,7 @@ impl Comparison<'_> {
         let source = source?;
         if let Some((_, why)) = primary.keys.take_unread().pop() {
             return Err(
-                passing_cause(&why).map_or(format!("cannot copy {why}").into(), Fault::Source)
+                transient_cause(&why).map_or(format!("cannot copy {why}").into(), Fault::Source)
             );
         }
         let target =

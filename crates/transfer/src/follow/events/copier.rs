@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use super::backlog::{Cause, Round, SourceKey};
-use super::fault::{Fault, passing_cause};
+use super::fault::{Fault, transient_cause};
 use super::key_writer::KeyWriter;
 use super::origin::{Origin, Page, Primary};
 use crate::connections::redis_databases::DatabaseMap;
@@ -136,7 +136,7 @@ fn read_page(
         writer.write(piece)?;
     }
     for (name, why) in primary.keys.take_unread() {
-        if let Some(error) = passing_cause(&why) {
+        if let Some(error) = transient_cause(&why) {
             return Err(error.into());
         }
         unread.remove(&name);

@@ -44,7 +44,7 @@ pub(super) fn is_passing(error: &io::Error) -> bool {
 
 /// Returns the source's error if a reader skipped a key for a transient reason. `line` is the
 /// reader's explanation.
-pub(super) fn passing_cause(line: &str) -> Option<io::Error> {
+pub(super) fn transient_cause(line: &str) -> Option<io::Error> {
     let (_, why) = line.rsplit_once("cannot be read whole: ")?;
     Some(io::Error::other(why)).filter(is_passing)
 }

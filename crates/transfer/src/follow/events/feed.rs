@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::{io, thread};
 
 use super::backlog::SourceKey;
-use super::ledger::Heard;
+use super::ledger::ReceivedEvents;
 use super::origin::Origin;
 use super::subscription::{Subscription, read_prefix};
 use crate::connections::redis_connection::RedisConnection;
@@ -27,7 +27,7 @@ struct Inbox {
     keys: HashSet<SourceKey>,
     memory_len: usize,
     /// The running totals of each primary's events, by the primary's index.
-    heard: HashMap<usize, Heard>,
+    heard: HashMap<usize, ReceivedEvents>,
     /// The error with which a subscription was lost. If it is set, events may be missing.
     loss: Option<io::Error>,
 }
@@ -76,7 +76,7 @@ impl Feed {
 
     /// Returns a primary's event totals; `None` if the primary has confirmed that events are
     /// enabled.
-    pub(super) fn heard_of_unconfirmed(&self, index: usize) -> Option<Heard> {
+    pub(super) fn event_totals_if_unconfirmed(&self, index: usize) -> Option<ReceivedEvents> {
         let is_confirmed = self.prefixes.get(index).is_some_and(Option::is_some);
         (!is_confirmed).then(|| lock(&self.inbox).heard.get(&index).cloned().unwrap_or_default())
     }
@@ -135,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_waits_once_and_the_subscription_is_lost_one_byte_past_the_limit() {
+    fn a_key_is_queued_once_and_the_subscription_is_lost_one_byte_past_the_limit() {
         let key = |name: &[u8]| SourceKey { database: 0, name: name.to_vec() };
         for (name, fits) in [(&b"a"[..], true), (b"ab", false)] {
             let mut inbox =

@@ -82,7 +82,7 @@ fn make_equal(redis: &Redis, target: &mut Target, options: &Options) -> Result<S
     // Stop the follower, and repair all differences.
     target.take_over(|checkpoint| checkpoint.phase = Phase::Finishing)?;
     copier::remove_staging(target)?;
-    let mended = comparison.mend_all(target)?;
+    let repaired = comparison.repair_all(target)?;
     let deleted_count = if may_delete { delete_extra_keys(&mut comparison, target)? } else { 0 };
     // Delete first: a new library may define the same functions as a dropped one.
     Dropped::find(comparison.origin, target).delete(target)?;
@@ -91,7 +91,7 @@ fn make_equal(redis: &Redis, target: &mut Target, options: &Options) -> Result<S
     // Check that nothing has changed meanwhile, with or without an event.
     let evicted = watch.end(comparison.origin)?;
     copier::copy_all(comparison.origin, target, &evicted)?;
-    comparison.check_witnesses(&mended, &evicted)?;
+    comparison.check_witnesses(&repaired, &evicted)?;
     if let Some(change) = comparison.origin.reopen(redis)?.change_since(comparison.origin) {
         return Err(format!("a client still changes the source ({change})").into());
     }
@@ -102,7 +102,7 @@ fn make_equal(redis: &Redis, target: &mut Target, options: &Options) -> Result<S
     note_foreign_databases(redis, target)?;
     Ok(format!(
         "copied {} again, and deleted {}",
-        show::count(mended.copied_count, "key"),
+        show::count(repaired.copied_count, "key"),
         show::number(deleted_count)
     ))
 }

@@ -118,7 +118,7 @@ impl<'a> Follower<'a> {
                         );
                     };
                     thread::sleep(pause);
-                    self.look_at_checkpoint()?;
+                    self.check_checkpoint()?;
                     self.reconnect().and_then(|()| self.step())
                 }
                 Err(Fault::Stop(Stop::Refused { why, key: Some((database, name)) })) => {
@@ -136,7 +136,7 @@ impl<'a> Follower<'a> {
     fn begin(&mut self, is_vouched_for: bool) -> Result<(), Fault> {
         copier::remove_staging(self.target)?;
         let was_in_doubt = state_of(self.target).is_in_doubt;
-        self.meet_source(BTreeSet::new(), is_vouched_for)?;
+        self.update_source_trust(BTreeSet::new(), is_vouched_for)?;
         if was_in_doubt && state_of(self.target).is_in_doubt {
             warn_of_doubt();
         }
@@ -174,7 +174,7 @@ impl<'a> Follower<'a> {
             thread::sleep(ROUND_PAUSE);
         }
         if self.looked_at.elapsed() >= IDLE_PAUSE {
-            self.look_at_checkpoint()?;
+            self.check_checkpoint()?;
         }
         Ok(())
     }
@@ -320,7 +320,7 @@ impl<'a> Follower<'a> {
         let mut sightings = Vec::new();
         for (index, primary) in self.origin.primaries.iter_mut().enumerate() {
             self.feed.check_setting(index, primary.keys.connection())?;
-            let heard = self.feed.heard_of_unconfirmed(index);
+            let heard = self.feed.event_totals_if_unconfirmed(index);
             let info = primary.keys.connection().info()?;
             has_changed |= info.store_id() != primary.info.store_id()
                 || info.is_replica() != primary.info.is_replica();
@@ -337,7 +337,7 @@ impl<'a> Follower<'a> {
         // Check again whether the source can be trusted: after a planned failover, the old primary
         // may take a while to prove that no write was lost.
         if state_of(self.target).is_in_doubt {
-            self.meet_source(BTreeSet::new(), false)?;
+            self.update_source_trust(BTreeSet::new(), false)?;
         }
         Ok(())
     }
@@ -366,7 +366,7 @@ impl<'a> Follower<'a> {
     }
 
     /// Stops the follower if another process has changed the checkpoint.
-    fn look_at_checkpoint(&mut self) -> Result<(), Stop> {
+    fn check_checkpoint(&mut self) -> Result<(), Stop> {
         self.looked_at = Instant::now();
         let stored = self.target.read_checkpoint()?;
         if stored == self.target.checkpoint {
@@ -382,17 +382,17 @@ impl<'a> Follower<'a> {
         let origin = self.origin.reopen(self.redis)?;
         let has_same_primaries = origin.primaries.len() == self.origin.primaries.len()
             && origin.primaries.iter().all(|it| self.origin.primary_at(&it.redis).is_some());
-        let is_feed_whole = has_same_primaries && self.feed.loss().is_none();
+        let is_feed_intact = has_same_primaries && self.feed.loss().is_none();
         // If the layout has changed, the running scan is unreliable: a slot may have moved from a
         // primary that the scan has yet to reach to a primary that it has passed.
-        let is_scan_whole = self.scan.is_none() || origin.layout() == self.origin.layout();
+        let is_scan_intact = self.scan.is_none() || origin.layout() == self.origin.layout();
         // `unchanged_ids` needs a recent view of the source. The last inspection is recent only if
         // no subscription was lost.
         let unchanged_ids = match self.feed.loss() {
             None => trust::unchanged_ids(&self.origin, &origin),
             Some(_) => BTreeSet::new(),
         };
-        if !is_feed_whole {
+        if !is_feed_intact {
             let feed = Feed::start(&origin)?;
             self.take_events();
             self.feed = feed;
@@ -400,16 +400,16 @@ impl<'a> Follower<'a> {
             self.inspected_at = None;
         }
         self.origin = origin;
-        if !is_feed_whole || !is_scan_whole {
+        if !is_feed_intact || !is_scan_intact {
             self.scan_again();
         }
         copier::remove_staging(self.target)?;
-        self.meet_source(unchanged_ids, false)
+        self.update_source_trust(unchanged_ids, false)
     }
 
     /// Records whether the source can be trusted, and tells the user if that has changed.
     /// `unchanged_ids` holds earlier ids of the source's current primaries.
-    fn meet_source(
+    fn update_source_trust(
         &mut self,
         unchanged_ids: BTreeSet<String>,
         is_vouched_for: bool,

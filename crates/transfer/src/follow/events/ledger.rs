@@ -69,7 +69,7 @@ fn may_count_exec(info: &Info) -> bool {
 
 /// The totals of one primary's events since the subscription began.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Heard {
+pub(super) struct ReceivedEvents {
     /// The kind of channel whose events are counted. The other kind, if enabled too, repeats each
     /// event.
     channel: Option<Channel>,
@@ -82,7 +82,7 @@ pub(super) struct Heard {
     string_count: u64,
 }
 
-impl Heard {
+impl ReceivedEvents {
     pub(super) fn add(&mut self, event: &Event) {
         let (class, change_count_max) = classify(&event.name);
         self.classes.extend(class);
@@ -101,7 +101,7 @@ impl Heard {
 #[derive(Debug)]
 pub(super) struct Sighting {
     /// The event totals from just before `info` was requested.
-    pub(super) heard: Heard,
+    pub(super) heard: ReceivedEvents,
     pub(super) info: Info,
     /// Whether the change counter includes databases that are not followed.
     pub(super) has_other_databases: bool,
@@ -188,7 +188,7 @@ mod tests {
     /// previous one.
     fn silence_after(inspections: &[(Option<u64>, &str)], channels: &[Channel]) -> Silence {
         let mut ledger = Ledger::default();
-        let mut heard = Heard::default();
+        let mut heard = ReceivedEvents::default();
         for (change_count, names) in inspections {
             for name in names.split_whitespace() {
                 for &channel in channels {
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_count_only_the_write_of_a_value_shows_that_events_are_on_r111() {
+    fn without_a_change_counter_only_a_write_event_proves_that_events_are_on_r111() {
         for (events, expected) in [("del expire", Silence::Unexplained), ("set", Silence::Harmless)]
         {
             assert_eq!(silence_after(&[(None, ""), (None, events)], &[Channel::ByKey]), expected);

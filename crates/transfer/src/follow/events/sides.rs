@@ -65,7 +65,7 @@ pub(super) fn check(
 /// Refuses a migration within one store that would follow its own writes.
 fn check_same_store(redis: &Redis, target: &Target) -> Result<Relation, Stop> {
     let source = scope_of_source(redis, target);
-    if let Some(database) = shared_databases(redis, &source).first() {
+    if let Some(database) = overlapping_databases(redis, &source).first() {
         return Err(format!(
             "database {database} would be both source and target, because both addresses are of the same Ringcask; --map-db names others, such as 0:1"
         ).into());
@@ -82,7 +82,7 @@ fn check_same_store(redis: &Redis, target: &Target) -> Result<Relation, Stop> {
 
 /// Returns the target databases that are also source databases, assuming that both sides are one
 /// store.
-fn shared_databases(redis: &Redis, source: &Scope) -> Vec<u8> {
+fn overlapping_databases(redis: &Redis, source: &Scope) -> Vec<u8> {
     let sources = redis.databases.pairs().into_iter();
     let read: Vec<u8> = sources.filter_map(|(it, _)| source.stored(it.try_into().ok()?)).collect();
     let mut shared = redis.databases.targets();

@@ -179,7 +179,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_setting_serves_if_it_has_all_classes_of_writes_on_either_channel() {
+    fn a_setting_is_accepted_if_it_enables_all_write_classes_on_either_channel() {
         for (letters, prefix) in [
             ("AKE", Some(BY_EVENT)),
             ("AK", Some(BY_KEY)),
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn either_channel_names_any_key_and_a_miss_is_no_change() {
+    fn events_are_parsed_from_both_channels_and_a_key_miss_is_ignored() {
         let key = SourceKey { database: 12, name: b"a__:\xff".to_vec() };
         let on = |channel| Some(Event { key: key.clone(), name: b"set".to_vec(), channel });
         assert_eq!(parse_event(b"__keyspace@12__:a__:\xff", b"set"), on(Channel::ByKey));

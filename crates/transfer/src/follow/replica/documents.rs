@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_index_that_may_lie_before_an_array_is_found_with_its_arrays() {
+    fn each_negative_index_that_may_be_out_of_range_is_found_with_its_arrays() {
         for (path, expected) in [
             ("$[-5]", "$ 5"),
             ("[-2]", "$ 2"),

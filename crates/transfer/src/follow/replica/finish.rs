@@ -123,7 +123,7 @@ fn check_inventory(redis: &Redis, target: &mut Target, options: &Options) -> Res
         completeness.gaps = inventory.differences(&completeness.present);
     }
     completeness.refuse_gaps()?;
-    completeness.settle_events(target)
+    completeness.copy_event_setting(target)
 }
 
 /// Waits until all changes are applied, and checks that no more come.

@@ -44,7 +44,7 @@ pub(super) fn run(
     let mut link = Link::begin(redis)?;
     // Copy the event setting only now that the Redis has accepted `PSYNC`, so that the migration is
     // certain to use replication rather than events.
-    completeness.settle_events(target)?;
+    completeness.copy_event_setting(target)?;
     say("following as a replica; waiting for the Redis's snapshot");
     let first = Checkpoint {
         replication_id: link.replication_id.clone(),

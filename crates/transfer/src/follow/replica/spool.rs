@@ -70,7 +70,7 @@ mod tests {
     use std::io::Read as _;
 
     #[test]
-    fn bytes_come_out_in_order_and_files_that_are_read_are_closed() {
+    fn bytes_are_read_in_order_and_exhausted_files_are_closed() {
         let mut spool = Spool::default();
         let rounds = [(&["abc"][..], 1), (&["d"], 0), (&["efghi", "jklm", "n"], 1)];
         for (parts, file_count) in rounds {

@@ -138,7 +138,7 @@ impl Translator<'_> {
             }
             (b"DELEX" | b"DELIFEQ", [key, ..]) => self.add(&[b"DEL", key]),
             (b"MSETEX", args) => {
-                let (pairs, options) = counted(args, 2)?;
+                let (pairs, options) = split_counted_items(args, 2)?;
                 let expiry = self.expiry_in(options)?;
                 for [key, value] in pairs.as_chunks().0 {
                     self.set(key, value, &expiry);
@@ -167,7 +167,7 @@ impl Translator<'_> {
                 self.restore(key, time, payload, options)?
             }
             (b"XADD" | b"XTRIM", [key, rest @ ..]) => {
-                self.add(&[vec![name, key], plain_trim(rest)].concat())
+                self.add(&[vec![name, key], without_noop_options(rest)].concat())
             }
             (b"XCLAIM", [key, group, consumer, _, id, .., b"LASTID", last_id]) if id == last_id => {
                 self.cancel_advance(key, group);
@@ -311,7 +311,7 @@ pub(super) fn number<T: FromStr>(word: &[u8]) -> Result<T, String> {
 
 /// Reads a count, and then that many items of `width` words each. Returns the items' words, and the
 /// remaining words.
-fn counted(words: Words<'_>, width: usize) -> Result<(Words<'_>, Words<'_>), String> {
+fn split_counted_items(words: Words<'_>, width: usize) -> Result<(Words<'_>, Words<'_>), String> {
     let (count, rest) = words.split_first().ok_or(UNKNOWN_FORM)?;
     Ok(rest.split_at_checked(number::<usize>(count)?.saturating_mul(width)).ok_or(UNKNOWN_FORM)?)
 }
@@ -320,14 +320,14 @@ fn counted(words: Words<'_>, width: usize) -> Result<(Words<'_>, Words<'_>), Str
 fn fields_in(words: Words<'_>, width: usize) -> Result<(Words<'_>, Vec<&[u8]>), String> {
     let mut parts = words.splitn(2, |word| word.eq_ignore_ascii_case(b"FIELDS"));
     let before = parts.next().unwrap_or_default();
-    let (fields, after) = counted(parts.next().unwrap_or_default(), width)?;
+    let (fields, after) = split_counted_items(parts.next().unwrap_or_default(), width)?;
     Ok((fields, [before, after].concat()))
 }
 
 /// Returns the arguments of `XADD` or `XTRIM` without the options that have no effect here. Redis
 /// replicates a trim as exact but keeps its `LIMIT`, a combination that is valid only in a
 /// replication stream.
-fn plain_trim(mut words: Words<'_>) -> Vec<&[u8]> {
+fn without_noop_options(mut words: Words<'_>) -> Vec<&[u8]> {
     let mut kept = Vec::new();
     while let [option, rest @ ..] = words {
         let (count, is_kept) = match (option.to_ascii_uppercase().as_slice(), rest) {

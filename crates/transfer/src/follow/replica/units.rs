@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_is_one_change_wherever_the_bytes_are_cut() {
+    fn a_transaction_is_one_change_wherever_the_input_is_split() {
         let bytes = encode("multi,incr a,select 2,publish c m,incr b,exec");
         for cut in 0..bytes.len() {
             let mut units = Units::new(
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn deliveries_of_one_read_are_counted_once_and_only_if_the_redis_does_not_tell_the_count() {
+    fn a_group_advances_once_per_read_unless_the_redis_sends_its_read_counter() {
         let read = "multi,XCLAIM s g c 0 1-0 LASTID 1-0,XCLAIM s g c 0 2-0 LASTID 2-0";
         let counted = translate(0, &format!("{read},exec")).unwrap();
         assert!(counted.starts_with("XCLAIM s g c 0 1-0,XCLAIM s g c 0 2-0,EVAL "), "{counted}");
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_that_cannot_be_followed_is_named() {
+    fn the_error_names_a_command_that_cannot_be_applied() {
         for (database, command) in [
             (2, "MOVE a 0"),
             (2, "COPY a b DB 1"),

@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_base_fits_with_its_store_and_the_reserve_and_not_with_a_byte_less_r212() {
+    fn a_base_needs_free_space_for_itself_its_store_and_the_reserve_r212() {
         assert_eq!(check_base(1000, 2000 + RESERVE_LEN), Ok(()));
         assert!(check_base(1000, 1999 + RESERVE_LEN).is_err());
     }

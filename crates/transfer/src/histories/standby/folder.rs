@@ -144,7 +144,7 @@ impl StandbyFolder {
 
     /// Deletes what an earlier process has left unfinished, and creates the missing subfolders.
     pub(super) fn tidy(&self) -> io::Result<()> {
-        remove_if_there(&self.work())?;
+        remove_if_exists(&self.work())?;
         drop(fs::remove_file(self.standby().join(STOP_NAME)));
         let create = |path| DirBuilder::new().recursive(true).mode(0o700).create(path);
         [self.files(), self.work()].into_iter().try_for_each(create)
@@ -213,7 +213,7 @@ pub(super) fn replace_json(dir: &Path, name: &str, value: &impl Serialize) -> io
 }
 
 /// Deletes a folder recursively, if it exists.
-pub(super) fn remove_if_there(path: &Path) -> io::Result<()> {
+pub(super) fn remove_if_exists(path: &Path) -> io::Result<()> {
     match fs::remove_dir_all(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         removed => removed,

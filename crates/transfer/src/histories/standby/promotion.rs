@@ -17,7 +17,7 @@ use history::follower::Ending;
 use node::promotion::{MANIFEST_NAME, PROMOTED_NAME, Promotion};
 use record_names::{SETTINGS_KEY, SYSTEM_DATABASE};
 
-use super::folder::{StandbyFolder, State, remove_if_there, replace_json};
+use super::folder::{StandbyFolder, State, remove_if_exists, replace_json};
 use super::store::StandbyStore;
 use crate::histories::disk_folder::DiskFolder;
 use crate::histories::restore_point_store::write_of;
@@ -136,5 +136,5 @@ fn move_store(folder: &StandbyFolder) -> io::Result<()> {
         fs::rename(from.join(MANIFEST_NAME), manifest)?;
         folder.sync()?;
     }
-    remove_if_there(&folder.standby())
+    remove_if_exists(&folder.standby())
 }

@@ -19,7 +19,7 @@ use history::follower::{Applied, Ending, Progress, Step, StepError, read_records
 use history::{FileName, Folder, Plan, store_of};
 
 use super::capacity;
-use super::folder::{StandbyFolder, State, remove_if_there};
+use super::folder::{StandbyFolder, State, remove_if_exists};
 use super::promotion::StoredSettings;
 use crate::formats::backup_contents::Contents;
 use crate::histories::restore_point_store::write_of;
@@ -199,7 +199,7 @@ impl StandbyStore {
     /// The folder cannot be written.
     pub fn discard(mut self) -> io::Result<()> {
         drop(self.close());
-        remove_if_there(&self.folder.standby())
+        remove_if_exists(&self.folder.standby())
     }
 
     /// Applies a step whose files are in `files`. `interrupt` stops only a step that builds a new

@@ -58,7 +58,7 @@ impl LinkedCopies {
     /// Some slot is in no undamaged copy. All copies are then deleted.
     pub fn of_all(client: &mut Client, folder: &str) -> Result<Self, String> {
         let sealed = snapshot::seal(client, Purpose::AllFolders(folder), snapshot::TURN_WAIT_MAX)?;
-        Self::link(sealed, |server| path_in(folder, server)).keep_if_whole()
+        Self::link(sealed, |server| path_in(folder, server)).keep_if_complete()
     }
 
     /// Makes only the client's server create its copy in `folder`.
@@ -67,7 +67,7 @@ impl LinkedCopies {
     /// That server cannot copy all slots. Its copy is then deleted.
     pub fn of_one(client: &mut Client, folder: &str) -> Result<Self, String> {
         let sealed = snapshot::seal(client, Purpose::OneFolder(folder), snapshot::TURN_WAIT_MAX)?;
-        Self::link(sealed, |_| folder.to_owned()).keep_if_whole()
+        Self::link(sealed, |_| folder.to_owned()).keep_if_complete()
     }
 
     fn link(sealed: Sealed, path_of: impl Fn(&str) -> String) -> Self {
@@ -87,7 +87,7 @@ impl LinkedCopies {
     }
 
     /// Deletes the damaged copies. If the remaining copies lack a slot, deletes those too.
-    fn keep_if_whole(mut self) -> Result<Self, String> {
+    fn keep_if_complete(mut self) -> Result<Self, String> {
         let missing_count = missing(self.copies.iter().flat_map(|copy| &copy.part.slots)).len();
         let is_useless = |copy: &mut LinkedCopy| missing_count > 0 || copy.part.slots.is_err();
         for LinkedCopy { mut part, path, .. } in self.copies.extract_if(.., is_useless) {

@@ -46,7 +46,7 @@ use terminal::progress;
 use super::bodies::Bodies;
 use super::pulled_share::{Delivery, Holder, Share};
 use super::saved_applications;
-use super::shares::{bits_of, share_out};
+use super::shares::{assign_slots, bits_of};
 use super::snapshot::{self, Held, servers_of};
 use super::steps::{PULL, Part};
 use crate::formats::backup_manifest::Slots;
@@ -123,7 +123,7 @@ impl PulledCopy {
     ) -> Result<Self, String> {
         let Held { mut holders, problems, store } = held;
         let whole: Vec<&Slots> = holders.iter().flat_map(|holder| &holder.part.slots).collect();
-        let shares = share_out(&whole).ok_or_else(|| problems.join("\n"))?;
+        let shares = assign_slots(&whole).ok_or_else(|| problems.join("\n"))?;
         let mut contents = read_contents(&mut holders, &shares, extent)?;
         contents.store = Some(store);
         let mut libraries = Vec::new();
@@ -277,7 +277,7 @@ fn read_contents(
 /// Reads the function libraries of the shared databases.
 fn read_libraries(holders: &mut [Holder], shares: &[Slots]) -> Result<Vec<Vec<u8>>, String> {
     let mut parts: Vec<_> = holders.iter_mut().map(|holder| &mut holder.part).zip(shares).collect();
-    saved_applications::plain_libraries(&mut parts)
+    saved_applications::shared_libraries(&mut parts)
 }
 
 /// Reads the indexes of the shared databases.
@@ -287,7 +287,7 @@ fn read_indexes(
     plain: &[u8],
 ) -> Result<Vec<Vec<u8>>, String> {
     let mut parts: Vec<_> = holders.iter_mut().map(|holder| &mut holder.part).zip(shares).collect();
-    saved_applications::plain_indexes(&mut parts, plain)
+    saved_applications::shared_indexes(&mut parts, plain)
 }
 
 /// Tells all servers that a backup is saved, after it was pulled without confirmation. Returns an

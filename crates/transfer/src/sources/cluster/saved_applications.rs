@@ -36,7 +36,7 @@ pub(super) fn of_cut(
 
 /// Reads the source code of the shared databases' libraries from the snapshot that the servers
 /// hold.
-pub(super) fn plain_libraries(parts: &mut [(&mut Part, &Slots)]) -> Result<Vec<Vec<u8>>, String> {
+pub(super) fn shared_libraries(parts: &mut [(&mut Part, &Slots)]) -> Result<Vec<Vec<u8>>, String> {
     match ask_all(parts, &[LibraryKeys::of(None).libraries])?.values().next() {
         Some(value) => sources_of(value).ok_or_else(|| "they are damaged".to_owned()),
         None => Ok(Vec::new()),
@@ -44,7 +44,7 @@ pub(super) fn plain_libraries(parts: &mut [(&mut Part, &Slots)]) -> Result<Vec<V
 }
 
 /// Reads the indexes of some shared databases from the snapshot that the servers hold.
-pub(super) fn plain_indexes(
+pub(super) fn shared_indexes(
     parts: &mut [(&mut Part, &Slots)],
     databases: &[u8],
 ) -> Result<Vec<Vec<u8>>, String> {

@@ -12,7 +12,7 @@ use crate::formats::backup_manifest::Slots;
 
 /// Assigns each block to the copy with the fewest blocks so far, among the copies that hold it.
 /// Returns `None` if a slot is in no copy.
-pub(super) fn share_out(whole: &[&Slots]) -> Option<Vec<Slots>> {
+pub(super) fn assign_slots(whole: &[&Slots]) -> Option<Vec<Slots>> {
     let mut shares = vec![Slots::new(); whole.len()];
     let block_len = block_len(whole);
     for first in (0..SLOT_COUNT).step_by(block_len.into()) {
@@ -48,13 +48,13 @@ mod tests {
     fn each_slot_is_read_once_and_all_servers_share_the_work() {
         let [low, middle, high] = [0..3000, 1000..3500, 2000..SLOT_COUNT].map(Slots::from_iter);
         let whole = [&low, &middle, &high];
-        let shares = share_out(&whole).unwrap();
+        let shares = assign_slots(&whole).unwrap();
         assert!(shares.iter().zip(whole).all(|(share, slots)| share.is_subset(slots)));
         assert_eq!(shares.iter().map(Slots::len).sum::<usize>(), usize::from(SLOT_COUNT));
         assert_eq!(shares.into_iter().flatten().collect::<Slots>(), all_slots());
         assert!(shares_len(&whole).iter().all(|len| (1000..2000).contains(len)));
-        assert_eq!(share_out(&[&low, &middle]), None);
-        assert_eq!(share_out(&[]), None);
+        assert_eq!(assign_slots(&[&low, &middle]), None);
+        assert_eq!(assign_slots(&[]), None);
     }
 
     #[test]
@@ -64,7 +64,7 @@ mod tests {
         };
         let [a, b, c] = [[6..13, 13..16], [0..8, 13..16], [0..6, 8..13]].map(of_ring);
         for whole in [[&a, &b, &c], [&b, &a, &c], [&c, &a, &b], [&a, &c, &b]] {
-            for share in share_out(&whole).unwrap() {
+            for share in assign_slots(&whole).unwrap() {
                 // A server checks only the first of the bits that stand for a slot of the ring.
                 let read_count = share.iter().filter(|slot| *slot % 256 == 0).count();
                 assert!((4..=6).contains(&read_count), "{read_count}");
@@ -74,6 +74,6 @@ mod tests {
     }
 
     fn shares_len(whole: &[&Slots]) -> Vec<usize> {
-        share_out(whole).unwrap().iter().map(Slots::len).collect()
+        assign_slots(whole).unwrap().iter().map(Slots::len).collect()
     }
 }

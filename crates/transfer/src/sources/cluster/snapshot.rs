@@ -97,15 +97,15 @@ pub(super) fn seal(
     wait_max: Duration,
 ) -> Result<Sealed, String> {
     let begun_at = Instant::now();
-    let mut has_told = false;
+    let mut has_warned = false;
     loop {
         match try_to_seal(client, purpose) {
             Err(why) if why.contains(BUSY) && begun_at.elapsed() < wait_max => {}
             outcome => return outcome,
         }
-        if !has_told {
+        if !has_warned {
             complain(&"another backup or export is under way; waiting for its end");
-            has_told = true;
+            has_warned = true;
         }
         thread::sleep(TURN_PAUSE_MAX.mul_f64(fastrand::f64()));
     }
@@ -197,7 +197,7 @@ impl Sealing<'_> {
     /// attempts fail.
     fn seal_at_snapshot(&mut self, client: &mut Client) -> bool {
         for (try_index, pause) in pauses().enumerate() {
-            let step = self.restore_point_step();
+            let step = self.sealing_step();
             let parts = &mut self.servers.parts;
             // Ask a different server each time, because the one that is asked may be the slow one.
             let mut takers: Vec<_> = parts.iter_mut().filter(|it| it.slots.is_ok()).collect();
@@ -227,7 +227,7 @@ impl Sealing<'_> {
     /// Returns the name of the step that seals a snapshot. If all servers take part, a pull uses
     /// `at` and reads only from primaries, so that they share the work. Otherwise it uses `copies`,
     /// which includes the replicas.
-    fn restore_point_step(&self) -> &'static str {
+    fn sealing_step(&self) -> &'static str {
         let Sealed { parts, problems, .. } = &self.servers;
         let has_all = problems.is_empty() && parts.iter().all(|part| part.slots.is_ok());
         let needs_replicas = self.purpose != Purpose::Pull || !has_all;

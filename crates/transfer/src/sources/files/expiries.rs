@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_is_written_in_utc_and_read_with_any_offset_or_none() {
+    fn a_time_is_written_in_utc_and_parsed_with_or_without_an_offset() {
         let read = |text: &str| Expiries::default().read(1, text);
         for (text, ms) in [
             ("1960-01-01T00:00:00Z", 0),

@@ -174,9 +174,9 @@ impl Input {
         let start = self.buffer.len();
         loop {
             let at = self.buffer.len();
-            let room =
+            let needed_len =
                 decoder.max_utf8_buffer_length_without_replacement(bytes.len()).unwrap_or(READ_LEN);
-            self.buffer.resize(at.saturating_add(room), 0);
+            self.buffer.resize(at.saturating_add(needed_len), 0);
             let free = self.buffer.get_mut(at..).unwrap_or_default();
             let (result, read, written) =
                 decoder.decode_to_utf8_without_replacement(bytes, free, is_last);
@@ -218,9 +218,9 @@ impl Input {
 
     /// Returns whether the input is idle, and no complete line is buffered.
     pub(crate) fn is_quiet(&self) -> bool {
-        let is_at_hand = self.text().iter().any(|byte| matches!(byte, b'\n' | b'\r'));
+        let has_line = self.text().iter().any(|byte| matches!(byte, b'\n' | b'\r'));
         let mut ready = [PollFd::new(&self.file, PollFlags::IN)];
-        !is_at_hand && poll(&mut ready, Some(&PAUSE)).is_ok_and(|count| count == 0)
+        !has_line && poll(&mut ready, Some(&PAUSE)).is_ok_and(|count| count == 0)
     }
 
     /// Returns how many bytes of the file have been read.

@@ -192,7 +192,7 @@ impl<R: Read> Source for RdbSource<R> {
         lines.extend(self.high_databases.iter().map(|(number, count)| {
             let keys = show::count(*count, "key");
             if self.databases.scope.name().is_some() {
-                let why = self.databases.scope.lack_of((*number).try_into().unwrap_or(u32::MAX));
+                let why = self.databases.scope.missing_database_message((*number).try_into().unwrap_or(u32::MAX));
                 return format!("{keys} in database {number}: {why}");
             }
             format!("{keys} in database {number}; Ringcask has databases 0 to 15, and --map-db chooses one of them")

@@ -96,8 +96,8 @@ impl Readings {
             let mut rest = line;
             while let Some(at) = rest.iter().position(|&byte| byte == b'\\') {
                 let letter = rest.get(at.saturating_add(1));
-                for (is_there, (known, _)) in self.escapes.iter_mut().zip(ESCAPES) {
-                    *is_there |= letter == Some(&known);
+                for (was_seen, (known, _)) in self.escapes.iter_mut().zip(ESCAPES) {
+                    *was_seen |= letter == Some(&known);
                 }
                 rest = rest.get(at.saturating_add(2)..).unwrap_or_default();
             }
@@ -117,12 +117,12 @@ impl Readings {
     pub(crate) fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         if self.escaped.count > 0 {
-            let met = self.escapes.iter().zip(ESCAPES).filter(|(is_there, _)| **is_there);
-            let met: Vec<&str> = met.map(|(_, (_, meaning))| meaning).collect();
+            let seen = self.escapes.iter().zip(ESCAPES).filter(|(was_seen, _)| **was_seen);
+            let seen: Vec<&str> = seen.map(|(_, (_, meaning))| meaning).collect();
             notes.push(format!(
                 r"{} backslashes, read as `export` writes them: {}. Where a backslash itself is meant, write \\, as in put path D:\\new",
                 self.escaped,
-                met.join(", ")
+                seen.join(", ")
             ));
         }
         if self.quoted.count > 0 {
@@ -145,12 +145,12 @@ impl Readings {
 /// Returns whether the key begins with a quotation mark, or the value is enclosed in quotation
 /// marks.
 fn is_quoted(record: &Record<'_>) -> bool {
-    let is_between =
+    let is_between_messages =
         |mark: u8| matches!(&*record.value, [first, .., last] if *first == mark && *last == mark);
     record.key.starts_with(b"\"")
         || record.key.starts_with(b"'")
-        || is_between(b'"')
-        || is_between(b'\'')
+        || is_between_messages(b'"')
+        || is_between_messages(b'\'')
 }
 
 /// Returns whether a line looks like text in an encoding other than UTF-8: it is invalid UTF-8, and

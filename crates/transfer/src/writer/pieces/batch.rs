@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn each_streak_has_bulk_transactions_of_its_own() {
+    fn each_streak_gets_its_own_bulk_transactions() {
         let mut batch = Batch::default();
         for (key, slot_key) in [("a", b"1"), ("b", b"1"), ("c", b"2")] {
             batch.add(Place::Line(1), piece(key, Part::String, 1), Some(SlotId::of_key(slot_key)));
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn beside_existing_keys_only_a_streak_has_bulk_transactions_and_they_are_small() {
+    fn with_keep_existing_only_a_streak_gets_bulk_transactions_and_they_are_small() {
         let pieces = (0..BULK_COUNT_MIN).map(|n| piece(&n.to_string(), Part::String, 1));
         let mut writes = batch_of(pieces).writes;
         assert_eq!(keeping_bulk_count(&writes), None);
